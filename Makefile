@@ -30,11 +30,11 @@ build: bin/libmetrix_onednn.so ## build bin/metrix, bin/coordinator, bin/worker 
 	$(GO) build -ldflags "$$(scripts/version.sh ldflags)" -o bin/ ./cmd/metrix ./cmd/coordinator ./cmd/worker
 
 # If this library cannot be built, metrix uses the portable engine. A oneDNN that setup has fetched lies beside it.
-bin/libmetrix_onednn.so: $(wildcard engine/onednn/shim/*)
+bin/libmetrix_onednn.so: $(wildcard internal/engine/onednn/shim/*)
 	@mkdir -p bin
 	@echo "build: compiling the oneDNN shim"
 	@[ ! -f bin/libdnnl.so.3 ] || set -- -Ibin/fetched/include -Lbin/fetched/lib '-Wl,--disable-new-dtags,-rpath,$$ORIGIN'; \
-		SHIM_OBJECTS=bin/shim sh engine/onednn/shim/build.sh $@ "$$@" >bin/shim.log 2>&1 || echo "build: no oneDNN engine ($$(tail -n 1 bin/shim.log)); run 'make setup'"
+		SHIM_OBJECTS=bin/shim sh internal/engine/onednn/shim/build.sh $@ "$$@" >bin/shim.log 2>&1 || echo "build: no oneDNN engine ($$(tail -n 1 bin/shim.log)); run 'make setup'"
 
 install: setup build ## install the commands into /usr/local, ~/.local or PREFIX
 	@scripts/install.sh

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Whole training steps on the CPU, ours (engine/onednn) and PyTorch's in turns: multi-similarity with
+# Whole training steps on the CPU, ours (internal/engine/onednn) and PyTorch's in turns: multi-similarity with
 # embedding-level Metrix, batch 40, AdamW; ResNet-50 + 512-d and ViT-S/16 + 512-d at 224 pixels, and the
 # small network with group norm at 64. Images per second by wall clock and by processor time (steadier where others use
 # the machine too), peak memory, and at the end the ratios to the best mode of every PyTorch.
@@ -28,7 +28,7 @@ trap 'rm -rf "$tmp"' EXIT
 # shellcheck source=bench/peers/torch.sh
 . "$root/bench/peers/torch.sh"
 find_torch
-(cd "$root" && go test -c -o "$tmp/ours" ./engine/onednn)
+(cd "$root" && go test -c -o "$tmp/ours" ./internal/engine/onednn)
 
 # record NET PRECISION WHO MODE prints and keeps a line of "wall cpu memory".
 record() {
@@ -41,7 +41,7 @@ record() {
 }
 
 ours() {
-    (cd "$root/engine/onednn" && "$tmp/ours" -test.run '^$' -test.bench "Step/$1/$2/threads=$threads/calls=1\$" -test.benchtime "${steps}x") |
+    (cd "$root/internal/engine/onednn" && "$tmp/ours" -test.run '^$' -test.bench "Step/$1/$2/threads=$threads/calls=1\$" -test.benchtime "${steps}x") |
         awk '/images/ { for (i = 2; i <= NF; i++) v[$i] = $(i - 1); print v["images/s"], v["images/cpu-s"], v["peak-MiB"] }' |
         record "$1" "$2" ours ""
 }

@@ -32,7 +32,7 @@ trap 'rm -rf "$tmp"' EXIT
 # shellcheck source=bench/peers/torch.sh
 . "$root/bench/peers/torch.sh"
 find_torch
-(cd "$root" && go build -o "$tmp/metrix" ./cmd/metrix && sh engine/onednn/shim/build.sh "$tmp/libmetrix_onednn.so" >/dev/null)
+(cd "$root" && go build -o "$tmp/metrix" ./cmd/metrix && sh internal/engine/onednn/shim/build.sh "$tmp/libmetrix_onednn.so" >/dev/null)
 "$tmp/metrix" data synth "$tmp/files" --classes 40 --images 12 --side 256 --test-classes 2 >/dev/null 2>&1
 "$tmp/metrix" data pack "$tmp/files" "$tmp/memory" --side 224 >/dev/null 2>&1
 declare -A data_of=(

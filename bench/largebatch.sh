@@ -19,7 +19,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
-(cd "$root" && go build -o "$tmp/metrix" ./cmd/metrix && sh engine/onednn/shim/build.sh "$tmp/libmetrix_onednn.so" >/dev/null)
+(cd "$root" && go build -o "$tmp/metrix" ./cmd/metrix && sh internal/engine/onednn/shim/build.sh "$tmp/libmetrix_onednn.so" >/dev/null)
 "$tmp/metrix" data synth "$tmp/data" --classes 1000 --images 6 --side 64 --test-classes 4 >/dev/null 2>&1
 cat >"$tmp/recipe.yaml" <<'RECIPE'
 name: largebatch

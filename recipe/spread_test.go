@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/facts"
-	"github.com/metrixml/metrix/internal/mixpool"
 )
 
 const (

@@ -90,15 +90,15 @@ first() {
     BATCHES=${BATCHES:-256} LEVELS=${LEVELS:-embed} MODES=${MODES:-compile} speed xla 270
     # Compiling takes most of the time, so these run side by side.
     demo &
-    tests bf16 engine/enginetest '^TestXLAInBF16$' &
-    tests engine engine/xla . &
-    tests suite engine/enginetest '^TestXLA$'
+    tests bf16 internal/engine/enginetest '^TestXLAInBF16$' &
+    tests engine internal/engine/xla . &
+    tests suite internal/engine/enginetest '^TestXLA$'
     wait
 }
 
 more() {
     local log=$out/$part-determinism.log code=0
-    (cd engine/xla && within 240 "$root/bin/gpu-tests/xla.test" -test.run '^$' -test.bench Determinism -test.benchtime 20x) >"$log" 2>&1 || code=$?
+    (cd internal/engine/xla && within 240 "$root/bin/gpu-tests/xla.test" -test.run '^$' -test.bench Determinism -test.benchtime 20x) >"$log" 2>&1 || code=$?
     [ $code -eq 0 ] || note cost "$(why $code "$log")"
     awk '/^BenchmarkDeterminism/ { split($1, name, "[/-]"); for (i = 3; i < NF; i += 2) v[$(i + 1)] = $i
         printf "         figure: algorithms %s: %s images/s, same bits twice: %s\n", name[2], v["images/s"], v["same-bits"] ? "yes" : "no" }' "$log" | tee -a "$summary"
@@ -170,15 +170,15 @@ small() {
 
 attention() {
     local log=$out/$part.log code=0
-    (cd engine/xla && within 450 "$root/bin/gpu-tests/xla.test" -test.run '^$' -test.bench FusedAttention -test.benchtime 20x) >"$log" 2>&1 || code=$?
+    (cd internal/engine/xla && within 450 "$root/bin/gpu-tests/xla.test" -test.run '^$' -test.bench FusedAttention -test.benchtime 20x) >"$log" 2>&1 || code=$?
     if [ $code -ne 0 ]; then note fused "$(why $code "$log")"; elif ! grep -q 'cudnn.*images/s' "$log"; then note fused "not run: needs an NVIDIA GPU"; fi
     sed -n 's|^BenchmarkFusedAttention/\(.*images/s.*\)|         figure: \1|p' "$log" | tee -a "$summary"
 }
 
 cuda() {
-    METRIX_CUDA_CARD=1 tests kernels engine/cuda/kernels .
-    tests suite engine/enginetest '^TestCUDA'
-    tests engine engine/cuda .
+    METRIX_CUDA_CARD=1 tests kernels internal/engine/cuda/kernels .
+    tests suite internal/engine/enginetest '^TestCUDA'
+    tests engine internal/engine/cuda .
     BATCHES=${BATCHES:-256} LEVELS=${LEVELS:-embed} MODES=${MODES:-compile} speed cuda 200
     tests runs internal/app '^TestCUDA'
 }
@@ -187,7 +187,7 @@ memory() {
     local checker
     checker=$(command -v compute-sanitizer || ls /usr/local/cuda*/bin/compute-sanitizer 2>/dev/null | head -n 1)
     [ -n "$checker" ] || { note memory "not run: no compute-sanitizer here: it is part of the CUDA toolkit"; return; }
-    tests memory engine/enginetest '^TestCUDA$' "$checker" --tool memcheck --leak-check full --error-exitcode 9
+    tests memory internal/engine/enginetest '^TestCUDA$' "$checker" --tool memcheck --leak-check full --error-exitcode 9
     sed -n 's/^=* *\(ERROR SUMMARY.*\)/         figure: \1/p' "$out/$part-memory.log" | tee -a "$summary"
 }
 

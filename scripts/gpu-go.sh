@@ -2,16 +2,16 @@
 # Runs a go command with the tag gpu, with the headers of the pinned toolchain, a libcuda to link against and the
 # compiled kernels, on a machine that needs neither CUDA nor a card:
 #
-#   scripts/gpu-go.sh test ./engine/cuda
-#   scripts/gpu-go.sh tool staticcheck ./engine/cuda
+#   scripts/gpu-go.sh test ./internal/engine/cuda
+#   scripts/gpu-go.sh tool staticcheck ./internal/engine/cuda
 #
-# What it builds looks for the driver, libcuda.so.1, when it starts (engine/cuda/driver).
+# What it builds looks for the driver, libcuda.so.1, when it starts (internal/engine/cuda/driver).
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 toolchain=$("$root/scripts/gpu-toolchain.sh")
 include=$toolchain/nvidia/cuda_runtime/include
 
-lib=$root/.gpu/lib driver=$root/engine/cuda/driver kernels=$root/engine/cuda/kernels
+lib=$root/.gpu/lib driver=$root/internal/engine/cuda/driver kernels=$root/internal/engine/cuda/kernels
 exec 9>"$root/.gpu/lib.lock"
 flock 9
 if [ ! -e "$kernels/kernels.ptx" ] || [ -n "$(find "$kernels" "$toolchain/packages.txt" ! -name '*.go' ! -type d -newer "$kernels/kernels.ptx")" ]; then

@@ -3,7 +3,7 @@
 set -eu -o pipefail
 cd "$(dirname "$0")/.."
 scripts/gpu-build.sh tests
-{ git ls-files; find bin/gpu-tests -type f; echo engine/cuda/kernels/kernels.ptx; } |
+{ git ls-files; find bin/gpu-tests -type f; echo internal/engine/cuda/kernels/kernels.ptx; } |
     tar -c --owner=0 --group=0 -T - | xz -T0 >bin/gpu-check.tar.xz
 size=$(du -m bin/gpu-check.tar.xz | cut -f1)
 echo "gpu-pack: bin/gpu-check.tar.xz has $size MiB"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests what the tag gpu adds, as far as that goes without a GPU: its code is vetted, NVIDIA's assembler takes the
-# kernels, their PTX agrees with the Go code, and the engine cuda and whole runs compute on emulated libraries (engine/cuda/emulator). Fetches the
+# kernels, their PTX agrees with the Go code, and the engine cuda and whole runs compute on emulated libraries (internal/engine/cuda/emulator). Fetches the
 # pinned toolchain if it is not there. The last line is the count.
 #
 #   scripts/gpu-test.sh [GO TEST FLAGS...]      with flags the engine's own tests alone, for example -run TestLostDevice
@@ -23,13 +23,13 @@ step() {
     fi
 }
 
-prepare() { scripts/gpu-toolchain.sh >/dev/null && emulator=$(sh engine/cuda/emulator/build.sh); }
+prepare() { scripts/gpu-toolchain.sh >/dev/null && emulator=$(sh internal/engine/cuda/emulator/build.sh); }
 
 # assemble translates the kernels for the GPUs of two generations.
 assemble() {
     local card
     for card in sm_80 sm_90; do
-        .gpu/toolchain/nvidia/cuda_nvcc/bin/ptxas -arch="$card" -o /dev/null engine/cuda/kernels/kernels.ptx || return 1
+        .gpu/toolchain/nvidia/cuda_nvcc/bin/ptxas -arch="$card" -o /dev/null internal/engine/cuda/kernels/kernels.ptx || return 1
     done
 }
 
@@ -43,13 +43,13 @@ step "toolchain and emulator are there" prepare
 if [ $failed -gt 0 ]; then
     :
 elif [ $# -gt 0 ]; then
-    emulated "$@" ./engine/cuda || failed=1
+    emulated "$@" ./internal/engine/cuda || failed=1
 else
-    step "go vet with the tag gpu" scripts/gpu-go.sh vet ./engine/cuda
-    step "staticcheck with the tag gpu" scripts/gpu-go.sh tool staticcheck ./engine/cuda
+    step "go vet with the tag gpu" scripts/gpu-go.sh vet ./internal/engine/cuda
+    step "staticcheck with the tag gpu" scripts/gpu-go.sh tool staticcheck ./internal/engine/cuda
     step "the kernels can be assembled" assemble
-    emulated ./engine/cuda &
-    emulated -run '^Test(CUDA|PTX)' ./engine/enginetest ./internal/app ./engine/cuda/kernels || failed=1
+    emulated ./internal/engine/cuda &
+    emulated -run '^Test(CUDA|PTX)' ./internal/engine/enginetest ./internal/app ./internal/engine/cuda/kernels || failed=1
     wait $! || failed=1
 fi
 read -r p f s < <(grep -E "$count" "$log" | awk '{ p += $1; f += $3; s += $5 } END { print p + 0, f + 0, s + 0 }')

@@ -10,7 +10,7 @@ licenses=$1/usr/local/share/doc
 mkdir -p "$bin" "$licenses"
 
 # shellcheck disable=SC2016
-shim=(sh "$root/engine/onednn/shim/build.sh" "$bin/libmetrix_onednn.so" '-Wl,--disable-new-dtags,-rpath,$ORIGIN')
+shim=(sh "$root/internal/engine/onednn/shim/build.sh" "$bin/libmetrix_onednn.so" '-Wl,--disable-new-dtags,-rpath,$ORIGIN')
 if [ "$(uname -m)" = x86_64 ]; then
     work=$(mktemp -d)
     trap 'rm -rf "$work"' EXIT

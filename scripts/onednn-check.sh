@@ -59,7 +59,7 @@ release() {
 
 run=()
 if [ "$from" = wheel ]; then wheel; else release "$from"; fi
-sh engine/onednn/shim/build.sh "$shim" "-I$include" "-L$lib" "-Wl,-rpath,$lib"
+sh internal/engine/onednn/shim/build.sh "$shim" "-I$include" "-L$lib" "-Wl,-rpath,$lib"
 export METRIX_ONEDNN_SHIM=$shim
 
 if [ $# -gt 0 ]; then
@@ -67,8 +67,8 @@ if [ $# -gt 0 ]; then
 fi
 tests='OneDNN|Size|Parts|ChannelsLast|Fused|Probe|BitsRepeat'
 for package in onednn enginetest; do
-    go test -c -o "$place/$package.test" "./engine/$package"
-    (cd "engine/$package" && METRIX_ONEDNN_BITS=$place/bits.txt "${run[@]}" "$place/$package.test" -test.v -test.run "$tests") >"$place/$package.log" 2>&1 || {
+    go test -c -o "$place/$package.test" "./internal/engine/$package"
+    (cd "internal/engine/$package" && METRIX_ONEDNN_BITS=$place/bits.txt "${run[@]}" "$place/$package.test" -test.v -test.run "$tests") >"$place/$package.log" 2>&1 || {
         grep -vE '^=== |^ *--- (PASS|SKIP)' "$place/$package.log" >&2
         exit 1
     }
@@ -81,7 +81,7 @@ grep -m1 'on oneDNN 3\.' "$place/log" || {
 if [ -f bin/libmetrix_onednn.so ]; then
     METRIX_ONEDNN_SHIM=$PWD/bin/libmetrix_onednn.so METRIX_ONEDNN_BITS=$place/installed.txt "$place/onednn.test" -test.run BitsRepeat
     diff "$place/installed.txt" "$place/bits.txt" >&2 || {
-        echo "onednn-check: this oneDNN and the installed one give other bits, so engine/onednn/versions.go must not list both" >&2
+        echo "onednn-check: this oneDNN and the installed one give other bits, so internal/engine/onednn/versions.go must not list both" >&2
         exit 1
     }
 fi

@@ -28,7 +28,7 @@ scripts/release-licenses.sh "$PWD/$place/licenses" "${programs[@]}"
 
 # Libraries are looked for beside the shim first.
 # shellcheck disable=SC2016
-shim=(sh engine/onednn/shim/build.sh "$place/bin/libmetrix_onednn.so" '-Wl,--disable-new-dtags,-rpath,$ORIGIN')
+shim=(sh internal/engine/onednn/shim/build.sh "$place/bin/libmetrix_onednn.so" '-Wl,--disable-new-dtags,-rpath,$ORIGIN')
 if [ "$GOOS" = darwin ]; then
     export CGO_ENABLED=0
 elif [ "$platform" != "$host" ]; then

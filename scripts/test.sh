@@ -42,7 +42,7 @@ cpu=(env "XLA_FLAGS=--xla_backend_extra_options=xla_cpu_disable_new_fusion_emitt
 # run [FLAGS...] runs the tests of the packages on standard input, more at a time than there are cores: many wait for elections,
 # leases or processes. The packages that take longest begin, so that none of them is left alone at the end.
 run() {
-    local listed packages longest='/(engine/enginetest|step|worker)$'
+    local listed packages longest='/(enginetest|step|worker)$'
     listed=$(cat)
     mapfile -t packages < <(grep -E "$longest" <<<"$listed"; grep -vE "$longest|^$" <<<"$listed")
     [ ${#packages[@]} -eq 0 ] ||
@@ -109,7 +109,7 @@ as_root() {
 # with_avx2 runs the test of the kernels that a processor with AVX-512 does not use.
 with_avx2() {
     grep -qsw avx512f /proc/cpuinfo || return 0
-    echo ./engine/onednn | ONEDNN_MAX_CPU_ISA=AVX2 run -run '^TestPointwiseHasTheBitsOfOneDNN$'
+    echo ./internal/engine/onednn | ONEDNN_MAX_CPU_ISA=AVX2 run -run '^TestPointwiseHasTheBitsOfOneDNN$'
 }
 
 # Loops of arithmetic take ten times as long under the race detector. So it watches the packages that compute in their own tests
@@ -119,7 +119,7 @@ race() {
     # By default, every process waits a second before it exits, and large allocations fault their shadow memory in again.
     local -x GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=$((16 << 20))"
     module=$(go list -m)
-    computes="\\#^$module/(metrix|optim|engine/gorgonia)\$#"
+    computes="\\#^$module/(metrix|optim|internal/engine/gorgonia)\$#"
     flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},golang.org/x/image/draw,image/{jpeg,png,internal/imageutil},compress/flate,internal/filepathlite,math}="$unwatched")
     # These large packages take more time to optimise than tests spend in them.
     flags+=(-gcflags={github.com/{andybalholm,apache,aws,gogo,hashicorp,parquet-go,prometheus},go.opentelemetry.io,gocloud.dev,golang.org/x/net,google.golang.org,k8s.io}/...="$unoptimised")
@@ -127,7 +127,7 @@ race() {
     flags+=(-gcflags="$module"/{coordinator,worker,internal/{app,cluster,job,method,networks,selfcheck}}/...="$unoptimised")
     printf '%s\n' "$@" | sed -nE "${computes}p" | run "${flags[@]}" || failed=1
     printf '%s\n' "$@" | sed -E "${computes}d" | run "${flags[@]}" \
-        -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,engine/gorgonia,internal/numeric/{random,exact,tsne}}="$unwatched" || failed=1
+        -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,internal/engine/gorgonia,internal/numeric/{random,exact,tsne}}="$unwatched" || failed=1
     return $failed
 }
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/metrix"
 )

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/optim"
 )
 

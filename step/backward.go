@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/training/rowstore"
 	"github.com/metrixml/metrix/metrix"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 )
 
 // turns divides the own shards into turns. A turn is the shards that are computed at the same time, one on each device. With five

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/run"

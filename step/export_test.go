@@ -1,7 +1,7 @@
 package step
 
 import (
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/metrix"
 )
 

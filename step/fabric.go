@@ -6,11 +6,11 @@ import (
 	"errors"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/internal/fabric"
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
-	"github.com/metrixml/metrix/internal/gpumemory"
 )
 
 // If the ring has a fabric, the accelerators of all workers sum a fused step among themselves. The ring then only carries the figures.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/sampler"
 )

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/summed"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gradscale"
 	"github.com/metrixml/metrix/internal/fabric"
-	"github.com/metrixml/metrix/internal/gradscale"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/numeric/classorder"

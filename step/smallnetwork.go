@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 )
 
 // fewFloats is how many sums travel faster at once than a part of them while others are computed.

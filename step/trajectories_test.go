@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"

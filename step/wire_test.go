@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"

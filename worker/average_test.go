@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 )
 
 // With EMA, a worker whose first step was aborted has the same state as one that has not begun.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/engine"
 	"github.com/metrixml/metrix/internal/earlier"
+	"github.com/metrixml/metrix/internal/engine"
 )
 
 // basis is what decides the bits that this worker computes, beside the recipe.

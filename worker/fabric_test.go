@@ -17,9 +17,9 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/xla"
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/standin"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"

@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator"
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"

@@ -12,9 +12,9 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/gorgonia"
-	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"

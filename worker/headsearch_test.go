@@ -16,9 +16,9 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/gorgonia"
-	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/scoring"

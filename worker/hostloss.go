@@ -1,6 +1,6 @@
 package worker
 
-import "github.com/metrixml/metrix/engine"
+import "github.com/metrixml/metrix/internal/engine"
 
 // watchLossPlace warns once if the GPUs have left the loss to the host. That can begin at any step, as the cross-batch memory fills.
 func (t *trainer) watchLossPlace() {

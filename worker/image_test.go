@@ -13,7 +13,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
 )
 
 // ownImages makes a data set that a test may damage.

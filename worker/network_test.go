@@ -18,7 +18,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
 	"github.com/metrixml/metrix/internal/machine/idletime"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"

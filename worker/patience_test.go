@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/testenv"

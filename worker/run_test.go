@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
-	"github.com/metrixml/metrix/internal/gradscale"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
+	"github.com/metrixml/metrix/internal/engine/gradscale"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/machine/idletime"
-	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"

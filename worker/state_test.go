@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"

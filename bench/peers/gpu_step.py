@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Times whole Metrix training steps in PyTorch on a GPU, to be compared with engine/cuda (bench/gpu.sh).
+"""Times whole Metrix training steps in PyTorch on a GPU, to be compared with internal/engine/cuda (bench/gpu.sh).
 
 ResNet-50 with average + maximum pooling and a 512-d unit embedding, channels_last, bfloat16 autocast,
 fused AdamW, live batch norm; multi-similarity on the clean rows plus 0.4 times its mixed form:

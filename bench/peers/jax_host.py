@@ -1,4 +1,4 @@
-"""Measures the host's CPU time for a training step in JAX, as a peer of BenchmarkHostOfThePaper in engine/xla.
+"""Measures the host's CPU time for a training step in JAX, as a peer of BenchmarkHostOfThePaper in internal/engine/xla.
 
     python bench/peers/jax_host.py STEPS
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Record what PyTorch computes for small networks, for engine/gorgonia's test TestAgreesWithTorch.
+"""Record what PyTorch computes for small networks, for internal/engine/gorgonia's test TestAgreesWithTorch.
 
 The networks are those of package model: torchvision's ResNet-18 and ResNet-50 made narrow, and
 conv4, each with average + max pooling, a linear layer and L2 normalisation behind. Weights, images
@@ -7,7 +7,7 @@ and the gradient with respect to the embeddings are given by a formula, so that 
 embeddings, and the norms of the gradients and statistics. Weights and images are rounded to single
 precision, the computation is in double.
 
-    python3 bench/peers/resnet18_golden.py > engine/gorgonia/testdata/torch.json
+    python3 bench/peers/resnet18_golden.py > internal/engine/gorgonia/testdata/torch.json
 
 Recorded with PyTorch 1.13, conv4_gem with 2.13.
 """

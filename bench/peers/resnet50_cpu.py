@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Times whole training steps in PyTorch on the CPU, to be compared with engine/onednn (bench/cpu.sh).
+"""Times whole training steps in PyTorch on the CPU, to be compared with internal/engine/onednn (bench/cpu.sh).
 
 Multi-similarity plus embedding-level Metrix (weight 0.4, one lambda, positive-negative pairs), batch
 40, AdamW; the network is ResNet-50 + 512-d or ViT-S/16 + 512-d at 224 pixels, or the small conv4 with

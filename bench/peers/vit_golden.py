@@ -4,7 +4,7 @@
     python3 -m venv ~/vit && ~/vit/bin/pip install torch timm transformers
     ~/vit/bin/python bench/peers/vit_golden.py files > weights/testdata/transformers.json
     ~/vit/bin/python bench/peers/vit_golden.py families > weights/testdata/families.json
-    ~/vit/bin/python bench/peers/vit_golden.py steps > engine/enginetest/testdata/vit4.json
+    ~/vit/bin/python bench/peers/vit_golden.py steps > internal/engine/enginetest/testdata/vit4.json
 
 The first file holds the names and shapes of the tensors that each package writes, or the authors of DINOv2 do, and
 the class token behind the last norm for two images. The second does it for the features that the makers of CLIP, SigLIP,

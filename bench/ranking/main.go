@@ -16,7 +16,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/training/ranking"
 	"github.com/metrixml/metrix/internal/training/ranking/rankingtest"
 	"github.com/metrixml/metrix/retrieval"

@@ -3,7 +3,7 @@ package main
 import (
 	"slices"
 
-	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/training/ranking/rankingtest"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/run"

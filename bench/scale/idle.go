@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 )
 
 // idle is an engine that computes nothing: its embeddings are constant, its loss and gradients zero. Steps on it

@@ -12,7 +12,7 @@ import (
 	"testing/fstest"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/internal/training/loader"
 	"github.com/metrixml/metrix/model"

@@ -12,7 +12,7 @@ RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache
 FROM python:3.12-slim-bookworm AS onednn
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev libdnnl-dev
 COPY scripts/fetch-onednn.sh scripts/image-onednn.sh scripts/release-onednn.txt /src/scripts/
-COPY engine/onednn/shim /src/engine/onednn/shim
+COPY internal/engine/onednn/shim /src/internal/engine/onednn/shim
 RUN /src/scripts/image-onednn.sh /out
 
 FROM python:3.12-slim-bookworm AS plugin

@@ -17,10 +17,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/engine/cuda/probe"
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/gpudriver"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/machine/crash"
 	"github.com/metrixml/metrix/internal/selfcheck"

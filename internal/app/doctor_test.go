@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/engines"
 )
 

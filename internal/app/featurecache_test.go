@@ -13,9 +13,9 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/embed"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/onednn"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/training/featurecache"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/selfcheck"
 	"github.com/metrixml/metrix/internal/standin"

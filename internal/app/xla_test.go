@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/testenv"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/engine/onednn"
+	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/engine/cuda"
-	"github.com/metrixml/metrix/engine/xla"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/engine/cuda"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/recipe"
 )
 

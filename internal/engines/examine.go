@@ -7,11 +7,11 @@ import (
 	"runtime"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/cuda"
-	"github.com/metrixml/metrix/engine/cuda/probe"
-	"github.com/metrixml/metrix/engine/gorgonia"
-	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/cuda"
+	"github.com/metrixml/metrix/internal/engine/cuda/probe"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/recipe"
 )

@@ -3,7 +3,7 @@ package engines
 import (
 	"fmt"
 
-	"github.com/metrixml/metrix/engine/cuda"
+	"github.com/metrixml/metrix/internal/engine/cuda"
 	"github.com/metrixml/metrix/recipe"
 )
 

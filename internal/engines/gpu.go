@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/engine/cuda/probe"
-	"github.com/metrixml/metrix/engine/xla"
-	"github.com/metrixml/metrix/internal/gpudriver"
-	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/cuda/probe"
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/recipe"
 )
 

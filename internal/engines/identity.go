@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/metrixml/metrix/engine/cuda"
-	"github.com/metrixml/metrix/internal/gpudriver"
+	"github.com/metrixml/metrix/internal/engine/cuda"
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -7,9 +7,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/metrixml/metrix/engine/cuda"
-	"github.com/metrixml/metrix/engine/cuda/probe"
-	"github.com/metrixml/metrix/engine/xla"
+	"github.com/metrixml/metrix/internal/engine/cuda"
+	"github.com/metrixml/metrix/internal/engine/cuda/probe"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/recipe"

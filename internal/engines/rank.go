@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/engine/cuda"
-	"github.com/metrixml/metrix/engine/cuda/probe"
+	"github.com/metrixml/metrix/internal/engine/cuda"
+	"github.com/metrixml/metrix/internal/engine/cuda/probe"
 )
 
 // DeviceUsage explains --device.

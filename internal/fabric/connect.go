@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
 	"github.com/metrixml/metrix/run"
 )
 

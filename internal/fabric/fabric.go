@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/run"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/allreduce"
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/split"

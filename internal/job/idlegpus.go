@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/facts"
-	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/job/dryrun"
-	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/recipe"
 )

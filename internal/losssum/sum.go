@@ -8,7 +8,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/metrix"
 )
 

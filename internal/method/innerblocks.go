@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/model"

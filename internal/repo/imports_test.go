@@ -11,7 +11,7 @@ import (
 var pure = []string{"run", "internal/numeric/random", "metrix", "sampler", "model", "retrieval", "internal/semi", "optim"}
 
 // composers put a program together, or choose its engine: only they may name one.
-var composers = []string{"cmd", "app", "internal/app", "internal/engines", "bench"}
+var composers = []string{"cmd", "app", "engine", "internal/app", "internal/engines", "bench"}
 
 // They may ask the processor what it can do, and compute with matrices.
 func TestPurePackagesImportOnlyTheVocabularyAndTheRandomness(t *testing.T) {
@@ -61,7 +61,7 @@ func TestCommandsLeaveTheWorkToOthers(t *testing.T) {
 		}
 	}
 	for _, imported := range packages(t)["internal/app"].imports {
-		assert.False(t, below(imported, "step", "allreduce", "engine") && imported != "engine/cuda/probe", "internal/app imports %s", imported)
+		assert.False(t, below(imported, "step", "allreduce", "internal/engine") && imported != "internal/engine/cuda/probe", "internal/app imports %s", imported)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestCoordinatorDoesNotLinkAnEngine(t *testing.T) {
 			continue
 		}
 		for _, dep := range p.deps {
-			assert.False(t, below(dep, "engine", "gorgonia.org/gorgonia"), "%s links %s", name, dep)
+			assert.False(t, below(dep, "internal/engine", "gorgonia.org/gorgonia"), "%s links %s", name, dep)
 		}
 	}
 }
@@ -141,14 +141,14 @@ func TestOnlyComposersNameAnEngine(t *testing.T) {
 // An engine knows the mathematics of a step and the seam it implements, nothing of workers and recipes.
 func TestEnginesKnowOnlyMathematicsAndTheirSeam(t *testing.T) {
 	for name, p := range packages(t) {
-		if !isEngine(name) && name != "engine" {
+		if !isEngine(name) && name != "internal/engine" {
 			continue
 		}
 		for _, imported := range p.imports {
 			if !isOurs(t, imported) {
 				continue
 			}
-			assert.True(t, below(imported, "model", "metrix", "optim", "engine", "run", "internal") || below(imported, name),
+			assert.True(t, below(imported, "model", "metrix", "optim", "internal/engine", "run", "internal") || below(imported, name),
 				"%s imports %s", name, imported)
 		}
 	}
@@ -184,7 +184,7 @@ func TestPlainBuildsDoNotLinkCUDA(t *testing.T) {
 
 // isEngine reports whether the package is an implementation of the engine seam or part of one.
 func isEngine(name string) bool {
-	return below(name, "engine") && !below(name, "engine/enginetest", "engine/host", "engine/lower") && name != "engine"
+	return below(name, "internal/engine/cuda", "internal/engine/gorgonia", "internal/engine/onednn", "internal/engine/xla")
 }
 
 func isOurs(t *testing.T, name string) bool {

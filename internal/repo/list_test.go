@@ -25,7 +25,7 @@ const module = "github.com/metrixml/metrix"
 const root = "../.."
 
 // pkg is what go list knows of a package. Names of our own packages are relative to the module:
-// "engine/gorgonia".
+// "internal/engine/gorgonia".
 type pkg struct {
 	name      string
 	isCommand bool

@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 

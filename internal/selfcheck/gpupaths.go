@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/gpumemory"
 	"github.com/metrixml/metrix/internal/message/event"
 )
 

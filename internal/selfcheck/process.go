@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/metrixml/metrix/internal/engine/nccl"
 	"github.com/metrixml/metrix/internal/machine/crash"
-	"github.com/metrixml/metrix/internal/nccl"
 )
 
 // metrix runs the program and returns its standard output. Once kill, if it is not nil, reports true, the program's workers get SIGKILL.

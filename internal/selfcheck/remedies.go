@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/engine/nccl"
+	"github.com/metrixml/metrix/internal/engine/xlaflags"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/nccl"
-	"github.com/metrixml/metrix/internal/xlaflags"
 )
 
 // remedy is a variable that avoids a known kind of fault.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
 	"github.com/metrixml/metrix/internal/engines"
-	"github.com/metrixml/metrix/internal/gpudriver"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/recipe"
 )

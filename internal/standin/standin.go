@@ -20,7 +20,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/fabric/gpulink"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
 )
 
 // EnvPackages names the variable with the folder of the plugin and the compiler of deploy/gpu-packages.txt.

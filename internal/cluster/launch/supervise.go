@@ -13,8 +13,8 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/engine/nccl"
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/nccl"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 

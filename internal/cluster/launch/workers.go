@@ -13,10 +13,10 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/engine/nccl"
 	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
-	"github.com/metrixml/metrix/internal/nccl"
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 

@@ -3,8 +3,8 @@ package workerprocess
 import (
 	"time"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
 )
 
 const (

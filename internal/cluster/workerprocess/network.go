@@ -14,9 +14,9 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/engine/nccl"
 	"github.com/metrixml/metrix/internal/machine/netdevice"
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/nccl"
 )
 
 // ownAddress is the address of --address, or the zero address without that flag.

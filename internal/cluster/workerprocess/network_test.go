@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/nccl"
+	"github.com/metrixml/metrix/internal/engine/nccl"
 )
 
 func TestAStatedAddressReachesNCCL(t *testing.T) {

@@ -3,8 +3,8 @@ package dryrun
 import (
 	"strings"
 
+	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/message/usertext"
-	"github.com/metrixml/metrix/internal/mixpool"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math/bits"
 
-	"github.com/metrixml/metrix/internal/gpumemory"
-	"github.com/metrixml/metrix/internal/mixpool"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"

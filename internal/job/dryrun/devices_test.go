@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/recipe"
 )
 

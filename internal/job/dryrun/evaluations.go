@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/throughput"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/recipe"

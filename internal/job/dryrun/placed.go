@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/throughput"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"

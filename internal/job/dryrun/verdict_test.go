@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 )
 
 func TestTheVerdictOnCPUs(t *testing.T) {

@@ -1,7 +1,7 @@
 package dryrun
 
 import (
-	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
 )
 
 // Each of four GPUs has one small shard of a large model, so the update takes the most memory. Cards grow in steps of 128 MiB.

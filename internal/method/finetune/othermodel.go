@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/model"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/networks/hub"
 	"github.com/metrixml/metrix/internal/networks/pretrained"

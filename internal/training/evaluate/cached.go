@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )

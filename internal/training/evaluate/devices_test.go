@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/gorgonia"
-	"github.com/metrixml/metrix/internal/multidevice"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"

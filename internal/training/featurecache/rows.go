@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/model"

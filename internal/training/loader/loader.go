@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/run"

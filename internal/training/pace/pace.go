@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/metrixml/metrix/engine"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/retrieval"
 )

@@ -18,8 +18,8 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/retrieval"

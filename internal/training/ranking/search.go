@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/retrieval"
 )

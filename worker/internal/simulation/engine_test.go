@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/metrixml/metrix/engine"
-	"github.com/metrixml/metrix/engine/host"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/model"
 )
 

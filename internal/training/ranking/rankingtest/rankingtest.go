@@ -5,7 +5,7 @@ import (
 	"context"
 	"math"
 
-	"github.com/metrixml/metrix/internal/gpurank"
+	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/retrieval"

@@ -1,0 +1,183 @@
+//go:build gpu
+
+package cuda
+
+import (
+	_ "embed"
+	"fmt"
+	"reflect"
+	"runtime"
+	"sync"
+	"unsafe"
+
+	"github.com/ebitengine/purego"
+	"gorgonia.org/cu"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/cuda/probe"
+)
+
+//go:embed kernels/kernels.ptx
+var ptx string
+
+// device is a card and what every replica on it shares: the driver's context, the stream, kernels and the
+// handle of cuDNN. Calls are made by whoever has entered, one at a time.
+type device struct {
+	mu        sync.Mutex
+	card      cu.Device
+	context   cu.CUContext
+	name      string // as the user knows it
+	model     string // as NVIDIA calls it
+	version   string // of CUDA, that the driver serves
+	stream    cu.Stream
+	module    cu.Module
+	functions map[string]uintptr
+	launch    uintptr // cuLaunchKernel: gorgonia.org/cu's copies but eight bytes of each parameter
+	dnn       *dnn
+	scratch   scratch
+	closed    bool
+}
+
+// enter makes the card's context that of the calling goroutine's thread and keeps others out, until
+// leave.
+func (d *device) enter() error {
+	d.mu.Lock()
+	runtime.LockOSThread()
+	if err := d.check(cu.SetCurrentContext(d.context), "entering the context"); err != nil {
+		d.leave()
+		return err
+	}
+	return nil
+}
+
+func (d *device) leave() {
+	runtime.UnlockOSThread()
+	d.mu.Unlock()
+}
+
+// check turns an error of gorgonia.org/cu into an Error.
+func (d *device) check(err error, operation string, args ...any) error {
+	if err == nil {
+		return nil
+	}
+	return translate(resultOf(err), fmt.Sprintf(operation, args...), d.name)
+}
+
+// resultOf is the driver's number of an error; gorgonia.org/cu keeps its type to itself.
+func resultOf(err error) int {
+	if v := reflect.ValueOf(err); v.CanInt() {
+		return int(v.Int())
+	}
+	return -1
+}
+
+// call calls a function of C. Pointers among args stay alive until it returns, and no longer.
+//
+//go:uintptrescapes
+func call(function uintptr, args ...uintptr) uintptr {
+	r, _, _ := purego.SyscallN(function, args...)
+	return r
+}
+
+// handle is the driver's own name of a stream.
+func handle(s cu.Stream) uintptr { return uintptr(unsafe.Pointer(s.C())) }
+
+// openDevice takes hold of a card.
+func openDevice(precision engine.Precision, number int, m *probe.Machine) (*device, error) {
+	d := &device{launch: m.Driver.Function("cuLaunchKernel"), functions: map[string]uintptr{}, version: m.CUDA}
+	if err := d.identify(number, m.Devices); err != nil {
+		return nil, err
+	}
+	var err error
+	if d.context, err = d.card.RetainPrimaryCtx(); err != nil {
+		return nil, d.check(err, "taking hold of it")
+	}
+	if err := d.enter(); err != nil {
+		return nil, err
+	}
+	err = d.equip(precision, m)
+	d.leave()
+	if err != nil {
+		d.close()
+		return nil, err
+	}
+	return d, nil
+}
+
+// identify finds the card and refuses those that cannot run the kernels.
+func (d *device) identify(number int, all []probe.Device) (err error) {
+	if number < 0 || number >= len(all) {
+		return &Error{Unavailable, fmt.Sprintf("there is no GPU %d among the %d that this process sees: choose another, or look at CUDA_VISIBLE_DEVICES", number, len(all))}
+	}
+	d.model = all[number].Name
+	d.name = fmt.Sprintf("GPU %d (%s)", number, d.model)
+	if d.card, err = cu.GetDevice(number); err != nil {
+		return d.check(err, "finding it")
+	}
+	major, err := d.card.Attribute(cu.ComputeCapabilityMajor)
+	if err != nil {
+		return d.check(err, "asking for its compute capability")
+	}
+	const ampere = 8
+	if major < ampere {
+		return translate(resultNoBinary, "", d.name)
+	}
+	return nil
+}
+
+// equip makes the stream, loads the kernels and opens cuDNN.
+func (d *device) equip(precision engine.Precision, m *probe.Machine) (err error) {
+	if d.stream, err = cu.MakeStream(cu.NonBlocking); err != nil {
+		return d.check(err, "making a stream")
+	}
+	if d.module, err = cu.LoadData(ptx); err != nil {
+		return d.check(err, "loading the kernels")
+	}
+	d.dnn, err = openDNN(d, precision, m.CuDNN)
+	return err
+}
+
+// close lets go of the card. Replicas must be closed by then.
+func (d *device) close() {
+	if d.closed || d.enter() != nil {
+		return
+	}
+	d.closed = true
+	d.dnn.close()
+	if d.module != (cu.Module{}) {
+		_ = d.module.Unload() // a lost card answers nothing, and there is nothing more to do
+	}
+	if d.stream != cu.NoStream {
+		_ = d.stream.Destroy()
+	}
+	d.leave()
+	_ = d.card.ReleasePrimaryCtx()
+}
+
+// alloc takes memory of the card.
+func (d *device) alloc(bytes int64) (uintptr, error) {
+	p, err := cu.MemAlloc(bytes)
+	if err == nil {
+		return uintptr(p), nil
+	}
+	free, total, _ := cu.MemInfo()
+	return 0, d.check(err, "asking for %s, with %s of %s free", size(bytes), size(free), size(total))
+}
+
+func (d *device) free(address uintptr) error {
+	return d.check(cu.MemFree(cu.DevicePtr(address)), "giving memory back")
+}
+
+// function returns the handle of a kernel.
+func (d *device) function(name string) (uintptr, error) {
+	if f, ok := d.functions[name]; ok {
+		return f, nil
+	}
+	fn, err := d.module.Function(name)
+	if err != nil {
+		return 0, d.check(err, "finding the kernel %s", name)
+	}
+	f := *(*uintptr)(unsafe.Pointer(&fn)) // a cu.Function is the driver's handle and nothing else
+	d.functions[name] = f
+	return f, nil
+}

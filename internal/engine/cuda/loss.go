@@ -1,0 +1,29 @@
+//go:build gpu
+
+package cuda
+
+import (
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+)
+
+// Compare implements engine.Replica with the loss of the host, which needs the proxies as they are now.
+func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
+	b := r.blocks
+	c.Batch.Proxies = b.Proxies.Of(b.Weights)
+	if r.ahead && b.Proxies.Len() > 0 {
+		if err := r.bringProxies(); err != nil {
+			return nil, err
+		}
+	}
+	return host.Compare(b, r.training, c, nil)
+}
+
+func (r *replica) bringProxies() error {
+	if err := r.device.enter(); err != nil {
+		return err
+	}
+	defer r.device.leave()
+	p := r.blocks.Proxies
+	return r.device.bring(bytesOf(p.Of(r.blocks.Weights)), r.fixed[ofParams].Address+4*uintptr(p.Lo))
+}

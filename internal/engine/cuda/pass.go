@@ -1,0 +1,249 @@
+//go:build gpu
+
+package cuda
+
+import (
+	"errors"
+	"fmt"
+
+	"gorgonia.org/cu"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/engine/lower"
+	"github.com/metrixml/metrix/model"
+)
+
+// tape is one forward through one or both stages.
+type tape struct {
+	*replica
+	n      int
+	mode   engine.Mode
+	stages [2]passed // by model.Stage
+	out    [2][]float32
+}
+
+// passed is what a backward through a stage needs; program is nil where there is nothing.
+type passed struct {
+	program *program
+	memory  lower.Piece
+}
+
+// Embeddings implements engine.Tape.
+func (t *tape) Embeddings() []float32 { return t.out[model.Head] }
+
+// Maps implements engine.Tape.
+func (t *tape) Maps() []float32 { return t.out[model.Trunk] }
+
+// Release implements engine.Tape.
+func (t *tape) Release() {
+	for i := range t.stages {
+		t.release(model.Stage(i))
+	}
+}
+
+func (t *tape) release(s model.Stage) {
+	t.memory.Put(t.stages[s].memory)
+	t.stages[s] = passed{}
+}
+
+// NormalizesImages reports whether an evaluation should give Forward its images as bytes.
+func (r *replica) NormalizesImages() bool { return r.network.Input.H == r.network.Input.W }
+
+// Forward implements engine.Replica.
+func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
+	stages := opt.Stages.List()
+	if r.closed {
+		return nil, errClosed
+	}
+	if opt.Pooled {
+		return nil, errors.New("cuda: feature mixup with all negatives is not implemented; use the engine xla, or set mix.hardest to 1 or more")
+	}
+	if err := x.Check(n, r.network.StageInput(stages[0])); err != nil {
+		return nil, fmt.Errorf("cuda: forward: %w", err)
+	}
+	if err := r.device.enter(); err != nil {
+		return nil, err
+	}
+	defer r.device.leave()
+	t := &tape{replica: r, n: n, mode: opt.Mode}
+	if err := t.forward(x, stages, opt); err != nil {
+		t.Release()
+		_ = r.memory.Drain() // for a call with fewer rows; the first error is told
+		return nil, fmt.Errorf("cuda: forward, %d rows: %w", n, err)
+	}
+	return t, nil
+}
+
+var errClosed = errors.New("cuda: the replica is closed")
+
+// forward runs stages one after the other, each on what the one before gives.
+func (t *tape) forward(x engine.Input, stages []model.Stage, opt engine.Forward) error {
+	if err := t.take(); err != nil {
+		return err
+	}
+	if err := t.pack(); err != nil {
+		return err
+	}
+	counts := opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat
+	if counts {
+		if err := t.device.zero(t.fixed[ofStatistics].Address, 4*int64(len(t.blocks.Buffers))); err != nil {
+			return err
+		}
+	}
+	runs := make([]*run, len(stages))
+	for i, s := range stages {
+		k := key{stage: s, mode: opt.In(s), n: t.n}
+		if i == 0 && x.Floats == nil {
+			k.pixels = pixels{x.Mean, x.Deviation}
+		}
+		var err error
+		if runs[i], err = t.ready(k); err != nil {
+			return err
+		}
+		defer runs[i].end()
+		if i > 0 {
+			err = runs[i].follow(runs[i-1])
+		} else {
+			err = runs[i].input(x)
+		}
+		if err == nil {
+			err = runs[i].do()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for i, s := range stages {
+		if s == model.Head || opt.Maps {
+			t.out[s] = make([]float32, t.n*t.network.StageOutput(s).Size())
+			if err := runs[i].output(t.out[s]); err != nil {
+				return err
+			}
+		}
+	}
+	if !counts {
+		return nil
+	}
+	statistics := t.blocks.Statistics.Of(t.blocks.Sums)
+	if err := t.device.bring(bytesOf(statistics), t.fixed[ofStatistics].Address); err != nil {
+		return err
+	}
+	return host.CountForward(t.blocks, t.training)
+}
+
+// ready makes the run of a program's forward, with its memory on the tape.
+func (t *tape) ready(k key) (*run, error) {
+	p, err := t.programs.Get(k, func() (*program, error) { return newProgram(t.layout, k) })
+	if err != nil {
+		return nil, err
+	}
+	t.stages[k.stage].program = p
+	if p.tape > 0 {
+		if t.stages[k.stage].memory, err = t.memory.Get(p.tape); err != nil {
+			return nil, err
+		}
+	}
+	return t.run(p.forward, t.stages[k.stage].memory)
+}
+
+// input gives the run the caller's rows.
+func (r *run) input(x engine.Input) error {
+	in := r.address(at(r.half.in))
+	if x.Floats != nil {
+		return r.device.send(in, bytesOf(x.Floats))
+	}
+	if err := r.device.send(in, x.Pixels); err != nil {
+		return err
+	}
+	return r.device.send(r.address(at(r.half.mirrored)), bytesOf(x.Mirrored))
+}
+
+// follow gives the run what another has given out.
+func (r *run) follow(before *run) error {
+	to, from := cu.DevicePtr(r.address(at(r.half.in))), cu.DevicePtr(before.address(at(before.half.out)))
+	return r.device.check(cu.MemcpyDtoDAsync(to, from, r.half.in.Bytes, r.device.stream), "handing rows on")
+}
+
+// output brings the result home.
+func (r *run) output(dst []float32) error {
+	return r.device.bring(bytesOf(dst), r.address(at(r.half.out)))
+}
+
+// Backward implements engine.Replica.
+func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
+	t, ok := x.(*tape)
+	if !ok || t.replica != r {
+		return nil, fmt.Errorf("cuda: backward: the tape is not of this replica")
+	}
+	stages := opt.Stages.List()
+	last := stages[len(stages)-1]
+	for _, s := range stages {
+		switch {
+		case r.closed:
+			return nil, errClosed
+		case t.stages[s].program == nil:
+			return nil, fmt.Errorf("cuda: backward: the tape holds nothing of the %v: it has been released, or gone backward already", s)
+		case t.mode == engine.Eval:
+			return nil, fmt.Errorf("cuda: backward: a tape of an Eval forward cannot go backward: use Frozen")
+		}
+	}
+	if want := t.n * r.network.StageOutput(last).Size(); len(dOut) != want {
+		return nil, fmt.Errorf("cuda: backward of the %v: the gradient has %d floats, the output %d", last, len(dOut), want)
+	}
+	if err := r.device.enter(); err != nil {
+		return nil, err
+	}
+	defer r.device.leave()
+	dMaps, err := t.backward(stages, dOut, opt)
+	if err != nil {
+		_ = r.memory.Drain()
+		return nil, fmt.Errorf("cuda: backward: %w", err)
+	}
+	return dMaps, nil
+}
+
+// backward goes through stages, the last one first, and releases them.
+func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backward) ([]float32, error) {
+	var last *run
+	for i := len(stages) - 1; i >= 0; i-- {
+		s := stages[i]
+		defer t.release(s)
+		h := t.stages[s].program.back()
+		r, err := t.run(h, t.stages[s].memory)
+		if err != nil {
+			return nil, err
+		}
+		defer r.end()
+		if last == nil {
+			err = r.input(engine.Input{Floats: dOut})
+		} else {
+			err = r.follow(last)
+		}
+		if err == nil {
+			err = r.do()
+		}
+		if err == nil && opt.Whole {
+			err = t.sum(s)
+		}
+		if err != nil {
+			return nil, err
+		}
+		last = r
+	}
+	if err := t.device.wait(); err != nil {
+		return nil, err
+	}
+	if lo, hi := t.network.StageRange(model.Trunk); opt.Ready != nil && lo < hi {
+		opt.Ready(lo, hi)
+	}
+	if opt.Stages != engine.HeadOnly || t.stages[model.Trunk].program != nil && t.Maps() == nil {
+		return nil, nil
+	}
+	if size := t.n * t.network.Features.Size(); cap(t.dMaps) < size {
+		t.dMaps = make([]float32, size)
+	} else {
+		t.dMaps = t.dMaps[:size]
+	}
+	return t.dMaps, last.output(t.dMaps)
+}

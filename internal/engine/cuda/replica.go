@@ -1,0 +1,154 @@
+//go:build gpu
+
+package cuda
+
+import (
+	"gorgonia.org/cu"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/engine/lower"
+	"github.com/metrixml/metrix/model"
+)
+
+// replica is a network on a card with its weights, statistics, gradients and optimizer.
+type replica struct {
+	device   *device
+	network  *model.Network
+	blocks   *engine.Blocks
+	training *engine.Training // nil for a replica that only embeds
+
+	layout   *layout
+	memory   *lower.Pool         // of the card
+	fixed    [spaces]lower.Piece // what there is once: parameters and so on
+	programs *lower.Cache[key, *program]
+	moves    bool // the card updates the weights
+
+	seen    uint64 // Blocks.Version that the card has, if current is set
+	current bool
+	ahead   bool // the card has newer weights than Blocks
+	packed  bool // what convolutions read has been made of the weights as they are now
+	home    host.DeviceSums
+	dMaps   []float32
+	closed  bool
+}
+
+// pieceUnit is what pieces of the card's memory are multiples of.
+const pieceUnit = 2 << 20
+
+// open makes a replica. The device has been entered.
+func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, err error) {
+	r := &replica{
+		device: d, network: c.Network, blocks: c.Blocks, training: c.Training, moves: host.Moves(c.Training),
+		layout:   newLayout(c.Network, precision),
+		programs: lower.NewCache[key, *program](),
+		memory:   lower.NewPool(pieceUnit, d.alloc, func(x lower.Piece) error { return d.free(x.Address) }),
+	}
+	defer func() {
+		if err != nil {
+			_ = r.memory.Close() // the first error is told
+		}
+	}()
+	for _, s := range []model.Stage{model.Trunk, model.Head} {
+		if _, err := newGraph(r.layout, s, engine.Frozen); err != nil { // makes every convolution known
+			return nil, err
+		}
+	}
+	return r, r.claim()
+}
+
+// claim takes the memory that lasts as long as the replica.
+func (r *replica) claim() (err error) {
+	b := r.blocks
+	sizes := map[space]int{ofParams: 4 * len(b.Weights), ofBuffers: 4 * len(b.Buffers), ofWeights: int(r.layout.bytes)}
+	if r.training != nil {
+		sizes[ofGrads], sizes[ofSums], sizes[ofStatistics] = 4*len(b.Weights), int(r.overflow())+alignment, 4*len(b.Buffers)
+	}
+	if r.moves {
+		sizes[ofMoments] = 4 * len(b.Optimizer.Block())
+	}
+	for s, bytes := range sizes {
+		if r.fixed[s], err = r.memory.Get(int64(bytes)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// overflow is where the flag lies behind the sums that says that a summand was out of range.
+func (r *replica) overflow() int64 { return aligned(8 * int64(r.blocks.Head.Hi)) }
+
+// take brings what the caller has written to the card. The device has been entered.
+func (r *replica) take() error {
+	b := r.blocks
+	if r.current && r.seen == b.Version {
+		return nil
+	}
+	blocks := map[space][]float32{ofParams: b.Weights, ofBuffers: b.Buffers}
+	if r.moves {
+		blocks[ofMoments] = b.Optimizer.Block()
+	}
+	for s, x := range blocks {
+		if err := r.device.send(r.fixed[s].Address, bytesOf(x)); err != nil {
+			return err
+		}
+	}
+	r.seen, r.current, r.ahead, r.packed = b.Version, true, false, false
+	return nil
+}
+
+// Fetch implements engine.Replica.
+func (r *replica) Fetch() error {
+	b := r.blocks
+	if !r.ahead || r.seen != b.Version {
+		return nil
+	}
+	if err := r.device.enter(); err != nil {
+		return err
+	}
+	defer r.device.leave()
+	if err := r.device.bring(bytesOf(b.Weights), r.fixed[ofParams].Address); err != nil {
+		return err
+	}
+	if err := r.device.bring(bytesOf(host.Moments(b)), r.fixed[ofMoments].Address); err != nil {
+		return err
+	}
+	r.ahead = false
+	return nil
+}
+
+// pack makes what convolutions read of the weights, unless it is there.
+func (r *replica) pack() error {
+	if r.packed {
+		return nil
+	}
+	b := &builder{g: &graph{layout: r.layout}}
+	b.copyWeights()
+	err := r.now(b)
+	r.packed = err == nil
+	return err
+}
+
+// Close implements engine.Replica.
+func (r *replica) Close() error {
+	if r.closed {
+		return nil
+	}
+	r.closed = true
+	if err := r.device.enter(); err != nil {
+		return ignoreLost(err) // a lost card's memory is gone with it
+	}
+	defer r.device.leave()
+	if err := ignoreLost(r.device.check(cu.Synchronize(), "closing a replica")); err != nil {
+		return err
+	}
+	return ignoreLost(r.memory.Close())
+}
+
+// ignoreLost drops the error of a lost card.
+func ignoreLost(err error) error {
+	if FailureOf(err) == Lost {
+		return nil
+	}
+	return err
+}

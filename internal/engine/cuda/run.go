@@ -1,0 +1,184 @@
+//go:build gpu
+
+package cuda
+
+import (
+	"unsafe"
+
+	"gorgonia.org/cu"
+
+	"github.com/metrixml/metrix/internal/engine/lower"
+)
+
+// run is one execution of commands.
+type run struct {
+	*replica
+	half *half
+	slab lower.Piece
+	base [spaces]uintptr
+}
+
+// run readies commands: every convolution has its algorithm, workspace and slab are large enough.
+func (r *replica) run(h *half, tape lower.Piece) (*run, error) {
+	if err := r.prepare(h); err != nil {
+		return nil, err
+	}
+	x := &run{replica: r, half: h}
+	if h.slab > 0 {
+		var err error
+		if x.slab, err = r.memory.Get(h.slab); err != nil {
+			return nil, err
+		}
+	}
+	for s, piece := range r.fixed {
+		x.base[s] = piece.Address
+	}
+	x.base[onTape], x.base[onSlab] = tape.Address, x.slab.Address
+	return x, nil
+}
+
+// prepare chooses algorithms and makes the workspace large enough.
+func (r *replica) prepare(h *half) error {
+	if h.prepared {
+		return nil
+	}
+	var most int64
+	for i := range h.commands {
+		c := h.commands[i].conv
+		if c == nil {
+			continue
+		}
+		p, err := r.device.dnn.plan(c)
+		if err != nil {
+			return err
+		}
+		most = max(most, p.workspace[c.direction])
+	}
+	if most > r.fixed[ofWork].Bytes {
+		r.memory.Put(r.fixed[ofWork])
+		var err error
+		if r.fixed[ofWork], err = r.memory.Get(most); err != nil {
+			return err
+		}
+	}
+	h.prepared = true
+	return nil
+}
+
+func (r *run) end() { r.memory.Put(r.slab) }
+
+// now runs commands that are no part of a program and need no buffers.
+func (r *replica) now(b *builder) error {
+	x, err := r.run(&half{commands: b.commands}, lower.Piece{})
+	if err != nil {
+		return err
+	}
+	return x.do()
+}
+
+// address resolves a place.
+func (r *run) address(p place) uintptr {
+	switch {
+	case p.space == nowhere:
+		return 0
+	case p.buf != nil:
+		return r.base[p.space] + uintptr(p.buf.At)
+	}
+	return r.base[p.space] + uintptr(p.at)
+}
+
+// do runs the commands.
+func (r *run) do() (err error) {
+	for _, c := range r.half.commands {
+		if c.conv != nil {
+			err = r.convolve(c.conv)
+		} else {
+			err = r.launch(c.launch)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) convolve(c *convolve) error {
+	n := r.device.dnn
+	p, err := n.plan(c)
+	if err != nil {
+		return err
+	}
+	return p.run(n, c, r.address(c.x), r.address(c.w), r.address(c.y), r.base[ofWork])
+}
+
+// scratch is where a kernel's arguments lie while it is launched; the driver copies them.
+type scratch struct {
+	words   [128]uint64
+	pointer [32]uintptr
+}
+
+// launch starts a kernel.
+func (r *run) launch(l *launch) error {
+	d := r.device
+	f, err := d.function(l.kernel)
+	if err != nil {
+		return err
+	}
+	s, used := &d.scratch, 0
+	for i, a := range l.args {
+		word := unsafe.Pointer(&s.words[used])
+		s.pointer[i] = uintptr(word)
+		if a.value == nil {
+			s.words[used] = uint64(r.address(a.place))
+			used++
+			continue
+		}
+		words := (len(a.value) + 7) / 8
+		copy(unsafe.Slice((*byte)(word), 8*words), a.value)
+		used += words
+	}
+	g, b := l.geometry.Grid, l.geometry.Block
+	result := call(d.launch, f, uintptr(g[0]), uintptr(g[1]), uintptr(g[2]), uintptr(b[0]), uintptr(b[1]), uintptr(b[2]),
+		0, handle(d.stream), uintptr(unsafe.Pointer(&s.pointer)), 0)
+	if r := int(int32(result)); r != 0 {
+		return translate(r, "starting "+l.kernel, d.name)
+	}
+	return nil
+}
+
+// bytesOf is a slice's memory.
+func bytesOf[T float32 | int64 | int32 | bool](x []T) []byte {
+	var t T
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(t)))
+}
+
+// send copies x to an address of the card, in the order of the stream. The driver has read x when this returns,
+// since it is no pinned memory.
+func (d *device) send(to uintptr, x []byte) error {
+	if len(x) == 0 {
+		return nil
+	}
+	return d.check(cu.MemcpyHtoDAsync(cu.DevicePtr(to), unsafe.Pointer(&x[0]), int64(len(x)), d.stream), "sending to the card")
+}
+
+// bring copies from the card, once everything has been computed.
+func (d *device) bring(x []byte, from uintptr) error {
+	if len(x) == 0 {
+		return nil
+	}
+	if err := d.wait(); err != nil {
+		return err
+	}
+	return d.check(cu.MemcpyDtoH(unsafe.Pointer(&x[0]), cu.DevicePtr(from), int64(len(x))), "bringing from the card")
+}
+
+// wait waits until everything has been computed.
+func (d *device) wait() error { return d.check(d.stream.Synchronize(), "computing") }
+
+// zero clears memory of the card in the order of the stream.
+func (d *device) zero(address uintptr, bytes int64) error {
+	if bytes == 0 {
+		return nil
+	}
+	return d.check(cu.MemsetD8Async(cu.DevicePtr(address), 0, bytes, d.stream), "clearing memory")
+}

@@ -1,0 +1,122 @@
+//go:build gpu
+
+package cuda
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/cuda/kernels"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/model"
+)
+
+// Begin implements engine.Replica.
+func (r *replica) Begin(int) error {
+	if r.closed {
+		return errClosed
+	}
+	r.home.Begin(r.blocks)
+	if err := r.device.enter(); err != nil {
+		return err
+	}
+	defer r.device.leave()
+	for _, s := range []space{ofGrads, ofSums} {
+		if err := r.device.zero(r.fixed[s].Address, r.fixed[s].Bytes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sum adds the gradients of a stage to the sums and makes room for those of the next shard.
+func (r *replica) sum(s model.Stage) error {
+	lo, hi := r.network.StageRange(s)
+	n, gradients, limit := int64(hi-lo), place{space: ofGrads, at: 4 * int64(lo)}, float32(exact.Max(r.training.Shards))
+	b := &builder{}
+	if r.training.Short {
+		b.call("exact_round", kernels.Blocks((hi-lo+exact.Block-1)/exact.Block), gradients, n)
+	}
+	b.call("exact_add", kernels.Each(n), place{space: ofSums, at: 8 * int64(lo)}, gradients, int32(math.Float32bits(limit)),
+		place{space: ofSums, at: r.overflow()}, n)
+	if err := r.now(b); err != nil {
+		return err
+	}
+	return r.device.zero(r.fixed[ofGrads].Address+uintptr(gradients.at), 4*n)
+}
+
+// checkRange asks the card whether a summand has been too large.
+func (r *replica) checkRange() error {
+	flag := make([]int32, 1)
+	if err := r.device.bring(bytesOf(flag), r.fixed[ofSums].Address+uintptr(r.overflow())); err != nil {
+		return err
+	}
+	if flag[0] != 0 {
+		return exact.ErrRange
+	}
+	return nil
+}
+
+// Reduce implements engine.Replica.
+func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
+	return r.home.Reduce(r.blocks, r.training, part, sum, r.bringSums)
+}
+
+func (r *replica) bringSums(s model.Stage, dst []int64) error {
+	if err := r.device.enter(); err != nil {
+		return err
+	}
+	defer r.device.leave()
+	lo, _ := r.network.StageRange(s)
+	if err := r.device.bring(bytesOf(dst), r.fixed[ofSums].Address+8*uintptr(lo)); err != nil {
+		return err
+	}
+	return r.checkRange()
+}
+
+// Update implements engine.Replica.
+func (r *replica) Update(lr float64, headOnly bool) error {
+	b, t := r.blocks, r.training
+	if r.closed {
+		return errClosed
+	}
+	if !r.moves {
+		return host.Update(b, t, lr, headOnly)
+	}
+	active := host.Active(b, headOnly)
+	if err := host.ClipNorm(b, t, active); err != nil {
+		return err
+	}
+	if err := r.device.enter(); err != nil {
+		return err
+	}
+	defer r.device.leave()
+	if err := r.take(); err != nil {
+		return err
+	}
+	reduced := active // gradients that the host has
+	if r.home.Alone {
+		reduced.Lo = b.Proxies.Lo
+	}
+	if err := r.device.send(r.fixed[ofGrads].Address+4*uintptr(reduced.Lo), bytesOf(reduced.Of(b.Sums))); err != nil {
+		return err
+	}
+	c := &builder{}
+	if r.home.Alone {
+		if err := r.checkRange(); err != nil {
+			return err
+		}
+		c.settle(engine.Part{Lo: active.Lo, Hi: b.Head.Hi}, float32(t.ClipValue))
+	}
+	if err := c.move(t, b, lr, active); err != nil {
+		return err
+	}
+	if err := r.now(c); err != nil {
+		return fmt.Errorf("cuda: updating: %w", err)
+	}
+	r.ahead, r.packed = true, false
+	host.TakeTrained(b, headOnly)
+	return r.device.send(r.fixed[ofBuffers].Address, bytesOf(b.Buffers))
+}

@@ -1,0 +1,194 @@
+package gorgonia
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/model"
+	"gonum.org/v1/gonum/blas"
+	gg "gorgonia.org/gorgonia"
+)
+
+// gemm is the one routine of a BLAS that this package's kernels need.
+type gemm interface {
+	Sgemm(ta, tb blas.Transpose, m, n, k int, alpha float32, a []float32, lda int, b []float32, ldb int, beta float32, c []float32, ldc int)
+}
+
+// library opens networks on Gorgonia.
+type library struct {
+	blas   BLAS
+	custom map[string]Builder
+}
+
+// New makes an engine.
+func New() engine.Engine { return newLibrary() }
+
+func newLibrary() *library {
+	l := &library{blas: FindBLAS(), custom: map[string]Builder{}}
+	for _, b := range added.All() {
+		l.custom[b.name] = b.build
+	}
+	return l
+}
+
+// Name implements engine.Engine.
+func (l *library) Name() string { return "gorgonia" }
+
+// Description implements engine.Engine.
+func (l *library) Description() string {
+	return "gorgonia: portable CPU engine in Go, matrix products by " + l.blas.String()
+}
+
+// Open implements engine.Engine.
+func (l *library) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, l.open) }
+
+func (l *library) open(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
+	if err := errors.Join(l.known(m.Trunk), l.known(m.Head)); err != nil {
+		return nil, fmt.Errorf("gorgonia: opening %s: %w", m.Name, err)
+	}
+	threads = max(1, threads)
+	return &network{
+		model: m, mem: mem, threads: threads, blas: l.blas, custom: l.custom,
+		scratches: make([][]float32, threads), idle: map[key][]*program{},
+	}, nil
+}
+
+// known refuses external layers whose computation nobody has registered.
+func (l *library) known(layers []model.Layer) error {
+	for _, layer := range layers {
+		switch layer := layer.(type) {
+		case *model.Residual:
+			if err := errors.Join(l.known(layer.Main), l.known(layer.Shortcut)); err != nil {
+				return err
+			}
+		case *model.External:
+			if l.custom[layer.Name] == nil {
+				return fmt.Errorf("layer %s is external: say what it computes with gorgonia.Register(%q, ...)", layer.Name, layer.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// network is an opened network: its programs and the memory they share.
+type network struct {
+	model   *model.Network
+	mem     *host.Memory
+	threads int
+	blas    gemm
+	custom  map[string]Builder
+
+	arena     arena
+	scratches [][]float32 // one for each worker of parallel
+	idle      map[key][]*program
+}
+
+// maxKeys bounds the programs kept: a run needs two stages in two modes, with two numbers of rows
+// each because the last rows of an evaluation are fewer. Whoever needs more has them built again.
+const maxKeys = 12
+
+// scratch returns n floats of a worker's own; only one kernel runs at a time.
+func (net *network) scratch(worker, n int) []float32 {
+	if cap(net.scratches[worker]) < n {
+		net.scratches[worker] = make([]float32, n)
+	}
+	return net.scratches[worker][:n]
+}
+
+// param is a parameter's view of the flat block. Kernels read it where it lies.
+func (net *network) param(ref model.Ref) []float32 {
+	return net.model.Params[ref].Slice(net.mem.Params)
+}
+
+func (net *network) buffer(ref model.Ref) []float32 {
+	return net.model.Buffers[ref].Slice(net.mem.Buffers)
+}
+
+func (net *network) bufferSum(ref model.Ref) []float32 {
+	return net.model.Buffers[ref].Slice(net.mem.BufferSums)
+}
+
+// Forward implements host.Net.
+func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n int) (host.Tape, error) {
+	p, err := net.acquire(key{stage, mode, n})
+	if err != nil {
+		return nil, err
+	}
+	t := &tape{p: p}
+	p.keep = slices.Clone(net.mem.Keep)
+	if mode != engine.Eval { // x is the caller's again after this call
+		t.x = net.arena.get(len(x))
+		copy(t.x, x)
+		x = t.x
+	}
+	if err := p.forward(x); err != nil {
+		t.Release()
+		return nil, fmt.Errorf("gorgonia: forward of the %v, %d rows: %w", stage, n, err)
+	}
+	return t, nil
+}
+
+// acquire takes an idle program for k, or builds one.
+func (net *network) acquire(k key) (*program, error) {
+	if list := net.idle[k]; len(list) > 0 {
+		net.idle[k] = list[:len(list)-1]
+		return list[len(list)-1], nil
+	}
+	net.arena.trim()
+	return net.newProgram(k)
+}
+
+// giveBack keeps a program for the next forward of its key.
+func (net *network) giveBack(p *program) {
+	p.reset()
+	if net.idle[p.key] == nil && len(net.idle) == maxKeys {
+		clear(net.idle)
+	}
+	net.idle[p.key] = append(net.idle[p.key], p)
+}
+
+// Backward implements host.Net.
+func (net *network) Backward(t host.Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
+	own := t.(*tape)
+	defer own.Release()
+	dMaps, err := own.p.backward(dOut, ready)
+	if err != nil {
+		return nil, fmt.Errorf("gorgonia: backward of the %v: %w", own.p.stage, err)
+	}
+	return dMaps, nil
+}
+
+// Close implements host.Net: all memory is Go's.
+func (net *network) Close() error { return nil }
+
+// tape is a program that stands between forward and backward.
+type tape struct {
+	p *program
+	x []float32 // copy of the input, from the arena
+}
+
+// Out implements host.Tape.
+func (t *tape) Out() []float32 {
+	if t.p == nil {
+		return nil
+	}
+	return t.p.out
+}
+
+// Release implements host.Tape.
+func (t *tape) Release() {
+	if t.p == nil {
+		return
+	}
+	net := t.p.net
+	net.giveBack(t.p)
+	if t.x != nil {
+		net.arena.put(t.x)
+	}
+	*t = tape{}
+}
+
+var _ gg.Op = (*op)(nil)

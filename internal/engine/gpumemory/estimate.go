@@ -1,0 +1,212 @@
+package gpumemory
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/internal/numeric/classorder"
+	"github.com/metrixml/metrix/model"
+)
+
+// Bytes of a number.
+const (
+	bf16Bytes  = 2
+	floatBytes = 4
+	exactBytes = 8 // of an exact sum
+)
+
+const (
+	// libraryBytes is an allowance for the workspaces of cuBLAS and cuDNN.
+	libraryBytes = 32 << 20
+	// splitBytes is a constant of the allocator, see padding.
+	splitBytes = 128 << 20
+	// pairBytes is what the loss holds for an anchor and a candidate: similarity, label, mask and gradient.
+	pairBytes = 4 * floatBytes
+	// groupBytes is what it holds for an anchor and a group of its negatives: the sums of both parts, with their derivatives.
+	groupBytes = 8 * exactBytes
+	// candidateBytes is what it holds for a number of an embedding or a proxy: normalised, and its gradient as a float and as an exact sum.
+	candidateBytes = 2*floatBytes + exactBytes
+	// EvaluatedRows is how many images a forward pass without a backward pass has, or a multiple.
+	EvaluatedRows = 32
+)
+
+// Run is a training run as one of its GPUs sees it.
+type Run struct {
+	Network        *model.Network // with its frozen weights marked
+	BF16           bool
+	FusedAttention bool
+	Proxies        int // their weights in a step
+	Moments        int // of the optimizer, for each trained weight
+	EMA, ClipNorm  bool
+
+	GPUs        int  // of the worker
+	ThroughHost bool // gradients are summed on the host: there are other workers, or the wire is not exact
+	ByteWire    bool
+	NCCL        bool // needs its room even beside a single GPU
+
+	Batch
+}
+
+// Batch is the images of a step.
+type Batch struct {
+	Rows, Shards                   int // of a shard, and of this GPU
+	Classes, ClassRows, Unlabelled int // of the global batch
+	Remembered                     int // embeddings in the cross-batch memory
+	GroupClasses                   int // see metrix.Form
+
+	MixedImages, MixedMaps int  // for each image, with its hardest negatives
+	MixesAll               bool // the GPU mixes feature maps with all negatives
+	WithinShards           bool // and takes these from the same shard
+
+	Recompute    bool // the GPU holds the activations of one shard at a time
+	ImagesOnHost bool // and also the images of only one
+}
+
+func (b Batch) size() int { return b.Classes*b.ClassRows + b.Unlabelled }
+
+// Term is a named part of an estimate.
+type Term struct {
+	What  string
+	Bytes int64
+}
+
+func total(terms []Term) (bytes int64) {
+	for _, t := range terms {
+		bytes += t.Bytes
+	}
+	return bytes
+}
+
+// Bytes is the sum of Terms.
+func (r Run) Bytes() int64 { return total(r.Terms()) }
+
+// Terms lists what the GPU holds at its peak.
+func (r Run) Terms() []Term {
+	p := r.pass()
+	weights, trained := floatBytes*int64(r.Network.NumParams()+r.Proxies), floatBytes*(p.trained+int64(r.Proxies))
+	moments := int64(r.Moments)
+	terms := []Term{
+		{"weights", weights},
+		{"optimizer", moments * trained},
+		{"EMA", when(r.EMA, trained)},
+		{"padding", padding(weights) + moments*padding(trained) + when(r.EMA, padding(trained))},
+		{"images and feature maps", r.rowBytes()},
+		{"libraries", libraryBytes},
+	}
+	phases := [][]Term{
+		r.passes(p),
+		{{"gradients", r.updateBytes(p)}, {"trained weights without the frozen", when(trained < weights, trained)}},
+		{{"evaluation", r.workspace(p, EvaluatedRows)}},
+	}
+	return append(terms, slices.MaxFunc(phases, func(a, b []Term) int { return cmp.Compare(total(a), total(b)) })...)
+}
+
+// padding is what the allocator adds to a long vector on average. It splits a free chunk only if the rest is as long as the vector,
+// or has splitBytes.
+func padding(bytes int64) int64 { return min(bytes, splitBytes) / 2 }
+
+// BatchBytes is the part of the passes that depends on mixup and loss.
+func (r Run) BatchBytes() int64 { return r.rowBytes() + r.lossBytes() }
+
+// passes is the peak of the forward and backward passes. The first backward pass frees activations while its gradients grow.
+func (r Run) passes(p *pass) []Term {
+	rows := int64(r.Rows)
+	kept := rows * int64(r.Shards*(1+r.MixedImages)) // images whose activations are there at the same time
+	if r.Recompute {
+		kept = rows * int64(max(1, r.MixedImages))
+	}
+	activations, gradients := kept*p.saved, int64(0)
+	if r.Recompute && r.Shards+r.MixedImages > 1 { // a later forward pass finds all gradients of the first
+		gradients = r.gradientBytes(p.tally)
+	}
+	for _, left := range p.after {
+		a := kept*p.saved - rows*(p.saved-left.saved)
+		g := r.gradientBytes(p.tally) - r.gradientBytes(left)
+		if a+g > activations+gradients {
+			activations, gradients = a, g
+		}
+	}
+	return []Term{{"activations", activations}, {"gradients", gradients}, {"workspace", r.workspace(p, rows)}, {"mixup and loss", r.lossBytes()}}
+}
+
+// gradientBytes is what backward passes leave for some layers. The gradients of a single shard stay floats, and so do those of mixed
+// images until the shard is complete.
+func (r Run) gradientBytes(t tally) int64 {
+	return when(r.Shards > 1, exactBytes*t.trained) + when(r.Shards == 1 || r.MixedImages > 0, floatBytes*t.reached)
+}
+
+// updateBytes is the gradients between the backward pass and the end of the update.
+func (r Run) updateBytes(p *pass) int64 {
+	trained, gpus := p.trained+int64(r.Proxies), int64(r.GPUs)
+	own := r.gradientBytes(p.tally) + exactBytes*int64(r.Proxies)
+	floats := floatBytes * trained
+	if !r.ThroughHost {
+		reduced := when(gpus > 1 && r.Shards == 1, exactBytes*trained) // exact sums are reduced in place, but not floats
+		return own + max(reduced, when(r.ClipNorm, floats))
+	}
+	if gpus > 1 { // each keeps its share of the sums, and gets its share of the result
+		own = (exactBytes*trained + floats) / gpus
+	} else if r.Shards == 1 {
+		own = 0
+	}
+	return own + floats + when(r.ByteWire, floats)
+}
+
+// workspace is the temporary memory of a program for so many images: the weights in bf16, the input as floats, and the largest layer.
+func (r Run) workspace(p *pass, rows int64) int64 {
+	return when(r.BF16, bf16Bytes*int64(r.Network.NumParams())) + rows*(floatBytes*int64(r.Network.Input.Size())+p.scratch)
+}
+
+// rowBytes is the images and feature maps that stay on the GPU.
+func (r Run) rowBytes() int64 {
+	const (
+		batches      = 2 // this one and the next
+		ofMixedImage = 3 // both partners and the mix
+		ofMap        = 2 // with its gradient
+		ofMixedMap   = ofMap * ofMixedImage
+	)
+	rows, maps := r.Rows*r.Shards, r.MixedMaps
+	if r.ImagesOnHost {
+		rows = r.Rows
+	}
+	if r.MixesAll {
+		maps = 1
+	}
+	n := r.Network
+	return floatBytes * int64(rows) * int64(n.Input.Size()*(batches+ofMixedImage*r.MixedImages)+n.Features.Size()*(ofMap+ofMixedMap*maps))
+}
+
+// lossBytes is the loss of one shard, with its mixup of all negatives.
+func (r Run) lossBytes() int64 {
+	dim := r.Network.Dim
+	candidates := int64(r.size() + r.Remembered + r.Proxies/dim)
+	bytes := candidates * int64(pairBytes*r.Rows+candidateBytes*dim)
+	bytes += r.groupedBytes()
+	if !r.MixesAll {
+		return bytes
+	}
+	partners := r.size()
+	if r.WithinShards {
+		partners = r.Rows
+	}
+	mixes, _ := mixpool.Workspace(r.Network, r.Rows, partners)
+	return bytes + mixes
+}
+
+// groupedBytes is what groups of negatives add to the loss of one shard. Each group is as long as the largest, and has the anchor's positives.
+func (b Batch) groupedBytes() int64 {
+	groups := classorder.GroupCount(b.Classes, b.GroupClasses)
+	if groups == 1 {
+		return 0
+	}
+	classes := groups * ((b.Classes+groups-1)/groups + 1)
+	return int64(b.Rows) * int64(pairBytes*(classes-b.Classes)*b.ClassRows+groupBytes*groups)
+}
+
+func when(present bool, bytes int64) int64 {
+	if present {
+		return bytes
+	}
+	return 0
+}

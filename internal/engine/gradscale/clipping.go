@@ -1,0 +1,44 @@
+package gradscale
+
+import (
+	"math"
+
+	"github.com/metrixml/metrix/internal/engine"
+)
+
+// The second moment is of gradients that were clipped by their norm, but it scales gradients that are not clipped yet. Without a
+// correction, these would take more than a byte. So engine.Blocks.Clipping keeps a moving average of the clipping's strength. It averages
+// exponents, so that one outlier does not make the steps so coarse that the next gradients round to zero.
+
+// The places in engine.Blocks.Clipping.
+const (
+	clippedBy      = iota // the average of log2(unclipped norm / clipped norm), doubled as for a second moment
+	clippedUpdates        // how many updates it averages, up to clippingWindow
+	// ClippingLen is the length of engine.Blocks.Clipping.
+	ClippingLen
+)
+
+const (
+	clippingWindow = 8  // updates
+	mostClipping   = 60 // of clippedBy; Adam's epsilon hides gradients that are clipped more
+)
+
+// Clipped records that an update has multiplied its gradients by a factor, from 0 to 1.
+func Clipped(b *engine.Blocks, factor float32) {
+	c := b.Clipping
+	if len(c) == 0 {
+		return
+	}
+	squared := float64(factor) * float64(factor)
+	exponent := float32(min(mostClipping, math.Ilogb(math.Sqrt2/squared)))
+	c[clippedUpdates] = min(c[clippedUpdates]+1, clippingWindow)
+	c[clippedBy] += (exponent - c[clippedBy]) / c[clippedUpdates]
+}
+
+// unclipped is the exponent of the factor that turns the second moment into that of unclipped gradients.
+func unclipped(b *engine.Blocks) int {
+	if len(b.Clipping) == 0 {
+		return 0
+	}
+	return int(math.Round(float64(b.Clipping[clippedBy])))
+}

@@ -1,0 +1,129 @@
+// Package gradscale scales gradients so that they travel between workers as one byte each (train.wire: byte).
+//
+// Adam's second moment v is a scale that all workers have, bit for bit, so it costs no message and no state. With S shards, a shard's
+// gradient is about sqrt(v/S) in size. The quantisation step of a weight is a power of two near an eighth of that:
+//
+//	Apply       each shard's gradient becomes the nearest whole number of steps, in units of 2^-9
+//	all-reduce  sums these exactly, mostly as one byte each, and returns the sums as FP8 E4M3, whose resolution is 2^-9
+//	Undo        multiplies the sums by their steps, before clipping and the update
+//
+// Both roundings add about a thousandth to the variance of a gradient. Neither depends on which worker owns which shard.
+//
+// Proxies are never scaled: the gradient of a class in the batch can be any multiple of its earlier ones. They are rounded as
+// with engine.Training.Short, and so is a stage of the network in its first updates.
+package gradscale
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+)
+
+const (
+	// UnitExponent is that of the scaled value of one step: the smallest number of FP8 E4M3.
+	UnitExponent = -9
+	// largest is the largest number of FP8 E4M3.
+	largest = 448
+	// resolution is the step as a share of a shard's gradient.
+	resolution = 1. / 8
+	// warmUpdates is how many gradients make the second moment a usable scale.
+	warmUpdates = 3
+	// belowEps is the smallest step as a share of Adam's epsilon, which hides smaller gradients.
+	belowEps = 1. / 64
+
+	bias = 127 // of the exponent of a float32
+)
+
+// Scale describes the steps of one stage of the network in one training step. The zero value scales nothing. The biased exponent of a
+// weight's step is max((e + Shift) >> 1, Least), where e is that of its second moment.
+type Scale struct {
+	Shift, Least int32
+	Limit        float32 // the most steps of a shard's gradient
+	Range        float32 // larger gradients stay as they are, so that summing them reports exact.ErrRange
+}
+
+// On reports whether gradients are scaled.
+func (s Scale) On() bool { return s.Limit > 0 }
+
+// Of returns the scale of a part of the weights, until the next update. Only a part within the trunk or within the head has one.
+func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
+	stage := b.Head
+	if part.Lo < b.Trunk.Hi {
+		stage = b.Trunk
+	}
+	if !t.Scaled || part.Hi > stage.Hi {
+		return Scale{}
+	}
+	state, updates := b.Optimizer.State(), math.Inf(1)
+	for i, g := range t.Groups {
+		if g.LRScale != 0 && g.Lo < stage.Hi && stage.Lo < g.Hi {
+			updates = min(updates, float64(state[len(state)-1].Data[i]))
+		}
+	}
+	if updates < warmUpdates {
+		return Scale{}
+	}
+	correction := 1 - math.Pow(t.Optimizer.Betas[1], updates)
+	factor := resolution * resolution / float64(t.Shards) / correction // the squared step, as a share of the second moment
+	return Scale{
+		Shift: int32(bias + math.Ilogb(factor*math.Sqrt2) + unclipped(b)),
+		Least: int32(bias + math.Ilogb(max(exact.Unit, t.Optimizer.Eps*belowEps))),
+		Limit: float32(math.Floor(math.Ldexp(min(largest, exact.Max(t.Shards)), -UnitExponent))),
+		Range: float32(exact.Max(t.Shards)),
+	}
+}
+
+// Squares returns the second moments of a part of the weights on the host.
+func Squares(b *engine.Blocks, part engine.Part) []float32 {
+	return part.Of(b.Optimizer.State()[1].Data)
+}
+
+// Apply scales and rounds the gradients of a shard.
+func (s Scale) Apply(gradients, squares []float32, threads int) {
+	inPieces(gradients, squares, threads, s.apply)
+}
+
+// Undo turns scaled sums into gradients, and clamps those to a magnitude of clip unless that is 0.
+func (s Scale) Undo(sums, squares []float32, clip float32, threads int) {
+	clip = cmp.Or(clip, math.MaxFloat32)
+	inPieces(sums, squares, threads, func(x, squares []float32) { s.undo(x, squares, clip) })
+}
+
+func inPieces(x, squares []float32, threads int, do func(x, squares []float32)) {
+	const piece = 1 << 16
+	parallel.For(threads, (len(x)+piece-1)/piece, func(_, i int) {
+		lo, hi := i*piece, min((i+1)*piece, len(x))
+		do(x[lo:hi], squares[lo:hi])
+	})
+}
+
+// exponent is the biased one of a weight's step.
+func (s Scale) exponent(square float32) int32 {
+	return max((int32(math.Float32bits(square)>>23)+s.Shift)>>1, s.Least)
+}
+
+func power(biasedExponent int32) float32 { return math.Float32frombits(uint32(biasedExponent) << 23) }
+
+func (s Scale) applyPlain(x, squares []float32) {
+	for i, v := range x {
+		if math.Abs(float64(v)) <= float64(s.Range) {
+			steps := float32(math.RoundToEven(float64(v * power(2*bias-s.exponent(squares[i])))))
+			x[i] = max(-s.Limit, min(s.Limit, steps)) * power(bias+UnitExponent)
+		}
+	}
+}
+
+func (s Scale) undoPlain(x, squares []float32, clip float32) {
+	for i := range x {
+		x[i] = max(-clip, min(clip, x[i]*power(s.exponent(squares[i])-UnitExponent)))
+	}
+}
+
+// Supported reports whether a replica follows engine.Training.Scaled. One that was written before that field would ignore it.
+func Supported(r engine.Replica) bool {
+	s, ok := r.(interface{ ScalesGradients() bool })
+	return ok && s.ScalesGradients()
+}

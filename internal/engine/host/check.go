@@ -1,0 +1,38 @@
+package host
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/replicacheck"
+	"github.com/metrixml/metrix/model"
+)
+
+// checkOpen refuses the arguments of Open with which a replica would panic.
+func checkOpen(c engine.Config, open func(*model.Network, *Memory, int) (Net, error)) error {
+	if err := replicacheck.Config(c); err != nil {
+		return err
+	}
+	switch {
+	case open == nil:
+		return errors.New("engine: the function that opens a network is nil")
+	case c.Training == nil:
+		return nil
+	}
+	return replicacheck.Training(c.Blocks, c.Training)
+}
+
+// checkPart does the same for Reduce.
+func checkPart(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32) error {
+	if err := replicacheck.Training(b, t); err != nil {
+		return err
+	}
+	switch {
+	case part.Lo < 0 || part.Lo > part.Hi || part.Hi > len(b.Sums):
+		return fmt.Errorf("engine: the part [%d, %d) is not within the %d sums", part.Lo, part.Hi, len(b.Sums))
+	case acc != nil && len(acc) < part.Len(), latest != nil && len(latest) < part.Len():
+		return fmt.Errorf("engine: %d sums of shards and %d summands are too few for a part of %d", len(acc), len(latest), part.Len())
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/losssum"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/replicacheck"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// Share is the share of a shard in the loss. It adds to gradients, which are 0 before.
+type Share func(grad metrix.Gradient, shard int) (engine.Value, error)
+
+// Compare does what engine.Replica says, with share or, if that is nil, with the loss of the host.
+func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Share) ([]engine.Value, error) {
+	if err := replicacheck.Training(b, t); err != nil {
+		return nil, err
+	}
+	if share == nil && t.Loss == nil {
+		return nil, errors.New("engine: Training.Loss is nil")
+	}
+	if share == nil && t.Shards < 1 {
+		return nil, fmt.Errorf("engine: Training.Shards is %d, but a batch has at least one shard", t.Shards)
+	}
+	x := &comparison{Comparison: c, training: t, ctx: cmp.Or(c.Context, context.Background()), share: share, sum: losssum.Of(t.Loss)}
+	grad := metrix.Gradient{Embeddings: make([]float32, len(c.Rows)), Proxies: b.Proxies.Of(b.Sums)}
+	if c.Mixed != nil {
+		grad.Mixed = make([]float32, len(c.Mixed))
+	}
+	clear(grad.Proxies)
+	values := make([]engine.Value, c.Count)
+	for i := range values {
+		shard := c.First + i
+		if _, _, evaluates := t.LossShard(shard); !evaluates && share == nil {
+			continue
+		}
+		err := x.ctx.Err()
+		var p engine.Part
+		if err == nil {
+			values[i], p, err = x.evaluate(grad, shard)
+		}
+		if err == nil {
+			err = errors.Join(x.move(c.Rows, grad.Embeddings, false), x.move(c.Mixed, grad.Mixed, false),
+				x.move(b.ExactOf(b.Proxies)[p.Lo:p.Hi], p.Of(grad.Proxies), t.Short))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
+}
+
+// comparison is a call of Compare in progress.
+type comparison struct {
+	engine.Comparison
+	training *engine.Training
+	ctx      context.Context
+	share    Share
+	sum      *losssum.Sum                                                 // nil unless the loss is supervised
+	prepared func(grad metrix.Gradient, lo, hi int) (metrix.Value, error) // once for all shards
+}
+
+// evaluate adds the gradient of a shard to grad. Outside of the part that it returns, grad.Proxies is unchanged.
+func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, proxies engine.Part, err error) {
+	proxies.Hi = len(grad.Proxies)
+	if x.share != nil {
+		v, err = x.share(grad, shard)
+		return v, proxies, err
+	}
+	shard, shards, _ := x.training.LossShard(shard)
+	if x.sum == nil {
+		v, err = x.training.Loss.Share(grad, x.Batch, x.Mix, shard, shards)
+		return v, proxies, err
+	}
+	loss := x.sum.First
+	if x.prepared == nil {
+		if x.prepared, err = loss.Prepare(x.ctx, x.sum.FirstBatch(x.Batch), x.Mix); err != nil {
+			return v, proxies, err
+		}
+	}
+	anchors := metrix.NumAnchors(loss.Form(), x.Batch)
+	lo, hi := anchors*shard/shards, anchors*(shard+1)/shards
+	if loss.Form().Anchors == metrix.Proxy { // in whole blocks, which are rounded together
+		proxies.Lo = lo * x.Batch.Dim / exact.Block * exact.Block
+		proxies.Hi = min(proxies.Hi, (hi*x.Batch.Dim+exact.Block-1)/exact.Block*exact.Block)
+	}
+	value, err := x.prepared(grad, lo, hi)
+	if err != nil {
+		return v, proxies, err
+	}
+	grad.Proxies = proxies.Of(grad.Proxies)
+	v, err = x.sum.Complete(x.ctx, grad, engine.Value{Clean: value.Clean, Mixed: value.Total - value.Clean}, x.Batch, shard, shards)
+	return v, proxies, err
+}
+
+// move adds a shard's gradient to the exact sums and sets it to 0, piece by piece while that is in the cache.
+func (x *comparison) move(sums []int64, grad []float32, short bool) error {
+	const piece = 128 * exact.Block
+	return parallel.Each(x.ctx, x.training.Threads, (len(grad)+piece-1)/piece, func(i int) error {
+		part := grad[i*piece : min((i+1)*piece, len(grad))]
+		defer clear(part)
+		return add(sums[i*piece:], part, x.training.Shards, short)
+	})
+}

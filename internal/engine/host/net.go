@@ -1,0 +1,52 @@
+// Package host makes an engine.Replica of a network that has only a forward and a backward pass on the host.
+//
+// An engine implements Net, which computes one stage of the network at a time on flat blocks of floats. The replica adds
+// what these engines have in common: the loss (package metrix), the exact sums over shards and the optimizer.
+package host
+
+import (
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// Memory is the storage that a network works on. Params and Grads have model.Network.NumParams floats in
+// canonical order; Buffers and BufferSums have NumBuffers.
+//
+// BufferSums collects, for each batch norm, the batch mean and the unbiased batch variance of every Train
+// forward. Grads and BufferSums are nil where the mode is Eval alone.
+type Memory struct {
+	Params, Grads       []float32
+	Buffers, BufferSums []float32
+	Keep                []float32 // of the Forward in progress, see engine.Forward
+	Maps                bool      // the Forward in progress takes or gives feature maps; if not, stages may agree on less
+	Version             *uint64   // has another value if Params or Buffers have been written to since the last call
+}
+
+// Net is an opened network. It is used from one goroutine at a time.
+type Net interface {
+	// Forward runs one stage over n rows of x. Trunk rows are images, C x H x W floats each; head
+	// rows are features (model.Network.Features). x is only read, and only during the call.
+	//
+	// The replica has checked the arguments of Forward and Backward.
+	Forward(stage model.Stage, mode engine.Mode, x []float32, n int) (Tape, error)
+	// Backward propagates dOut, the gradient with respect to the tape's output, and adds the gradients with
+	// respect to parameters to Memory.Grads. It consumes the tape, which is then released. Params must be as
+	// they were at the forward.
+	//
+	// Of a head's tape it returns the gradient with respect to the feature maps, valid until the next call on
+	// the Net; images have none, so of a trunk's it returns nil.
+	//
+	// ready, if not nil, is called as soon as the range [lo, hi) of Grads has received this backward's whole
+	// contribution, each parameter of the stage exactly once. Frozen ones may be left out. It must not block.
+	Backward(tape Tape, dOut []float32, ready func(lo, hi int)) (dMaps []float32, err error)
+	// Close frees what the network holds. Tapes must not be used afterwards.
+	Close() error
+}
+
+// Tape is one forward's output together with what its backward needs. Several may be alive at once.
+type Tape interface {
+	// Out is the stage's output, n rows. It stays valid until Release or Backward.
+	Out() []float32
+	// Release gives the tape's memory back without a backward. Releasing twice is harmless.
+	Release()
+}

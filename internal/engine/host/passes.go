@@ -1,0 +1,30 @@
+package host
+
+import (
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/model"
+)
+
+// taskValues is the size of one task of an elementwise pass. It is a multiple of blockInts and of exact.Block, so no bit depends on it.
+const taskValues = 1 << 17
+
+// clearAll is the built-in clear on several threads.
+func clearAll[T any](x []T, threads int) {
+	_ = parallel.Ranges(threads, len(x), taskValues, func(lo, hi int) error { // No task fails.
+		clear(x[lo:hi])
+		return nil
+	})
+}
+
+// convert is engine.Input.Write of images in bytes, on several threads.
+func convert(dst []float32, x engine.Input, image model.Shape, threads int) {
+	size := image.Size()
+	_ = parallel.Ranges(threads, len(x.Mirrored), max(taskValues/size, 1), func(lo, hi int) error { // No task fails.
+		some := x
+		some.Pixels = x.Pixels[lo*size : hi*size]
+		some.Mirrored = x.Mirrored[lo:hi]
+		some.Write(dst[lo*size:hi*size], image.W)
+		return nil
+	})
+}

@@ -1,0 +1,262 @@
+package host
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/model"
+)
+
+// Open makes a replica of the network that open prepares on a memory, with up to threads cores.
+func Open(c engine.Config, open func(network *model.Network, mem *Memory, threads int) (Net, error)) (engine.Replica, error) {
+	if err := checkOpen(c, open); err != nil {
+		return nil, err
+	}
+	b := c.Blocks
+	mem := &Memory{Params: b.Params().Of(b.Weights), Buffers: b.Buffers, Version: &b.Version}
+	if c.Training != nil {
+		mem.Grads, mem.BufferSums = b.Params().Of(b.Sums), b.Statistics.Of(b.Sums)
+	}
+	r := &replica{mem: mem, blocks: b, network: c.Network, training: c.Training, threads: c.Threads}
+	r.open = func(n *model.Network) (Net, error) { return open(n, mem, c.Threads) }
+	var err error
+	r.net, err = r.open(c.Network)
+	return r, err
+}
+
+// replica is a network on the host with its loss, sums and optimizer. Blocks.Sums holds the gradients of
+// one shard until they are a whole summand; the latest shard's of the trunk stay there until the workers'
+// sums take their place, so that a worker with one shard needs no integers of the trunk.
+type replica struct {
+	net      Net
+	mem      *Memory
+	network  *model.Network
+	blocks   *engine.Blocks
+	training *engine.Training
+	threads  int
+
+	open    func(*model.Network) (Net, error)
+	pooling *mixpool.Pooling
+	rest    Net // the head after its pooling; opened on first use
+
+	own    int     // shards of this worker
+	trunk  []int64 // exact sums of the trunk's gradients; empty if own is 1
+	whole  [2]bool // by stage: the gradients in Blocks.Sums have been summed
+	pixels []float32
+}
+
+// Begin implements engine.Replica.
+func (r *replica) Begin(own int) error {
+	r.own = own
+	need := 0
+	if own > 1 {
+		need = r.blocks.Trunk.Len()
+	}
+	if len(r.trunk) != need {
+		r.trunk = bulk.Make[int64](need)
+	}
+	clearAll(r.trunk, r.threads)
+	clearAll(r.blocks.Exact, r.threads)
+	r.whole = [2]bool{true, true}
+	return nil
+}
+
+// tape is a forward through one or both stages. A stage that has gone backward, or was left out, is nil.
+type tape struct {
+	of          *replica
+	net         Net
+	mode        engine.Mode
+	trunk, head Tape
+}
+
+// Embeddings implements engine.Tape.
+func (t *tape) Embeddings() []float32 { return t.head.Out() }
+
+// Maps implements engine.Tape.
+func (t *tape) Maps() []float32 { return t.trunk.Out() }
+
+// Release implements engine.Tape.
+func (t *tape) Release() {
+	if t.trunk != nil {
+		t.trunk.Release()
+	}
+	if t.head != nil {
+		t.head.Release()
+	}
+	t.trunk, t.head = nil, nil
+}
+
+// Forward implements engine.Replica.
+func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
+	net, row, err := r.entrance(opt)
+	if err == nil {
+		err = x.Check(n, row)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("forward: %w", err)
+	}
+	t, rows := &tape{of: r, net: net, mode: opt.Mode}, r.floats(x, n)
+	r.mem.Keep, r.mem.Maps = opt.Keep, opt.Maps || opt.Stages == engine.HeadOnly
+	if opt.Stages == engine.Both {
+		if opt.Mode == engine.Train {
+			clear(r.blocks.Statistics.Of(r.blocks.Sums))
+		}
+		if t.trunk, err = net.Forward(model.Trunk, opt.In(model.Trunk), rows, n); err != nil {
+			return nil, err
+		}
+		rows = t.trunk.Out()
+	}
+	if t.head, err = net.Forward(model.Head, opt.Mode, rows, n); err != nil {
+		t.Release()
+		return nil, err
+	}
+	if opt.Still && !opt.Maps && t.trunk != nil {
+		t.trunk.Release()
+		t.trunk = nil
+	}
+	if opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat {
+		err = CountForward(r.blocks, r.training)
+	}
+	return t, err
+}
+
+// entrance returns the network that a forward pass enters, and the shape of its rows.
+func (r *replica) entrance(opt engine.Forward) (_ Net, row model.Shape, err error) {
+	if !opt.Pooled {
+		return r.net, r.network.StageInput(opt.Stages.List()[0]), nil
+	}
+	if r.rest == nil {
+		if r.pooling = mixpool.Of(r.network); r.pooling == nil {
+			return nil, row, errors.New("the head does not take pooled features")
+		}
+		r.rest, err = r.open(r.pooling.Rest)
+	}
+	return r.rest, r.pooling.Rest.Features, err
+}
+
+// floats are the rows of x as a network takes them.
+func (r *replica) floats(x engine.Input, n int) []float32 {
+	if x.Floats != nil {
+		return x.Floats
+	}
+	size := n * r.network.Input.Size()
+	if cap(r.pixels) < size {
+		r.pixels = make([]float32, size)
+	}
+	convert(r.pixels[:size], x, r.network.Input, r.threads)
+	return r.pixels[:size]
+}
+
+// Compare implements engine.Replica.
+func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
+	return Compare(r.blocks, r.training, c, nil)
+}
+
+// Backward implements engine.Replica.
+func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (dMaps []float32, err error) {
+	own, ok := t.(*tape)
+	if !ok || own.of != r || own.mode == engine.Eval {
+		return nil, errors.New("backward: the tape belongs to another replica, or to a forward in the mode Eval")
+	}
+	if opt.Stages != engine.TrunkOnly {
+		if dOut, err = r.backward(own.net, model.Head, &own.head, dOut, nil); err != nil {
+			return nil, err
+		}
+		if err := r.endShard(model.Head, opt); err != nil || opt.Stages == engine.HeadOnly {
+			return dOut, err
+		}
+	}
+	if _, err := r.backward(own.net, model.Trunk, &own.trunk, dOut, opt.Ready); err != nil {
+		return nil, err
+	}
+	return nil, r.endShard(model.Trunk, opt)
+}
+
+// backward takes a tape through its stage and consumes it.
+func (r *replica) backward(net Net, s model.Stage, t *Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
+	if *t == nil {
+		return nil, fmt.Errorf("backward: the tape of the %v has been consumed", s)
+	}
+	if want := len((*t).Out()); len(dOut) != want {
+		return nil, fmt.Errorf("backward: the gradient has %d floats, the output of the %v %d", len(dOut), s, want)
+	}
+	r.beginShard(s)
+	own := *t
+	*t = nil
+	return net.Backward(own, dOut, ready)
+}
+
+// beginShard makes room for the gradients of another shard once those of the one before are summed.
+func (r *replica) beginShard(s model.Stage) {
+	if r.whole[s] {
+		lo, hi := r.network.StageRange(s)
+		clearAll(r.blocks.Sums[lo:hi], r.threads)
+		r.whole[s] = false
+	}
+}
+
+// endShard adds the gradients of a whole shard to the sums, but for those of the trunk that Reduce takes
+// from where they are.
+func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
+	if !opt.Whole {
+		return nil
+	}
+	r.whole[s] = true
+	b := r.blocks
+	switch {
+	case s == model.Head:
+		return r.addShard(b.ExactOf(b.Head), b.Head)
+	case opt.Ready == nil:
+		return r.addShard(r.trunk, b.Trunk)
+	}
+	return nil
+}
+
+// addShard adds the gradients of a whole shard in a part of Blocks.Sums to exact sums.
+func (r *replica) addShard(sums []int64, part engine.Part) error {
+	scaled := scaleShard(r.blocks, r.training, part)
+	gradients := part.Of(r.blocks.Sums)
+	return parallel.Ranges(r.threads, len(gradients), taskValues, func(lo, hi int) error {
+		return add(sums[lo:hi], gradients[lo:hi], r.training.Shards, r.training.Short && !scaled)
+	})
+}
+
+// Reduce implements engine.Replica.
+func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
+	b := r.blocks
+	if part.Lo >= b.Trunk.Hi {
+		return Reduce(b, r.training, part, b.ExactOf(part), nil, sum)
+	}
+	var acc []int64
+	if r.own > 1 {
+		acc = r.trunk[part.Lo:part.Hi]
+	}
+	scaleShard(b, r.training, part)
+	return Reduce(b, r.training, part, acc, part.Of(b.Sums), sum)
+}
+
+// NestsReduce is for multidevice.NestsReduce.
+func (r *replica) NestsReduce() bool { return true }
+
+// Interleaves is for multidevice.Interleaves.
+func (r *replica) Interleaves() bool { return true }
+
+// Update implements engine.Replica.
+func (r *replica) Update(lr float64, headOnly bool) error {
+	return Update(r.blocks, r.training, lr, headOnly)
+}
+
+// Fetch implements engine.Replica: the host has everything.
+func (r *replica) Fetch() error { return nil }
+
+// Close implements engine.Replica.
+func (r *replica) Close() (err error) {
+	if r.rest != nil {
+		err = r.rest.Close()
+	}
+	return errors.Join(err, r.net.Close())
+}

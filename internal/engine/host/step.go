@@ -1,0 +1,120 @@
+package host
+
+import (
+	"errors"
+	"math"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gradscale"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/replicacheck"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/optim"
+)
+
+// What follows is a step on the host over Blocks. A replica on a device leaves to it what it does not do itself.
+
+// CountForward adds the statistics of a Train forward, which Blocks.Sums holds, to the exact sums.
+func CountForward(b *engine.Blocks, t *engine.Training) error {
+	if err := replicacheck.Training(b, t); err != nil {
+		return err
+	}
+	one, err := exact.Of(1, t.Shards)
+	b.ExactOf(b.Forwards)[0] += one
+	return errors.Join(err, exact.Add(b.ExactOf(b.Statistics), b.Statistics.Of(b.Sums), t.Shards))
+}
+
+// Reduce does what engine.Replica says for sums acc and the latest shard's summands, which are not among them;
+// either may be nil.
+func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32, sum func(engine.Summands) error) error {
+	if err := checkPart(b, t, part, acc, latest); err != nil {
+		return err
+	}
+	s := &summands{
+		acc: acc, latest: latest, sums: part.Of(b.Sums), shards: t.Shards, short: t.Short, gradients: min(part.Hi, b.Proxies.Hi) - part.Lo, clip: t.ClipValue,
+	}
+	if gradscale.Of(b, t, part).On() {
+		s.scaled, s.short, s.clip = true, false, 0
+	}
+	if sum == nil {
+		return parallel.Ranges(t.Threads, len(s.sums), taskValues, s.alone)
+	}
+	return sum(s)
+}
+
+// Active is the part of the weights that an update moves.
+func Active(b *engine.Blocks, headOnly bool) engine.Part {
+	if headOnly {
+		return engine.Part{Lo: b.Head.Lo, Hi: b.Proxies.Hi}
+	}
+	return engine.Part{Hi: b.Proxies.Hi}
+}
+
+// ClipNorm scales the gradients of what is trained of a part down to the norm that a run allows. The others do not count.
+func ClipNorm(b *engine.Blocks, t *engine.Training, active engine.Part) error {
+	if err := replicacheck.Training(b, t); err != nil {
+		return err
+	}
+	if t.ClipNorm == 0 {
+		return nil
+	}
+	var gradients [][]float32
+	for _, p := range optim.Trained(t.Groups, active) {
+		gradients = append(gradients, p.Of(b.Sums))
+	}
+	norm := optim.ClipNormOf(t.ClipNorm, gradients...)
+	if math.IsNaN(norm) || math.IsInf(norm, 0) {
+		return exact.ErrRange
+	}
+	gradscale.Clipped(b, float32(min(1, t.ClipNorm/norm)))
+	return nil
+}
+
+// Update does what engine.Replica says with the weights in Blocks.
+func Update(b *engine.Blocks, t *engine.Training, lr float64, headOnly bool) error {
+	if err := replicacheck.Optimizer(b, t); err != nil {
+		return err
+	}
+	active := Active(b, headOnly)
+	unscale(b, t, active)
+	if err := ClipNorm(b, t, active); err != nil {
+		return err
+	}
+	if err := b.Optimizer.Step(b.Weights, b.Sums[:b.Proxies.Hi], lr, active); err != nil {
+		return err
+	}
+	b.Version++
+	if t.Constrain != nil {
+		if err := t.Constrain(b.Weights); err != nil {
+			return err
+		}
+	}
+	TakeTrained(b, headOnly)
+	return nil
+}
+
+// momentum is the weight of a step's statistics in the running statistics of batch norm.
+const momentum = 0.1
+
+// TakeStatistics takes the statistics of a step into the running ones.
+func TakeStatistics(b *engine.Blocks) { TakeTrained(b, false) }
+
+// TakeTrained is TakeStatistics of a step that may have trained the head alone: those of the trunk stay frozen then,
+// unless Blocks.StillLive is set.
+func TakeTrained(b *engine.Blocks, headOnly bool) {
+	forwards, sums := b.Sums[b.Forwards.Lo], b.Statistics.Of(b.Sums)
+	if forwards == 0 {
+		return
+	}
+	for stage, live := range b.Live {
+		if headOnly && !b.StillLive && model.Stage(stage) == model.Trunk {
+			continue
+		}
+		for _, p := range live {
+			for i := p.Lo; i < p.Hi; i++ {
+				b.Buffers[i] += momentum * (sums[i]/forwards - b.Buffers[i])
+			}
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package multidevice
+
+import (
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/optim"
+)
+
+// member is a device with its copy of what is trained. The first one works on the caller's.
+type member struct {
+	engine.Replica
+	blocks  *engine.Blocks
+	own     int  // shards of the step
+	left    int  // of them that have not gone backward
+	follows bool // see Follower
+}
+
+// Follower is a replica that updates the weights on its device, if host.Moves says so, and then needs no copy of them on the host.
+type Follower interface {
+	// Follow makes it upload the moments of other blocks, when its own get a new version. Its own optimizer then only counts updates.
+	Follow(leader *engine.Blocks)
+}
+
+// newMember makes the blocks of the next device.
+func (r *replica) newMember(c engine.Config) (*member, error) {
+	if len(r.members) == 0 {
+		return &member{blocks: r.blocks}, nil
+	}
+	_, follower := r.members[0].Replica.(Follower)
+	m := &member{follows: follower && host.Moves(c.Training)}
+	weights, groups := len(r.blocks.Weights), c.Training.Groups
+	if m.follows {
+		m.blocks = &engine.Blocks{Layout: r.blocks.Layout, Live: r.blocks.Live, Weights: r.blocks.Weights, Buffers: make([]float32, len(r.blocks.Buffers))}
+		weights, groups = len(groups), make([]optim.Group, len(groups))
+		for i := range groups {
+			groups[i] = optim.Group{Lo: i, Hi: i + 1}
+		}
+	} else {
+		m.blocks = engine.NewBlocks(c.Network, r.blocks.Proxies.Len())
+	}
+	o, err := optim.New(c.Training.Optimizer, weights, groups)
+	if err != nil {
+		return nil, err
+	}
+	m.blocks.Train(o, r.blocks.Extra.Len())
+	m.blocks.StillLive = r.blocks.StillLive
+	m.blocks.Clipping = make([]float32, len(r.blocks.Clipping))
+	return m, nil
+}
+
+// updateCounts is the part of the optimizer's state that counts the updates of each group.
+func updateCounts(b *engine.Blocks) []float32 {
+	return b.Optimizer.Block()[len(host.Moments(b)):]
+}

@@ -1,0 +1,451 @@
+// Package multidevice makes one replica of several devices, for a worker that owns more than one.
+//
+// Shards are dealt over the devices, which compute at the same time. Each device has the whole network and sums the
+// gradients of its own shards; since these sums are exact, it does not matter how many devices they come from. The devices
+// add them up among themselves, if they can, or the host does, while the backward pass through the first layers goes on. All
+// devices then make the same update.
+//
+// A call belongs to the device whose turn engine.Forward.Shard is. The loss and everything outside of steps is the first
+// device's, which may share the loss with those that it sums with.
+package multidevice
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gradscale"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+)
+
+// Of returns an engine whose replicas compute on all the devices of engines of one kind.
+func Of(devices ...engine.Engine) engine.Engine { return several{devices[0], devices} }
+
+type several struct {
+	engine.Engine
+	devices []engine.Engine
+}
+
+// EarlierDescriptions is for engine.Descriptions.
+func (e several) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
+
+// Devices returns an engine for each device of one that Of has made, and any other engine by itself.
+func Devices(e engine.Engine) []engine.Engine {
+	if all, ok := e.(several); ok {
+		return all.devices
+	}
+	return []engine.Engine{e}
+}
+
+// Close gives the devices back, if their engines are closed: the first one for all.
+func (e several) Close() error {
+	if c, ok := e.Engine.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
+}
+
+// Open implements engine.Engine. A replica that does not train has only one device.
+func (e several) Open(c engine.Config) (engine.Replica, error) {
+	if c.Training == nil || c.Network == nil || c.Blocks == nil || c.Blocks.Optimizer == nil || len(e.devices) == 1 {
+		return e.Engine.Open(c)
+	}
+	r := &replica{blocks: c.Blocks, trunk: c.Blocks.Trunk, seen: c.Blocks.Version - 1}
+	for _, device := range e.devices {
+		m, err := r.newMember(c)
+		if err == nil {
+			c.Blocks = m.blocks
+			m.Replica, err = device.Open(c)
+		}
+		if err != nil {
+			return nil, errors.Join(err, r.Close())
+		}
+		if m.follows {
+			m.Replica.(Follower).Follow(r.blocks)
+		}
+		r.members = append(r.members, m)
+	}
+	switch err := r.join(); {
+	case errors.Is(err, ErrHung):
+		return nil, err
+	case err != nil:
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+// ErrUnusable is the error of Joint.Join if a device fails by itself, so that summing on the host would not help.
+var ErrUnusable = errors.New("a device runs no program")
+
+// ErrHung is the error of Joint.Join if it has left a call of the devices behind. They can then not even be closed, so the process must end.
+var ErrHung = errors.New("the devices hang")
+
+// join lets the devices sum among themselves, if they can.
+func (r *replica) join() error {
+	first, ok := r.members[0].Replica.(Joint)
+	if !ok {
+		return nil
+	}
+	var all []engine.Replica
+	for _, m := range r.members {
+		all = append(all, m.Replica)
+	}
+	err := first.Join(all)
+	if err == nil {
+		r.joint = first
+		return nil
+	}
+	if errors.Is(err, ErrUnusable) || errors.Is(err, ErrHung) {
+		return err
+	}
+	if wrong := event.OfError(err); wrong.Code != "" {
+		slog.Warn("the host adds up gradients, which is slower and gives the same result, because "+wrong.Text, wrong.Code.Attr(""))
+		return nil
+	}
+	slog.Warn("the host adds up gradients, because the devices cannot do it among themselves, for which GPUs need NCCL; the worker's log has the cause",
+		"error", err, event.GPUProblem.Attr(""))
+	return nil
+}
+
+// replica implements engine.Several.
+type replica struct {
+	members []*member
+	blocks  *engine.Blocks
+	trunk   engine.Part
+
+	mu    sync.Mutex
+	seen  uint64              // Version of blocks that all members have
+	busy  int                 // devices that have shards of the step
+	ready map[engine.Part]int // how many of them have completed gradients of the trunk
+
+	launched map[engine.Part]chan struct{} // closed when the sum of a part is launched
+	apart    bool                          // a device has stopped waiting for that in this step
+
+	joint   Joint // the first device, if they sum among themselves
+	counted bool  // the first one has the figures of all in this step
+}
+
+// tape remembers its device.
+type tape struct {
+	engine.Tape
+	of *member
+}
+
+// Devices implements engine.Several.
+func (r *replica) Devices() int { return len(r.members) }
+
+// Accelerators is for engine.Accelerators.
+func (r *replica) Accelerators() (all []engine.Accelerator) {
+	for _, m := range r.members {
+		all = append(all, engine.Accelerators(m.Replica)...)
+	}
+	return all
+}
+
+// each calls do for all members at the same time.
+func (r *replica) each(do func(m *member) error) error {
+	errs := make([]error, len(r.members))
+	var calls sync.WaitGroup
+	for i, m := range r.members {
+		calls.Go(func() { errs[i] = do(m) })
+	}
+	calls.Wait()
+	return errors.Join(errs...)
+}
+
+// take gives all members what the caller has written.
+func (r *replica) take() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.seen == r.blocks.Version {
+		return
+	}
+	for _, m := range r.members[1:] {
+		if !m.follows {
+			bulk.Copy(m.blocks.Weights, r.blocks.Weights)
+			bulk.Copy(host.Moments(m.blocks), host.Moments(r.blocks))
+		}
+		copy(m.blocks.Buffers, r.blocks.Buffers)
+		copy(updateCounts(m.blocks), updateCounts(r.blocks))
+		copy(m.blocks.Clipping, r.blocks.Clipping)
+		m.blocks.Version++
+	}
+	r.seen = r.blocks.Version
+}
+
+// Begin implements engine.Replica.
+func (r *replica) Begin(own int) error {
+	r.ready, r.counted = map[engine.Part]int{}, false
+	r.launched, r.apart = map[engine.Part]chan struct{}{}, false
+	r.busy = min(own, len(r.members))
+	for i, m := range r.members {
+		m.own = (own - i + len(r.members) - 1) / len(r.members)
+		m.left = m.own
+		if err := m.Begin(m.own); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Forward implements engine.Replica.
+func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
+	r.take()
+	m := r.members[opt.Shard%len(r.members)]
+	t, err := m.Forward(x, n, opt)
+	if err != nil {
+		return nil, err
+	}
+	return &tape{t, m}, nil
+}
+
+// Compare implements engine.Replica.
+func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
+	r.take()
+	return r.members[0].Compare(c)
+}
+
+// Backward implements engine.Replica.
+func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
+	own, ok := t.(*tape)
+	if !ok {
+		return nil, errors.New("several: the tape belongs to another replica")
+	}
+	var failed error
+	ready := opt.Ready
+	opt.Ready = nil
+	if opt.Whole && opt.Stages != engine.HeadOnly {
+		if own.of.left--; own.of.left == 0 {
+			opt.Ready = func(lo, hi int) {
+				part := engine.Part{Lo: lo, Hi: hi}
+				shares := r.joint != nil && r.joint.Shares()
+				failed = errors.Join(failed, r.complete(part, ready))
+				if ready != nil && shares { // the other devices are in their last pass, or through it
+					r.awaitLaunch(part)
+				}
+			}
+		}
+	}
+	dMaps, err := own.of.Backward(own.Tape, dOut, opt)
+	return dMaps, errors.Join(err, failed)
+}
+
+// complete hears that a device has completed a part of the trunk's gradients. They are ready when all devices have.
+func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ready[part]++
+	if r.ready[part] < r.busy {
+		return nil
+	}
+	if r.ready[part] == r.busy {
+		defer close(r.launchOf(part))
+	}
+	if r.joint != nil && r.joint.Shares() {
+		if err := r.joint.Total(); err != nil {
+			return err
+		}
+	}
+	if ready != nil {
+		ready(part.Lo, part.Hi)
+	}
+	return nil
+}
+
+// launchOf returns the channel of a part in launched. The caller holds mu.
+func (r *replica) launchOf(part engine.Part) chan struct{} {
+	if r.launched[part] == nil {
+		r.launched[part] = make(chan struct{})
+	}
+	return r.launched[part]
+}
+
+// launchPatience bounds the wait for a device that compiles its programs, or has failed.
+const launchPatience = time.Second
+
+// awaitLaunch holds a device's thread until the sum of a part is in the queues of all devices. A device runs its programs in order, so
+// the others would otherwise wait in that sum for whatever this one has queued meanwhile. The result does not depend on it.
+func (r *replica) awaitLaunch(part engine.Part) {
+	r.mu.Lock()
+	launched, apart := r.launchOf(part), r.apart
+	r.mu.Unlock()
+	if apart {
+		return
+	}
+	select {
+	case <-launched:
+	case <-time.After(launchPatience):
+		r.mu.Lock()
+		r.apart = true
+		r.mu.Unlock()
+	}
+}
+
+// Joint is a replica of a device that sums gradients with others of its kind.
+type Joint interface {
+	// Join makes the receiver the first of all, or says why they cannot sum among themselves. An error with an event.Code is shown
+	// to the user.
+	Join(all []engine.Replica) error
+	// Shares reports whether the host has wanted gradients in this step or the one before. If not, they are summed after the backward pass.
+	Shares() bool
+	// Total adds up the gradients that are complete on all. Reduce of the first one then takes these sums.
+	Total() error
+	// Spread gives the gradients of the step to all, before they update.
+	Spread(headOnly bool) error
+}
+
+// Reduce implements engine.Replica: the sums of all devices become one worker's.
+func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
+	if r.joint != nil {
+		if part.Hi > r.blocks.Statistics.Lo {
+			r.count()
+		}
+		return r.members[0].Reduce(part, sum)
+	}
+	if sum == nil {
+		sum = func(own engine.Summands) error { return own.Finish(make([]int64, part.Len()), 0) }
+	}
+	return gather(r.members, nil, part, sum)
+}
+
+// NestsReduce reports whether a replica allows further calls of Reduce, for other parts, while the summands of one are in use, and for the
+// proxies whenever it does for the head. engine.Replica does not ask for that.
+func NestsReduce(r engine.Replica) bool {
+	n, ok := r.(interface{ NestsReduce() bool })
+	return ok && n.NestsReduce()
+}
+
+// NestsReduce is for the function of this name.
+func (r *replica) NestsReduce() bool { return NestsReduce(r.members[0].Replica) }
+
+// Receiver is a replica that takes the sums over all workers before its update. engine.Replica does not ask for that.
+type Receiver interface {
+	// Deliver says that Blocks.Sums is final from a weight of the trunk on, in a step that trains the trunk. It is called after the last
+	// Backward has returned, for lower and lower weights, while Reduce goes on for the others.
+	Deliver(from int) error
+}
+
+// Deliver implements Receiver. Devices that do not sum among themselves get their gradients with the update.
+func (r *replica) Deliver(from int) error {
+	if first, ok := r.joint.(Receiver); ok {
+		return first.Deliver(from)
+	}
+	return nil
+}
+
+// Interleaves reports whether a replica takes its shards in any order, and Compare for some of them at a time, between forward and backward
+// passes. engine.Replica does not ask for that.
+func Interleaves(r engine.Replica) bool {
+	i, ok := r.(interface{ Interleaves() bool })
+	return ok && i.Interleaves()
+}
+
+// Interleaves is for the function of this name.
+func (r *replica) Interleaves() bool { return Interleaves(r.members[0].Replica) }
+
+// ScalesGradients is for gradscale.Supported.
+func (r *replica) ScalesGradients() bool { return gradscale.Supported(r.members[0].Replica) }
+
+// count gives the first device what others have on the host, once in a step.
+func (r *replica) count() {
+	if r.counted {
+		return
+	}
+	r.counted = true
+	figures := engine.Part{Lo: r.blocks.Statistics.Lo, Hi: r.blocks.Extra.Lo}
+	for _, m := range r.members[1:] {
+		for i, v := range m.blocks.ExactOf(figures) {
+			r.blocks.ExactOf(figures)[i] += v
+		}
+	}
+}
+
+// gather asks one member after the other for its summands, and sums them all when it has them.
+func gather(from []*member, have summands, part engine.Part, sum func(engine.Summands) error) error {
+	for len(from) > 0 && len(have) > 0 && from[0].own == 0 {
+		from = from[1:]
+	}
+	if len(from) == 0 {
+		return sum(have)
+	}
+	return from[0].Reduce(part, func(own engine.Summands) error {
+		return gather(from[1:], append(have, own), part, sum)
+	})
+}
+
+// summands are those of several devices. The first device's leave the result in the caller's block.
+type summands []engine.Summands
+
+// Load implements engine.Summands.
+func (s summands) Load(dst []int64, lo int) error {
+	return errors.Join(s[0].Load(dst, lo), s[1:].Add(dst, lo))
+}
+
+// Add implements engine.Summands.
+func (s summands) Add(dst []int64, lo int) (err error) {
+	for _, one := range s {
+		err = errors.Join(err, one.Add(dst, lo))
+	}
+	return err
+}
+
+// Finish implements engine.Summands.
+func (s summands) Finish(others []int64, lo int) error {
+	return errors.Join(s[1:].Add(others, lo), s[0].Finish(others, lo))
+}
+
+// Update implements engine.Replica: all members make the same.
+func (r *replica) Update(lr float64, headOnly bool) error {
+	r.take()
+	from := 0
+	if r.joint != nil {
+		if err := r.joint.Spread(headOnly); err != nil {
+			return err
+		}
+		from = r.blocks.Proxies.Hi
+	}
+	figures := r.blocks.Proxies.Hi
+	for _, m := range r.members[1:] { // before the first one clips its own on the host
+		copy(m.blocks.Sums[from:figures], r.blocks.Sums[from:figures])
+	}
+	err := r.each(func(m *member) error {
+		if m.blocks != r.blocks {
+			copy(m.blocks.Sums[figures:], r.blocks.Sums[figures:])
+		}
+		return m.Update(lr, headOnly)
+	})
+	r.seen = r.blocks.Version
+	return err
+}
+
+// Fetch implements engine.Replica.
+func (r *replica) Fetch() error { return r.members[0].Fetch() }
+
+// FetchProxies implements engine.ProxyHolder.
+func (r *replica) FetchProxies() error { return engine.FetchProxies(r.members[0].Replica) }
+
+// SendProxies implements engine.ProxyHolder.
+func (r *replica) SendProxies() error {
+	b := r.blocks
+	return r.each(func(m *member) error {
+		if m.blocks != b && !m.follows {
+			copy(b.Proxies.Of(m.blocks.Weights), b.Proxies.Of(b.Weights))
+			for i, moment := range m.blocks.ProxyMoments() {
+				copy(moment, b.ProxyMoments()[i])
+			}
+		}
+		return engine.SendProxies(m.Replica, m.blocks)
+	})
+}
+
+// Close implements engine.Replica.
+func (r *replica) Close() error {
+	return r.each(func(m *member) error { return m.Close() })
+}
+
+var _ engine.Several = (*replica)(nil)

@@ -1,0 +1,125 @@
+package onednn
+
+import (
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// ChannelsLast returns the engine for engine.layout: channels_last. Its backbones keep activations as [row][pixel][channel], the only
+// layout that oneDNN's kernels for AMX take, and leave every convolution to oneDNN.
+func (e *opener) ChannelsLast() engine.Engine {
+	last := *e
+	last.last = true
+	return &last
+}
+
+// takesLast says whether the convolutions of a graph try channels last. With oneDNN 2, weight gradients in bfloat16 are many times slower so.
+func (net *network) takesLast(stage model.Stage, mode engine.Mode) bool {
+	return net.last && stage == model.Trunk && (mode == engine.Eval || !net.bf16 || net.lib.major() >= 3)
+}
+
+// lastConvolution returns a convolution with channels last, or nil if oneDNN has no fast kernel for a direction that the graph needs.
+// It does not depend on the number of rows.
+func (g *graph) lastConvolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x *value) *convolution {
+	block := int64(g.net.lib.block)
+	if !g.net.takesLast(g.stage, g.mode) || base.out%block != 0 || base.in%block != 0 && x != g.image {
+		return nil
+	}
+	base.last = 1
+	c := g.net.layer(name, w, bias, fold, base)
+	directions := []int{forward, backwardWeights, backwardData}
+	switch {
+	case g.mode == engine.Eval:
+		directions = directions[:1]
+	case x == g.image:
+		directions = directions[:2]
+	}
+	for _, d := range directions {
+		if c.prepare(d, 1) != nil {
+			return nil
+		}
+	}
+	return c
+}
+
+// acceptsLast says whether a layer takes its input in either layout. All others need blocks.
+func (g *graph) acceptsLast(l model.Layer, x *value) bool {
+	switch l := l.(type) {
+	case *model.Conv, *model.Linear, *model.Residual, *model.BatchNorm, *model.GroupNorm, *model.Scale, *model.LayerNorm, *model.ReLU, *model.GELU:
+		return true
+	case *model.Attention:
+		return x.shape.C/3/l.Heads%g.net.lib.block == 0
+	}
+	return false
+}
+
+// inLayout returns a value with channels last, or in blocks.
+func (g *graph) inLayout(x *value, last bool) *value {
+	switch {
+	case x.last == last:
+		return x
+	case x == g.image: // which is imported in the layout of its only reader
+		x.last = true
+		x.plain = false
+		return x
+	case x.reordered == nil:
+		y := g.value(x.shape)
+		y.last = last
+		x.reordered = g.add(&reorderOp{x, y}, y, nil, x)
+	}
+	return x.reordered
+}
+
+// like returns a new value with the shape and the layout of x.
+func (g *graph) like(x *value) *value {
+	y := g.value(x.shape)
+	y.last = x.last
+	return y
+}
+
+// kernelFor is the address of a kernel for the layout of a value.
+func (b *builder) kernelFor(name string, v *value) uintptr {
+	if v.last {
+		name += "_last"
+	}
+	return b.kernel(name)
+}
+
+// reorderOp copies a value to the other layout.
+type reorderOp struct{ x, y *value }
+
+func (o *reorderOp) forward(b *builder) {
+	x := b.read(o.x)
+	b.reorder(b.write(o.y), x, o.y)
+}
+
+func (o *reorderOp) backward(b *builder) {
+	g := b.takeOne(o.y)
+	dx := b.temporary(g.row)
+	b.reorder(dx, g, o.x)
+	b.give(o.x, dx)
+}
+
+// reorder emits a copy of a buffer in the layout of the value v.
+func (b *builder) reorder(dst, from *buffer, v *value) {
+	kernel, blocks := b.kernel("reorder"), b.blocks(v)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(kernel, [10]uintptr{r.at(w, dst, s), r.at(w, from, s)}, [8]int64{s.rows(), blocks, pixels(v), int64(count(v.last))})
+	})
+}
+
+// enoughPixels is how many pixels a convolution with channels last is given at a time, if the rows allow it. They are the rows of
+// oneDNN's matrix products, and AMX's tiles take 32 at once.
+const enoughPixels = 512
+
+// suitsRows says whether a primitive for several rows can take the place of one call for each. It must have the same kernel, which the
+// fixed layout of the weights can prevent, and in the forward pass the same bits.
+func (c *convolution) suitsRows(primitive uintptr, direction, rows int) bool {
+	if !c.lib.sameKernel(primitive, c.like[direction]) {
+		return false
+	}
+	c.scratch[direction] = max(c.scratch[direction], c.lib.convScratch(primitive))
+	return direction != forward || c.hasBitsOfSingleRows(func(w *worker, x, weights, bias, y uintptr) {
+		w.runPrimitive(c, primitive, x, weights, bias, y)
+	}, rows, 1)
+}

@@ -1,0 +1,189 @@
+package onednn
+
+import (
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/engine/lower"
+	"github.com/metrixml/metrix/model"
+)
+
+const (
+	forward = iota
+	backwardData
+	backwardWeights
+)
+
+// geometry is the C struct of that name in shim.c.
+type geometry struct {
+	direction, bf16, rows, in, height, width, out, outHeight, outWidth, kernelHeight, kernelWidth int64
+	stride, pad, plainInput, bias, relu, pointwise                                                int64
+	last, sum, gelu, wholeOut, paired, packed                                                     int64
+}
+
+// isProduct says whether the convolution is a product of matrices, whose rows are its pixels.
+func (g geometry) isProduct() bool {
+	return g.kernelHeight == 1 && g.kernelWidth == 1 && g.stride == 1 && g.pad == 0
+}
+
+// convolution is one convolution or linear layer of an opened network: its primitives by number of
+// rows, and its weights in the library's layouts.
+type convolution struct {
+	lib   *library
+	name  string
+	w, b  model.Ref
+	base  geometry
+	fold  model.Layer        // in Eval mode: the batch norm or layer scale that is part of the weights
+	byRow [3]map[int]uintptr // 0 where each row takes a call of its own
+	like  [3]uintptr         // fixes the layout of the weights
+	// bytes that the primitives need to run
+	scratch [3]int64
+	batched bool // it has no primitives, see batchedOp
+	matmul  bool // it is batched, by the kernels of shim/matmul.h
+
+	byVectors [3]map[int]bool // the numbers of rows for which the kernels of shim/vectors.h replace byRow
+
+	parts  map[geometry]uintptr // primitives for parts of a row; 0 where there is none
+	probed map[probeKey]bool    // shared by the network
+
+	packed  [2]lower.Piece // by direction
+	fresh   [2]bool        // packed holds the parameters of that version
+	version [2]uint64      // see host.Memory
+	factor  []float32      // of fold, by output channel
+	offset  []float32      // bias of fold
+	scaled  []float32      // weights times factor
+	weights int64          // floats
+}
+
+func (c *convolution) taps() int64 { return c.base.kernelHeight * c.base.kernelWidth }
+
+// prepare makes the primitive for a number of rows at the first call.
+func (c *convolution) prepare(direction, rows int) error {
+	if _, known := c.byRow[direction][rows]; known {
+		return nil
+	}
+	if c.like[direction] == 0 && rows != 1 {
+		// The layout of the weights must not depend on which call came first.
+		if err := c.prepare(direction, 1); err != nil {
+			return err
+		}
+	}
+	g := c.base
+	g.direction, g.rows = int64(direction), int64(rows)
+	if direction == backwardData {
+		g.bias = 0
+	}
+	p := c.lib.newConv(&g, c.like[direction])
+	if g.last != 0 && rows > 1 && direction != backwardWeights && !c.suitsRows(p, direction, rows) {
+		c.lib.freeConv(p)
+		c.byRow[direction][rows] = 0
+		return nil
+	}
+	if message := c.lib.errorOf(p); message != "" {
+		c.lib.freeConv(p)
+		return fmt.Errorf("layer %s, %d rows of %dx%dx%d: %s", c.name, rows, g.in, g.height, g.width, message)
+	}
+	if c.byRow[direction] == nil {
+		c.byRow[direction] = map[int]uintptr{}
+	}
+	c.byRow[direction][rows] = p
+	if c.like[direction] == 0 {
+		c.like[direction] = p
+	}
+	c.scratch[direction] = max(c.scratch[direction], c.lib.convScratch(p))
+	return nil
+}
+
+// close frees the primitives and the packed weights.
+func (c *convolution) close() {
+	for d := range c.byRow {
+		for _, p := range c.byRow[d] {
+			c.lib.freeConv(p)
+		}
+		c.byRow[d], c.like[d] = nil, 0
+	}
+	for _, p := range c.parts {
+		c.lib.freeConv(p)
+	}
+	c.parts = nil
+	for _, r := range c.packed {
+		_ = c.lib.give(r) // cannot fail
+	}
+	c.packed = [2]lower.Piece{}
+}
+
+// isFresh reports whether refresh has nothing to do.
+func (c *convolution) isFresh(net *network, directions int) bool {
+	for d := range directions {
+		needed := c.like[d] != 0 || d == forward && c.derivesWeights()
+		if needed && (!c.fresh[d] || c.version[d] != *net.mem.Version) {
+			return false
+		}
+	}
+	return true
+}
+
+// refresh brings the packed weights of direction d up to date with the parameters.
+func (c *convolution) refresh(w *worker, net *network, d int) {
+	if c.batched {
+		c.refreshBatched(w, net)
+		return
+	}
+	if c.like[d] == 0 || c.fresh[d] && c.version[d] == *net.mem.Version {
+		return
+	}
+	if w.err = c.reserve(d, c.lib.convWeights(c.like[d])); w.err != nil {
+		return
+	}
+	x := floats(net.param(c.w))
+	if c.fold != nil {
+		c.refold(w, net)
+		x = floats(c.scaled)
+	}
+	w.p = [10]uintptr{c.like[d], x, c.packed[d].Address}
+	if status := w.call(c.lib.pack); status != 0 {
+		w.fail(c.name, status)
+		return
+	}
+	c.fresh[d], c.version[d] = true, *net.mem.Version
+}
+
+// reserve takes the memory of the packed weights of direction d at the first call.
+func (c *convolution) reserve(d int, bytes int64) error {
+	if c.packed[d].Address != 0 {
+		return nil
+	}
+	address, err := c.lib.take(bytes)
+	if err == nil {
+		c.packed[d] = lower.Piece{Address: address, Bytes: bytes}
+	}
+	return err
+}
+
+// refold computes what a batch norm with running statistics or a layer scale makes of a convolution: factor times its
+// weights, and a bias.
+func (c *convolution) refold(w *worker, net *network) {
+	if c.scaled == nil {
+		c.factor = make([]float32, c.base.out)
+		c.offset = make([]float32, c.base.out)
+		c.scaled = make([]float32, c.weights)
+	}
+	a, b := net.factors(c.fold)
+	for o := range c.factor {
+		c.factor[o], c.offset[o] = float32(a[o]), float32(b[o])
+		if c.b != model.None {
+			c.offset[o] += float32(a[o]) * net.param(c.b)[o]
+		}
+	}
+	w.run(c.lib.find("scale", 0), [10]uintptr{floats(c.scaled), floats(net.param(c.w)), floats(c.factor)}, [8]int64{c.base.out, c.weights / c.base.out})
+}
+
+// bias is the address of the bias of a forward, or 0.
+func (c *convolution) bias(net *network) uintptr {
+	switch {
+	case c.fold != nil:
+		return floats(c.offset)
+	case c.b != model.None:
+		return floats(net.param(c.b))
+	}
+	return 0
+}

@@ -1,0 +1,216 @@
+package onednn
+
+import (
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/lower"
+	"github.com/metrixml/metrix/model"
+)
+
+// convOp is a convolution or a linear layer.
+type convOp struct {
+	c     *convolution
+	x, y  *value
+	other *value     // what is added to the output, see fuse
+	parts []convPart // in a divided section
+}
+
+// conv adds a convolution. In Eval mode a batch norm behind it becomes part of its weights, and a
+// ReLU behind that part of its kernel; n is the number of layers that were taken along.
+func (g *graph) conv(l *model.Conv, rest []model.Layer, x *value) (y *value, n int, err error) {
+	var fold model.Layer
+	relu := false
+	if g.mode == engine.Eval {
+		if bn, ok := first(rest).(*model.BatchNorm); ok {
+			fold, n = bn, 1
+		}
+		if _, ok := first(rest[n:]).(*model.ReLU); ok {
+			relu, n = true, n+1
+		}
+	}
+	y = g.value(l.Output(x.shape))
+	base := g.geometry(x, y)
+	base.kernelHeight, base.kernelWidth = int64(l.Kernel), int64(l.Kernel)
+	base.stride, base.pad = int64(l.Stride), int64(l.Pad)
+	base.relu = int64(count(relu))
+	base.bias = int64(count(l.B != model.None || fold != nil))
+	return y, n, g.convolution(l.Name, l.W, l.B, fold, base, x, y)
+}
+
+// linear is a convolution whose window is the whole image, or one pixel.
+func (g *graph) linear(l *model.Linear, x *value) (*value, error) {
+	y := g.value(l.Output(x.shape))
+	base := g.geometry(x, y)
+	base.kernelHeight, base.kernelWidth, base.stride = int64(x.shape.H), int64(x.shape.W), 1
+	if l.Each {
+		base.kernelHeight, base.kernelWidth = 1, 1
+	}
+	base.bias = int64(count(l.B != model.None))
+	return y, g.convolution(l.Name, l.W, l.B, nil, base, x, y)
+}
+
+func (g *graph) geometry(x, y *value) geometry {
+	return geometry{
+		bf16: int64(g.net.precision(g.stage)), paired: g.paired(), plainInput: int64(count(x.plain)),
+		in: int64(x.shape.C), height: int64(x.shape.H), width: int64(x.shape.W),
+		out: int64(y.shape.C), outHeight: int64(y.shape.H), outWidth: int64(y.shape.W),
+	}
+}
+
+func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x, y *value) (err error) {
+	base = g.forInference(base)
+	c := g.lastConvolution(name, w, bias, fold, base, x)
+	y.last = c != nil
+	x = g.inLayout(x, y.last)
+	if c == nil {
+		base.pointwise = int64(count(g.net.lib.suitsPointwise(base)))
+		if c, err = g.net.convolution(name, w, bias, fold, base); err != nil {
+			return err
+		}
+	}
+	if x.again == nil {
+		x.keep = true
+	}
+	g.convs = append(g.convs, c)
+	var o op = &convOp{c: c, x: x, y: y}
+	if c.batched {
+		o = &batchedOp{c: c, x: x, y: y}
+	}
+	g.add(o, y, []model.Ref{w, bias}, x)
+	return nil
+}
+
+func (o *convOp) forward(b *builder) {
+	if b.section().parts > 1 {
+		o.forwardInParts(b)
+		return
+	}
+	c := o.c
+	b.convolve(c, forward, o.x, o.y)
+	x, y := b.read(o.x), o.output(b)
+	// oneDNN may choose its order of summation by the number of rows, and an image is to have one embedding in any batch. With channels
+	// last, suitsRows has seen to that.
+	singly := b.g.mode == engine.Eval && c.base.last == 0 && c.base.pointwise == 0 && b.lib.kernelOf(c.like[forward]) != "winograd"
+	b.step(func(r *execution, w *worker, s span) {
+		calls, each := int64(1), s
+		if singly {
+			calls, each = s.rows(), span{0, 1}
+		}
+		for i := range calls {
+			w.convolve(c, forward, each, r.at(w, x, s)+uintptr(i*x.row), c.packed[forward].Address, c.bias(r.net), r.at(w, y, s)+uintptr(i*y.row))
+		}
+	})
+}
+
+func (o *convOp) backward(b *builder) {
+	if !o.x.still {
+		b.convolve(o.c, backwardData, o.x, o.y)
+	}
+	g := b.takeOne(o.y)
+	if !o.x.still {
+		o.backwardData(b, g)
+	}
+	if b.g.net.model.Trains(o.c.w, o.c.b) {
+		o.backwardWeights(b, g)
+	}
+}
+
+func (o *convOp) backwardData(b *builder, g *buffer) {
+	c, dx := o.c, b.temporary(b.rowBytes(o.x))
+	b.step(func(r *execution, w *worker, s span) {
+		w.convolve(c, backwardData, s, r.at(w, dx, s), c.packed[backwardData].Address, 0, r.at(w, g, s))
+	})
+	b.give(o.x, dx)
+}
+
+// weightRows is the number of rows of a piece of a weight gradient. Each piece is summed by
+// itself, and they are added in order: eight pieces for many rows, but none of a single row if there are
+// two, since every piece costs a pass over the weights.
+func weightRows(n int) int { return max((n+7)/8, 2) }
+
+// backwardWeights emits extra work for a later section, when the gradient g by the output is
+// complete, and for the one after, which adds up.
+func (o *convOp) backwardWeights(b *builder, g *buffer) {
+	c, x, list := o.c, b.again(o.x), spans(b.n, weightRows(b.n))
+	tasks := len(list)
+	kernel := o.kernelByOutputs(b, list)
+	if kernel != "" {
+		tasks = int(c.base.out) / o.outputsOfTask(b)
+	}
+	b.weightGradient(b.now()+1, tasks, x, g, func(at int) {
+		if kernel != "" {
+			o.weightsByOutputs(b, kernel, at, x, g, len(list))
+		} else {
+			o.weightsByPieces(b, at, x, g, list)
+		}
+		b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
+	})
+}
+
+// weightsByPieces emits a gradient for each piece of rows in a section, and their sum in the next.
+func (o *convOp) weightsByPieces(b *builder, at int, x, g *buffer, list []span) {
+	c := o.c
+	for _, s := range list {
+		if err := b.prepare(c, backwardWeights, s); err != nil {
+			b.err = err
+			return
+		}
+	}
+	apart := aligned(c.lib.convWeights(c.like[backwardWeights]))
+	parts := &buffer{Span: lower.Span{Bytes: apart * int64(len(list)), First: at, Last: at + 1}}
+	biasApart := aligned(c.base.out * 4)
+	biases := &buffer{Span: lower.Span{Bytes: biasApart * int64(len(list)), First: at, Last: at + 1}}
+	b.slab = append(b.slab, parts, biases)
+	for i, s := range list {
+		b.later(at, func(r *execution, w *worker) {
+			whole := span{}
+			dw, db := r.at(w, parts, whole)+uintptr(i)*uintptr(apart), uintptr(0)
+			if c.b != model.None {
+				db = r.at(w, biases, whole) + uintptr(i)*uintptr(biasApart)
+			}
+			w.convolve(c, backwardWeights, s, r.at(w, x, s), dw, db, r.at(w, g, s))
+		})
+	}
+	o.addUp(b, at+1, parts, apart/4, len(list))
+	if c.b != model.None {
+		fold := b.kernel("fold")
+		b.later(at+1, func(r *execution, w *worker) {
+			w.run(fold, [10]uintptr{r.at(w, biases, span{}), floats(r.net.grad(c.b))}, [8]int64{c.base.out, int64(len(list)), biasApart / 4})
+		})
+	}
+}
+
+// addUp emits the sum of the parts of a weight gradient, in a section, into the caller's gradient.
+func (o *convOp) addUp(b *builder, section int, parts *buffer, apart int64, count int) {
+	c := o.c
+	if c.lib.convBlocked(c.like[backwardWeights]) == 0 {
+		o.addUpUnknown(b, section, parts, apart, count)
+		return
+	}
+	block := int64(b.lib.block)
+	blocks, unpack := (c.base.out+block-1)/block, b.kernel("unpack")
+	for _, s := range spans(int(blocks), int(max(blocks/4, 1))) {
+		b.later(section, func(r *execution, w *worker) {
+			w.run(unpack, [10]uintptr{r.at(w, parts, span{}), floats(r.net.grad(c.w))},
+				[8]int64{c.base.out, c.base.in, c.taps(), c.base.plainInput, apart, int64(count), int64(s.lo), int64(s.hi)})
+		})
+	}
+}
+
+// addUpUnknown does it for a layout that only oneDNN knows.
+func (o *convOp) addUpUnknown(b *builder, section int, parts *buffer, apart int64, count int) {
+	c := o.c
+	plain := &buffer{Span: lower.Span{Bytes: c.weights * 4, First: section, Last: section}}
+	b.slab = append(b.slab, plain)
+	fold := b.kernel("fold")
+	b.later(section, func(r *execution, w *worker) {
+		whole := span{}
+		for i := range count {
+			w.p = [10]uintptr{c.like[backwardWeights], r.at(w, parts, whole) + uintptr(i)*uintptr(apart)*4, r.at(w, plain, whole)}
+			if status := w.call(c.lib.pack); status != 0 {
+				w.fail(c.name, status)
+				return
+			}
+			w.run(fold, [10]uintptr{r.at(w, plain, whole), floats(r.net.grad(c.w))}, [8]int64{c.weights, 1, 0})
+		}
+	})
+}

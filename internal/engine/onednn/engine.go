@@ -1,0 +1,78 @@
+package onednn
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/engine/lower"
+	"github.com/metrixml/metrix/model"
+)
+
+// opener opens networks in one precision.
+type opener struct {
+	lib       *library
+	precision engine.Precision
+	last      bool // see ChannelsLast
+	paired    bool // see Paired
+	shared    int  // threads, see Sharing
+	busy      *atomic.Int32
+}
+
+// Sharing returns the engine for replicas that have so many threads together. While one computes alone, a forward pass of few images
+// takes them all.
+func (e *opener) Sharing(threads int) engine.Engine {
+	sharing := *e
+	sharing.shared = threads
+	sharing.busy = new(atomic.Int32)
+	return &sharing
+}
+
+// Name implements engine.Engine.
+func (e *opener) Name() string { return "onednn" }
+
+// Description implements engine.Engine.
+func (e *opener) Description() string { return e.describe(e.lib.version, e.lib.isa) }
+
+func (e *opener) describe(version, isa string) string {
+	text := fmt.Sprintf("onednn: fast CPU engine on oneDNN %s, %s, %v", version, isa, e.precision)
+	if e.last {
+		text += ", channels last"
+	}
+	if e.paired {
+		text += ", paired"
+	}
+	return text
+}
+
+// Open implements engine.Engine.
+func (e *opener) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, e.open) }
+
+func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
+	if err := lower.Check(m); err != nil {
+		return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)
+	}
+	net := &network{
+		lib: e.lib, model: m, mem: mem, bf16: e.precision == engine.BF16, memory: lower.NewPool(page, e.lib.take, e.lib.give),
+		last: e.last, paired: e.paired, busy: e.busy,
+		l2Eps: []float64{model.L2Eps}, short: shorten(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
+	}
+	var wrapper uintptr
+	if (m.BatchedKernels || e.paired) && m.Tokens {
+		wrapper = e.lib.flushing
+	}
+	for range threads {
+		net.workers = append(net.workers, &worker{wrapper: wrapper})
+	}
+	for range e.shared - threads {
+		net.spare = append(net.spare, &worker{wrapper: wrapper})
+	}
+	for _, s := range []model.Stage{model.Trunk, model.Head} { // makes every convolution once
+		if _, err := net.newGraph(s, engine.Frozen, false); err != nil {
+			net.Close()
+			return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)
+		}
+	}
+	return net, nil
+}

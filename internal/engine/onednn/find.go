@@ -1,0 +1,192 @@
+package onednn
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"embed"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/machine/installed"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/scratch"
+)
+
+// The shim's source travels in the binary, so that it can be compiled where oneDNN is.
+//
+//go:embed shim/*.c shim/*.h shim/build.sh
+var source embed.FS
+
+const (
+	// envShim names the environment variable with the path of the shim.
+	envShim = "METRIX_ONEDNN_SHIM"
+	// shimName is the file name of the shim.
+	shimName = "libmetrix_onednn.so"
+)
+
+const howTo = `install it with: apt-get install libdnnl-dev gcc; without root, run "make install" in metrix's source folder, which fetches it, or install the wheel`
+
+var found = sync.OnceValues(find)
+
+// Find returns the engine in a precision, or a sentence that says what is missing and how to get it. It
+// refuses bfloat16 where the processor does not even have what is needed to emulate it at a fair speed,
+// AVX-512. The shim, a small library that speaks to oneDNN, is looked for where METRIX_ONEDNN_SHIM
+// points, beside the executable, in the user's cache, and beside the metrix in PATH;
+// if it is nowhere, it is compiled into the cache (about a minute, once), which needs gcc and the headers of
+// oneDNN 2.6 or newer. The first answer holds for the life of the process.
+func Find(p engine.Precision) (engine.Engine, error) {
+	if !slices.Contains([]engine.Precision{"", engine.F32, engine.TF32, engine.BF16}, p) {
+		return nil, fmt.Errorf("onednn: there is no precision %q: use f32 or bf16", p)
+	}
+	lib, err := found()
+	if err != nil {
+		return nil, err
+	}
+	if p == engine.BF16 && lib.bf16 == 0 {
+		return nil, errors.New("onednn: bf16 needs a processor with AVX-512: use f32")
+	}
+	return &opener{lib: lib, precision: p}, nil
+}
+
+func find() (*library, error) {
+	if path := os.Getenv(envShim); path != "" {
+		lib, err := load(path)
+		if err != nil {
+			return nil, fmt.Errorf("%w (%s points there)", err, envShim)
+		}
+		return lib, nil
+	}
+	cached, err := cachePath()
+	if err != nil {
+		return nil, err
+	}
+	var errs []error
+	for _, path := range candidates(cached) {
+		if !exists(path) {
+			continue
+		}
+		lib, err := load(path)
+		if err == nil {
+			err = lib.checkKernels()
+		}
+		if err == nil {
+			return lib, nil
+		}
+		errs = append(errs, err)
+	}
+	if err := compile(cached); err != nil {
+		return nil, errors.Join(append(errs, err)...)
+	}
+	return load(cached)
+}
+
+// candidates are the places of a shim that was built before. The installed one comes last, since it may be of another version.
+func candidates(cached string) []string {
+	return slices.Concat(installed.BesideProgram(shimName), []string{cached}, installed.BesideMetrix(shimName))
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// cachePath is the shim's place in the user's cache. It has a hash of the source, so that another version of the program makes its own.
+func cachePath() (string, error) {
+	hash, err := sourceHash()
+	return scratch.Cached(hash, shimName), err
+}
+
+const (
+	// compileTime bounds the compiler, which takes minutes on a busy machine.
+	compileTime = 15 * time.Minute
+	// lockTime bounds the wait for another process's compiler, which may have been stopped.
+	lockTime = 5 * time.Minute
+)
+
+// compile builds the shim at a path, unless it is there.
+func compile(path string) error {
+	if exists(path) {
+		return nil
+	}
+	for _, tool := range []string{"sh", "gcc"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			return fmt.Errorf("onednn: no shim for oneDNN, and no %s to compile it: %s", tool, howTo)
+		}
+	}
+	if err := runScript("--check"); err != nil {
+		return err
+	}
+	folder := filepath.Dir(path)
+	if err := errors.Join(os.MkdirAll(folder, 0o755), disk.Probe(folder)); err != nil {
+		return fmt.Errorf("onednn: a place for the shim: %w; set XDG_CACHE_HOME to a folder that can be written", err)
+	}
+	slog.Info("compiling the oneDNN engine, once on this machine; this takes about a minute", "into", path)
+	return buildOnce(path, runScript)
+}
+
+// buildOnce lets one of several processes build the shim, while the others wait. The lock only saves work: a build ends with a rename.
+func buildOnce(path string, build func(path string) error) error {
+	lock, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE, 0o666)
+	if err != nil {
+		return build(path)
+	}
+	defer lock.Close()
+	began := time.Now()
+	for time.Since(began) < lockTime {
+		if _, busy := disk.TryLock(lock); !busy {
+			break
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	if exists(path) {
+		return nil
+	}
+	return build(path)
+}
+
+// runScript runs shim/build.sh with its argument: the path of the shim, or --check.
+func runScript(argument string) error {
+	temp, err := scratch.NewFolder("")
+	if err != nil {
+		return fmt.Errorf("onednn: a place to compile the shim: %w", err)
+	}
+	defer temp.Remove() //nolint:errcheck // the next start removes it
+	dir := temp.Path
+	if err := os.CopyFS(dir, source); err != nil {
+		return fmt.Errorf("onednn: unpacking the shim's source: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), compileTime)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "sh", filepath.Join(dir, "shim", "build.sh"), argument).CombinedOutput()
+	switch {
+	case err == nil:
+		return nil
+	case bytes.Contains(out, []byte("dnnl.h")), bytes.Contains(out, []byte("-ldnnl")):
+		return fmt.Errorf("onednn: oneDNN and its headers are not installed: %s", howTo)
+	}
+	return fmt.Errorf("onednn: compiling the shim: %w: %s", err, bytes.TrimSpace(out))
+}
+
+func sourceHash() (string, error) {
+	h := sha256.New()
+	err := fs.WalkDir(source, ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		text, err := source.ReadFile(path)
+		h.Write(text)
+		return err
+	})
+	return hex.EncodeToString(h.Sum(nil))[:16], err
+}

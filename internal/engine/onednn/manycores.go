@@ -1,0 +1,71 @@
+package onednn
+
+import (
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// The rows of a call are cut into eight pieces wherever the cut decides the rounding. This file keeps more workers than that busy, in
+// ways that change no bit: by smaller spans where rows do not meet, and by computing the weight gradients of several layers at once.
+
+const (
+	leastSpanPixels = 64 * 64 // of the images of a span that is cut only to keep a worker busy
+	waitingBytes    = 8 << 20 // for each worker: the most that postponed weight gradients keep of the slab
+)
+
+// spanRows is the most rows in a span of a section.
+func (b *builder) spanRows(s *section) int {
+	roundsByRows := func(c *convolution) bool { return !b.treatsRowsApart(c, s.direction) }
+	if b.workers <= 2 || b.g.stage != model.Trunk || slices.ContainsFunc(s.convs, roundsByRows) {
+		return s.want
+	}
+	image := b.g.net.model.Input
+	return min(s.want, max(b.n/(2*b.workers), leastSpanPixels/(image.H*image.W), 1))
+}
+
+// treatsRowsApart says whether a convolution gives a row the same bits in any span. Our kernels do. oneDNN may choose its order of
+// summation by the number of rows, so in Eval mode it is called for one row at a time, unless a probe has shown that it need not be.
+func (b *builder) treatsRowsApart(c *convolution, direction int) bool {
+	return b.g.mode == engine.Eval || c.base.pointwise != 0 || b.lib.kernelOf(c.like[direction]) == "winograd"
+}
+
+// postponed are weight gradients that have no section yet.
+type postponed struct {
+	emit  []func(section int)
+	reads []*buffer
+	busy  int
+	bytes int64
+}
+
+// weightGradient has emit put tasks, which read x and the gradient g, into a section from earliest on. They keep so many workers busy,
+// and wait for those of the next layers until all are.
+func (b *builder) weightGradient(earliest, busy int, x, g *buffer, emit func(section int)) {
+	p := &b.postponed
+	p.emit = append(p.emit, emit)
+	p.busy += busy
+	for _, read := range []*buffer{x, g} {
+		read.pinned = math.MaxInt
+		p.reads = append(p.reads, read)
+		if !read.onTape {
+			p.bytes += read.Bytes
+		}
+	}
+	if b.workers <= pieces || p.busy >= b.workers || p.bytes > int64(b.workers)*waitingBytes {
+		b.emitPostponed(earliest)
+	}
+}
+
+// emitPostponed gives the postponed weight gradients a section.
+func (b *builder) emitPostponed(section int) {
+	for _, read := range b.postponed.reads {
+		read.Use(section)
+		read.pinned = section
+	}
+	for _, emit := range slices.Backward(b.postponed.emit) { // Layers near the input have the longest tasks.
+		emit(section)
+	}
+	b.postponed = postponed{}
+}

@@ -1,0 +1,48 @@
+package onednn
+
+import (
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/engine/lower"
+)
+
+// take gets memory outside Go's heap, aligned to pages.
+func (l *library) take(bytes int64) (uintptr, error) {
+	if address := l.alloc(bytes); address != 0 {
+		return address, nil
+	}
+	return 0, fmt.Errorf("the system has no %d MiB: use fewer rows in one call, or fewer threads", bytes>>20)
+}
+
+// give gives it back.
+func (l *library) give(x lower.Piece) error {
+	if x.Address != 0 {
+		l.free(x.Address, x.Bytes)
+	}
+	return nil
+}
+
+const page, hugePage = 4 << 10, 2 << 20
+
+// inPages rounds the size of a tape or a slab up to huge pages, unless that would waste much: a step can have thousands of small tapes.
+func inPages(bytes int64) int64 {
+	if bytes < 8*hugePage {
+		return bytes
+	}
+	return (bytes + hugePage - 1) / hugePage * hugePage
+}
+
+// buffer is a piece of a tape or of the slab, for all rows of a call, or of a worker's own memory for
+// the span that it has in hand. Steps of its span are sections.
+type buffer struct {
+	lower.Span
+	row    int64 // bytes from row to row
+	onTape bool
+	local  bool // used within one section: each worker has its own, for one span
+	shared bool // holds the gradient of several values: not to be written again
+	pinned int  // not to be written again up to this section
+}
+
+const alignment = 64
+
+func aligned(bytes int64) int64 { return (bytes + alignment - 1) / alignment * alignment }

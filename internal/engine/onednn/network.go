@@ -1,0 +1,240 @@
+package onednn
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/engine/lower"
+	"github.com/metrixml/metrix/model"
+)
+
+// network is an opened network: its programs and the memory that they share.
+type network struct {
+	lib     *library
+	model   *model.Network
+	short   [][]model.Layer // see shorten
+	mem     *host.Memory
+	bf16    bool
+	last    bool // see ChannelsLast
+	paired  bool // see Paired
+	workers []*worker
+	spare   []*worker     // for calls with few rows, see Sharing
+	busy    *atomic.Int32 // forward passes in progress, of the networks that share the spare threads
+	memory  *lower.Pool   // tapes and slabs
+	l2Eps   []float64
+
+	programs *lower.Cache[key, *program]
+	convs    map[convKey]*convolution
+	probed   map[probeKey]bool
+	dMaps    []float32
+}
+
+// convKey tells the convolutions of a network apart: the same layer has other weights in Eval mode.
+type convKey struct {
+	w    model.Ref
+	fold bool
+	base geometry
+}
+
+func (net *network) param(ref model.Ref) []float32 {
+	return net.model.Params[ref].Slice(net.mem.Params)
+}
+
+func (net *network) grad(ref model.Ref) []float32 {
+	return net.model.Params[ref].Slice(net.mem.Grads)
+}
+
+func (net *network) buffer(ref model.Ref) []float32 {
+	return net.model.Buffers[ref].Slice(net.mem.Buffers)
+}
+
+func (net *network) bufferSum(ref model.Ref) []float32 {
+	return net.model.Buffers[ref].Slice(net.mem.BufferSums)
+}
+
+// precision indexes library.kernels: 1 where activations of a stage are bfloat16. The head, whose
+// work is small, always computes in single precision.
+func (net *network) precision(s model.Stage) int { return count(net.bf16 && s == model.Trunk) }
+
+// layer returns the convolution of a layer, made without primitives at the first call.
+func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base geometry) *convolution {
+	k := convKey{w, fold != nil, base}
+	if c := net.convs[k]; c != nil {
+		return c
+	}
+	if net.probed == nil {
+		net.probed = map[probeKey]bool{}
+	}
+	c := &convolution{
+		lib: net.lib, name: name, w: w, b: bias, fold: fold, base: base,
+		weights: int64(net.model.Params[w].Size), probed: net.probed,
+	}
+	if (net.model.BatchedKernels || base.paired != 0) && base.last == 0 {
+		c.matmul = net.lib.suitsMatmul(base)
+		c.batched = c.matmul || suitsBatched(base)
+	}
+	net.convs[k] = c
+	return c
+}
+
+// convolution returns the convolution of a layer in the blocked layout, with its primitives for one row.
+func (net *network) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry) (*convolution, error) {
+	c := net.layer(name, w, bias, fold, base)
+	directions := 3
+	if fold != nil || base.relu != 0 {
+		directions = 1 // Eval mode
+	}
+	if c.batched {
+		directions = 0 // it needs no primitives
+	}
+	for d := range directions {
+		if d == backwardData && base.plainInput != 0 {
+			continue // plain images have no gradient
+		}
+		if err := c.prepare(d, 1); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// Forward implements host.Net.
+func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n int) (host.Tape, error) {
+	if net.busy != nil {
+		net.busy.Add(1)
+		defer net.busy.Add(-1)
+	}
+	t, err := net.forward(key{stage, mode, n, net.short != nil && !net.mem.Maps}, x)
+	if err != nil {
+		return nil, fmt.Errorf("onednn: forward of the %v, %d rows: %w", stage, n, err)
+	}
+	return t, nil
+}
+
+func (net *network) forward(k key, x []float32) (*tape, error) {
+	p, err := net.programs.Get(k, func() (*program, error) { return net.newProgram(k) })
+	if err != nil {
+		return nil, err
+	}
+	if err := p.enoughRows(); err != nil {
+		return nil, err
+	}
+	if err := net.refresh(p); err != nil {
+		return nil, err
+	}
+	t, err := net.newTape(p)
+	if err != nil {
+		return nil, err
+	}
+	r := &execution{net: net, p: p, n: k.n, tape: t, x: x, out: t.out}
+	for _, n := range p.graph.norms {
+		n.begin(r)
+	}
+	for _, do := range p.graph.before {
+		do(net)
+	}
+	if err := r.run(p.forward); err != nil {
+		t.Release()
+		return nil, err
+	}
+	return t, nil
+}
+
+// refresh brings packed weights up to date.
+func (net *network) refresh(p *program) error {
+	directions := 2
+	if p.mode == engine.Eval {
+		directions = 1
+	}
+	stale := slices.DeleteFunc(slices.Clone(p.graph.convs), func(c *convolution) bool { return c.isFresh(net, directions) })
+	return parallel(p.free(), len(stale)*directions, func(w *worker, i int) {
+		stale[len(stale)-1-i/directions].refresh(w, net, i%directions) // The last layers have the most weights.
+	})
+}
+
+// enoughRows refuses statistics of one value, whose unbiased variance does not exist.
+func (p *program) enoughRows() error {
+	for _, n := range p.graph.norms {
+		if n.kind == ofBatch && int64(p.n)*n.area < 2 {
+			return fmt.Errorf("batch norm %s sees one value per channel: use more rows in a call, or frozen batch norm", n.bn.Name)
+		}
+	}
+	return nil
+}
+
+// Backward implements host.Net.
+func (net *network) Backward(t host.Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
+	own := t.(*tape)
+	defer own.Release()
+	dMaps, err := net.backward(own, dOut, ready)
+	if err != nil {
+		return nil, fmt.Errorf("onednn: backward of the %v: %w", own.p.stage, err)
+	}
+	return dMaps, nil
+}
+
+func (net *network) backward(t *tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
+	p := t.p
+	h, err := p.back()
+	if err != nil {
+		return nil, err
+	}
+	r := &execution{net: net, p: p, n: p.n, tape: t, dOut: dOut, ready: ready}
+	if p.stage == model.Head {
+		size := p.n * p.graph.in.shape.Size()
+		if cap(net.dMaps) < size {
+			net.dMaps = make([]float32, size)
+		}
+		r.dMaps = net.dMaps[:size]
+	}
+	return r.dMaps, r.run(h)
+}
+
+// Close implements host.Net.
+func (net *network) Close() error {
+	for _, c := range net.convs {
+		c.close()
+	}
+	for _, w := range slices.Concat(net.workers, net.spare) {
+		w.release(net.lib)
+	}
+	net.programs, net.convs, net.dMaps = nil, nil, nil
+	return net.memory.Close()
+}
+
+// tape is one forward's memory.
+type tape struct {
+	p      *program
+	memory lower.Piece
+	norms  []affine
+	out    []float32
+	keep   []float32 // factors of rows, see dropOp
+}
+
+func (net *network) newTape(p *program) (*tape, error) {
+	memory, err := net.memory.Get(inPages(p.tapeBytes))
+	if err != nil {
+		return nil, err
+	}
+	t := &tape{p: p, keep: net.keep(p), memory: memory, out: make([]float32, p.n*p.graph.out.shape.Size())}
+	for _, n := range p.graph.norms {
+		size := n.floatsFor(p.n)
+		t.norms = append(t.norms, affine{make([]float32, size), make([]float32, size), make([]float32, size), make([]float64, size)})
+	}
+	return t, nil
+}
+
+// Out implements host.Tape.
+func (t *tape) Out() []float32 { return t.out }
+
+// Release implements host.Tape.
+func (t *tape) Release() {
+	if t.p == nil {
+		return
+	}
+	t.p.net.memory.Put(t.memory)
+	*t = tape{}
+}

@@ -1,0 +1,286 @@
+package onednn
+
+import (
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// importOp brings the caller's rows into the stage's precision and layout.
+type importOp struct {
+	x     *value
+	from  model.Shape
+	patch int // side of the patches that become pixels of x; 0 if pixels stay what they are
+}
+
+func (o *importOp) forward(b *builder) {
+	x, size := b.write(o.x), o.from.Size()
+	name, numbers := "pack", func(rows int64) [8]int64 { return [8]int64{rows, int64(o.x.shape.C), pixels(o.x)} }
+	switch {
+	case o.x.last:
+		name, numbers = "patches_last", func(rows int64) [8]int64 {
+			return [8]int64{rows, int64(o.from.C), int64(o.from.H), int64(o.from.W), int64(max(o.patch, 1))}
+		}
+	case o.x.plain:
+		name, numbers = "plain", func(rows int64) [8]int64 { return [8]int64{rows * int64(size)} }
+	case o.patch > 0:
+		name, numbers = "patches", func(rows int64) [8]int64 {
+			return [8]int64{rows, int64(o.from.C), int64(o.from.H), int64(o.from.W), int64(o.patch)}
+		}
+	}
+	kernel := b.kernel(name)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(kernel, [10]uintptr{r.at(w, x, s), floats(r.x[s.lo*size:])}, numbers(s.rows()))
+	})
+}
+
+func (o *importOp) backward(b *builder) {
+	if o.x.still {
+		return
+	}
+	d, unblock := b.takeOne(o.x), b.kernel("unblock")
+	size, channels, area := o.x.shape.Size(), int64(o.x.shape.C), pixels(o.x)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(unblock, [10]uintptr{floats(r.dMaps[s.lo*size:]), r.at(w, d, s)}, [8]int64{s.rows(), channels, area})
+	})
+}
+
+// exportOp hands the stage's output out as plain floats.
+type exportOp struct{ y *value }
+
+func (o *exportOp) forward(b *builder) {
+	y, unblock := b.read(o.y), b.kernel("unblock")
+	size, channels, area := o.y.shape.Size(), int64(o.y.shape.C), pixels(o.y)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(unblock, [10]uintptr{floats(r.out[s.lo*size:]), r.at(w, y, s)}, [8]int64{s.rows(), channels, area})
+	})
+}
+
+func (o *exportOp) backward(b *builder) {
+	d, pack := b.temporary(b.rowBytes(o.y)), b.kernel("pack")
+	size, channels, area := o.y.shape.Size(), int64(o.y.shape.C), pixels(o.y)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(pack, [10]uintptr{r.at(w, d, s), floats(r.dOut[s.lo*size:])}, [8]int64{s.rows(), channels, area})
+	})
+	b.give(o.y, d)
+}
+
+// reluOp is a ReLU that nothing before it could do on the way.
+type reluOp struct{ x, y *value }
+
+func (g *graph) relu(x *value) *value {
+	y := g.like(x)
+	y.keep, y.mask = true, true
+	return g.add(&reluOp{x, y}, y, nil, x)
+}
+
+func (o *reluOp) division(b *builder) division { return b.elementwise(o.y) }
+
+func (o *reluOp) forward(b *builder) {
+	x, y, relu := b.read(o.x), b.write(o.y), b.kernel("relu")
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		w.run(relu, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, p)}, [8]int64{p.values * s.rows()})
+	})
+}
+
+func (o *reluOp) backward(b *builder) {
+	g0, g1 := b.take(o.y)
+	d := b.target(g0, g1)
+	b.join(d, g0, g1, o.y.buf, o.y)
+	b.give(o.x, d)
+}
+
+// joinOp adds two values.
+type joinOp struct {
+	a, b, y *value
+	relu    bool // A ReLU follows on the way. It has no backward pass.
+}
+
+func (o *joinOp) division(b *builder) division { return b.elementwise(o.y) }
+
+func (o *joinOp) forward(b *builder) {
+	left, right, y, join := b.read(o.a), b.read(o.b), b.write(o.y), b.kernel("join")
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		w.run(join, [10]uintptr{r.in(w, y, s, p), r.in(w, left, s, p), r.in(w, right, s, p)}, [8]int64{p.values * s.rows(), int64(count(o.relu))})
+	})
+}
+
+func (o *joinOp) backward(b *builder) {
+	d := b.takeOne(o.y)
+	d.shared = true
+	b.give(o.a, d)
+	b.give(o.b, d)
+}
+
+// dropOp multiplies the rows of a branch by the factors of engine.Forward and adds another branch.
+type dropOp struct {
+	at          int // of the branch in model.Network.Drops
+	x, other, y *value
+}
+
+// keep is a vector of each row's factor for each branch, and behind them as many zeros.
+func (net *network) keep(p *program) []float32 {
+	drops, block := len(net.model.Drops), net.lib.block
+	if drops == 0 || p.mode == engine.Eval {
+		return nil
+	}
+	all := make([]float32, (drops+1)*p.n*block)
+	for i := range drops * p.n * block {
+		if all[i] = 1; net.mem.Keep != nil {
+			all[i] = net.mem.Keep[i/block]
+		}
+	}
+	return all
+}
+
+// numbers and factors make one channel block of a row, whose values all have the same factor.
+func (o *dropOp) numbers(b *builder, s span) [8]int64 {
+	return [8]int64{s.rows(), 1, b.blocks(o.x) * pixels(o.x), int64(b.lib.block)}
+}
+
+func (o *dropOp) factors(r *execution, at int, s span) uintptr {
+	return floats(r.tape.keep[(at*r.n+s.lo)*r.net.lib.block:])
+}
+
+func (o *dropOp) forward(b *builder) {
+	x, other, y, affine := b.read(o.x), b.read(o.other), b.write(o.y), b.kernel("affine")
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(affine, [10]uintptr{
+			r.at(w, y, s), r.at(w, x, s), r.at(w, other, s), o.factors(r, o.at, s), o.factors(r, len(r.net.model.Drops), s),
+		}, o.numbers(b, s))
+	})
+}
+
+func (o *dropOp) backward(b *builder) {
+	g, slope := b.takeOne(o.y), b.kernel("slope")
+	g.shared = true
+	dx := b.temporary(g.row)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(slope, [10]uintptr{r.at(w, dx, s), r.at(w, g, s), 0, o.factors(r, o.at, s)}, o.numbers(b, s))
+	})
+	b.give(o.x, dx)
+	b.give(o.other, g)
+}
+
+// notingOp is a pooling or a normalisation of rows: its backward needs what the forward has noted, the places of
+// maxima or the lengths of rows, or its input once more.
+type notingOp struct {
+	x, y      *value
+	reads     bool  // the backward reads x
+	anyLayout bool  // one kernel serves both
+	scratch   int64 // bytes that a worker needs
+	table     []float32
+	notes     *buffer
+	redoes    bool                                  // the backward can compute y on its way, with the same bits
+	redone    *buffer                               // where the backward writes y once more
+	bytes     func(b *builder) int64                // of the notes of a row
+	kernel    string                                // of the forward; that of the backward has the suffix _back
+	numbers   func(b *builder, rows int64) [8]int64 // that both kernels take
+}
+
+func (g *graph) maxPool(l *model.MaxPool, x *value) *value {
+	return g.maxOfWindows(l, x, l.Output(x.shape))
+}
+
+// globalMax takes the maxima of tiles until one pixel is left.
+func (g *graph) globalMax(x *value) *value {
+	const largestTile = 15 // a place in a tile is noted in a byte
+	for x.shape.H*x.shape.W > 1 {
+		in := x.shape
+		side := min(largestTile, max(in.H, in.W))
+		out := model.Shape{C: in.C, H: (in.H + side - 1) / side, W: (in.W + side - 1) / side}
+		x = g.maxOfWindows(&model.MaxPool{Kernel: side, Stride: side}, x, out)
+	}
+	return x
+}
+
+// maxOfWindows gives a result of the shape out, whose last windows may reach beyond the input.
+func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value {
+	in, y := x.shape, g.value(out)
+	return g.noting(&notingOp{
+		x: x, y: y,
+		bytes:  func(b *builder) int64 { return b.rowBytes(y) / b.size },
+		kernel: "maxpool",
+		numbers: func(b *builder, rows int64) [8]int64 {
+			return [8]int64{rows * b.blocks(x), int64(in.H), int64(in.W), int64(out.H), int64(out.W),
+				int64(l.Kernel), int64(l.Stride), int64(l.Pad)}
+		},
+	})
+}
+
+func (g *graph) avgMax(x *value) *value {
+	return g.noting(&notingOp{
+		x: x, y: g.value(model.Shape{C: x.shape.C, H: 1, W: 1}),
+		bytes:   func(b *builder) int64 { return b.blocks(x) * int64(b.lib.block) * 4 },
+		kernel:  "avgmax",
+		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.blocks(x), pixels(x)} },
+	})
+}
+
+func (g *graph) l2(x *value) *value {
+	y := g.value(x.shape)
+	y.keep, y.mask = true, true
+	return g.noting(&notingOp{
+		x: x, y: y,
+		bytes:   func(*builder) int64 { return 8 },
+		kernel:  "l2",
+		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows, b.rowBytes(x) / b.size} },
+	})
+}
+
+func (g *graph) noting(o *notingOp) *value { return g.add(o, o.y, nil, o.x) }
+
+func (o *notingOp) forward(b *builder) {
+	x, y := b.read(o.x), b.write(o.y)
+	o.notes = b.keepFor(o.y, o.bytes(b))
+	b.scratch = max(b.scratch, o.scratch)
+	kernel := b.kernel(o.kernel)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(kernel, [10]uintptr{
+			r.at(w, y, s), r.at(w, x, s), r.at(w, o.notes, s), floats(r.net.l2Eps), 0, 0, w.scratch.Address, floats(o.table),
+		}, o.numbers(b, s.rows()))
+	})
+}
+
+// kernelOf is the address of a kernel of an op, which has the op's name and a suffix.
+func (b *builder) kernelOf(o *notingOp, suffix string) uintptr {
+	if o.anyLayout {
+		return b.kernel(o.kernel + suffix)
+	}
+	return b.kernelFor(o.kernel+suffix, o.x)
+}
+
+// again leaves the work to the backward if that can do it and comes next.
+func (o *notingOp) again(b *builder, y *buffer) {
+	if o.redoes && o.y.readers == 1 {
+		o.redone = y
+		return
+	}
+	o.recompute(b, y)
+}
+
+func (o *notingOp) recompute(b *builder, y *buffer) {
+	kernel := b.kernel(o.kernel)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(kernel, [10]uintptr{r.at(w, y, s), r.at(w, o.x.buf, s)}, o.numbers(b, s.rows()))
+	})
+}
+
+func (o *notingOp) backward(b *builder) {
+	dy, dx := b.takeOne(o.y), b.temporary(b.rowBytes(o.x))
+	kernel := b.kernelOf(o, "_back")
+	var y, x *buffer
+	if o.y.mask {
+		y = o.y.buf
+	}
+	if o.reads {
+		x = o.x.buf
+	}
+	b.scratch = max(b.scratch, o.scratch)
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(kernel, [10]uintptr{
+			r.at(w, dx, s), r.at(w, dy, s), r.at(w, o.notes, s), floats(r.net.l2Eps), r.at(w, y, s), r.at(w, x, s), w.scratch.Address, floats(o.table),
+			r.at(w, o.redone, s),
+		}, o.numbers(b, s.rows()))
+	})
+	b.give(o.x, dx)
+}

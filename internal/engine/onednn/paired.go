@@ -1,0 +1,36 @@
+package onednn
+
+import "github.com/metrixml/metrix/internal/engine"
+
+// pairedISA is the instruction set whose products in bfloat16 are faster by our own kernels. With AMX, oneDNN's are (channelslast.go).
+const pairedISA = "avx512_core_bf16"
+
+// Paired returns an engine whose backbones multiply in bfloat16 by the batched kernels, also in attention (shim/pairs.h). In single
+// precision, with channels last and with another instruction set, it returns the engine unchanged.
+func (e *opener) Paired() engine.Engine {
+	paired := *e
+	paired.paired = e.precision == engine.BF16 && !e.last && e.lib.isa == pairedISA
+	return &paired
+}
+
+// HasOneSetOfKernels reports whether a backbone has the same bits with and without model.Network.BatchedKernels.
+func (e *opener) HasOneSetOfKernels() bool { return e.paired }
+
+// paired is 1 if the products of this graph are paired, and otherwise 0.
+func (g *graph) paired() int64 { return int64(count(g.net.paired) * g.net.precision(g.stage)) }
+
+// leastInferredPixels is the size of the smallest map whose pixels alone pay for reading the weights of a convolution.
+const leastInferredPixels = 7 * 7
+
+// forInference adapts a paired layer to Eval mode, in which a call often has one row and the weights do not change. Arranging them anew
+// would then take longer than the products. So a matrix product keeps its weights packed, and so does oneDNN for the other layers.
+func (g *graph) forInference(base geometry) geometry {
+	switch {
+	case g.mode != engine.Eval || base.paired == 0:
+	case g.net.lib.suitsMatmul(base):
+		base.packed = 1
+	case base.outHeight*base.outWidth >= leastInferredPixels:
+		base.paired = 0
+	}
+	return base
+}

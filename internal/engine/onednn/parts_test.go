@@ -1,0 +1,134 @@
+package onednn
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/model"
+)
+
+// opened is a network with random weights, none of which is zero or one.
+func opened(t testing.TB, e engine.Engine, m *model.Network, threads int) *network {
+	b := engine.NewBlocks(m, 0)
+	m.Init(b.Weights, b.Buffers, 1)
+	for i, v := range noise(len(b.Weights)) {
+		b.Weights[i] += 0.01 * v
+	}
+	net, err := e.(*opener).open(m, &host.Memory{Params: b.Weights, Buffers: b.Buffers, Version: &b.Version}, threads)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, net.Close()) })
+	return net.(*network)
+}
+
+// features is the output of the backbone for some images.
+func features(t testing.TB, net *network, x []float32) []float32 {
+	tape, err := net.Forward(model.Trunk, engine.Eval, x, len(x)/net.model.Input.Size())
+	require.NoError(t, err)
+	defer tape.Release()
+	return tape.Out()
+}
+
+// evalProgram is the program of features for so many rows.
+func evalProgram(t testing.TB, net *network, rows int) *program {
+	p, err := net.newProgram(key{model.Trunk, engine.Eval, rows, false})
+	require.NoError(t, err)
+	return p
+}
+
+// beginning is a network with the first layers of an architecture.
+func beginning(t testing.TB, spec model.Spec, layers int) *model.Network {
+	spec.Dim = 8
+	m, err := model.Build(spec)
+	require.NoError(t, err)
+	m, err = model.Assemble(spec.Arch, m.Input, m.Trunk[:layers], []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
+	require.NoError(t, err)
+	return m
+}
+
+// Few images have the features that they have in a batch, for any number of threads, and their work is divided.
+func TestPartsOfARowHaveTheBitsOfABatch(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
+	blocked := available(t, engine.F32).(*opener)
+	for _, m := range []*model.Network{
+		beginning(t, model.Spec{Arch: "resnet50", Side: 96}, 8),
+		beginning(t, model.Spec{Arch: "resnet18", Side: 128, Norm: "group", Width: 48}, 7),
+		beginning(t, model.Spec{Arch: "vit_s14", Side: 168, Width: 192}, 5),
+		beginning(t, model.Spec{Arch: "convnext_tiny", Side: 128}, 3),
+	} {
+		for _, e := range []engine.Engine{blocked, blocked.ChannelsLast()} {
+			const rows = 3
+			x := noise(rows * m.Input.Size())
+			want := features(t, opened(t, e, m, 1), x)
+			for _, threads := range []int{2, 5} {
+				name := fmt.Sprintf("%s on %s, %d threads", m.Name, e.Description(), threads)
+				net := opened(t, e.(*opener).Sharing(threads), m, 1)
+				for _, n := range []int{1, rows} {
+					require.True(t, slices.Equal(want[:n*m.Features.Size()], features(t, net, x[:n*m.Input.Size()])), "%s, %d rows", name, n)
+				}
+				if blocked.lib.pointwise { // elsewhere, oneDNN may rule it out
+					require.True(t, slices.ContainsFunc(evalProgram(t, net, 1).forward.sections, func(s *section) bool { return s.parts == threads }), name)
+				}
+			}
+		}
+	}
+}
+
+func TestPartsCoverARow(t *testing.T) {
+	for _, p := range []partition{{byChannels, 16}, {byChannels, 48}, {byChannels, 384}, {byPixels, 257}, {byHeads, 6}} {
+		for parts := 1; parts < 40; parts++ {
+			var end int64
+			for part := range parts {
+				lo, hi := p.bounds(part, parts)
+				require.Equal(t, end, lo)
+				require.True(t, p.by != byChannels || hi%partChannels == 0)
+				end = hi
+			}
+			require.Equal(t, p.count, end)
+		}
+	}
+}
+
+// The spare threads are those of other replicas, so they are left alone while one of these computes.
+func TestSpareThreadsAreForAReplicaThatComputesAlone(t *testing.T) {
+	e := available(t, engine.F32).(*opener).Sharing(4)
+	m := beginning(t, model.Spec{Arch: "conv4", Side: 16}, 1)
+	first, second := opened(t, e, m, 2), opened(t, e, m, 2)
+	first.busy.Add(1)
+	require.Len(t, evalProgram(t, first, 1).free(), 4)
+	require.Len(t, evalProgram(t, first, 4).free(), 2)
+	second.busy.Add(1)
+	require.Len(t, evalProgram(t, first, 1).free(), 2)
+}
+
+// BenchmarkSingleImage is the latency of a backbone.
+func BenchmarkSingleImage(b *testing.B) {
+	ways := map[string]func(b *testing.B) engine.Engine{
+		"blocked": func(b *testing.B) engine.Engine { return available(b, engine.F32) },
+		"last":    func(b *testing.B) engine.Engine { return available(b, engine.F32).(*opener).ChannelsLast() },
+		"paired":  func(b *testing.B) engine.Engine { return available(b, engine.BF16).(*opener).Paired() },
+	}
+	for _, arch := range []string{"vit_s14", "resnet50", "resnet18"} {
+		for way, open := range ways {
+			for _, threads := range []int{1, 2} {
+				b.Run(fmt.Sprintf("%s/%s/threads=%d", arch, way, threads), func(b *testing.B) {
+					m, err := model.Build(model.Spec{Arch: arch, Side: 224, Dim: 8})
+					require.NoError(b, err)
+					net, x := opened(b, open(b), m, threads), noise(m.Input.Size())
+					features(b, net, x)
+					start := cpuSeconds()
+					for b.Loop() {
+						features(b, net, x)
+					}
+					b.ReportMetric(1000*(cpuSeconds()-start)/float64(b.N), "cpu-ms/op")
+				})
+			}
+		}
+	}
+}

@@ -1,0 +1,166 @@
+package onednn
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// key says what a program computes.
+type key struct {
+	stage model.Stage
+	mode  engine.Mode
+	n     int
+	short bool // see shorten
+}
+
+// program is one stage over n rows, forward and backward. It serves any number of tapes, one call at
+// a time.
+type program struct {
+	key
+	net       *network
+	graph     *graph
+	workers   []*worker // those of the network, and for few rows its spare ones
+	forward   *half
+	backward  *half // made when first asked for
+	tapeBytes int64
+	sums      []sums // by norm
+}
+
+func (net *network) newProgram(k key) (*program, error) {
+	g, err := net.newGraph(k.stage, k.mode, k.short)
+	if err != nil {
+		return nil, err
+	}
+	p := &program{key: k, net: net, graph: g, workers: net.workers}
+	b := g.builder(k.n)
+	if all := slices.Concat(net.workers, net.spare); k.mode == engine.Eval && k.n < len(all) {
+		p.workers = all
+		b.workers = len(all)
+		b.parts = (len(all) + k.n - 1) / k.n
+	}
+	for _, o := range g.ops {
+		b.admit(o.op)
+		o.forward(b)
+	}
+	if p.forward, err = b.finish(); err != nil {
+		return nil, err
+	}
+	p.tapeBytes = b.tape
+	for _, n := range g.norms {
+		size := k.n * n.channels
+		p.sums = append(p.sums, sums{make([]float32, size), make([]float32, size), make([]float32, size), make([]float32, size)})
+	}
+	return p, nil
+}
+
+// free returns the workers that the program can use now. The spare ones are the threads of other replicas.
+func (p *program) free() []*worker {
+	if p.net.busy != nil && p.net.busy.Load() > 1 {
+		return p.net.workers
+	}
+	return p.workers
+}
+
+// back returns the backward half.
+func (p *program) back() (*half, error) {
+	if p.backward != nil {
+		return p.backward, nil
+	}
+	b := p.graph.builder(p.n)
+	for _, v := range p.graph.values {
+		v.gradient = nil
+		v.buf.pinned = -1
+	}
+	for _, o := range slices.Backward(p.graph.ops) {
+		if o.y == nil || !o.y.still {
+			o.backward(b)
+		}
+	}
+	h, err := b.finish()
+	if err == nil {
+		p.backward = h
+	}
+	return h, err
+}
+
+// execution is one run of one half of a program.
+type execution struct {
+	net  *network
+	p    *program
+	n    int
+	tape *tape
+	slab uintptr
+
+	x, out, dOut, dMaps []float32
+	ready               func(lo, hi int)
+}
+
+// at is the address of a buffer for a span's rows.
+func (r *execution) at(w *worker, b *buffer, s span) uintptr {
+	switch {
+	case b == nil:
+		return 0
+	case b.onTape:
+		return r.tape.memory.Address + uintptr(b.At+int64(s.lo)*b.row)
+	case b.local:
+		return w.local.Address + uintptr(b.At)
+	}
+	return r.slab + uintptr(b.At+int64(s.lo)*b.row)
+}
+
+// run goes through the sections.
+func (r *execution) run(h *half) error {
+	net := r.net
+	for _, w := range r.p.workers {
+		if err := w.equip(net.lib, h.scratch, h.local); err != nil {
+			return err
+		}
+	}
+	slab, err := net.memory.Get(inPages(h.slab))
+	if err != nil {
+		return err
+	}
+	defer net.memory.Put(slab)
+	r.slab = slab.Address
+	for _, s := range h.sections {
+		if err := r.section(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *execution) section(s *section) error {
+	err := parallel(r.p.free(), len(s.extra)+len(s.spans)*s.parts, func(w *worker, i int) {
+		if i < len(s.extra) {
+			s.extra[i](r, w)
+			return
+		}
+		i -= len(s.extra)
+		w.part = i % s.parts
+		for _, do := range s.steps {
+			if do(r, w, s.spans[i/s.parts]); w.err != nil {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for _, do := range s.after {
+		do(r)
+	}
+	return nil
+}
+
+// report tells that the gradients with respect to parameters are complete.
+func (r *execution) report(refs ...model.Ref) {
+	for _, ref := range refs {
+		if ref != model.None && r.ready != nil {
+			p := r.net.model.Params[ref]
+			r.ready(p.Offset, p.Offset+p.Size)
+		}
+	}
+}

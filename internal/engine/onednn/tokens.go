@@ -1,0 +1,295 @@
+package onednn
+
+import (
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+func none(*builder) int64 { return 0 }
+
+// geluOp is a notingOp whose forward can be divided or fused.
+type geluOp struct {
+	*notingOp
+	exact bool // it is no approximation
+}
+
+func (o *geluOp) division(b *builder) division { return b.elementwise(o.y) }
+
+func (o *geluOp) forward(b *builder) {
+	x, y, kernel, numbers := b.read(o.x), b.write(o.y), b.kernel(o.kernel), o.numbers(b, 1)
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		w.run(kernel, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, p)}, [8]int64{p.values * s.rows(), numbers[1], numbers[2]})
+	})
+}
+
+// gelu is computed again in the backward instead of being kept.
+func (g *graph) gelu(l *model.GELU, x *value) *value {
+	slope, cube := int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))
+	o := &notingOp{
+		x: x, y: g.like(x), reads: true, anyLayout: true,
+		redoes:  l.Slope == 0, // beside its derivative, the approximation is rounded otherwise
+		kernel:  "gelu",
+		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.rowBytes(x) / b.size, slope, cube} },
+	}
+	x.keep, o.y.again = true, o
+	return g.add(&geluOp{o, l.Slope == 0}, o.y, nil, x)
+}
+
+// attentionOp is a notingOp whose forward can be divided.
+type attentionOp struct {
+	*notingOp
+	heads int64
+}
+
+func (o *attentionOp) division(b *builder) division {
+	width := int64(o.y.shape.C)
+	if width/o.heads%int64(b.lib.block) != 0 {
+		return division{}
+	}
+	return division{partition: partition{byHeads, o.heads}, worth: 2*width*pixels(o.y)*pixels(o.y) >= int64(b.parts)*leastProducts}
+}
+
+func (o *attentionOp) forward(b *builder) {
+	x, y, kernel, parts := b.read(o.x), b.write(o.y), b.kernelOf(o.notingOp, ""), b.section().parts
+	b.scratch = max(b.scratch, o.scratch)
+	b.step(func(r *execution, w *worker, s span) {
+		numbers := o.numbers(b, s.rows())
+		numbers[5], numbers[6] = partition{byHeads, o.heads}.bounds(w.part, parts)
+		w.run(kernel, [10]uintptr{0: r.at(w, y, s), 1: r.at(w, x, s), 6: w.scratch.Address}, numbers)
+	})
+}
+
+// attention keeps its input and its output, but not the weights between tokens. If the next layer takes the class token alone,
+// no other token asks.
+func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value {
+	out, queries := l.Output(x.shape), pixels(x)
+	if pool, ok := next.(*model.PoolTokens); ok && !pool.Mean {
+		queries = 1
+	}
+	numbers := func(rows int64) [8]int64 {
+		return [8]int64{rows, int64(out.C), pixels(x), int64(l.Heads), queries, 7: g.paired()}
+	}
+	o := &notingOp{
+		x: x, y: g.value(out), reads: true,
+		kernel:  "attention",
+		numbers: func(_ *builder, rows int64) [8]int64 { return numbers(rows) },
+	}
+	o.scratch = g.net.lib.scratchOf("attention", numbers(1))
+	o.y.last = x.last
+	x.keep = true
+	return g.add(&attentionOp{o, int64(l.Heads)}, o.y, nil, x)
+}
+
+// rotary turns queries and keys, by a table of cosines and sines.
+func (g *graph) rotary(l *model.Rotary, x *value) *value {
+	block, size := g.net.lib.block, x.shape.C/3/l.Heads
+	angles := l.Angles(int(pixels(x)), size)
+	sines := (size/2 + block - 1) / block * block * len(angles)
+	table := make([]float32, 2*sines)
+	for p, by := range angles {
+		for k, angle := range by {
+			at := (k/block*len(angles)+p)*block + k%block
+			table[at], table[sines+at] = float32(math.Cos(angle)), float32(math.Sin(angle))
+		}
+	}
+	return g.noting(&notingOp{
+		x: x, y: g.value(x.shape), bytes: none, table: table,
+		kernel: "rotary",
+		numbers: func(_ *builder, rows int64) [8]int64 {
+			return [8]int64{rows, int64(x.shape.C), pixels(x), int64(l.Heads), int64(l.Skip)}
+		},
+	})
+}
+
+func (g *graph) poolTokens(l *model.PoolTokens, x *value) *value {
+	return g.noting(&notingOp{
+		x: x, y: g.value(l.Output(x.shape)), bytes: none,
+		kernel: "pool_tokens",
+		numbers: func(_ *builder, rows int64) [8]int64 {
+			return [8]int64{rows, int64(x.shape.C), pixels(x), int64(l.Skip), int64(count(l.Class)), int64(count(l.Mean))}
+		},
+	})
+}
+
+// tokensOp puts further tokens before those of a picture and adds positions: all that is learned is one table.
+type tokensOp struct {
+	l     *model.Tokens
+	x, y  *value
+	table []float32 // [channel block][token][channel], also of gradients
+}
+
+func (g *graph) tokens(l *model.Tokens, x *value) *value {
+	o := &tokensOp{l: l, x: x, y: g.value(l.Output(x.shape))}
+	return g.add(o, o.y, []model.Ref{l.Class, l.Register, l.Position}, x)
+}
+
+// each calls do for every learned value with its place in the table.
+func (o *tokensOp) each(b int, view func(model.Ref) []float32, do func(learned, table *float32)) {
+	channels, tokens, skip := o.l.Channels, o.y.shape.H, o.l.Before()
+	class := skip - o.l.Registers
+	add := func(ref model.Ref, from, to, token int) { // vectors of a parameter
+		if ref == model.None {
+			return
+		}
+		for t := range to - from {
+			vector := view(ref)[(from+t)*channels:][:channels]
+			for lo := 0; lo < channels; lo += b {
+				table := o.table[lo*tokens+(token+t)*b:]
+				for c := range min(b, channels-lo) {
+					do(&vector[lo+c], &table[c])
+				}
+			}
+		}
+	}
+	add(o.l.Class, 0, class, 0)
+	add(o.l.Register, 0, o.l.Registers, class)
+	add(o.l.Position, 0, class, 0)
+	add(o.l.Position, class, class+int(pixels(o.x)), skip)
+}
+
+func (o *tokensOp) numbers(b *builder, rows int64) [8]int64 {
+	return [8]int64{rows, b.blocks(o.x), pixels(o.x), int64(o.l.Before())}
+}
+
+func (o *tokensOp) forward(b *builder) {
+	block := b.lib.block
+	o.table = make([]float32, b.blocks(o.y)*int64(block)*pixels(o.y))
+	filled, version := false, uint64(0)
+	b.after(func(r *execution) {
+		if filled && version == *r.net.mem.Version {
+			return
+		}
+		filled = b.g.mode == engine.Eval // a backward pass writes over the table
+		version = *r.net.mem.Version
+		clear(o.table)
+		o.each(block, r.net.param, func(learned, table *float32) { *table += *learned })
+	})
+	b.cut()
+	x, y, add := b.read(o.x), b.write(o.y), b.kernel("tokens")
+	b.step(func(r *execution, w *worker, s span) {
+		w.run(add, [10]uintptr{r.at(w, y, s), r.at(w, x, s), floats(o.table)}, o.numbers(b, s.rows()))
+	})
+}
+
+func (o *tokensOp) backward(b *builder) {
+	g, sum := b.takeOne(o.y), b.kernel("tokens_sum")
+	if !o.x.still {
+		dx, back := b.temporary(b.rowBytes(o.x)), b.kernel("tokens_back")
+		b.step(func(r *execution, w *worker, s span) {
+			w.run(back, [10]uintptr{r.at(w, dx, s), r.at(w, g, s)}, o.numbers(b, s.rows()))
+		})
+		b.give(o.x, dx)
+	}
+	at, rows := b.now()+1, int64(b.n)
+	g.Use(at)
+	g.pinned = max(g.pinned, at)
+	for i := range b.blocks(o.y) {
+		b.later(at, func(r *execution, w *worker) {
+			w.run(sum, [10]uintptr{floats(o.table), r.at(w, g, span{})}, [8]int64{rows, b.blocks(o.y), pixels(o.y), i, i + 1})
+		})
+	}
+	b.afters[at] = append(b.afters[at], func(r *execution) {
+		o.each(b.lib.block, r.net.grad, func(learned, table *float32) { *learned += *table })
+		r.report(o.l.Class, o.l.Register, o.l.Position)
+	})
+}
+
+// layerNormOp normalises the channels of each pixel. Means and deviations are kept, its output is not.
+type layerNormOp struct {
+	l      *model.LayerNorm
+	x, y   *value
+	notes  *buffer
+	eps    []float32
+	dw, db []float32 // of each row, in whole blocks
+
+	ones, zeros []float32 // scale and shift of a plain norm
+}
+
+func (g *graph) layerNorm(l *model.LayerNorm, x *value) *value {
+	o := &layerNormOp{l: l, x: x, y: g.like(x), eps: []float32{float32(l.Eps)}}
+	if l.Plain {
+		o.ones = slices.Repeat([]float32{1}, l.Channels)
+		o.zeros = make([]float32, l.Channels)
+	}
+	o.y.again = o
+	x.keep = true
+	return g.add(o, o.y, []model.Ref{l.W, l.B}, x)
+}
+
+func (o *layerNormOp) scaleShift(net *network) (scale, shift []float32) {
+	if o.l.Plain {
+		return o.ones, o.zeros
+	}
+	return net.param(o.l.W), net.param(o.l.B)
+}
+
+func (o *layerNormOp) numbers(s span) [8]int64 {
+	return [8]int64{s.rows(), int64(o.x.shape.C), pixels(o.x)}
+}
+
+func (o *layerNormOp) division(b *builder) division {
+	if !o.y.last {
+		return division{}
+	}
+	return b.elementwise(o.y)
+}
+
+func (o *layerNormOp) forward(b *builder) {
+	b.read(o.x)
+	y := b.write(o.y)
+	o.notes = b.keepFor(o.y, 2*4*pixels(o.x))
+	o.again(b, y)
+}
+
+func (o *layerNormOp) again(b *builder, y *buffer) {
+	normalise := b.kernelFor("layernorm", o.x)
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		notes := r.at(w, o.notes, s) + uintptr(2*4*p.pixel)
+		scale, shift := o.scaleShift(r.net)
+		w.run(normalise, [10]uintptr{
+			r.in(w, y, s, p), r.in(w, o.x.buf, s, p), floats(scale), floats(shift), notes, floats(o.eps),
+		}, [8]int64{s.rows(), int64(o.x.shape.C), p.area})
+	})
+}
+
+// backward adds what has come to x on another way, around a residual, in the same pass.
+func (o *layerNormOp) backward(b *builder) {
+	g, back := b.takeOne(o.y), b.kernelFor("layernorm_back", o.x)
+	var other *buffer
+	if len(o.x.gradient) == 1 {
+		other = b.takeOne(o.x)
+	}
+	dx := b.target(g, nil)
+	channels := int(b.blocks(o.x)) * b.lib.block
+	o.dw, o.db = make([]float32, b.n*channels), make([]float32, b.n*channels)
+	b.step(func(r *execution, w *worker, s span) {
+		from := s.lo * channels
+		scale, _ := o.scaleShift(r.net)
+		w.run(back, [10]uintptr{
+			r.at(w, dx, s), r.at(w, g, s), r.at(w, other, s), r.at(w, o.x.buf, s), floats(scale), r.at(w, o.notes, s),
+			floats(o.dw[from:]), floats(o.db[from:]),
+		}, o.numbers(s))
+	})
+	if !o.l.Plain {
+		b.after(func(r *execution) {
+			addRows(r.net.grad(o.l.W), o.dw, channels)
+			addRows(r.net.grad(o.l.B), o.db, channels)
+			r.report(o.l.W, o.l.B)
+		})
+	}
+	b.give(o.x, dx)
+}
+
+// addRows adds the sum of rows, apart from each other, to dst.
+func addRows(dst, rows []float32, apart int) {
+	for c := range dst {
+		var sum float64
+		for i := c; i < len(rows); i += apart {
+			sum += float64(rows[i])
+		}
+		dst[c] += float32(sum)
+	}
+}

@@ -1,0 +1,116 @@
+package onednn
+
+import (
+	"cmp"
+	"fmt"
+	"unsafe"
+
+	"github.com/ebitengine/purego"
+
+	"github.com/metrixml/metrix/internal/engine/lower"
+	pool "github.com/metrixml/metrix/internal/numeric/parallel"
+)
+
+// worker calls the shim from one goroutine at a time. The arrays are those of the kernels' ABI.
+type worker struct {
+	p       [10]uintptr
+	n       [8]int64
+	scratch lower.Piece
+	local   lower.Piece
+	err     error
+	part    int     // of a row, in a divided section
+	wrapper uintptr // if set, the shim's function through which kernels are called
+}
+
+func (w *worker) call(kernel uintptr) uintptr {
+	status, _, _ := purego.SyscallN(cmp.Or(w.wrapper, kernel), uintptr(unsafe.Pointer(&w.p)), uintptr(unsafe.Pointer(&w.n)), kernel)
+	return status
+}
+
+// run calls a kernel with pointers and numbers.
+func (w *worker) run(kernel uintptr, p [10]uintptr, n [8]int64) {
+	w.p, w.n = p, n
+	w.call(kernel)
+}
+
+// scratchOf is the number of bytes that a worker needs for a kernel.
+func (l *library) scratchOf(kernel string, numbers [8]int64) int64 {
+	w := &worker{n: numbers}
+	w.p[0] = uintptr(unsafe.Pointer(&w.scratch.Bytes)) // on the heap, as w is: a stack may move
+	w.call(l.find(kernel+"_scratch", 0))
+	return w.scratch.Bytes
+}
+
+// floats is the address of a slice that the network or a tape owns, hence on the heap.
+func floats[T float32 | float64 | int32](x []T) uintptr {
+	if len(x) == 0 {
+		return 0
+	}
+	return uintptr(unsafe.Pointer(&x[0]))
+}
+
+// parallel calls do for every i in [0, n) from the workers, until one fails, and returns the first error.
+func parallel(workers []*worker, n int, do func(w *worker, i int)) (first error) {
+	pool.For(len(workers), n, func(thread, i int) {
+		if w := workers[thread]; w.err == nil {
+			do(w, i)
+		}
+	})
+	for _, w := range workers {
+		if first == nil {
+			first = w.err
+		}
+		w.err = nil
+	}
+	return first
+}
+
+// convolve runs a convolution over a span; where it is a backward pass, src or weights are written.
+func (w *worker) convolve(c *convolution, direction int, s span, src, weights, bias, dst uintptr) {
+	if c.byVectors[direction][s.hi-s.lo] && direction != backwardWeights {
+		w.runVectors(c, direction, s.hi-s.lo, src, weights, bias, dst)
+		return
+	}
+	if primitive := c.byRow[direction][s.hi-s.lo]; primitive != 0 {
+		w.runPrimitive(c, primitive, src, weights, bias, dst)
+		return
+	}
+	srcRow, dstRow := c.rowBytes()
+	for i := range s.rows() {
+		w.runPrimitive(c, c.like[direction], src+uintptr(i*srcRow), weights, bias, dst+uintptr(i*dstRow))
+	}
+}
+
+func (w *worker) runPrimitive(c *convolution, primitive, src, weights, bias, dst uintptr) {
+	w.p = [10]uintptr{primitive, src, weights, bias, dst, w.scratch.Address}
+	if status := w.call(c.lib.run); status != 0 {
+		w.fail(c.name, status)
+	}
+}
+
+func (w *worker) fail(layer string, status uintptr) {
+	w.err = fmt.Errorf("layer %s: oneDNN fails with status %d", layer, status)
+}
+
+// release frees what equip has given.
+func (w *worker) release(lib *library) {
+	_, _ = lib.give(w.scratch), lib.give(w.local) // cannot fail
+	w.scratch, w.local = lower.Piece{}, lower.Piece{}
+}
+
+// equip gives the worker memory of its own.
+func (w *worker) equip(lib *library, scratch, local int64) error {
+	for x, bytes := range map[*lower.Piece]int64{&w.scratch: scratch, &w.local: local} {
+		if x.Bytes >= bytes {
+			continue
+		}
+		_ = lib.give(*x) // cannot fail
+		*x = lower.Piece{}
+		address, err := lib.take(bytes)
+		if err != nil {
+			return err
+		}
+		*x = lower.Piece{Address: address, Bytes: bytes}
+	}
+	return nil
+}

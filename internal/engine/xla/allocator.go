@@ -1,0 +1,55 @@
+package xla
+
+import (
+	"bytes"
+	"debug/elf"
+	"os"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
+	"github.com/metrixml/metrix/internal/engine/xlaflags"
+	"github.com/metrixml/metrix/internal/message/usererror"
+)
+
+const (
+	// vmmOption makes XLA allocate without CUDA's virtual memory management.
+	vmmOption = "xla_gpu_experimental_vmm_disabled"
+	// withoutVMM is what chooseAllocator adds to the user's flags. It changes no result.
+	withoutVMM = "--" + vmmOption + "=true"
+)
+
+// chooseAllocator turns off virtual memory management where it does not work, unless the user has said something about that option. It comes
+// before the plugin is loaded. restore puts the user's value of the variable back, and may be called again.
+func (p *Plugin) chooseAllocator() (restore func(), err error) {
+	if !p.gpu() || !gpudriver.VMMFails() {
+		return func() {}, nil
+	}
+	flags, err := xlaflags.Read()
+	if err != nil {
+		return nil, usererror.Mark(err)
+	}
+	if strings.Contains(flags, vmmOption) || !p.hasOption(vmmOption) {
+		return func() {}, nil
+	}
+	own := os.Getenv(xlaflags.Env)
+	restore = func() { _ = os.Setenv(xlaflags.Env, own) } // a value that it has had cannot be refused
+	return restore, os.Setenv(xlaflags.Env, xlaflags.With(flags, withoutVMM))
+}
+
+// hasOption reports whether the plugin has the name of an option among its constants. XLA ends the process for an unknown one.
+func (p *Plugin) hasOption(name string) bool {
+	file, err := elf.Open(p.Path)
+	if err != nil {
+		return false
+	}
+	defer file.Close() //nolint:errcheck // nothing was written
+	section := file.Section(".rodata")
+	if section == nil {
+		return false
+	}
+	constants, err := section.Data()
+	return err == nil && bytes.Contains(constants, []byte(name))
+}
+
+// userFlags is the value of XLA's variable without a final withoutVMM, which the user may have set in place of chooseAllocator.
+func userFlags() string { return strings.TrimSuffix(os.Getenv(xlaflags.Env), " "+withoutVMM) }

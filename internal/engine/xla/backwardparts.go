@@ -1,0 +1,134 @@
+package xla
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"unique"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// leg is a program of the backward pass through a stage. That through a trunk is cut into several, so that gradients can leave
+// the device while it computes the next ones. Where it is cut depends on the network alone, because the bits do.
+type leg struct {
+	program
+	// part is the parameters with respect to which it returns the gradients, as one vector; there may be none. A head
+	// returns the gradient with respect to its input after them.
+	part engine.Part
+	// takes are values that earlier programs have left. It leaves some itself, after its results, and ends those that
+	// nobody takes after it.
+	takes, leaves, ends []string
+}
+
+// leastLeg is how many gradients a leg has at least, but for the last: as many as workers sum at a time.
+const leastLeg = 2 << 20
+
+// lastLeg is the most gradients of a leg of the first layers alone: only those are summed when nothing else goes on.
+const lastLeg = 1 << 19
+
+// section is some layers with their parameters.
+type section struct {
+	part  engine.Part
+	back  back
+	still bool // nothing is trained up to its end
+}
+
+// sections writes the way through the layers of a stage, and cuts it for the backward pass, the last section first.
+func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) {
+	lo, hi := l.network.StageRange(s)
+	l.reached = lo
+	var all []section
+	for _, layer := range l.network.Layers(s) {
+		from := l.reached
+		y, b, err := l.layers([]model.Layer{layer}, x)
+		if err != nil {
+			return x, nil, err
+		}
+		x, all = y, append(all, section{engine.Part{Lo: from, Hi: l.reached}, b, l.still})
+	}
+	cut := []section{{part: engine.Part{Lo: hi, Hi: hi}, back: func(dy tensor) tensor { return dy }, still: l.still}}
+	for _, earlier := range slices.Backward(all) {
+		last := &cut[len(cut)-1]
+		first := earlier.part.Hi <= lastLeg && last.part.Hi > lastLeg
+		if s == model.Trunk && (first || last.part.Len() >= leastLeg) {
+			cut = append(cut, earlier)
+			continue
+		}
+		later := last.back
+		last.part.Lo = earlier.part.Lo
+		last.back = func(dy tensor) tensor {
+			if dy = later(dy); dy.from == nil {
+				return dy
+			}
+			return earlier.back(dy)
+		}
+	}
+	return x, cut, nil
+}
+
+// wayBack writes the legs from the gradient with respect to y to the first layer that is trained.
+func (l *lowering) wayBack(s model.Stage, y tensor, sections []section) (legs []leg) {
+	var functions []*function
+	var results [][]tensor
+	var dy tensor
+	for i, section := range sections {
+		if section.still {
+			break
+		}
+		l.begin()
+		l.own, l.offset = section.part, l.reshape(l.input("i32", 1))
+		if i == 0 {
+			dy = l.as(y.kind, l.channelsLast(l.reshape(l.input("f32", y.size()), y.dims[0], y.dims[3], y.dims[1], y.dims[2])))
+		}
+		clear(l.gradients)
+		dy = section.back(dy)
+		l.zeros(l.network.Params, l.gradients, func(p model.Param) bool { return p.Offset >= section.part.Lo && p.Offset < section.part.Hi })
+		var out []tensor
+		if section.part.Len() > 0 {
+			block, _ := l.block(l.network.Params, l.gradients)
+			out = append(out, block)
+		}
+		if s == model.Head {
+			out = append(out, l.flat(l.channelsFirst(dy)))
+		}
+		functions, results, legs = append(functions, l.function), append(results, out), append(legs, leg{part: section.part})
+	}
+	later, uses := map[string]bool{}, map[unique.Handle[string]]int{}
+	for i, f := range slices.Backward(functions) {
+		x := &legs[i]
+		x.program, x.takes, x.leaves = f.program(append(results[i], f.left...)...), names(f.saved), names(f.left)
+		x.text = unique.Make(renumbered(x.text.Value()))
+		x.copy = uses[x.text]
+		x.steady = true
+		uses[x.text]++
+		for _, name := range x.takes {
+			if !later[name] {
+				later[name], x.ends = true, append(x.ends, name)
+			}
+		}
+	}
+	for i := range legs {
+		if uses[legs[i].text] > mostUses {
+			legs[i].shared = true
+			legs[i].copy = 0
+		}
+	}
+	return legs
+}
+
+// renumbered names the values of a program in the order in which they appear, so that equal programs have equal texts.
+func renumbered(text string) string {
+	names := map[string]string{}
+	pieces := strings.Split(text, "%")
+	for i, piece := range pieces[1:] {
+		rest := strings.TrimLeft(piece, "0123456789")
+		old := piece[:len(piece)-len(rest)]
+		if old != "" && names[old] == "" {
+			names[old] = strconv.Itoa(len(names))
+		}
+		pieces[1+i] = names[old] + rest
+	}
+	return strings.Join(pieces, "%")
+}

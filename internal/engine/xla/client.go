@@ -1,0 +1,329 @@
+package xla
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+)
+
+// client is a device in use. Several goroutines may use it.
+type client struct {
+	*plugin
+	*compiled
+	client, device handle
+	platform       string // what the plugin calls its devices
+	kind           string // the device's name
+	card           string // the number and name of a GPU, for errors; empty for other devices
+	ordinal        int    // that number
+	version        string // see Plugin.version
+	pluginVersion  string // the plugin's own part of that
+	options        []byte // with which programs are compiled
+	devices        int    // of the plugin that are in use, for which the same programs run
+	joint          []byte // of the first one: options of programs that run on all of them together
+}
+
+func (c *client) several() bool { return c.devices > 1 }
+
+// compiled is the programs of a plugin's devices.
+type compiled struct {
+	mu        sync.Mutex
+	programs  map[program]*executable
+	written   sync.Map // see once
+	constants sync.Map // see client.resident
+	launched  sync.Map // the launches that have run before; see execute
+	firstRuns firstRuns
+	locks     locks
+	leases    leases
+	packs     sync.Mutex // see uploadPacked
+	cards     []*client  // all, if they are GPUs
+	exchanged exchanged
+	handlers  handlers
+	budget    gpumemory.Budget
+
+	patience    patience
+	verdict     verdict
+	peersIntact bool        // see checkPeers
+	abandoned   atomic.Bool // the check hangs in the plugin, and so would Close
+
+	fusedAttention bool // see FuseAttention
+}
+
+// purpose is all that the text of a program depends on.
+type purpose struct {
+	name  string
+	sizes [4]int
+	more  any // comparable
+}
+
+// once writes the program for a purpose once. Writing the small programs of each step anew would take longer than starting them.
+func (c *compiled) once(key purpose, write func() program) program {
+	p, known := c.written.Load(key)
+	if !known {
+		p, _ = c.written.LoadOrStore(key, write())
+	}
+	return p.(program)
+}
+
+// option is a setting of a new client.
+type option struct {
+	header
+	name   *byte
+	length uintptr
+	kind   int32
+	value  handle // of a flag: nil for false
+	count  uintptr
+}
+
+// Kinds of options.
+const (
+	integer  = 1
+	integers = 2
+	fraction = 3
+	flag     = 4
+)
+
+func newOption(name string, kind int32, value handle) option {
+	o := option{name: unsafe.StringData(name), length: uintptr(len(name)), kind: kind, value: value, count: 1}
+	o.setSize(unsafe.Sizeof(o))
+	return o
+}
+
+// usualDevices is how many devices a CPU counts as by itself. With fewer, convolutions are cut for fewer threads and have
+// other bits.
+const usualDevices = 4
+
+// openClients takes devices of a plugin into use. Of several GPUs these are the ones with the given numbers, whose
+// memory is then taken as it is needed, not three quarters of it at once. A CPU counts as so many devices. The first
+// client is closed for all.
+func openClients(from *Plugin, ordinals []int) ([]*client, error) {
+	ordinals = slices.Sorted(slices.Values(ordinals)) // as the plugin lists them
+	restoreFlags, err := from.chooseAllocator()
+	if err != nil {
+		return nil, err
+	}
+	defer restoreFlags()
+	p, err := load(from.Path)
+	if err != nil {
+		return nil, err
+	}
+	args := struct {
+		header
+		options   *option
+		count     uintptr
+		callbacks [4]uintptr
+		client    handle
+		_         room
+	}{}
+	if from.gpu() { // others refuse these options
+		devices := make([]int64, len(ordinals))
+		for i, o := range ordinals {
+			devices[i] = int64(o)
+		}
+		options := []option{newOption("preallocate", flag, nil), newOption("memory_fraction", fraction, nil), newOption("visible_devices", integers, handle(&devices[0]))}
+		share, err := gpumemory.Fraction()
+		if err != nil {
+			return nil, err
+		}
+		*(*float32)(handle(&options[1].value)) = float32(cmp.Or(from.budget.Share, share))
+		options[2].count = uintptr(len(devices))
+		args.options, args.count = &options[0], uintptr(len(options))
+	} else if len(ordinals) > usualDevices {
+		options := []option{newOption("cpu_device_count", integer, nil)}
+		*(*int64)(handle(&options[0].value)) = int64(len(ordinals))
+		args.options, args.count = &options[0], uintptr(len(options))
+	}
+	if err := call(p, clientCreate, &args); err != nil {
+		return nil, fmt.Errorf("xla: the plugin %s finds no device that it can use: %w", p.path, err)
+	}
+	restoreFlags() // XLA has read them, and the version has the user's
+	first := client{plugin: p, client: args.client, compiled: &compiled{programs: map[program]*executable{}, budget: from.budget}, devices: len(ordinals)}
+	first.patience.timeout = usualTimeout
+	clients, ids := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
+	for i := range clients {
+		c := first
+		clients[i] = &c
+		if ids[i], err = c.describe(i, ordinals[i], from); err != nil {
+			return nil, errors.Join(err, first.Close())
+		}
+	}
+	if from.gpu() {
+		first.cards = clients
+	}
+	clients[0].joint = compileOptions(clients[0].platform, ids, from.toolkit())
+	return clients, nil
+}
+
+// describe asks for a device, its number for programs, and versions.
+func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err error) {
+	ask := func(f entry, object handle) *question {
+		q := &question{object: object}
+		if err == nil {
+			err = call(c.plugin, f, q)
+		}
+		return q
+	}
+	devices := ask(clientDevices, c.client)
+	if err == nil && devices.second <= uintptr(number) {
+		err = fmt.Errorf("xla: the plugin %s offers %d devices to this process, too few", c.path, devices.second)
+	}
+	if err != nil {
+		return 0, err
+	}
+	c.device = unsafe.Slice((*handle)(devices.first), devices.second)[number]
+	// XLA ignores the choice of GPUs of all but the first client of a process.
+	if got := int32(uintptr(ask(deviceOrdinal, c.device).first)); err == nil && from.gpu() && int(got) != ordinal {
+		return 0, fmt.Errorf("xla: GPU %d was asked for, but this process already uses GPU %d in its place; open all GPUs at once", ordinal, got)
+	}
+	description := ask(deviceDescription, c.device).first
+	id := uintptr(ask(deviceID, description).first)
+	c.kind = ask(deviceKind, description).text()
+	if from.gpu() {
+		c.card = fmt.Sprintf("GPU %d (%s)", ordinal, c.kind)
+		c.ordinal = ordinal
+	}
+	c.pluginVersion = strings.Join(strings.Fields(ask(platformVersion, c.client).text()), " ")
+	c.version = from.version(c.pluginVersion)
+	c.platform = ask(platformName, c.client).text()
+	fixed := []uint64{uint64(id)}
+	if c.several() {
+		fixed = nil
+	}
+	c.options = compileOptions(c.platform, fixed, from.toolkit())
+	return uint64(id), err
+}
+
+// Close gives the device back.
+func (c *client) Close() error {
+	if c.abandoned.Load() {
+		return c.verdict.err
+	}
+	c.unwatch()
+	c.endLeases()
+	for _, end := range c.firstRuns.pending {
+		c.destroy(eventDestroy, end.event)
+	}
+	for _, x := range c.constants.Range {
+		c.free(x.(handle))
+	}
+	for _, x := range c.programs {
+		c.destroy(programDestroy, x.loaded)
+	}
+	_, err := c.ask(clientDestroy, c.client)
+	return err
+}
+
+// element is the type of a buffer's elements, of those that this package uses.
+type element interface {
+	float32 | float64 | byte | int32 | int64
+}
+
+// kindOf is what programs call a type, and the plugin's number for it.
+func kindOf[E element]() (name string, number int32) {
+	switch any(*new(E)).(type) {
+	case byte:
+		return "ui8", 6
+	case int32:
+		return "i32", 4
+	case int64:
+		return "i64", 5
+	case float64:
+		return "f64", 12
+	}
+	return "f32", 11
+}
+
+// upload copies a vector to the device.
+func upload[E element](c *client, x []E) (handle, error) {
+	const duringCall = 0
+	sent, done, err := transfer(c, x, duringCall)
+	c.destroy(eventDestroy, done)
+	return sent, err
+}
+
+// lend copies a vector to the device while the host goes on. It must be left as it is until the event.
+func lend[E element](c *client, x []E) (sent, done handle, err error) {
+	const untilDone = 1
+	return transfer(c, x, untilDone)
+}
+
+func transfer[E element](c *client, x []E, semantics int32) (sent, done handle, err error) {
+	length := int64(len(x))
+	_, kind := kindOf[E]()
+	args := struct {
+		header
+		client    handle
+		data      *E
+		kind      int32
+		dims      *int64
+		dimCount  uintptr
+		strides   [2]uintptr
+		semantics int32 // until when the plugin reads data
+		device    handle
+		memory    [2]handle
+		done      handle
+		buffer    handle
+		_         room
+	}{client: c.client, data: unsafe.SliceData(x), kind: kind, dims: &length, dimCount: 1, semantics: semantics, device: c.device}
+	err = call(c.plugin, bufferFromHost, &args)
+	return args.buffer, args.done, c.blame(err)
+}
+
+// download copies a buffer from the device, once it has been computed. It must be as long as dst.
+func download[E element](c *client, dst []E, buffer handle) error {
+	c = c.owner(buffer)
+	event, err := begin(c, dst, buffer)
+	if err != nil {
+		return err
+	}
+	return c.await(event)
+}
+
+// begin begins a download, which ends with an event. Until then dst must be kept.
+func begin[E element](c *client, dst []E, buffer handle) (event handle, err error) {
+	args := struct {
+		header
+		buffer, layout handle
+		data           *E
+		size           uintptr
+		event          handle
+		_              room
+	}{buffer: buffer, data: unsafe.SliceData(dst), size: uintptr(len(dst)) * unsafe.Sizeof(dst[0])}
+	err = call(c.plugin, bufferToHost, &args)
+	return args.event, c.blame(err)
+}
+
+// await waits for an event, which is then gone; nil is none.
+func (c *client) await(event handle) error {
+	if event == nil {
+		return nil
+	}
+	defer c.destroy(eventDestroy, event)
+	_, err := c.ask(eventAwait, event)
+	return c.blame(err)
+}
+
+// wait waits until a buffer has been computed.
+func (c *client) wait(buffer handle) error {
+	q, err := c.ask(bufferReady, buffer)
+	if err != nil {
+		return err
+	}
+	return c.owner(buffer).await(q.first)
+}
+
+// free gives buffers back; those in use by a program live until it has ended.
+func (c *client) free(buffers ...handle) {
+	var q question // one for all, since a step frees thousands
+	for _, q.object = range buffers {
+		if q.object != nil {
+			_ = call(c.plugin, bufferDestroy, &q) // whatever it says, the buffer is not used any more
+		}
+	}
+}

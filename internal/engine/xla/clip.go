@@ -1,0 +1,57 @@
+package xla
+
+import (
+	"math"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+)
+
+// clipFactor returns what clipping by norm multiplies the active gradients by, as optim.ClipNormOf does. The norm is one program of
+// the gradients as floats, wherever they were summed, so that its rounding does not depend on the number of workers.
+func (r *replica) clipFactor(active engine.Part) (float32, error) {
+	limit := r.training.ClipNorm
+	if limit == 0 {
+		return 1, nil
+	}
+	if r.given == nil {
+		u := &update{invocation: newInvocation(r.client), replica: r}
+		results, err := u.invocation.run(u.gradients(active))
+		if err != nil {
+			return 0, err
+		}
+		r.given = results[0]
+	}
+	v := newInvocation(r.client)
+	trained := trainedIn(r.training, active)
+	gradients, sum := v.argument("f32", trained.size(), r.given), v.number(tensor{kind: "f64"}, 0)
+	at := 0
+	for _, p := range trained {
+		x := v.as("f64", v.narrow(gradients, 0, at, at+p.Len()))
+		at += p.Len()
+		sum = v.do("add", sum, v.sum(v.do("multiply", x, x), 0))
+	}
+	results, err := v.run(sum)
+	if err != nil {
+		return 0, err
+	}
+	defer r.free(results...)
+	squares := make([]float64, 1)
+	if err := download(r.client, squares, results[0]); err != nil {
+		return 0, err
+	}
+	norm := math.Sqrt(squares[0])
+	if math.IsNaN(norm) || math.IsInf(norm, 0) {
+		return 0, exact.ErrRange
+	}
+	return float32(min(1, limit/norm)), nil
+}
+
+// clipValue is optim.ClipValue.
+func (b *builder) clipValue(x tensor, limit float64) tensor {
+	if limit <= 0 {
+		return x
+	}
+	limit = float64(float32(limit))
+	return b.do("maximum", b.do("minimum", x, b.number(x, limit)), b.number(x, -limit))
+}

@@ -1,0 +1,107 @@
+package xla
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+)
+
+// XLA records the kernels of a program in CUDA graphs, with the addresses of its buffers. If a launch has other addresses than the one
+// before, it updates the graphs, which takes longer than launching each kernel. The shards that a GPU holds at the same time have different
+// addresses, so each runs its own copy of the compiled program.
+//
+// A shard gets the addresses that it had in the step before if both steps begin with the same buffers. Images are uploaded in the middle
+// of a step, wherever there is room, so the next step first moves them to buffers that stay. Only the speed depends on any of this.
+
+// mostCopies bounds the memory and the time to load that copies take. Further shards share the last one.
+const mostCopies = 8
+
+// mostUses is how many layers of a stage may have a copy each of the same program. With more, it is program.shared.
+const mostUses = 2
+
+// forShard returns the copy of a program for a device's shard i.
+func (p program) forShard(i int) program {
+	if !p.shared {
+		p.copy += mostUses * min(i, mostCopies-1)
+	}
+	return p
+}
+
+// slots says which copies of a stage's programs belong to a tape.
+type slots []bool
+
+// take returns the first free slot.
+func (s *slots) take() int {
+	i := slices.Index(*s, false)
+	if i < 0 {
+		*s = append(*s, true)
+		return len(*s) - 1
+	}
+	(*s)[i] = true
+	return i
+}
+
+// duplicate loads a compiled program once more.
+func (c *client) duplicate(original handle) (loaded handle, err error) {
+	err = c.withCode(original, func(code []byte) error {
+		loaded, err = c.loadCode(code)
+		return err
+	})
+	return loaded, err
+}
+
+// imageSlot names the buffers that hold the images of a shard in every step.
+type imageSlot struct {
+	number, rows int
+	floats       bool
+}
+
+// MoveToSlot moves uploaded images to the buffers of a slot. The first images of a slot give it theirs.
+func (a accelerator) MoveToSlot(images engine.DeviceRows, number int) error {
+	x := images.(*rows)
+	slot := imageSlot{number, x.n, x.mirrored == nil}
+	buffers := []handle{x.values}
+	if !slot.floats {
+		buffers = append(buffers, x.mirrored)
+	}
+	if earlier := a.imageSlots[slot]; earlier != nil {
+		delete(a.imageSlots, slot)
+		defer a.free(earlier...)
+		p := a.once(purpose{"move", [4]int{x.n, x.shape.Size()}, slot.floats}, func() program { return move(slot, x.shape.Size()) })
+		moved, err := a.run(p, slices.Concat(earlier, buffers)...)
+		if err != nil {
+			return err
+		}
+		a.free(buffers...)
+		buffers = moved
+	}
+	a.imageSlots[slot] = buffers
+	x.values = buffers[0]
+	if !slot.floats {
+		x.mirrored = buffers[1]
+	}
+	x.inSlot = true
+	return nil
+}
+
+// move is the program that overwrites the buffers of a slot with images of a size.
+func move(slot imageSlot, size int) program {
+	b := &builder{function: &function{}}
+	images := func() []tensor {
+		if slot.floats {
+			return []tensor{b.input("f32", slot.rows*size)}
+		}
+		return []tensor{b.input("ui8", slot.rows*size), b.input("ui8", slot.rows)}
+	}
+	for i, earlier := range images() {
+		b.donate(earlier, i)
+	}
+	return b.program(images()...)
+}
+
+func (g *gradients) freeImageSlots() {
+	for _, buffers := range g.imageSlots {
+		g.free(buffers...)
+	}
+	clear(g.imageSlots)
+}

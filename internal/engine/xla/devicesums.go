@@ -1,0 +1,321 @@
+package xla
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+)
+
+// The devices of a worker add gradients up among themselves. Each of D devices keeps its share of a sum of n gradients: n/D
+// of them, and all have the rest of less than D. They bring these home, or take them from there, each over its own way, and
+// give them to each other for the update. A worker without others sums all gradients in one all-reduce after the backward pass
+// instead: a device runs its programs in order, so a collective overlaps with nothing, and each costs a launch.
+
+// Join implements multidevice.Joint.
+func (g *gradients) Join(all []engine.Replica) error {
+	g.all = nil
+	for _, one := range all {
+		g.all = append(g.all, one.(*replica))
+	}
+	if err := g.checkJoint(); err != nil {
+		return err
+	}
+	for _, x := range g.sums {
+		if x.size() < len(all) {
+			return fmt.Errorf("xla: %d gradients cannot be shared by %d devices", x.size(), len(all))
+		}
+	}
+	for _, one := range g.all {
+		one.joined = true
+	}
+	return nil
+}
+
+// together runs a program on all devices at the same time.
+func (g *gradients) together(p program, arguments [][]handle) ([][]handle, error) {
+	g.collectives.Lock()
+	defer g.collectives.Unlock()
+	return g.jointly().execute(p, nil, arguments...)
+}
+
+// jointly returns the first client with the options of programs that run on all devices together.
+func (c *client) jointly() *client {
+	joint := *c
+	joint.options = c.joint
+	return &joint
+}
+
+// Shares implements multidevice.Joint.
+func (g *gradients) Shares() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.link == nil && (g.asked || g.wanted)
+}
+
+// Total implements several.Joint: it adds up what is complete on all devices. Sums of integers have no order.
+func (g *gradients) Total() (err error) {
+	defer nameStage(&err, "summing gradients")
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i := range g.sums {
+		x := &g.sums[i]
+		if !x.total && g.complete(i) {
+			err = errors.Join(err, g.add(g.ofAll(i), g.rounds(x.part)))
+		}
+		if x.total && g.asked {
+			err = errors.Join(err, g.leave(x))
+		}
+	}
+	return err
+}
+
+// ofAll returns sum i of each device.
+func (g *gradients) ofAll(i int) []*sum {
+	all := make([]*sum, len(g.all))
+	for d, one := range g.all {
+		all[d] = &one.sums[i]
+	}
+	return all
+}
+
+// complete reports whether all devices have what they add to a sum.
+func (g *gradients) complete(i int) bool {
+	for _, one := range g.all {
+		if one.gradients != g {
+			one.mu.Lock()
+		}
+		left := one.sums[i].left
+		if one.gradients != g {
+			one.mu.Unlock()
+		}
+		if left > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// add makes what each device has of a sum its share of that over all devices. Gradients that are still floats are rounded if short is set.
+func (g *gradients) add(all []*sum, short bool) error {
+	own, s, err := g.summands(all, short)
+	if err != nil {
+		return err
+	}
+	results, err := g.together(g.once(purpose{"scatter", [4]int{len(all)}, fmt.Sprint(s)}, func() program { return scatter(s, len(all)) }), own)
+	if err != nil {
+		return err
+	}
+	for d, x := range all {
+		g.free(own[d]...)
+		x.shard, x.whole, x.largest, x.total = nil, results[d][0], results[d][1], true
+		if len(results[d]) > 2 {
+			x.rest = results[d][2]
+		}
+	}
+	return nil
+}
+
+// summands returns what each device adds to a sum, as builder.summand takes it: floats, if each has a single shard that is not converted yet.
+func (g *gradients) summands(all []*sum, short bool) (own [][]handle, s summand, err error) {
+	floats := !slices.ContainsFunc(all, func(x *sum) bool { return x.shard == nil || x.whole != nil })
+	for d, x := range all {
+		var none []handle
+		switch {
+		case floats:
+			own = append(own, []handle{x.shard})
+			continue
+		case x.shard != nil:
+			err = g.all[d].settle(x, short)
+		case x.whole == nil: // it had no shard
+			if none, err = g.all[d].run(nothing(x.size())); err == nil {
+				x.whole, x.largest = none[0], none[1]
+			}
+		}
+		if own = append(own, []handle{x.whole, x.largest}); err != nil {
+			return nil, s, err
+		}
+	}
+	return own, all[0].summand(floats, short), nil
+}
+
+// nothing is what a device without a shard adds to a sum of n gradients.
+func nothing(n int) program {
+	b := &builder{function: &function{}}
+	return b.program(b.fill(tensor{kind: "i64", dims: []int{n}}, "0"), b.fill(tensor{kind: "i32"}, "0"))
+}
+
+// scatter is the program that adds up the summands of all devices and returns a device's share, the largest magnitude of all,
+// and the rest if there is one.
+func scatter(s summand, devices int) program {
+	b := &builder{function: &function{}}
+	x, largest := b.summand(s)
+	n := x.size()
+	share := n / devices
+	results := []tensor{
+		b.reduceScatter(b.part(x, engine.Part{Hi: share * devices}), devices),
+		b.allReduce("maximum", largest, devices),
+	}
+	if rest := b.part(x, engine.Part{Lo: share * devices, Hi: n}); rest.size() > 0 {
+		results = append(results, b.allReduce("add", rest, devices))
+	}
+	return b.program(results...)
+}
+
+// allReduce is the program that gives every device some sums over all, and then the largest magnitude among their summands.
+func allReduce(devices int, summands ...summand) program {
+	b := &builder{function: &function{}}
+	var results []tensor
+	var largest tensor
+	for i, s := range summands {
+		x, top := b.summand(s)
+		if !s.floats {
+			b.donate(x, i)
+		}
+		if i > 0 {
+			top = b.do("maximum", largest, top)
+		}
+		results, largest = append(results, b.allReduce("add", x, devices)), top
+	}
+	return b.program(append(results, b.allReduce("maximum", largest, devices))...)
+}
+
+// sumEverywhere gives every device the complete sums that have not been added up yet, in one collective.
+func (g *gradients) sumEverywhere() error {
+	var open []int
+	var summands []summand
+	arguments := make([][]handle, len(g.all))
+	for i, x := range g.sums {
+		if x.total || !g.complete(i) {
+			continue
+		}
+		own, s, err := g.summands(g.ofAll(i), g.rounds(x.part))
+		if err != nil {
+			return err
+		}
+		open, summands = append(open, i), append(summands, s)
+		for d := range own {
+			arguments[d] = append(arguments[d], own[d]...)
+		}
+	}
+	if len(open) == 0 {
+		return nil
+	}
+	key := purpose{"all-reduce", [4]int{len(g.all)}, fmt.Sprint(summands)}
+	results, err := g.together(g.once(key, func() program { return allReduce(len(g.all), summands...) }), arguments)
+	if err != nil {
+		return err
+	}
+	for d, one := range g.all {
+		g.free(arguments[d]...)
+		for k, i := range open {
+			x := &one.sums[i]
+			x.shard, x.whole, x.largest = nil, results[d][k], nil
+		}
+		one.sums[open[0]].largest = results[d][len(open)]
+	}
+	return nil
+}
+
+func (b *builder) allReduce(operation string, x tensor, devices int) tensor {
+	return b.op("all_reduce", region(operation, x.kind)+fmt.Sprintf(" {%s}", everyone(devices)), x.kind, x.dims, x)
+}
+
+func (b *builder) reduceScatter(x tensor, devices int) tensor {
+	attributes := region("add", x.kind) + fmt.Sprintf(" {scatter_dimension = 0 : i64, %s}", everyone(devices))
+	return b.op("reduce_scatter", attributes, x.kind, []int{x.size() / devices}, x)
+}
+
+func (b *builder) allGather(x tensor, devices int) tensor {
+	return b.op("all_gather", fmt.Sprintf("{all_gather_dim = 0 : i64, %s}", everyone(devices)), x.kind, []int{x.size() * devices}, x)
+}
+
+// everyone is the attribute by which all devices work together.
+func everyone(devices int) string {
+	group := make([]string, devices)
+	for i := range group {
+		group[i] = fmt.Sprint(i)
+	}
+	return fmt.Sprintf("replica_groups = dense<[[%s]]> : tensor<1x%dxi64>", strings.Join(group, ", "), devices)
+}
+
+// Spread implements several.Joint: it gives all devices the gradients of the step.
+func (g *gradients) Spread(headOnly bool) (err error) {
+	defer nameStage(&err, "sending gradients")
+	b, t := g.blocks, g.training
+	active := host.Active(b, headOnly)
+	if !host.Moves(t) {
+		for _, one := range g.all[1:] {
+			copy(active.Of(one.blocks.Sums), active.Of(b.Sums))
+		}
+		return nil
+	}
+	if !g.alone {
+		return g.deliverRest(active)
+	}
+	if g.link == nil {
+		if err := errors.Join(g.sumEverywhere(), g.checkAll(nil, nil)); err != nil {
+			return err
+		}
+	}
+	for _, one := range g.all {
+		if one.alone = true; g.onDevice() < b.Proxies.Hi {
+			copy(b.Proxies.Of(one.blocks.Sums), b.Proxies.Of(b.Sums))
+		}
+	}
+	var trained, sizes []int
+	shares := make([][]handle, len(g.all))
+	for i, x := range g.sums {
+		if x.total {
+			trained, sizes = append(trained, i), append(sizes, x.size())
+			for d, one := range g.all {
+				shares[d] = append(shares[d], one.sums[i].own()...)
+			}
+		}
+	}
+	if len(trained) == 0 {
+		return nil
+	}
+	sums, err := g.together(gather("i64", len(g.all), sizes...), shares)
+	for d := 0; d < len(sums) && err == nil; d++ {
+		g.free(shares[d]...)
+		for k, i := range trained {
+			x := &g.all[d].sums[i]
+			x.whole, x.rest, x.total = sums[d][k], nil, false
+		}
+	}
+	return err
+}
+
+// own is what a device has of a sum over all.
+func (x *sum) own() []handle {
+	if x.rest == nil {
+		return []handle{x.whole}
+	}
+	return []handle{x.whole, x.rest}
+}
+
+// gather is the program that gives every device whole vectors of some sizes, of which each has a share and the rest.
+func gather(kind string, devices int, sizes ...int) program {
+	b := &builder{function: &function{}}
+	all := make([]tensor, len(sizes))
+	for i, n := range sizes {
+		all[i] = b.gathered(kind, n, devices)
+	}
+	return b.program(all...)
+}
+
+// gathered declares a device's share of a vector of n numbers and its rest, as far as they are not empty, and returns the vector.
+func (b *builder) gathered(kind string, n, devices int) tensor {
+	if devices == 1 || n < devices {
+		return b.input(kind, n)
+	}
+	x := b.allGather(b.input(kind, n/devices), devices)
+	if n%devices > 0 {
+		x = b.join(0, x, b.input(kind, n%devices))
+	}
+	return x
+}

@@ -1,0 +1,38 @@
+package xla
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/engine"
+)
+
+// revision is raised whenever the programs round differently than before. Version 0.1.0 has the first.
+const revision = 3
+
+// device is the engine on a device.
+type device struct {
+	*client
+	precision engine.Precision
+}
+
+// Name implements engine.Engine.
+func (*device) Name() string { return "xla" }
+
+// Description implements engine.Engine.
+func (d *device) Description() string {
+	return fmt.Sprintf("%s [revision %d]", d.description(d.version), revision)
+}
+
+// EarlierDescriptions is for engine.Descriptions: the first revision had no number, and version 0.1.0 named no libraries.
+func (d *device) EarlierDescriptions() []string {
+	return []string{d.description(d.version) + " [revision 2]", d.description(d.version), d.description(d.pluginVersion)}
+}
+
+func (d *device) description(version string) string {
+	text := fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v", d.kind, version, filepath.Base(d.path), d.minor, d.precision)
+	if d.fusesAttention() {
+		text += ", fused attention"
+	}
+	return text
+}

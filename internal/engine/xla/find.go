@@ -1,0 +1,223 @@
+package xla
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
+	"github.com/metrixml/metrix/internal/machine/installed"
+	"github.com/metrixml/metrix/internal/storage/owner"
+)
+
+// EnvPlugin names the environment variable with the path of a plugin, or of the folder into which its
+// Python package was installed.
+const EnvPlugin = "METRIX_XLA_PLUGIN"
+
+// ErrNoPlugin says that no plugin is installed, and how to install one.
+var ErrNoPlugin = errors.New(`xla: no PJRT plugin is installed: for NVIDIA GPUs, run "make install-gpu" in metrix's source folder, or install its wheel with the extra [cuda12]; for AMD GPUs, pip install jax-rocm7-pjrt`)
+
+// Plugin is a plugin that is installed.
+type Plugin struct {
+	Path string
+	root string // folder of Python packages that it lies in; empty if unknown
+
+	budget gpumemory.Budget
+}
+
+// WithBudget returns the plugin for a worker that has planned the memory of its GPUs.
+func (p *Plugin) WithBudget(b gpumemory.Budget) *Plugin {
+	planned := *p
+	planned.budget = b
+	return &planned
+}
+
+// Look finds the plugin that METRIX_XLA_PLUGIN names; or else the first in the folder xla beside the
+// program, beside the metrix that a shell would start, and in the packages of the shell's Python. It loads nothing.
+func Look() (*Plugin, error) {
+	place := os.Getenv(EnvPlugin)
+	if place == "" {
+		for _, root := range roots() {
+			if _, empty := withoutPlugin.Load(root); empty {
+				continue
+			}
+			if p := in(root); p != nil {
+				return p, nil
+			}
+			withoutPlugin.Store(root, true)
+		}
+		return nil, ErrNoPlugin
+	}
+	info, err := os.Stat(place)
+	if err != nil {
+		return nil, fmt.Errorf("xla: %s does not name a plugin: %w", EnvPlugin, err)
+	}
+	if !info.IsDir() {
+		return &Plugin{Path: place, root: rootOf(place)}, nil
+	}
+	if p := in(place); p != nil {
+		return p, nil
+	}
+	return nil, fmt.Errorf("xla: there is no plugin in %s, which %s names: install a package there with pip install --target", place, EnvPlugin)
+}
+
+// rootOf returns the folder of Python packages around a plugin that was named by its file. Libraries are loaded from there, so it is the
+// working directory or a shared temporary folder only if the plugin is installed there as a package.
+func rootOf(plugin string) string {
+	packages := filepath.Dir(filepath.Dir(plugin))
+	root := filepath.Dir(packages)
+	if filepath.Base(packages) != "jax_plugins" && (root == "." || owner.Shared(root)) {
+		return plugin // nothing lies below a file
+	}
+	return root
+}
+
+// withoutPlugin are the roots in which Look has found nothing. A search lists the folder of every Python package, and a command looks many times.
+var withoutPlugin sync.Map
+
+// in finds a plugin in a folder of Python packages.
+func in(root string) *Plugin {
+	for _, pattern := range []string{"jax_plugins/*/*plugin*.so", "*/pjrt_c_api_*_plugin.so"} {
+		if found, _ := filepath.Glob(filepath.Join(root, pattern)); len(found) > 0 {
+			return &Plugin{Path: slices.Max(found), root: root} // the newest
+		}
+	}
+	return nil
+}
+
+// roots are the folders in which packages of this machine's Python lie.
+func roots() (folders []string) {
+	folders = append(installed.BesideProgram("xla"), installed.BesideMetrix("xla")...)
+	if python, err := exec.LookPath("python3"); err == nil {
+		found := installed.PythonPackages(filepath.Dir(filepath.Dir(python)))
+		if len(found) == 0 {
+			found = askPython(python)
+		}
+		folders = append(folders, found...)
+	}
+	if home, err := os.UserHomeDir(); err == nil {
+		folders = append(folders, installed.PythonPackages(filepath.Join(home, ".local"))...)
+	}
+	return append(folders, installed.PythonPackages("/usr/local")...)
+}
+
+// pythons are the answers of askPython, each of which takes a tenth of a second.
+var pythons sync.Map
+
+// askPython asks a Python where its packages are. With pyenv, asdf and mise, the python3 in PATH is a program that starts
+// another, and nothing lies beside it.
+func askPython(python string) (folders []string) {
+	if known, ok := pythons.Load(python); ok {
+		return known.([]string)
+	}
+	defer func() { pythons.Store(python, folders) }()
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	const question = `
+import sys
+sys.path = [folder for folder in sys.path if folder]  # the empty one is the working directory
+import sysconfig
+print(sysconfig.get_path("purelib"), sysconfig.get_path("platlib"), sep="\n")`
+	ask := exec.CommandContext(ctx, python, "-c", question)
+	ask.WaitDelay = time.Second
+	answer, err := ask.Output()
+	if err != nil {
+		return nil // there is no Python behind it
+	}
+	folders = slices.Compact(strings.Split(string(answer), "\n"))
+	return slices.DeleteFunc(folders, func(folder string) bool { return !filepath.IsAbs(folder) })
+}
+
+// Accelerates reports whether the plugin is for a device other than the CPU, for which other engines are
+// faster.
+func (p *Plugin) Accelerates() bool { return !strings.Contains(filepath.Base(p.Path), "cpu") }
+
+// gpu reports whether it is one of XLA's own for GPUs, which have settings in common.
+func (p *Plugin) gpu() bool {
+	return slices.ContainsFunc([]string{"cuda", "rocm", "oneapi", "gpu"}, func(s string) bool { return strings.Contains(filepath.Base(p.Path), s) })
+}
+
+// toolkit is the folder of NVIDIA's compiler, if it came as a Python package or is in PATH.
+func (p *Plugin) toolkit() string {
+	folders := []string{filepath.Join(p.root, "nvidia", "cuda_nvcc"), filepath.Join(p.root, "nvidia", "cu13")}
+	if nvcc, err := exec.LookPath("nvcc"); err == nil {
+		if nvcc, err = filepath.EvalSymlinks(nvcc); err == nil {
+			folders = append(folders, filepath.Dir(filepath.Dir(nvcc)))
+		}
+	}
+	for _, folder := range folders {
+		if _, err := os.Stat(filepath.Join(folder, "nvvm")); err == nil {
+			return folder
+		}
+	}
+	return ""
+}
+
+// Open takes a device into use, that numbered ordinal if there are several GPUs. The engine is closed with
+// io.Closer. All engines of a process must be opened for the same GPUs.
+func (p *Plugin) Open(precision engine.Precision, ordinal int) (engine.Engine, error) {
+	return p.OpenSeveral(precision, ordinal)
+}
+
+// OpenSeveral takes devices into use that compute the shards of one worker at the same time. A CPU takes the place of
+// any number of GPUs, for tests.
+func (p *Plugin) OpenSeveral(precision engine.Precision, ordinals ...int) (engine.Engine, error) {
+	devices, err := p.open(precision, ordinals)
+	if err != nil {
+		return nil, err
+	}
+	if len(devices) == 1 {
+		return devices[0], nil
+	}
+	all := make([]engine.Engine, len(devices))
+	for i, d := range devices {
+		all[i] = d
+	}
+	return multidevice.Of(all...), nil
+}
+
+// OpenEach returns an engine for each of some devices, in ascending order, for replicas that work independently. Closing the
+// first one closes all.
+func (p *Plugin) OpenEach(precision engine.Precision, ordinals ...int) ([]engine.Engine, error) {
+	devices, err := p.open(precision, ordinals)
+	if err != nil {
+		return nil, err
+	}
+	all := []engine.Engine{devices[0]}
+	for _, d := range devices[1:] {
+		all = append(all, struct{ engine.Engine }{d}) // without Close
+	}
+	return all, nil
+}
+
+func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*device, err error) {
+	switch {
+	case len(ordinals) == 0:
+		return nil, errors.New("xla: no device is named: give the number of at least one, such as 0")
+	case !slices.Contains([]engine.Precision{"", engine.F32, engine.TF32, engine.BF16}, precision):
+		return nil, fmt.Errorf("xla: there is no precision %q: use f32, tf32 or bf16", precision)
+	case precision == engine.TF32 && !p.Accelerates():
+		return nil, errors.New("xla: only GPUs compute in tf32: use f32 on the CPU")
+	}
+	p.Preload()
+	if err := p.checkUnmixed(); err != nil {
+		return nil, err
+	}
+	if err := p.checkCuBLAS(ordinals); err != nil {
+		return nil, err
+	}
+	clients, err := openClients(p, ordinals)
+	for _, c := range clients {
+		devices = append(devices, &device{c, precision})
+	}
+	return devices, err
+}

@@ -1,0 +1,73 @@
+package xla
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/model"
+)
+
+// FuseAttention selects cuDNN's fused attention for bf16 on NVIDIA GPUs, on all devices that were opened with this one. It comes before Open.
+func (d *device) FuseAttention() { d.fusedAttention = true }
+
+// fusesAttention reports whether that or the environment has selected it.
+func (c *client) fusesAttention() bool {
+	return c.platform == "cuda" && (c.fusedAttention || gpumemory.ForcesFusedAttention())
+}
+
+// deterministic belongs into every backward call. In deterministic mode, XLA marks only the first of two equal calls in a program itself,
+// and then finds no graph for the second.
+const deterministic = `"force_deterministic": true`
+
+// fusedAttention is attention by XLA's calls of cuDNN, which never store the scores. They take [rows][tokens][heads][channels], and give
+// [rows][heads][tokens][channels] in the memory order of the former.
+func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, back) {
+	n, count, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
+	split := func(v tensor) tensor { return l.reshape(v, n, count, layer.Heads, size) }
+	merge := func(v tensor) tensor {
+		return l.reshape(l.transpose(v, 0, 2, 1, 3), n, x.dims[1], x.dims[2], layer.Heads*size)
+	}
+	take := func(i int) tensor { return split(l.narrow(x, 3, i*layer.Heads*size, (i+1)*layer.Heads*size)) }
+	heads := tensor{kind: x.kind, dims: []int{n, layer.Heads, count, size}}
+	common := fmt.Sprintf(`"algorithm": {"math_type": "TENSOR_OP_MATH", "workspace_size": "0"}, "fmha_scale": %v, "is_flash_attention": true, `+
+		`"mask_type": "NO_MASK", "dropout_rate": 0, "max_seg_per_batch": 1, "intermediate_tensor_shape": {"element_type": "BF16", `+
+		`"dimensions": [%d, %d, %d, %[4]d], "layout": {"minor_to_major": [3, 2, 1, 0]}, "is_dynamic_dimension": [false, false, false, false]}`,
+		1/math.Sqrt(float64(size)), n, layer.Heads, count)
+	q, k, v := take(0), take(1), take(2)
+	out := l.callCuDNN("fmhaSoftmax", []string{common, overChannels("bmm1"), overTokens("bmm2", 3)},
+		[]tensor{q, k, v}, heads, tensor{kind: "f32", dims: heads.dims[:3]})
+	y, statistics := merge(out[0]), out[1]
+	return y, func(dy tensor) tensor {
+		products := []string{common, deterministic, overTokens("bmm1_grad_gemm1", 2), overTokens("bmm1_grad_gemm2", 3), overTokens("bmm2_grad_gemm1", 2), overChannels("bmm2_grad_gemm2")}
+		d := l.callCuDNN("fmhaSoftmaxBackward", products, []tensor{q, k, v, statistics, split(dy), split(y)}, heads, heads, heads)
+		return l.join(3, merge(d[0]), merge(d[1]), merge(d[2]))
+	}
+}
+
+// overChannels describes a product of two operands that gives scores; overTokens one of scores, summed over a dimension, and an operand.
+func overChannels(name string) string         { return dotNumbers(name, 3, 3, 2) }
+func overTokens(name string, over int) string { return dotNumbers(name, over, 1, 1) }
+
+func dotNumbers(name string, left, right, leftHeads int) string {
+	return fmt.Sprintf(`"%s_dot_dimension_numbers": {"lhs_contracting_dimensions": [%d], "rhs_contracting_dimensions": [%d], `+
+		`"lhs_batch_dimensions": [0, %d], "rhs_batch_dimensions": [0, 2]}`, name, left, right, leftHeads)
+}
+
+// callCuDNN writes a custom call with the fields of a CudnnfMHABackendConfig. It has results like the given ones, and a workspace.
+func (b *builder) callCuDNN(target string, config []string, operands []tensor, like ...tensor) (results []tensor) {
+	operands = b.local(operands)
+	for _, t := range append(like, tensor{kind: "ui8", dims: []int{0}}) {
+		results = append(results, b.value(t.kind, t.dims))
+	}
+	layouts := func(all []tensor, ofFour string) string {
+		return list(all, func(t tensor) string {
+			return fmt.Sprintf("dense<[%s]> : tensor<%dxindex>", []string{"0", "1, 0", "2, 1, 0", ofFour}[len(t.dims)-1], len(t.dims))
+		})
+	}
+	fmt.Fprintf(&b.body, "%s = \"stablehlo.custom_call\"(%s) {call_target_name = %q, api_version = 2 : i32, backend_config = %q, operand_layouts = [%s], result_layouts = [%s]} : (%s) -> (%s)\n",
+		list(results, name), list(operands, name), "__cudnn$"+target, `{"cudnn_fmha_backend_config": {`+strings.Join(config, ", ")+"}}",
+		layouts(operands, "3, 2, 1, 0"), layouts(results, "3, 1, 2, 0"), list(operands, tensor.String), list(results, tensor.String))
+	return results
+}

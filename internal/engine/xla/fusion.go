@@ -1,0 +1,200 @@
+package xla
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
+)
+
+// A fused step queues all that lies between the trunk's forward and backward pass: with feature mixup of all negatives (fusedhead.go), or
+// without mixup before the embeddings (fusedloss.go). Embeddings are gathered and their gradients summed exactly: among the devices for a
+// worker without others or with a link to them (linkstep.go), and otherwise through the host.
+
+// fusion is a fused step of a worker.
+type fusion struct {
+	*replica // the first
+	mixpool.Step
+	own  []*comparison // by device
+	n    int           // rows of a shard
+	left []handle      // buffers to free at the end
+}
+
+// Fuse implements mixpool.Device.
+func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
+	defer nameStage(&err, "fused step")
+	if s.Head != nil {
+		return a.fuseLoss(s)
+	}
+	return a.fuseMixup(s)
+}
+
+func (a accelerator) newFusion(s mixpool.Step) *fusion {
+	f := &fusion{replica: a.replica, Step: s, n: s.Batch.Size() / a.training.Shards}
+	f.lagging = s.Gather == nil
+	f.Batch.Proxies = f.blocks.Proxies.Of(f.blocks.Weights)
+	keepLocked(f.gradients, "rows", s.Batch.Embeddings)
+	keepLocked(f.gradients, "gradients", s.Rows)
+	return f
+}
+
+// deal gives each device the comparison. Its sums are those of the gradients with respect to embeddings, proxies and the feature maps of
+// partners, as far as there are any.
+func (f *fusion) deal(x *comparison, partners bool) {
+	for _, d := range f.Devices {
+		c := *x
+		c.replica, c.sent = d.(accelerator).replica, map[string]vector{}
+		c.sums = []*sum{{part: engine.Part{Hi: len(f.Rows)}}}
+		if !x.own() {
+			c.sums = append(c.sums, &sum{part: engine.Part{Hi: f.blocks.Proxies.Len()}})
+		}
+		if partners {
+			c.sums = append(c.sums, &sum{part: engine.Part{Hi: f.Batch.Size() * f.network.Features.Size()}})
+		}
+		c.dealFurther()
+		f.own = append(f.own, &c)
+	}
+}
+
+func (f *fusion) end() {
+	f.free(slices.DeleteFunc(f.left, func(x handle) bool { return slices.Contains(f.copying, x) })...)
+	for _, c := range f.own {
+		delete(c.sent, "rows")
+		for _, v := range c.sent {
+			f.copying = append(f.copying, v.at)
+		}
+		clear(c.sent)
+		for _, x := range c.sums {
+			f.copying = append(f.copying, x.largest)
+			x.largest = nil
+		}
+		c.release()
+	}
+}
+
+// report starts the download of one of the figures of the step, from a buffer that lives until its end.
+func report[E element](f *fusion, to []E, from handle) error {
+	f.copying = append(f.copying, from)
+	return travel(&f.figures, f.client, to, from)
+}
+
+// eachShard calls do for all own shards, those of different devices at the same time. What it returns lives until the end.
+func (f *fusion) eachShard(do func(i int, c *comparison) ([]handle, error)) ([][]handle, error) {
+	results := make([][]handle, f.Count)
+	err := each(f.own, func(d int, c *comparison) (err error) {
+		for i := d; i < f.Count && err == nil; i += len(f.own) {
+			c.progress()
+			results[i], err = do(i, c)
+		}
+		return err
+	})
+	f.left = append(f.left, slices.Concat(results...)...)
+	return results, err
+}
+
+func column(results [][]handle, at int) (handles []handle) {
+	for _, r := range results {
+		handles = append(handles, r[at])
+	}
+	return handles
+}
+
+// amongDevices reports whether the devices exchange rows without the host.
+func (f *fusion) amongDevices() bool {
+	return f.link != nil || f.Gather == nil && (len(f.own) == 1 || f.joined && f.Count%len(f.own) == 0)
+}
+
+// gather gives each device the rows of the whole batch, given those of own shards. If they pass through the host, they do so in home, unless
+// that is nil.
+func (f *fusion) gather(what string, own []handle, width int, home []float32) ([]handle, error) {
+	size, devices := f.n*width, len(f.own)
+	if f.link != nil {
+		return f.gatherOverLink(own, size)
+	}
+	if f.amongDevices() {
+		arguments := make([][]handle, devices)
+		for i, x := range own {
+			arguments[i%devices] = append(arguments[i%devices], x)
+		}
+		turns := f.Count / devices
+		results, err := f.onAll(f.once(purpose{"gather shards", [4]int{size, turns, devices}, nil}, func() program { return gatherShards(size, turns, devices) }), arguments)
+		return column(results, 0), err
+	}
+	if home == nil {
+		home = make([]float32, f.Batch.Size()*width)
+	}
+	arrived := new(sum)
+	var err error
+	for i, shard := range own {
+		err = errors.Join(err, travel(arrived, f.client, home[(f.First+i)*size:][:size], shard))
+	}
+	err = errors.Join(err, arrived.arrive())
+	if err == nil && f.Gather != nil {
+		err = f.Gather(what, home, width)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f.giveAll(home)
+}
+
+// onAll runs a program on all devices. Its results live until the end.
+func (f *fusion) onAll(p program, arguments [][]handle) ([][]handle, error) {
+	results, err := f.runOnAll(p, arguments)
+	if err != nil {
+		return nil, err
+	}
+	f.left = append(f.left, slices.Concat(results...)...)
+	return results, nil
+}
+
+// giveAll starts the copy of a vector to all devices.
+func (f *fusion) giveAll(x []float32) ([]handle, error) {
+	all := make([]handle, len(f.own))
+	for d, c := range f.own {
+		sent, err := lendForStep(f.gradients, c.client, x)
+		if err != nil {
+			return nil, err
+		}
+		all[d], f.left = sent, append(f.left, sent)
+	}
+	return all, nil
+}
+
+// sumProxies makes the gradient of the proxies one of the sums of the step.
+func (f *fusion) sumProxies() (err error) {
+	if f.own[0].own() {
+		return nil
+	}
+	all := make([]*sum, len(f.own))
+	for d, c := range f.own {
+		if all[d] = c.sums[1]; all[d].shard != nil {
+			err = errors.Join(err, c.settle(all[d], f.training.Short))
+		} else if f.link != nil {
+			err = errors.Join(err, c.complement(all[d]))
+		}
+	}
+	if err == nil && f.joined && f.link == nil {
+		err = f.add(all, f.training.Short)
+	}
+	for d, c := range f.own {
+		if err == nil && all[d].whole != nil {
+			err = c.adoptProxies(all[d])
+		}
+	}
+	return err
+}
+
+// finish waits for what the step has computed before its backward pass.
+func (f *fusion) finish(values []shardValue) ([]engine.Value, error) {
+	err := errors.Join(f.figures.arrive(), f.checkEarlier())
+	for _, c := range f.own {
+		err = errors.Join(err, c.countInto(f.blocks))
+	}
+	loss := make([]engine.Value, f.Count)
+	for i := range loss {
+		loss[i] = values[i].joined()
+	}
+	return loss, err
+}

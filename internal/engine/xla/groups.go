@@ -1,0 +1,73 @@
+package xla
+
+import (
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/optim"
+)
+
+// groupIndex finds the optimizer's group of each trained weight, without storing a number for each. It counts only the groups that are
+// trained. Its table has a column for each tile of a packed vector. The first row is the group of the tile's first weight, and the others
+// are the positions in the tile at which further groups begin.
+type groupIndex struct {
+	table       handle
+	rows, tiles int
+}
+
+// tileBits is the logarithm of the weights of a tile. Few groups of a real network are smaller, so the table has few rows.
+const tileBits = 8
+
+// indexGroups uploads the index, once.
+func (r *replica) indexGroups() (err error) {
+	if r.groups.table != nil || len(r.trained) == 0 {
+		return nil
+	}
+	table := groupTable(r.training.Groups, r.trained.size())
+	r.groups.rows, r.groups.tiles = len(table), len(table[0])
+	r.groups.table, err = uploadLong(r.client, slices.Concat(table...))
+	return err
+}
+
+// groupTable returns the rows of a groupIndex for so many trained weights.
+func groupTable(groups []optim.Group, trained int) [][]int32 {
+	var starts []int
+	at := 0
+	for _, g := range groups {
+		if g.LRScale != 0 {
+			starts = append(starts, at)
+			at += g.Hi - g.Lo
+		}
+	}
+	tiles := (trained-1)>>tileBits + 1
+	table := [][]int32{make([]int32, tiles)}
+	for tile := range tiles {
+		next, _ := slices.BinarySearch(starts, tile<<tileBits+1)
+		end, _ := slices.BinarySearch(starts, (tile+1)<<tileBits)
+		table[0][tile] = int32(next - 1)
+		for i, start := range starts[next:end] {
+			if i+1 == len(table) {
+				table = append(table, slices.Repeat([]int32{math.MaxInt32}, tiles))
+			}
+			table[i+1][tile] = int32(start)
+		}
+	}
+	return table
+}
+
+// argument gives a program the table.
+func (x groupIndex) argument(v *invocation) tensor { return v.argument("i32", x.rows*x.tiles, x.table) }
+
+// numbers returns the group of each weight in a part of a packed vector, given that table.
+func (x groupIndex) numbers(v *builder, table tensor, part engine.Part) tensor {
+	at := v.numbering(tensor{dims: []int{part.Len()}}, 0)
+	at = v.do("add", at, v.integer(at, part.Lo))
+	tile := v.do("shift_right_logical", at, v.integer(at, tileBits))
+	row := func(i int) tensor { return v.lookup(v.narrow(table, 0, i*x.tiles, (i+1)*x.tiles), tile) }
+	group := row(0)
+	for i := 1; i < x.rows; i++ {
+		group = v.do("add", group, v.as("i32", v.compare("GE", at, row(i))))
+	}
+	return group
+}

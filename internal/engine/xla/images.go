@@ -1,0 +1,54 @@
+package xla
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+)
+
+// fill adds n rows of zeros.
+func fill(x engine.Input, n, size int) engine.Input {
+	if n <= 0 {
+		return x
+	}
+	if x.Floats != nil {
+		x.Floats = append(slices.Clip(x.Floats), make([]float32, n*size)...)
+		return x
+	}
+	x.Pixels, x.Mirrored = append(slices.Clip(x.Pixels), make([]byte, n*size)...), append(slices.Clip(x.Mirrored), make([]bool, n)...)
+	return x
+}
+
+// marks are flags as the program images takes them.
+func marks(flags []bool) []byte {
+	out := make([]byte, len(flags))
+	for i, set := range flags {
+		if set {
+			out[i] = 1
+		}
+	}
+	return out
+}
+
+// images is the program that makes floats of n images, as engine.Input.Write does. The levels are a table in it:
+// arithmetic might round otherwise than the host's.
+func images(n, height, width int, levels [3][256]float32) program {
+	b := &builder{function: &function{}}
+	pixels, mirrored := b.input("ui8", n*height*width*3), b.input("ui8", n)
+	var table []byte
+	for _, channel := range levels {
+		for _, v := range channel {
+			table = binary.LittleEndian.AppendUint32(table, math.Float32bits(v))
+		}
+	}
+	x := b.channelsFirst(b.reshape(pixels, n, height, width, 3))
+	marked := b.spread(b.compare("NE", mirrored, b.fill(mirrored, "0")), x, 0)
+	x = b.as("i32", b.do("select", marked, b.op("reverse", "{dimensions = array<i64: 3>}", x.kind, x.dims, x), x))
+	channel := b.numbering(x, 1)
+	place := b.do("add", x, b.do("multiply", channel, b.fill(channel, "256")))
+	floats := b.lookup(b.fill(tensor{kind: "f32", dims: []int{len(table) / 4}}, fmt.Sprintf("%q", fmt.Sprintf("0x%X", table))), place)
+	return b.program(b.reshape(floats, floats.size()))
+}

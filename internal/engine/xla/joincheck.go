@@ -1,0 +1,142 @@
+package xla
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
+	"github.com/metrixml/metrix/internal/message/event"
+)
+
+// With an IOMMU or PCIe's ACS between two GPUs, their sums and copies can be wrong without an error, or hang (joinwatch.go). So the devices
+// of a worker are checked before they first sum. The sums send and receive about 133 MiB on each device, and the copies at most 102 MiB.
+
+// verdict is the result of that check.
+type verdict struct {
+	checked sync.Once
+	err     error // why the devices must not sum among themselves
+}
+
+// checkJoint returns why some devices must not sum among themselves. Only the first call for an engine checks them.
+func (g *gradients) checkJoint() error {
+	v := &g.compiled.verdict
+	v.checked.Do(func() {
+		v.err = g.patience.watch(g.checkSumsAndCopies)
+		g.abandoned.Store(errors.Is(v.err, multidevice.ErrHung))
+	})
+	return v.err
+}
+
+// checkSumsAndCopies is the check. It calls enter before each wait. The copies are checked also if the sums have failed, since mixup needs them.
+func (g *gradients) checkSumsAndCopies(enter func(awaited)) error {
+	ofSums := g.checkSums(enter)
+	if errors.Is(ofSums, multidevice.ErrUnusable) {
+		return ofSums
+	}
+	if ofSums != nil {
+		g.forgiveNCCL(ofSums)
+	}
+	enter(peerCopies)
+	var devices []*client
+	for _, one := range g.all {
+		devices = append(devices, one.client)
+	}
+	err := errors.Join(ofSums, g.checkPeers(devices))
+	if err != nil && event.OfError(err).Code != "" {
+		return fmt.Errorf("%w. %s", err, peerAdvice())
+	}
+	return err
+}
+
+// checkSums starts NCCL, and sums the pattern at each length.
+func (g *gradients) checkSums(enter func(awaited)) error {
+	if err := g.startCollectives(enter); err != nil {
+		return err
+	}
+	enter(compilation)
+	factors := gpulink.Factors(len(g.all))
+	for _, n := range slices.Concat([]int{gpulink.ShortSum}, gpulink.LongSums()) {
+		p := trialSum(n, len(g.all))
+		if _, err := g.jointly().compile(p); err != nil {
+			return err
+		}
+		right, err := checkSum(g.all, factors, totalOf(factors), n, func(own []handle) error {
+			enter(firstSum)
+			defer enter(compilation)
+			return g.sumInPlace(p, own)
+		})
+		if err != nil {
+			return err
+		}
+		if right != n {
+			return event.WrongSum.Mark(fmt.Errorf("a trial sum of %d KiB among the GPUs is wrong", 8*n>>10))
+		}
+	}
+	return nil
+}
+
+// sumInPlace runs a collective with one argument, and replaces that of each device by its result.
+func (g *gradients) sumInPlace(p program, own []handle) error {
+	results, err := g.together(p, slices.Collect(slices.Chunk(own, 1)))
+	for d := range results {
+		g.free(own[d])
+		own[d] = results[d][0]
+	}
+	return err
+}
+
+// startCollectives makes XLA start NCCL, and runs no collective. XLA connects all devices of a program before its launch returns. That can
+// take minutes on a healthy machine, and must not count as a sum that hangs.
+func (g *gradients) startCollectives(enter func(awaited)) error {
+	arguments := make([][]handle, len(g.all))
+	defer func() { g.free(slices.Concat(arguments...)...) }()
+	for d, one := range g.all {
+		v := newInvocation(one.client)
+		branch, err := v.run(v.do("negate", send(v, []int32{1})))
+		arguments[d] = branch
+		if err == nil {
+			err = one.wait(branch[0])
+		}
+		if err != nil {
+			return fmt.Errorf("%w: %w", multidevice.ErrUnusable, err)
+		}
+	}
+	joint, p := g.jointly(), skippedSum(len(g.all))
+	loaded, err := joint.compile(p)
+	if err != nil {
+		return err
+	}
+	enter(startOfNCCL)
+	results, err := joint.guarded(launch{program: loaded}, func() ([][]handle, error) {
+		defer enter(firstSum)
+		return joint.launchCollective(loaded, p.results, arguments)
+	})
+	g.free(slices.Concat(results...)...)
+	return err
+}
+
+// skippedSum is a program that sums only if its argument is 0. The compiler cannot know that it never is.
+func skippedSum(devices int) program {
+	b := &builder{function: &function{}}
+	x := b.input("i32", 1)
+	inner := &builder{function: &function{}, count: b.count + 2} // its names follow those of the branch's number and of the result
+	own := x
+	own.from = inner.function
+	sum := inner.allReduce("add", own, devices)
+	branches := fmt.Sprintf("({\n%s\"stablehlo.return\"(%s) : (%v) -> ()\n}, {\n\"stablehlo.return\"(%s) : (%[3]v) -> ()\n})", inner.body.String(), sum.name, x, x.name)
+	return b.program(b.op("case", branches, x.kind, x.dims, b.reshape(x)))
+}
+
+// trialSum is the program that gives every device the sum of n integers, by all collectives that steps use. One half is scattered and
+// gathered, and the other is all-reduced.
+func trialSum(n, devices int) program {
+	b := &builder{function: &function{}}
+	x := b.input("i64", n)
+	half := n / 2 / devices * devices
+	gathered := b.allGather(b.reduceScatter(b.part(x, engine.Part{Hi: half}), devices), devices)
+	return b.program(b.join(0, gathered, b.allReduce("add", b.part(x, engine.Part{Lo: half, Hi: n}), devices)))
+}

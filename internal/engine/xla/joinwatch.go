@@ -1,0 +1,128 @@
+package xla
+
+import (
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/metrixml/metrix/internal/engine/gpulink"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
+	"github.com/metrixml/metrix/internal/engine/nccl"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/progress"
+)
+
+// awaited is what the check of a worker's devices waits for.
+type awaited string
+
+const (
+	compilation awaited = "the compilation of the first sum among the GPUs"
+	startOfNCCL awaited = "NCCL's start"
+	firstSum    awaited = "the first sum among the GPUs"
+	peerCopies  awaited = "the first copy between the GPUs"
+)
+
+const (
+	// usualTimeout holds for an engine that was not given the worker's.
+	usualTimeout = 10 * time.Minute
+	// leastCompilation is the time that the compiler gets, however short the timeout is.
+	leastCompilation = time.Minute
+	// stopGrace is how long a wait may last in a worker that was asked to stop.
+	stopGrace = 3 * time.Second
+)
+
+// patience bounds the waits of the check.
+type patience struct {
+	timeout time.Duration // 0 is no limit
+	stop    <-chan struct{}
+}
+
+// SetPatience gives the check of several devices a worker's --timeout, and the channel that stops the worker. It comes before Open.
+func (c *client) SetPatience(timeout time.Duration, stop <-chan struct{}) {
+	c.patience = patience{timeout, stop}
+}
+
+// limit is how long a wait may last, or 0 for no limit.
+func (p patience) limit(a awaited) time.Duration {
+	switch {
+	case a == startOfNCCL, a == compilation && p.timeout == 0:
+		return p.timeout
+	case a == compilation:
+		return max(p.timeout, leastCompilation)
+	case p.timeout == 0:
+		return gpulink.HangLimit
+	}
+	return min(p.timeout, gpulink.HangLimit)
+}
+
+// watch calls check, which announces each of its waits. If one lasts too long, watch abandons check, since nothing interrupts the plugin.
+// It counts ticks, so that time pauses while the process is suspended. Its lines of progress keep a supervisor from giving up first.
+func (p patience) watch(check func(enter func(awaited)) error) error {
+	entered, ended, gone := make(chan awaited), make(chan error, 1), make(chan struct{})
+	defer close(gone)
+	go func() {
+		ended <- check(func(a awaited) {
+			select {
+			case entered <- a:
+			case <-gone:
+			}
+		})
+	}()
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	report := progress.Log(slog.Default())
+	now := compilation
+	var waited, elapsed time.Duration
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case now = <-entered:
+			waited = 0
+			tick.Reset(time.Second)
+			continue
+		case <-tick.C:
+		}
+		waited += time.Second
+		elapsed += time.Second
+		if limit := p.limit(now); limit > 0 && waited >= limit {
+			return overdue(now, limit)
+		}
+		if waited >= stopGrace && p.stopped() {
+			return hang{fmt.Errorf("the worker was stopped while it waited for %s", now)}
+		}
+		report(progress.Status{What: "checks of the GPUs done, waiting for " + string(now), Total: 1, Elapsed: elapsed})
+	}
+}
+
+func (p patience) stopped() bool {
+	select {
+	case <-p.stop:
+		return true
+	default:
+		return false
+	}
+}
+
+// hang is a multidevice.ErrHung with its own message.
+type hang struct{ error }
+
+func (h hang) Unwrap() []error { return []error{h.error, multidevice.ErrHung} }
+
+// overdue is the error of a wait that has reached its limit.
+func overdue(a awaited, limit time.Duration) error {
+	if a == firstSum || a == peerCopies {
+		return hang{event.SumHung.Mark(fmt.Errorf("%s has hung for %v. %s", a, limit, peerAdvice()))}
+	}
+	const advice = "raise --timeout, or set NCCL_DEBUG=INFO to see in the worker's log where NCCL's start waits"
+	return hang{event.TimedOut.Mark(fmt.Errorf("%s has not ended within %v (--timeout); %s", a, limit, advice))}
+}
+
+// peerAdvice names the usual cause of wrong or hanging transfers between GPUs, and the remedies that are left.
+func peerAdvice() string {
+	const cause = "The usual cause is PCIe's ACS or an IOMMU between the GPUs: "
+	if nccl.P2PDisabled() {
+		return cause + nccl.WithoutP2P + " has not helped, so turn both off in the BIOS, or give each GPU its own worker with --workers in place of --devices"
+	}
+	return cause + "set " + nccl.WithoutP2P + ", or turn both off in the BIOS"
+}

@@ -1,0 +1,285 @@
+package xla
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
+	"github.com/metrixml/metrix/internal/engine/nccl"
+)
+
+// With a link, NCCL sums over the devices of all workers. It works in place on buffers of the plugin, in a stream of its own (views.go),
+// so its sums overlap with the programs. No program depends on the number of workers, and none has a collective in such a step: two
+// communicators that run at once can deadlock. linkstep.go has the sums of a step, and sumcheck.go those of the check.
+
+// abortLimit is how long NCCL may take to end its kernels. After that, Failure ends the worker.
+const abortLimit = 30 * time.Second
+
+// link implements gpulink.Link.
+type link struct {
+	*client // of the first device
+	devices []*replica
+	streams []stream
+	library *nccl.Library
+	comm    *nccl.Communicator
+	ranks   int // the devices of all workers
+
+	follower *follower
+
+	leased []*lease  // since the last time that the streams were idle
+	inputs []arrival // the ends of the programs that compute these
+
+	started int        // how many of the step's sums are queued
+	largest [][]handle // by device: the largest magnitudes among its summands for the rows
+}
+
+// NewLink implements gpulink.Accelerator.
+func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error) {
+	if len(devices) > 1 && !a.joined {
+		return nil, errors.New("the GPUs of a worker cannot sum among themselves")
+	}
+	l := &link{client: a.client, ranks: len(devices), largest: make([][]handle, len(devices))}
+	options := nccl.Options{AbortLimit: abortLimit, Stuck: a.noteFailure}
+	for _, d := range devices {
+		one := d.(accelerator).replica
+		s, err := one.borrowStream()
+		if err != nil {
+			return nil, err
+		}
+		l.devices = append(l.devices, one)
+		l.streams = append(l.streams, s)
+		options.Streams = append(options.Streams, s.id)
+	}
+	var err error
+	l.library, err = nccl.Load()
+	if err != nil {
+		return nil, err
+	}
+	options.Contexts, err = l.contexts()
+	if err != nil {
+		return nil, err
+	}
+	l.comm = l.library.Open(options)
+	l.follower = newFollower()
+	l.firstRuns.linked.Store(true)
+	return l, nil
+}
+
+// contexts are nil for devices that are no GPUs.
+func (l *link) contexts() (*nccl.Contexts, error) {
+	if l.card == "" {
+		return nil, nil
+	}
+	var ordinals []int
+	for _, one := range l.devices {
+		ordinals = append(ordinals, one.ordinal)
+	}
+	return nccl.RetainContexts(ordinals)
+}
+
+func (l *link) NewID() (gpulink.ID, error) { return l.library.NewID() }
+func (l *link) Abort(cause error)          { l.comm.Abort(cause) }
+func (l *link) Err() error                 { return l.comm.Err() }
+
+// Connect implements gpulink.Link.
+func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
+	if err := l.comm.Connect(m.ID, m.First, m.Devices); err != nil {
+		return trial, err
+	}
+	l.ranks = m.Devices
+	trial.Library, trial.Network = l.library.String(), nccl.Network()
+	trial.Sums, err = l.sumFromHost(m.Summands)
+	trial.Right = make([]int, len(m.LongSums))
+	for i := 0; i < len(m.LongSums) && err == nil; i++ {
+		n := m.LongSums[i]
+		add := func(own []handle) error { return allReduceOver[int64](l, own, n, blocking) }
+		trial.Right[i], err = checkSum(l.devices, m.Factors[m.First:], totalOf(m.Factors), n, add)
+	}
+	if err == nil {
+		err = l.awaitSums() // which frees their memory
+	}
+	if err == nil && m.Measures {
+		trial.Bandwidth, err = l.bandwidth(m.Devices)
+	}
+	if err != nil {
+		return trial, err
+	}
+	trial.NoGPUDirect = nccl.LacksGPUDirect() // NCCL connects its adapters when a sum first needs them
+	return trial, l.awaitSums()
+}
+
+// sumFromHost returns what each device has after a sum.
+func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
+	own := make([]handle, len(l.devices))
+	defer func() { l.free(own...) }()
+	for d, one := range l.devices {
+		own[d], err = copyOf(one.client, summands[d])
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := allReduceOver[int64](l, own, len(summands[0]), blocking); err != nil {
+		return nil, err
+	}
+	for d, x := range own {
+		sums = append(sums, make([]int64, len(summands[d])))
+		err = errors.Join(err, download(l.client, sums[d], x))
+	}
+	return sums, err
+}
+
+// copyOf returns a vector that a program has computed, as all other summands are.
+func copyOf(c *client, x []int64) (handle, error) {
+	v := newInvocation(c)
+	results, err := v.run(v.do("negate", v.do("negate", send(v, x))))
+	if err != nil {
+		return nil, err
+	}
+	return results[0], nil
+}
+
+// bandwidth times the second of two long sums, and returns what NCCL's own tests call the bus bandwidth.
+func (l *link) bandwidth(ranks int) (float64, error) {
+	n := 1 << 24
+	if l.card == "" { // a CPU in place of GPUs
+		n = 1 << 12
+	}
+	var took time.Duration
+	for range 2 {
+		own, err := l.zeros(n)
+		began := time.Now()
+		if err == nil {
+			err = allReduceOver[int64](l, own, n, blocking)
+		}
+		if err == nil {
+			err = l.awaitSums()
+		}
+		took = time.Since(began)
+		l.free(own...)
+		l.endLeases()
+		if err != nil {
+			return 0, err
+		}
+	}
+	return 2 * 8 * float64(n) * float64(ranks-1) / float64(ranks) / took.Seconds(), nil
+}
+
+// zeros returns n integers on each device, once they are computed. The caller frees them, also after an error.
+func (l *link) zeros(n int) (all []handle, err error) {
+	for _, one := range l.devices {
+		none, err := one.run(nothing(n))
+		if err != nil {
+			return all, err
+		}
+		l.free(none[1])
+		all = append(all, none[0])
+		if err := l.wait(none[0]); err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// role says whether the devices have other work during a sum.
+type role bool
+
+const (
+	blocking   role = true
+	overlapped role = false
+)
+
+// allReduceOver queues the sum of vectors of n elements over all devices of all workers. It takes one from each own device, and leaves in
+// its place the sum, or nil after an error. Floats are added as the integers of their bits.
+func allReduceOver[E float32 | int64](l *link, own []handle, n int, r role) error {
+	l.endLeases()
+	summands := slices.Clone(own)
+	leased := make([]*lease, len(own))
+	for d, buffer := range own {
+		leased[d] = &lease{buffer: buffer}
+	}
+	l.leased = append(l.leased, leased...)
+	clear(own)
+	name, kind := kindOf[E]()
+	integers, bytes := nccl.Int32, 4*int64(n)
+	if name == "i64" {
+		integers, bytes = nccl.Int64, 8*int64(n)
+	}
+	_, err := l.guarded(launch{summed: n}, func() (results [][]handle, err error) {
+		addresses, err := l.handOver(leased)
+		if err != nil {
+			return nil, err
+		}
+		queued, err := l.follow(summands, bytes, r)
+		if err != nil {
+			return nil, err
+		}
+		err = l.comm.AllReduce(addresses, n, integers)
+		for d := 0; d < len(own) && err == nil; d++ {
+			own[d], err = l.streams[d].view(leased[d], kind, n)
+			results = append(results, own[d:d+1])
+		}
+		if err != nil {
+			return nil, cmp.Or(err, queued(nil))
+		}
+		return results, queued(own)
+	})
+	return err
+}
+
+// handOver gives each stream its buffer, unless the program of one has failed.
+func (l *link) handOver(leased []*lease) (addresses []uintptr, err error) {
+	for d, s := range l.streams {
+		q, err := s.ask(bufferReady, leased[d].buffer)
+		if err != nil {
+			return nil, s.blame(err)
+		}
+		if s.hasHappened(q.first) {
+			err = s.await(q.first)
+		} else {
+			l.inputs = append(l.inputs, arrival{s.client, q.first})
+		}
+		if err == nil {
+			err = s.take(leased[d])
+		}
+		if err != nil {
+			return nil, err
+		}
+		addresses = append(addresses, leased[d].address)
+	}
+	return addresses, nil
+}
+
+// awaitInputs waits for the summands. NCCL cannot tell that a program has failed to compute one.
+func (l *link) awaitInputs() error {
+	all := sum{copies: l.inputs}
+	l.inputs = nil
+	return all.arrive()
+}
+
+// awaitSums waits until the streams are idle.
+func (l *link) awaitSums() error {
+	err := cmp.Or(l.awaitInputs(), l.awaitCollective())
+	err = cmp.Or(l.comm.Err(), err)
+	if err == nil {
+		l.endLeases(l.leased...)
+		l.leased = nil
+	}
+	return err
+}
+
+// Close implements gpulink.Link.
+func (l *link) Close() error {
+	close(l.follower.queue)
+	if err := l.comm.Close(); err != nil {
+		return err
+	}
+	<-l.follower.over
+	_ = cmp.Or(l.awaitInputs(), l.awaitCollective()) // of a step that was given up
+	l.free(slices.Concat(l.largest...)...)
+	l.endLeases(l.leased...)
+	l.firstRuns.linked.Store(false)
+	return nil
+}

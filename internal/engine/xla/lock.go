@@ -1,0 +1,121 @@
+package xla
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"unsafe"
+
+	"github.com/metrixml/metrix/internal/engine"
+)
+
+// XLA's plugin for GPUs copies other memory than page-locked one through a staging buffer of its whole size. Those buffers come from a
+// page-locked pool that never shrinks. So long vectors are locked where they are, and devices copy them without the host's help.
+
+// area is memory of the host.
+type area struct {
+	header
+	client handle
+	data   handle
+	size   uintptr // for lockMemory only
+	_      room
+}
+
+// locks are the page-locked vectors of a plugin's devices. One lock serves all devices, and the driver refuses a second one.
+type locks struct {
+	mu    sync.Mutex
+	areas []*lockedArea
+}
+
+// lockedArea is one of them.
+type lockedArea struct {
+	data  handle
+	size  uintptr
+	users int
+}
+
+func (a *lockedArea) contains(data handle, size uintptr) bool {
+	return uintptr(a.data) <= uintptr(data) && uintptr(data)+size <= uintptr(a.data)+a.size
+}
+
+// lock page-locks a vector, unless it is part of one that is locked, until all who asked have called unlock. Not all plugins can.
+func lock[E element](c *client, x []E) (unlock func()) {
+	if c.minor < lockingMinor || len(x) == 0 {
+		return func() {}
+	}
+	data, size := handle(unsafe.SliceData(x)), uintptr(len(x))*unsafe.Sizeof(x[0])
+	l := &c.locks
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.areas, func(a *lockedArea) bool { return a.contains(data, size) })
+	if i < 0 {
+		if err := call(c.plugin, lockMemory, &area{client: c.client, data: data, size: size}); err != nil {
+			return func() {}
+		}
+		i = len(l.areas)
+		l.areas = append(l.areas, &lockedArea{data: data, size: size})
+	}
+	a := l.areas[i]
+	a.users++
+	return sync.OnceFunc(func() { c.release(a) })
+}
+
+// release unlocks an area if this was its last user.
+func (c *client) release(a *lockedArea) {
+	l := &c.locks
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a.users--
+	if a.users == 0 {
+		l.areas = slices.DeleteFunc(l.areas, func(other *lockedArea) bool { return other == a })
+		_ = call(c.plugin, unlockMemory, &area{client: c.client, data: a.data})
+	}
+}
+
+// uploadLong is upload without a staging buffer, for vectors as long as the weights. It waits for the copy.
+func uploadLong[E element](c *client, x []E) (handle, error) {
+	defer lock(c, x)()
+	sent, done, err := lend(c, x)
+	return sent, cmp.Or(err, c.await(done))
+}
+
+// LockPixels page-locks memory from which an evaluation uploads block after block. No upload may be reading it at unlock.
+func (a accelerator) LockPixels(x []byte) (unlock func()) { return lock(a.client, x) }
+
+// batchBuffers is how many buffers a data loader fills in turn.
+const batchBuffers = 3
+
+// LockImages page-locks the images of a batch, if their memory has held a recent batch too. Locking memory for a single upload would
+// cost more than the copy that it saves.
+func (a accelerator) LockImages(x engine.Input) {
+	if x.Floats != nil {
+		lockIfRecent(a.replica, x.Floats)
+	} else {
+		lockIfRecent(a.replica, x.Pixels)
+	}
+}
+
+// lockIfRecent moves a vector to the end of the replica's recent batches, and unlocks the one that this displaces.
+func lockIfRecent[E element](r *replica, x []E) {
+	own := locked{at: unsafe.SliceData(x)}
+	if i := slices.IndexFunc(r.batches, func(other locked) bool { return other.at == own.at }); i >= 0 {
+		own = r.batches[i]
+		r.batches = slices.Delete(r.batches, i, i+1)
+		if own.unlock == nil {
+			own.unlock = lock(r.client, x)
+		}
+	}
+	r.keepBatches(batchBuffers - 1)
+	r.batches = append(r.batches, own)
+}
+
+// keepBatches forgets all but the n latest batches. At most two are being uploaded at a time.
+func (r *replica) keepBatches(n int) {
+	old := max(0, len(r.batches)-n)
+	for _, x := range r.batches[:old] {
+		if x.unlock != nil {
+			x.unlock()
+		}
+	}
+	r.batches = slices.Delete(r.batches, 0, old)
+}

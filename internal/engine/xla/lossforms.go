@@ -1,0 +1,55 @@
+package xla
+
+import (
+	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// form is a loss in programs.
+type form struct {
+	formula formula
+	// above tells which terms are above zero, of the positive and of the negative part, for a mean over those.
+	above   func(t terms) (positive, negative tensor)
+	mine    bool // clean pairs are chosen by the multi-similarity miner
+	epsilon float64
+	lists   bool // it takes terms.at
+	unmixed bool // it has no meaning for mixes, though it takes no list
+	self    bool // the anchor is one of its positives, with similarity 1
+}
+
+// formOf returns a form without a formula for losses of which there is no program.
+func formOf(f metrix.Form) form {
+	if l, ok := f.PairLoss(); ok {
+		return form{formula: sums(l, f.AllInDenominator), above: termsAbove(l), mine: l.Mine, epsilon: l.Epsilon}
+	}
+	if !mixpool.HasProgram(f) {
+		return form{}
+	}
+	c := f.Constants
+	switch f.Name {
+	case "nt_xent":
+		return softmaxOfPositives(c["temperature"], asTheyAre)
+	case "nt_xent_hyperbolic":
+		return through(nearness(c["curvature"], c["radius"]), softmaxOfPositives(c["temperature"], asTheyAre))
+	case "cosface":
+		return softmaxOfPositives(1/c["scale"], lower(c["margin"]))
+	case "arcface":
+		return softmaxOfPositives(1/c["scale"], widerAngle(sameMargin(c["margin"])))
+	case "subcenter_arcface":
+		return nearestOf(f.Centers, softmaxOfPositives(1/c["scale"], widerAngle(marginOfClass)))
+	case "supcon":
+		return form{formula: supervisedContrast(c["temperature"])}
+	case "smooth_ap":
+		return form{formula: smoothPrecision(c["temperature"]), lists: true, self: true}
+	case "recall_at_k":
+		return form{formula: smoothRecall(c["rank_temperature"], c["by_k"] != 0, c["temperature"], c["count_query"] != 0), lists: true}
+	case "sup_ap":
+		return form{formula: boundedPrecision(c), lists: true, self: true}
+	case "triplet":
+		if mixpool.MinesFirst(f) {
+			return hardestTriplets(c)
+		}
+		return triplets(c)
+	}
+	return form{}
+}

@@ -1,0 +1,137 @@
+package xla
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/internal/losssum"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// Each further term of a sum of losses is a comparison with programs of its own. It reads the embeddings that the first term has on the
+// device, and adds its gradient to the same exact sum.
+
+// newComparison returns the comparison of the replica's loss, with those of its further terms.
+func newComparison(r *replica, c engine.Comparison) *comparison {
+	x := sizeComparison(r, c)
+	for _, term := range append([]*comparison{x}, x.further...) {
+		var factors [4]float64
+		if !term.counting {
+			factors = term.loss.host.Factors(term.Batch, term.Mix)
+		}
+		term.setFactors(factors)
+	}
+	return x
+}
+
+// sizeComparison is newComparison as far as fits needs it.
+func sizeComparison(r *replica, c engine.Comparison) *comparison {
+	sum, first := r.loss.sum, c
+	first.Batch = sum.FirstBatch(c.Batch)
+	x := compareTerm(r, r.loss, first)
+	for i, l := range r.loss.further {
+		if !sum.Counts(i) {
+			continue
+		}
+		clean := c
+		clean.Batch = sum.Terms[i].Batch(c.Batch)
+		clean.Mix = metrix.Mix{}
+		x.further = append(x.further, compareTerm(r, l, clean))
+	}
+	return x
+}
+
+// dealFurther gives the copy of a comparison for one device its own further terms.
+func (x *comparison) dealFurther() {
+	terms := x.further
+	x.further = nil
+	for _, term := range terms {
+		c := *term
+		c.replica, c.sent, c.sums = x.replica, x.sent, x.sums[:1]
+		x.further = append(x.further, &c)
+	}
+}
+
+// ofTerm is the name in x.sent of a vector that differs between the terms.
+func (x *comparison) ofTerm(name string) string {
+	return [1 + losssum.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
+}
+
+// countFurther is count for the further terms that need it.
+func countFurther(own []*comparison) error {
+	for i, term := range own[0].further {
+		if !term.counting {
+			continue
+		}
+		byDevice := make([]*comparison, len(own))
+		for d, c := range own {
+			byDevice[d] = c.further[i]
+		}
+		if err := term.count(byDevice); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// shareFurther is share of the further terms. It returns their values by term, with nil for the first and for those that add nothing.
+func (x *comparison) shareFurther(shard int) (values []handle, err error) {
+	values = make([]handle, 1+losssum.MostTerms)
+	for _, term := range x.further {
+		values[term.loss.term], err = term.share(shard)
+		if err != nil {
+			break
+		}
+	}
+	return values, err
+}
+
+// shareAll is shareFurther with the first term.
+func (x *comparison) shareAll(shard int) ([]handle, error) {
+	values, err := x.shareFurther(shard)
+	if err == nil {
+		values[0], err = x.share(shard)
+	}
+	return values, err
+}
+
+// shardValue is the clean and the mixed loss of each term of a shard, as programs return them.
+type shardValue [1 + losssum.MostTerms][2]float64
+
+func (s shardValue) joined() engine.Value {
+	v := engine.Value{Clean: s[0][0], Mixed: s[0][1]}
+	for i, term := range s[1:] {
+		*losssum.Part(&v, i) = term[0]
+	}
+	return v
+}
+
+// reportLosses starts the download of what shareAll or shareFurther has returned for own shards.
+func (f *fusion) reportLosses(values []shardValue, losses [][]handle) (err error) {
+	for i, terms := range losses {
+		for term, value := range terms {
+			if value != nil {
+				err = errors.Join(err, report(f, values[i][term][:], value))
+			}
+		}
+	}
+	return err
+}
+
+// LossOnHost says why the host has computed the loss of some step, or is empty. The worker tells the user.
+func (r *replica) LossOnHost() string {
+	if !r.usedHost {
+		return ""
+	}
+	var forms []metrix.Form
+	sum := losssum.Of(r.training.Loss)
+	if sum != nil {
+		forms = append(forms, sum.First.Form())
+		for _, term := range sum.Terms {
+			forms = append(forms, term.Form())
+		}
+	}
+	return cmp.Or(mixpool.WhyNoProgram(sum == nil, forms...), mixpool.TooManyTerms)
+}

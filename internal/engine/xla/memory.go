@@ -1,0 +1,84 @@
+package xla
+
+import (
+	"cmp"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/host"
+)
+
+// Memory describes the training for an estimate of its memory, without the batch. It also returns the limit to plan with, which is
+// 0 if the device has none.
+func (a accelerator) Memory() (run gpumemory.Run, limit int64) {
+	b, t := a.blocks, a.training
+	run = gpumemory.Run{
+		Network: a.network, BF16: a.precision == engine.BF16, FusedAttention: a.fusesAttention(), Proxies: b.Proxies.Len(),
+		EMA: len(b.Averages) > 0, ClipNorm: t.ClipNorm > 0, GPUs: a.devices, ThroughHost: t.Short, ByteWire: t.Scaled, NCCL: a.budget.NCCL,
+	}
+	if len(a.trained) > 0 {
+		run.Moments = len(host.Moments(cmp.Or(a.leader, b))) / len(b.Weights)
+	}
+	return run, cmp.Or(a.budget.Limit, a.memoryFigure(limitBytes))
+}
+
+// EmptyLimit is that limit if no other process uses the device.
+func (a accelerator) EmptyLimit() int64 { return cmp.Or(a.budget.Empty, a.memoryFigure(limitBytes)) }
+
+// spareShare of the usable memory is what Reserve leaves free. It only makes a run faster, which is worth no risk.
+const spareShare = 0.15
+
+// Reserve implements engine.Accelerator. It allocates the memory once, because others may be using the GPU; the allocator then keeps it
+// for this process.
+func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
+	run, limit := a.Memory()
+	run.Rows, run.Shards = rows, passes
+	bytes += run.Bytes() - run.BatchBytes()
+	if gpumemory.ForcesRecomputing() || float64(bytes) > (1-spareShare)*float64(run.Usable(limit)) {
+		return false
+	}
+	const piece = 1 << 28 // bytes
+	var pieces []handle
+	defer func() { a.free(pieces...) }()
+	for bytes -= a.memoryFigure(usedBytes); bytes >= piece; bytes -= piece {
+		v := newInvocation(a.client)
+		results, err := v.run(v.spread(send(v, []float32{0}), tensor{dims: []int{piece / 4, 1}}, 1))
+		if pieces = append(pieces, results...); err != nil || a.wait(results[0]) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// hasRoom reports whether the device can spare so many bytes beside those in use.
+func (c *client) hasRoom(bytes int64) bool {
+	limit := c.memoryFigure(limitBytes)
+	limit = min(limit, cmp.Or(c.budget.Limit, limit))
+	return limit == 0 || float64(c.memoryFigure(usedBytes)+bytes) <= (1-spareShare)*float64(limit)
+}
+
+// Positions among the statistics of a device's allocator: the bytes that this process has, the most that it has had and may have,
+// and those that the allocator has taken from the driver.
+const usedBytes, peakBytes, limitBytes, poolBytes = -1, 0, 3, 8
+
+// memoryFigure returns one of these; 0 if the device does not say, like a CPU.
+func (c *client) memoryFigure(i int) int64 {
+	args := struct {
+		header
+		device  handle
+		inUse   int64
+		figures [16]struct {
+			value int64
+			known bool
+		}
+	}{device: c.device}
+	switch {
+	case call(c.plugin, deviceMemory, &args) != nil:
+		return 0
+	case i == usedBytes:
+		return args.inUse
+	case !args.figures[i].known:
+		return 0
+	}
+	return args.figures[i].value
+}

@@ -1,0 +1,317 @@
+package xla
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/model"
+)
+
+// tape is a forward whose intermediate values are on the device.
+type tape struct {
+	*replica
+	network  *model.Network // the replica's, or its head after the pooling
+	mode     engine.Mode
+	rows     int
+	hostMaps bool      // it took feature maps from the host, or gave them to it
+	stages   [2]passed // by model.Stage
+	out      [2][]float32
+
+	fused      bool   // the embeddings stay on the device
+	embeddings handle // then: the caller frees them
+}
+
+// passed is what a forward through a stage has left besides its output; stage is nil where there is nothing.
+type passed struct {
+	*stage
+	slot    int
+	counted handle            // statistics of live batch norms
+	values  map[string]handle // for the backward pass
+}
+
+// Embeddings implements engine.Tape.
+func (t *tape) Embeddings() []float32 { return t.out[model.Head] }
+
+// Maps implements engine.Tape.
+func (t *tape) Maps() []float32 { return t.out[model.Trunk] }
+
+// Release implements engine.Tape.
+func (t *tape) Release() {
+	t.release(model.Trunk)
+	t.release(model.Head)
+}
+
+func (t *tape) release(s model.Stage) {
+	t.free(t.stages[s].counted)
+	t.free(slices.Collect(maps.Values(t.stages[s].values))...)
+	if p := t.stages[s]; p.stage != nil {
+		p.slots[p.slot] = false
+	}
+	t.stages[s] = passed{}
+}
+
+// trains reports whether a backward pass can follow a forward pass. A replica without an optimizer only extracts features.
+func (r *replica) trains(opt engine.Forward) bool {
+	return opt.Mode != engine.Eval && r.blocks.Optimizer != nil
+}
+
+// together is how many rows a forward pass without a backward pass has, or a multiple: plugins sum in another order for other numbers, which
+// rounding to bfloat16 makes visible. So an image has one embedding, in whatever company, from one program.
+const together = gpumemory.EvaluatedRows
+
+// Forward implements engine.Replica.
+func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
+	t := &tape{replica: r, network: r.network, mode: opt.Mode, rows: n, hostMaps: x.Device == nil && opt.Stages == engine.HeadOnly || opt.Maps}
+	if opt.Pooled {
+		pooling := mixpool.Of(r.network)
+		if pooling == nil {
+			return nil, errors.New("xla: forward: the head does not take pooled features")
+		}
+		t.network = pooling.Rest
+	}
+	row := t.network.StageInput(opt.Stages.List()[0])
+	var err error
+	if x.Device == nil {
+		if !r.trains(opt) {
+			t.rows = (n + together - 1) / together * together
+		}
+		if err = x.Check(n, row); err == nil {
+			x.Device, err = accelerator{r}.Upload(x, t.rows, row)
+		}
+		if err == nil {
+			defer x.Device.Release()
+		}
+	}
+	if err == nil {
+		err = t.forward(x.Device.(*rows), opt)
+	}
+	if err != nil {
+		t.Release()
+		return nil, fmt.Errorf("xla: forward, %d rows: %w", n, err)
+	}
+	for i, out := range t.out {
+		t.out[i] = out[:len(out)/t.rows*n]
+	}
+	return t, nil
+}
+
+// forward starts the stages one after the other, each on what the one before gives.
+func (t *tape) forward(x *rows, opt engine.Forward) error {
+	if err := t.take(); err != nil {
+		return err
+	}
+	values, temporary, err := x.floats()
+	if err != nil {
+		return err
+	}
+	defer func() { t.free(temporary) }()
+	keep, err := t.keep(opt)
+	if err != nil {
+		return err
+	}
+	defer t.free(keep...)
+	for _, s := range opt.Stages.List() {
+		p, err := t.stage(key{s, opt.In(s), t.rows, t.fusesAttention(), opt.Pooled})
+		if err == nil && t.trains(opt) && !opt.Still {
+			err = t.compileBothPasses(p)
+		}
+		if err != nil {
+			return err
+		}
+		t.stages[s] = passed{stage: p, slot: p.slots.take(), values: make(map[string]handle, len(p.left))}
+		results, err := t.run(p.forward.forShard(t.stages[s].slot), append([]handle{t.weights, t.buffers, values}, keep...)...)
+		if err != nil {
+			return err
+		}
+		t.free(temporary)
+		values, temporary = results[0], results[0]
+		if s == model.Trunk && opt.DeviceMaps != nil {
+			*opt.DeviceMaps, temporary = t.maps(values), nil
+		}
+		if p.statistics.Len() > 0 {
+			t.stages[s].counted, results = results[1], results[1:]
+		}
+		keepAs(t.stages[s].values, p.left, results[1:])
+		if t.fused {
+			t.embeddings, temporary = values, nil
+		} else if s == model.Head || opt.Maps {
+			t.out[s] = make([]float32, t.rows*t.network.StageOutput(s).Size())
+			if err := download(t.client, t.out[s], values); err != nil {
+				return err
+			}
+		}
+	}
+	if opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat {
+		err = t.count()
+	} else if opt.Mode == engine.Train && opt.Stages == engine.TrunkOnly && !opt.Repeat {
+		err = t.countLater(opt.Still)
+	}
+	if opt.Still {
+		t.release(model.Trunk)
+	}
+	return err
+}
+
+// maps makes rows of feature maps, or of the gradient with respect to them.
+func (t *tape) maps(values handle) *rows {
+	return &rows{on: t.client, n: t.rows, shape: t.network.Features, values: values}
+}
+
+// keepAs gives results their names.
+func keepAs(values map[string]handle, names []string, results []handle) {
+	for i, name := range names {
+		values[name] = results[i]
+	}
+}
+
+// keep brings the factors of rows to the device, if the programs take any.
+func (t *tape) keep(opt engine.Forward) ([]handle, error) {
+	drops := len(t.network.Drops)
+	if drops == 0 || t.mode == engine.Eval {
+		return nil, nil
+	}
+	if opt.Keep == nil {
+		opt.Keep = slices.Repeat([]float32{1}, drops*t.rows)
+	}
+	sent, err := upload(t.client, opt.Keep)
+	return []handle{sent}, err
+}
+
+// count adds the statistics of live batch norms to the sums of the step.
+func (t *tape) count() error {
+	sums := t.blocks.Statistics.Of(t.blocks.Sums)
+	clear(sums)
+	t.statisticsAtHome = true
+	for _, p := range t.stages {
+		if p.counted != nil {
+			if err := download(t.client, p.statistics.Of(sums), p.counted); err != nil {
+				return err
+			}
+		}
+	}
+	return host.CountForward(t.blocks, t.training)
+}
+
+// Backward implements engine.Replica.
+func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
+	t, ok := x.(*tape)
+	if !ok || t.replica != r || t.mode == engine.Eval {
+		return nil, errors.New("xla: backward: the tape belongs to another replica, or to a forward in the mode Eval")
+	}
+	stages := opt.Stages.List()
+	for _, s := range stages {
+		if t.stages[s].stage == nil {
+			return nil, fmt.Errorf("xla: backward: the tape of the %v has been used", s)
+		}
+	}
+	last := stages[len(stages)-1]
+	if want := t.rows * t.network.StageOutput(last).Size(); opt.DeviceOut == nil && len(dOut) != want {
+		return nil, fmt.Errorf("xla: backward: the gradient has %d floats, the output of the %v %d", len(dOut), last, want)
+	}
+	dMaps, err := t.backward(stages, dOut, opt)
+	if err != nil {
+		return nil, fmt.Errorf("xla: backward, %d rows: %w", t.rows, err)
+	}
+	return dMaps, nil
+}
+
+// backward goes through stages, the last one first, and releases them. It starts programs, but does not wait for them.
+func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backward) (dMaps []float32, err error) {
+	var d, temporary handle
+	if opt.DeviceOut != nil {
+		d, temporary, err = opt.DeviceOut.(*rows).floats()
+	} else {
+		d, err = upload(t.client, dOut)
+		temporary = d
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer func() { t.free(temporary) }()
+	for _, s := range slices.Backward(stages) {
+		d, err = t.backwardStage(s, d, opt)
+		t.free(temporary)
+		if temporary = d; err != nil {
+			return nil, err
+		}
+		t.release(s)
+	}
+	switch {
+	case opt.Stages != engine.HeadOnly:
+	case opt.DeviceMaps != nil:
+		*opt.DeviceMaps, temporary = t.maps(d), nil
+	case t.hostMaps:
+		dMaps = make([]float32, t.rows*t.network.Features.Size())
+		err = download(t.client, dMaps, d)
+	}
+	return dMaps, err
+}
+
+// backwardStage takes dOut, the gradient with respect to the stage's output. It returns that with respect to the input of
+// a head.
+func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d handle, err error) {
+	p := t.stages[s]
+	atOnce := t.sumsAtOnce(p.stage, opt)
+	for i, leg := range p.legs {
+		first, err := t.resident(leg.part.Lo)
+		if err != nil {
+			return d, err
+		}
+		arguments := []handle{t.weights, t.buffers, first}
+		if i == 0 {
+			arguments = append(arguments, dOut)
+		}
+		for _, name := range leg.takes {
+			arguments = append(arguments, p.values[name])
+		}
+		results, err := t.run(leg.forShard(p.slot), arguments...)
+		ended := make([]handle, len(leg.ends))
+		for i, name := range leg.ends {
+			ended[i] = p.values[name]
+			delete(p.values, name)
+		}
+		t.free(ended...)
+		if err != nil {
+			return d, err
+		}
+		keepAs(p.values, leg.leaves, results[len(results)-len(leg.leaves):])
+		if s == model.Head {
+			d = results[len(results)-1]
+		}
+		if leg.part.Len() == 0 {
+			continue
+		}
+		if err := t.sum(leg.part, results[0], opt.Whole && !atOnce); err != nil {
+			return d, err
+		}
+		if s == model.Trunk && opt.Ready != nil && !atOnce {
+			opt.Ready(leg.part.Lo, leg.part.Hi)
+		}
+	}
+	if !atOnce {
+		return d, nil
+	}
+	err = t.endLegs(p.legs)
+	for _, leg := range p.legs {
+		if err == nil && opt.Ready != nil && leg.part.Len() > 0 {
+			opt.Ready(leg.part.Lo, leg.part.Hi)
+		}
+	}
+	return d, err
+}
+
+// savedPerGradient is how many activations a pass must have saved for each gradient, so that the memory of these does not matter.
+const savedPerGradient = 16
+
+// sumsAtOnce reports whether one program adds the gradients of all legs to the exact sums, which saves launches. It does so unless
+// others wait for the first legs, or the gradients would take much memory until then. The bits are the same.
+func (t *tape) sumsAtOnce(s *stage, opt engine.Backward) bool {
+	awaited := opt.Ready != nil && (t.several() || t.wanted || t.link != nil)
+	return opt.Whole && t.own > 1 && len(s.legs) > 1 && !awaited && s.saved >= savedPerGradient*t.blocks.Trunk.Len()
+}

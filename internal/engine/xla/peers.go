@@ -1,0 +1,103 @@
+package xla
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine/nccl"
+	"github.com/metrixml/metrix/internal/message/event"
+)
+
+// On some machines, such as those with an IOMMU between their GPUs, a peer-to-peer copy reports success and delivers zeros or stale memory.
+
+// trialCopies returns the floats of the copies that are checked. Drivers take other ways for long copies than for short ones. A long one has
+// 4 MiB, unless a device would then receive more than 32 MiB from all others.
+func trialCopies(devices int) []int { return []int{1 << 8, min(1<<20, 8<<20/(devices-1))} }
+
+// receive starts to copy so many floats from another device to this one. They go through the host, unless checkPeers has passed.
+func (c *client) receive(from *client, buffer handle, floats int) (handle, error) {
+	if c.peersIntact {
+		return c.receiveFromPeer(buffer)
+	}
+	values := make([]float32, floats)
+	if err := download(from, values, buffer); err != nil {
+		return nil, err
+	}
+	return upload(c, values)
+}
+
+// receiveFromPeer starts a peer-to-peer copy.
+func (c *client) receiveFromPeer(buffer handle) (handle, error) {
+	if err := c.watch([]handle{buffer}); err != nil {
+		return nil, err
+	}
+	args := struct {
+		header
+		buffer, device, copied handle
+		_                      room
+	}{buffer: buffer, device: c.device}
+	err := call(c.plugin, bufferToDevice, &args)
+	return args.copied, c.blame(err)
+}
+
+// checkPeers allows peer-to-peer copies if a pattern arrives intact between any two devices. It tries none if they are turned off for NCCL.
+func (c *compiled) checkPeers(devices []*client) error {
+	if nccl.P2PDisabled() {
+		return nil
+	}
+	trial := 0
+	for _, floats := range trialCopies(len(devices)) {
+		for _, from := range devices {
+			trial++
+			wrong, err := from.sendToAll(devices, pattern(floats, trial))
+			if err != nil {
+				return fmt.Errorf("a copy between the GPUs has failed: %w", err)
+			}
+			if wrong != nil {
+				return event.WrongPeerCopy.Mark(fmt.Errorf("a copy from GPU %d to GPU %d has arrived wrong", from.ordinal, wrong.ordinal))
+			}
+		}
+	}
+	c.peersIntact = true
+	return nil
+}
+
+// pattern has no zeros, and no element equals that of another trial. So the memory that an earlier trial has left does not pass.
+func pattern(floats, trial int) []float32 {
+	values := make([]float32, floats)
+	for i := range values {
+		values[i] = float32(trial + i)
+	}
+	return values
+}
+
+// sendToAll copies values from the host to this device, from there to each other one, and back to the host. It returns the first device at
+// which they have arrived wrong, or nil.
+func (c *client) sendToAll(devices []*client, values []float32) (wrong *client, err error) {
+	sent, err := uploadLong(c, values)
+	if err != nil {
+		return nil, err
+	}
+	defer c.free(sent)
+	arrived := make([]float32, len(values))
+	defer lock(c, arrived)()
+	for _, to := range devices {
+		if to == c {
+			continue
+		}
+		moved, err := to.receiveFromPeer(sent)
+		if err != nil {
+			return nil, err
+		}
+		clear(arrived)
+		err = download(to, arrived, moved)
+		to.free(moved)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Equal(arrived, values) {
+			return to, nil
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,117 @@
+package xla
+
+import (
+	"debug/elf"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ebitengine/purego"
+
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
+	"github.com/metrixml/metrix/internal/message/usererror"
+)
+
+// NVIDIA's libraries load each other by name, and the loader looks in LD_LIBRARY_PATH before it looks beside them. But it takes a library
+// that is loaded before any other of that name. So all that can be asked for are loaded by their paths, each after those that it needs.
+
+// nvidiaLibrary matches the files of the libraries that the plugin loads, and that those load. Its first group is the name by which they do.
+var nvidiaLibrary = regexp.MustCompile(`^(lib(?:cudart|nvrtc|nvrtc-builtins|nvJitLink|cublas|cublasLt|cusparse|cusolver|cufft|cupti|nccl|cudnn\w*)\.so\.\d+)[.\d]*$`)
+
+// pinned returns the paths of NVIDIA's libraries in the Python packages beside the plugin, by their names.
+func (p *Plugin) pinned() map[string]string {
+	paths := map[string]string{}
+	found, _ := filepath.Glob(filepath.Join(p.root, "nvidia", "*", "lib", "lib*.so.*"))
+	for _, path := range found {
+		if name := filepath.Base(path); nvidiaLibrary.MatchString(name) && paths[name] == "" {
+			paths[name] = path
+		}
+	}
+	return paths
+}
+
+// Preload loads NVIDIA's libraries from the Python packages beside the plugin. It comes before anything else in the process
+// asks for them, because the first library of a name is the one that all get.
+func (p *Plugin) Preload() {
+	for _, path := range loadingOrder(p.pinned(), neededBy) {
+		_, _ = purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL) // the plugin says what it misses
+	}
+}
+
+// loadingOrder returns the paths of libraries, which are given by their names, each after those that it needs.
+func loadingOrder(paths map[string]string, needs func(path string) []string) (order []string) {
+	left := maps.Clone(paths)
+	var add func(name string)
+	add = func(name string) {
+		path, due := left[name]
+		if !due {
+			return
+		}
+		delete(left, name)
+		for _, needed := range needs(path) {
+			add(needed)
+		}
+		order = append(order, path)
+	}
+	for _, name := range slices.Sorted(maps.Keys(paths)) {
+		add(name)
+	}
+	return order
+}
+
+// neededBy returns the names of the libraries that one is linked with; none if it cannot be read.
+func neededBy(path string) []string {
+	file, err := elf.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer file.Close() //nolint:errcheck // nothing was written
+	names, _ := file.ImportedLibraries()
+	return names
+}
+
+// checkUnmixed refuses a process in which another library stands for one of those beside the plugin, despite Preload.
+func (p *Plugin) checkUnmixed() error {
+	pinned := p.pinned()
+	for name, path := range pinned {
+		_, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL)
+		if err == nil {
+			continue
+		}
+		if _, absent := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_LOCAL); absent == nil {
+			return usererror.Mark(fmt.Errorf("xla: the system's %s would take the place of the one beside the plugin, which cannot be loaded; install the GPU packages again: %w", name, err))
+		}
+	}
+	mappings, _ := os.ReadFile("/proc/self/maps") // other systems have no such libraries
+	for line := range strings.Lines(string(mappings)) {
+		_, loaded, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " /")
+		match := nvidiaLibrary.FindStringSubmatch(filepath.Base(loaded))
+		if match != nil && pinned[match[1]] != "" && !sameFile("/"+loaded, pinned[match[1]]) {
+			return usererror.Mark(fmt.Errorf("xla: this process has loaded /%s, which would mix with the libraries beside the plugin; remove it from LD_PRELOAD", loaded))
+		}
+	}
+	return nil
+}
+
+// checkCuBLAS refuses GPUs whose results the plugin's cuBLAS can corrupt. It comes after Preload. A system may have that of both versions of CUDA.
+func (p *Plugin) checkCuBLAS(ordinals []int) error {
+	if !p.gpu() {
+		return nil
+	}
+	names := []string{"libcublas.so.12", "libcublas.so.13"}
+	if strings.HasSuffix(filepath.Dir(p.Path), "cuda13") {
+		slices.Reverse(names)
+	}
+	return usererror.Mark(gpudriver.CheckCuBLAS(ordinals, func() string { return gpudriver.CuBLASVersion(names...) }))
+}
+
+// sameFile reports whether two paths lead to one file, or may do so.
+func sameFile(a, b string) bool {
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return errA != nil || errB != nil || os.SameFile(first, second)
+}

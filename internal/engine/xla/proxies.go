@@ -1,0 +1,130 @@
+package xla
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+)
+
+// adoptProxies makes the gradient of the proxies, which the loss has summed on the device, one of the sums of the step. It then goes to
+// the host as those of the network do: if other workers need it, and during the backward pass.
+func (g *gradients) adoptProxies(x *sum) error {
+	if len(trainedIn(g.training, g.blocks.Proxies)) == 0 {
+		return nil
+	}
+	if earlier := g.sumOf(g.blocks.Proxies); earlier != nil {
+		return g.merge(earlier, x)
+	}
+	x.part = g.blocks.Proxies
+	g.sums = slices.Insert(g.sums, 0, *x)
+	*x = sum{}
+	return nil
+}
+
+// merge adds the sum of further shards to dst. Both are whole, or both are this device's share of a sum over all.
+func (g *gradients) merge(dst, x *sum) error {
+	share, rest := dst.size(), 0
+	if dst.total {
+		share, rest = share/g.devices, share%g.devices
+	}
+	p := g.once(purpose{name: "merge", sizes: [4]int{share, rest}}, func() program { return merged(share, rest) })
+	arguments := []handle{dst.whole, x.whole, dst.largest, x.largest}
+	if rest > 0 {
+		arguments = append(arguments, dst.rest, x.rest)
+	}
+	results, err := g.run(p, arguments...)
+	if err != nil {
+		return err
+	}
+	g.free(dst.whole, dst.largest, dst.rest)
+	dst.whole, dst.largest = results[0], results[1]
+	if rest > 0 {
+		dst.rest = results[2]
+	}
+	return nil
+}
+
+// merged is the program of merge.
+func merged(share, rest int) program {
+	b := &builder{function: &function{}}
+	earlier := b.input("i64", share)
+	b.donate(earlier, 0)
+	results := []tensor{b.do("add", earlier, b.input("i64", share)), b.do("maximum", b.input("i32"), b.input("i32"))}
+	if rest > 0 {
+		results = append(results, b.do("add", b.input("i64", rest), b.input("i64", rest)))
+	}
+	return b.program(results...)
+}
+
+// onDevice is the end of the gradients that the device has summed in this step.
+func (g *gradients) onDevice() int {
+	if len(g.sums) > 0 && g.sums[0].part == g.blocks.Proxies {
+		return g.blocks.Proxies.Hi
+	}
+	return g.blocks.Proxies.Lo
+}
+
+// proxyBlock is a vector of the device that ends with a part for the proxies, and that part on the host.
+type proxyBlock struct {
+	device *handle
+	size   int
+	home   []float32
+}
+
+// proxyBlocks are the weights, and the moments if the proxies have any.
+func (r *replica) proxyBlocks() []proxyBlock {
+	b := cmp.Or(r.leader, r.blocks)
+	blocks := []proxyBlock{{&r.weights, len(b.Weights), b.Proxies.Of(b.Weights)}}
+	if len(trainedIn(r.training, b.Proxies)) == 0 {
+		return blocks
+	}
+	for i := range r.moments {
+		blocks = append(blocks, proxyBlock{&r.moments[i], r.trained.size(), b.Proxies.Of(host.Moments(b)[i*len(b.Weights):])})
+	}
+	return blocks
+}
+
+// FetchProxies implements engine.ProxyHolder.
+func (r *replica) FetchProxies() (err error) {
+	if !r.ahead || r.proxiesFetched || r.version != r.blocks.Version {
+		return nil
+	}
+	for _, block := range r.proxyBlocks() {
+		err = errors.Join(err, r.bringProxies(block))
+	}
+	r.proxiesFetched = err == nil
+	return err
+}
+
+// bringProxies copies the proxies' part of a vector to the host.
+func (r *replica) bringProxies(x proxyBlock) error {
+	p := &builder{function: &function{}}
+	part, err := r.one(p.program(p.part(p.input("f32", x.size), engine.Part{Lo: x.size - len(x.home), Hi: x.size})), *x.device)
+	if err != nil {
+		return err
+	}
+	defer r.free(part)
+	return download(r.client, x.home, part)
+}
+
+// SendProxies implements engine.ProxyHolder.
+func (r *replica) SendProxies() error {
+	if r.weights == nil || r.version != r.blocks.Version {
+		return nil // take brings everything
+	}
+	for _, x := range r.proxyBlocks() {
+		v := newInvocation(r.client)
+		all := v.argument("f32", x.size, *x.device)
+		v.donate(all, 0)
+		results, err := v.run(v.overwrite(all, x.size-len(x.home), send(v, x.home)))
+		if err != nil {
+			return r.lose(err)
+		}
+		r.free(*x.device)
+		*x.device = results[0]
+	}
+	return nil
+}

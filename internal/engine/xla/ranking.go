@@ -1,0 +1,119 @@
+package xla
+
+import "github.com/metrixml/metrix/internal/engine/gpurank"
+
+// gallery implements gpurank.Gallery.
+type gallery struct {
+	on                          *client
+	shape                       gpurank.Shape
+	values, labels, ids, groups handle
+}
+
+// IsGPU implements gpurank.Device.
+func (a accelerator) IsGPU() bool { return a.card != "" }
+
+// Hold implements gpurank.Device.
+func (a accelerator) Hold(shape gpurank.Shape, rows gpurank.Rows) (_ gpurank.Gallery, err error) {
+	defer nameStage(&err, "uploading the gallery")
+	if !a.hasRoom(shape.Bytes()) {
+		return nil, gpurank.ErrNoRoom
+	}
+	g := &gallery{on: a.client, shape: shape}
+	g.values, err = uploadLong(g.on, rows.X)
+	if err == nil {
+		g.labels, err = upload(g.on, rows.Labels)
+	}
+	if err == nil {
+		g.ids, err = upload(g.on, rows.IDs)
+	}
+	if err == nil {
+		g.groups, err = upload(g.on, rows.Groups)
+	}
+	if err != nil {
+		g.Release()
+		return nil, err
+	}
+	return g, nil
+}
+
+// Release implements gpurank.Gallery.
+func (g *gallery) Release() {
+	g.on.free(g.values, g.labels, g.ids, g.groups)
+	g.values, g.labels, g.ids, g.groups = nil, nil, nil, nil
+}
+
+// Count implements gpurank.Gallery.
+func (g *gallery) Count(dst []gpurank.Tally, b gpurank.Block) error {
+	n := len(b.Lower)
+	counts := make([]int32, 4*n)
+	if err := search(g, counts, talliesResult, b); err != nil {
+		return err
+	}
+	for i := range n {
+		dst[i] = gpurank.Tally{Above: counts[i], Near: counts[n+i], First: counts[2*n+i], Last: counts[3*n+i]}
+	}
+	return nil
+}
+
+// Similarities implements gpurank.Gallery.
+func (g *gallery) Similarities(dst []float32, b gpurank.Block) error {
+	return search(g, dst, similaritiesResult, b)
+}
+
+// The results of searchProgram.
+const talliesResult, similaritiesResult = 0, 1
+
+// search runs the program for a block, and downloads one of its results.
+func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err error) {
+	defer nameStage(&err, "ranking")
+	v := newInvocation(g.on)
+	v.arguments = []handle{g.values, g.labels, g.ids, g.groups}
+	send(v, b.X)
+	send(v, b.Labels)
+	send(v, b.IDs)
+	send(v, b.Groups)
+	send(v, b.Lower)
+	send(v, b.Upper)
+	results, err := v.start(g.on.once(purpose{name: "search", more: g.shape}, func() program { return searchProgram(g.shape) }))
+	if err != nil {
+		return err
+	}
+	defer g.on.free(results...)
+	return download(g.on, dst, results[result])
+}
+
+// searchProgram takes a gallery and a block. Shape.Bytes has the arrays that XLA keeps for it.
+func searchProgram(s gpurank.Shape) program {
+	b := &builder{function: &function{}, precision: "HIGHEST"} // not TF32, which the bound on the rounding does not cover
+	n := s.Queries()
+	rows := func(n int) (values, labels, ids, groups tensor) {
+		return b.reshape(b.input("f32", n*s.Dim), n, s.Dim), b.input("i32", n), b.input("i64", n), b.input("i64", n)
+	}
+	values, labels, ids, groups := rows(s.Gallery)
+	queries, ownLabels, ownIDs, ownGroups := rows(n)
+	cube := tensor{dims: []int{n, s.Matches, s.Gallery}}
+	ends := func() tensor { return b.spread(b.reshape(b.input("f32", n*s.Matches), n, s.Matches), cube, 0, 1) }
+	lower := ends()
+	upper := ends()
+
+	similarities := b.product(queries, values, 1, 1)
+	same := func(own, others tensor) tensor {
+		return b.compare("EQ", b.spread(own, similarities, 0), b.spread(others, similarities, 1))
+	}
+	related := b.do("or", same(ownIDs, ids), same(ownGroups, groups))
+	similarities = b.do("select", b.do("or", same(ownLabels, labels), related), b.lowest(similarities), similarities)
+
+	each := b.spread(similarities, cube, 0, 2)
+	above := b.compare("GT", each, upper)
+	near := b.do("and", b.compare("GE", each, lower), b.compare("LE", each, upper))
+	row := b.numbering(cube, 2)
+	one := b.integer(row, 1)
+	fold := func(operation string, where, x tensor, neutral int) tensor {
+		chosen := b.do("select", where, x, b.integer(x, neutral))
+		return b.reshape(b.reduce(operation, chosen, b.integer(tensor{kind: "i32"}, neutral), 2), n*s.Matches)
+	}
+	tallies := b.join(0, fold("add", above, one, 0), fold("add", near, one, 0), fold("minimum", near, row, s.Gallery), fold("maximum", near, row, 0))
+	p := b.program(tallies, b.reshape(b.leading(gpurank.Shown, similarities, 0), gpurank.Shown*s.Gallery))
+	p.shared = true
+	return p
+}

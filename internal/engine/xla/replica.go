@@ -1,0 +1,171 @@
+package xla
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/replicacheck"
+	"github.com/metrixml/metrix/model"
+)
+
+// replica is a network on a device with its weights, statistics and optimizer. The host computes those losses and updates for
+// which the device has no program.
+type replica struct {
+	*gradients
+	precision engine.Precision
+	network   *model.Network
+	threads   int
+	loss      *loss // nil where the host evaluates it
+	stages    map[key]*stage
+	scripts   map[outline]*script
+	updates   map[updateOutline]*updateScript
+	batches   []locked // see LockImages
+
+	leader *engine.Blocks // if not nil, the moments are uploaded from these in place of its own
+
+	weights, buffers handle   // as of version
+	trained          packing  // of the weights, for the three that follow; empty where the host updates the weights
+	moments          []handle // of the optimizer
+	averages         handle   // see engine.Blocks
+	groups           groupIndex
+	xbm              storedMemory
+	version          uint64
+	ahead            bool  // the device has newer weights than Blocks
+	proxiesFetched   bool  // but for the proxies and their moments
+	lost             error // an update has failed, which overwrites the state; only a new Version replaces it
+	closed           bool
+	usedHost         bool // for the loss of some step
+}
+
+// Open implements engine.Engine.
+func (d *device) Open(c engine.Config) (engine.Replica, error) {
+	if err := replicacheck.Config(c); err != nil {
+		return nil, err
+	}
+	for _, s := range []model.Stage{model.Trunk, model.Head} { // refuses unknown layers
+		if _, err := newStage(c.Network, d.precision, key{stage: s, mode: engine.Eval, rows: 1}, len(c.Blocks.Weights)); err != nil {
+			return nil, fmt.Errorf("xla: opening %s: %w", c.Network.Name, err)
+		}
+	}
+	r := &replica{
+		gradients: &gradients{client: d.client, blocks: c.Blocks, training: c.Training, locked: map[string]locked{}, imageSlots: map[imageSlot][]handle{}},
+		precision: d.precision, network: c.Network, threads: c.Threads, loss: newLoss(c.Training), stages: map[key]*stage{},
+		scripts: map[outline]*script{}, updates: map[updateOutline]*updateScript{},
+	}
+	if c.Training == nil {
+		return r, nil
+	}
+	var err error
+	if r.sums, err = sumsOf(c.Network, d.precision, c.Training, len(c.Blocks.Weights)); err != nil {
+		return nil, err
+	}
+	if host.Moves(c.Training) {
+		r.trained = trainedIn(c.Training, engine.Part{Hi: len(c.Blocks.Weights)})
+	}
+	return r, nil
+}
+
+// Follow implements multidevice.Follower.
+func (r *replica) Follow(leader *engine.Blocks) {
+	r.leader = leader
+	r.follows = true
+}
+
+// take brings what the caller has written to the device.
+func (r *replica) take() (err error) {
+	b := r.blocks
+	if r.closed {
+		return errors.New("the replica is closed")
+	}
+	if r.weights != nil && r.version == b.Version {
+		return r.lost
+	}
+	r.drop()
+	state := cmp.Or(r.leader, b)
+	if r.training != nil { // they go back and forth throughout a run
+		keepLocked(r.gradients, "weights", b.Weights)
+	}
+	if len(r.trained) == 1 { // otherwise packed copies travel in their place
+		keepLocked(r.gradients, "moments", host.Moments(state))
+		keepLocked(r.gradients, "averages", b.Averages)
+	}
+	send := func(p packing, x []float32) (sent handle) {
+		if err == nil {
+			sent, err = uploadPacked(r.client, p, x)
+		}
+		return sent
+	}
+	r.buffers, err = upload(r.client, b.Buffers)
+	if len(r.trained) > 0 {
+		for moment := range slices.Chunk(host.Moments(state), len(b.Weights)) {
+			r.moments = append(r.moments, send(r.trained, moment))
+		}
+		if len(b.Averages) > 0 {
+			r.averages = send(r.trained, b.Averages)
+		}
+	}
+	r.weights = send(packing{{Hi: len(b.Weights)}}, b.Weights)
+	r.version, r.ahead, r.lost = b.Version, false, nil
+	return err
+}
+
+// drop frees what take has brought.
+func (r *replica) drop() {
+	r.free(append(r.moments, r.weights, r.buffers, r.averages, r.xbm.at)...)
+	r.xbm = storedMemory{}
+	r.weights, r.buffers, r.averages, r.moments = nil, nil, nil, nil
+}
+
+// Fetch implements engine.Replica.
+func (r *replica) Fetch() (err error) {
+	defer nameStage(&err, "fetching weights")
+	b := r.blocks
+	r.endStep()
+	if r.lost != nil && r.version == b.Version {
+		return r.lost
+	}
+	if err := r.checkEarlier(); err != nil || !r.ahead || r.version != b.Version {
+		return err
+	}
+	err = download(r.client, b.Weights, r.weights)
+	for i, state := range r.moments {
+		err = errors.Join(err, downloadPacked(r.client, r.trained, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))
+	}
+	if r.averages != nil {
+		err = errors.Join(err, downloadPacked(r.client, r.trained, b.Averages, r.averages))
+	}
+	r.ahead = err != nil
+	return err
+}
+
+// Close implements engine.Replica.
+func (r *replica) Close() error {
+	if peak := r.memoryFigure(peakBytes); peak > 0 && r.training != nil {
+		slog.Info("GPU memory", "peak_bytes", peak) // metrix doctor --train reads it
+	}
+	r.drop()
+	r.forget()
+	_ = r.checkEarlier() // which ends the copies
+	for _, x := range r.locked {
+		x.unlock()
+	}
+	r.keepBatches(0)
+	r.freeImageSlots()
+	r.free(r.groups.table, r.largest, r.rates)
+	r.late = late{}
+	r.groups, r.closed = groupIndex{}, true
+	return nil
+}
+
+// nameStage makes an error name the engine and the stage of the step, unless it does. Those of the plugin name neither.
+func nameStage(err *error, stage string) {
+	if *err != nil && !strings.HasPrefix((*err).Error(), "xla: ") {
+		*err = fmt.Errorf("xla: %s: %w", stage, *err)
+	}
+}

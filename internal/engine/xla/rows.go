@@ -1,0 +1,200 @@
+package xla
+
+import (
+	"errors"
+	"strconv"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// rows implements engine.DeviceRows. Images stay bytes, a quarter of the size of floats, until they are used.
+type rows struct {
+	on       *client
+	n        int
+	shape    model.Shape
+	values   handle // floats, or pixels if there is mirrored
+	mirrored handle
+	source   engine.Input // of an upload, which reads it until done
+	done     handle
+	inSlot   bool // which owns the buffers
+}
+
+// Release implements engine.DeviceRows.
+func (x *rows) Release() {
+	_ = x.on.await(x.done) // a failed copy fails whatever uses it
+	if !x.inSlot {
+		x.on.free(x.values, x.mirrored)
+	}
+	*x = rows{on: x.on}
+}
+
+// floats returns the rows as floats, and what is to be freed when the programs that read them have been started.
+func (x *rows) floats() (values, temporary handle, err error) {
+	switch {
+	case x.values == nil:
+		return nil, nil, errors.New("the rows have been released")
+	case x.mirrored == nil:
+		return x.values, nil, nil
+	}
+	key := purpose{"images", [4]int{x.n, x.shape.H, x.shape.W}, [2][3]float32{x.source.Mean, x.source.Deviation}}
+	values, err = x.on.one(x.on.once(key, func() program { return images(x.n, x.shape.H, x.shape.W, x.source.Levels()) }), x.values, x.mirrored)
+	return values, values, err
+}
+
+// accelerator implements engine.Accelerator.
+type accelerator struct{ *replica }
+
+// Accelerators is for engine.Accelerators.
+func (r *replica) Accelerators() []engine.Accelerator { return []engine.Accelerator{accelerator{r}} }
+
+// Upload implements engine.Accelerator.
+func (a accelerator) Upload(x engine.Input, n int, row model.Shape) (_ engine.DeviceRows, err error) {
+	x = fill(x, n-max(len(x.Floats), len(x.Pixels))/row.Size(), row.Size())
+	if err := x.Check(n, row); err != nil {
+		return nil, err
+	}
+	sent := &rows{on: a.client, n: n, shape: row, source: x}
+	if x.Floats != nil {
+		sent.values, sent.done, err = lend(a.client, x.Floats)
+	} else if sent.mirrored, err = upload(a.client, marks(x.Mirrored)); err == nil {
+		sent.values, sent.done, err = lend(a.client, x.Pixels)
+	}
+	if err != nil {
+		sent.Release()
+		return nil, err
+	}
+	return sent, nil
+}
+
+// Download implements engine.Accelerator.
+func (a accelerator) Download(dst []float32, x engine.DeviceRows) error {
+	values, temporary, err := x.(*rows).floats()
+	if err != nil {
+		return err
+	}
+	defer a.free(temporary)
+	return download(a.client, dst, values)
+}
+
+// Gather implements engine.Accelerator. Between GPUs, only the rows at travel.
+func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.DeviceRows, error) {
+	first := from[0].(*rows)
+	v := newInvocation(first.on)
+	var parts []tensor
+	n, sizes := 0, ""
+	for _, x := range from {
+		parts, n, sizes = append(parts, v.rows(x)), n+x.(*rows).n, sizes+strconv.Itoa(x.(*rows).n)+" "
+	}
+	var numbers tensor
+	if at != nil {
+		numbers, n = send(v, at), len(at)
+	}
+	x, err := v.giveRows(purpose{"gather", [4]int{len(at), first.shape.Size()}, sizes}, n, first.shape, func() tensor {
+		all := v.matrix(v.join(0, parts...), first.shape)
+		if at == nil {
+			return all
+		}
+		return v.lookup(all, numbers)
+	})
+	if err != nil || x.on == a.client {
+		return orNil(x, err)
+	}
+	defer x.Release()
+	moved, err := a.receive(x.on, x.values, x.n*x.shape.Size())
+	return orNil(&rows{on: a.client, n: x.n, shape: x.shape, values: moved}, err)
+}
+
+// termsAtOnce is how many terms of each row a program adds to a base. Their greatest number differs from step to step.
+const termsAtOnce = 4
+
+// Combine implements engine.Accelerator.
+func (a accelerator) Combine(c engine.Combination) (engine.DeviceRows, error) {
+	most := 1
+	for _, terms := range c.Terms {
+		most = max(most, len(terms))
+	}
+	if c.Base == nil {
+		return orNil(a.addTerms(c, 0, most))
+	}
+	for lo := 0; lo < most; lo += termsAtOnce {
+		sums, err := a.addTerms(c, lo, lo+termsAtOnce)
+		if lo > 0 {
+			c.Base.Release()
+		}
+		if err != nil {
+			return nil, err
+		}
+		c.Base = sums
+	}
+	return c.Base, nil
+}
+
+// addTerms adds the terms [lo, hi) of each row to the base, as far as it has them.
+func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
+	n, v := len(c.Terms), newInvocation(a.client)
+	numbers, weights := make([]int32, (hi-lo)*n), make([]float32, (hi-lo)*n)
+	for i, terms := range c.Terms {
+		for j := lo; j < hi; j++ {
+			term := engine.Term{Row: -1} // which a lookup takes for row 0
+			if j < len(terms) {
+				term = terms[j]
+			}
+			numbers[(j-lo)*n+i], weights[(j-lo)*n+i] = term.Row, term.Weight
+		}
+	}
+	shape, from, allNumbers, allWeights := c.From.(*rows).shape, v.rows(c.From), send(v, numbers), send(v, weights)
+	var sum tensor
+	if v.sendZero(); c.Base != nil {
+		sum = v.rows(c.Base)
+	}
+	key := purpose{"combine", [4]int{n, hi - lo, from.size(), shape.Size()}, [2]bool{c.Base != nil, c.BFloat16}}
+	return v.giveRows(key, n, shape, func() tensor {
+		for j := range hi - lo {
+			at := v.narrow(allNumbers, 0, j*n, (j+1)*n)
+			x := v.lookup(v.matrix(from, shape), at)
+			if c.BFloat16 {
+				x = v.toBFloat16(x)
+			}
+			x = v.times(v.spread(v.narrow(allWeights, 0, j*n, (j+1)*n), x, 0), x)
+			if sum.from != nil {
+				sum = v.matrix(sum, shape)
+				x = v.do("select", v.spread(v.compare("GE", at, v.fill(at, "0")), x, 0), v.do("add", sum, x), sum)
+			}
+			sum = x
+		}
+		return sum
+	})
+}
+
+// rows gives the program rows, as one vector.
+func (v *invocation) rows(x engine.DeviceRows) tensor {
+	own := x.(*rows)
+	values, temporary, err := own.floats()
+	if own.on != v.device {
+		err = errors.New("the rows are on another device")
+	}
+	v.err, v.own = errors.Join(v.err, err), append(v.own, temporary)
+	return v.argument("f32", own.n*own.shape.Size(), values)
+}
+
+func (v *invocation) matrix(x tensor, row model.Shape) tensor {
+	return v.reshape(x, x.size()/row.Size(), row.Size())
+}
+
+// giveRows starts the program for a purpose, which returns n rows. All arguments have been given; write is called the first time only.
+func (v *invocation) giveRows(key purpose, n int, shape model.Shape, write func() tensor) (*rows, error) {
+	results, err := v.start(v.device.once(key, func() program { return v.program(v.reshape(write(), n*shape.Size())) }))
+	if err != nil {
+		return nil, err
+	}
+	return &rows{on: v.device, n: n, shape: shape, values: results[0]}, nil
+}
+
+// orNil keeps a nil pointer out of the interface.
+func orNil(x *rows, err error) (engine.DeviceRows, error) {
+	if err != nil {
+		return nil, err
+	}
+	return x, nil
+}

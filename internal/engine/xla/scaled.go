@@ -1,0 +1,106 @@
+package xla
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gradscale"
+)
+
+// The device scales gradients to the bits of package gradscale, because it has the second moments. The host only sums them.
+
+// ScalesGradients is for gradscale.Supported.
+func (r *replica) ScalesGradients() bool { return true }
+
+// rounds reports whether the gradients of a part are rounded in blocks when they become integers. Scaled ones are rounded already.
+func (g *gradients) rounds(part engine.Part) bool {
+	return g.training.Short && !gradscale.Of(g.blocks, g.training, part).On()
+}
+
+// scaleShard is gradscale.Scale.Apply for the gradients of a whole shard.
+func (r *replica) scaleShard(x *sum) error {
+	s := gradscale.Of(r.blocks, r.training, x.part)
+	if !s.On() {
+		return nil
+	}
+	v := newInvocation(r.client)
+	all, trained := v.argument("f32", x.part.Len(), x.shard), trainedIn(r.training, x.part)
+	gradients := v.pack(trained, all)
+	exponents := r.stepExponents(v, s, x.part)
+	steps := v.do("round_nearest_even", v.do("multiply", gradients, v.power(v.do("negate", exponents))))
+	steps = v.clipValue(steps, float64(s.Limit))
+	inRange := v.compare("LE", v.do("abs", gradients), v.number(gradients, float64(s.Range)))
+	scaled := v.do("select", inRange, v.scale(steps, math.Ldexp(1, gradscale.UnitExponent)), gradients)
+	results, err := v.run(v.unpack(trained, all, scaled))
+	if err != nil {
+		return err
+	}
+	r.free(x.shard)
+	x.shard = results[0]
+	return nil
+}
+
+// unscaleGiven is gradscale.Scale.Undo and the clipping by value, for the packed sums of an update.
+func (r *replica) unscaleGiven(active engine.Part) error {
+	b, t := r.blocks, r.training
+	if !t.Scaled {
+		return nil
+	}
+	v := newInvocation(r.client)
+	given := v.argument("f32", trainedIn(t, active).size(), r.given)
+	var stages []tensor
+	at := 0
+	for _, stage := range []engine.Part{b.Trunk, b.Head, b.Proxies} {
+		n := trainedIn(t, stage).size()
+		if stage.Lo < active.Lo || n == 0 {
+			continue
+		}
+		x := v.narrow(given, 0, at, at+n)
+		at += n
+		if s := gradscale.Of(b, t, stage); s.On() {
+			exponents := r.stepExponents(v, s, stage)
+			x = v.do("multiply", x, v.power(v.do("subtract", exponents, v.integer(exponents, gradscale.UnitExponent))))
+			x = v.clipValue(x, t.ClipValue)
+		}
+		stages = append(stages, x)
+	}
+	results, err := v.run(v.join(0, stages...))
+	if err != nil {
+		return err
+	}
+	r.free(r.given)
+	r.given = results[0]
+	return nil
+}
+
+// floatBias is that of the exponent of a float32.
+const floatBias = 127
+
+// stepExponents are those of the steps of the trained weights of a part, without a bias.
+func (r *replica) stepExponents(v *invocation, s gradscale.Scale, part engine.Part) tensor {
+	squares := r.squares(v, part)
+	bits := v.op("bitcast_convert", "", "i32", squares.dims, squares)
+	e := v.do("shift_right_logical", bits, v.integer(bits, 23))
+	e = v.do("add", e, v.spread(v.reshape(v.constant(int(s.Shift))), e)) // the shift changes with Adam's bias correction
+	e = v.do("maximum", v.do("shift_right_arithmetic", e, v.integer(e, 1)), v.integer(e, int(s.Least)))
+	return v.do("subtract", e, v.integer(e, floatBias))
+}
+
+// squares are the second moments of the trained weights of a part.
+func (r *replica) squares(v *invocation, part engine.Part) tensor {
+	trained := trainedIn(r.training, part)
+	if len(r.moments) == 0 { // the host updates the weights
+		return send(v, packed(trained, gradscale.Squares(r.blocks, part)))
+	}
+	first := trainedIn(r.training, engine.Part{Hi: part.Lo}).size()
+	return v.window(v.argument("f32", r.trained.size(), r.moments[1]), v.reshape(v.constant(first)), trained.size()) // one program for equal blocks
+}
+
+func (b *builder) integer(like tensor, n int) tensor { return b.fill(like, fmt.Sprint(n)) }
+
+// power is 2 to the power of integers, exactly.
+func (b *builder) power(exponents tensor) tensor {
+	bits := b.do("shift_left", b.do("add", exponents, b.integer(exponents, floatBias)), b.integer(exponents, 23))
+	return b.op("bitcast_convert", "", "f32", bits.dims, bits)
+}

@@ -1,0 +1,372 @@
+package xla
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/numeric/exact"
+	"github.com/metrixml/metrix/model"
+)
+
+// gradients are those of a step: their exact sums on the device (here), on their way home (tohost.go), and among the devices of a
+// worker (devicesums.go).
+type gradients struct {
+	*client
+	blocks   *engine.Blocks
+	training *engine.Training // nil for a replica that only embeds
+
+	mu     sync.Mutex // Reduce may be called while a Backward goes on
+	sums   []sum
+	own    int     // shards of the step
+	asked  bool    // the host wants the gradients of the step
+	wanted bool    // it wanted those of the step before
+	alone  bool    // it does not need them
+	trunk  []int64 // sums of the trunk that are at home
+
+	proxiesAtHome    bool // the sums of their gradients have been written to Blocks.Exact in this step
+	staleProxies     bool // Blocks.Exact still has those of an earlier step
+	follows          bool // another device's blocks are the worker's, so only tape.count writes figures to this one's
+	statisticsAtHome bool // tape.count has done so in this step
+
+	imageSlots map[imageSlot][]handle
+
+	lent   []loan            // copies to devices that may still go on
+	locked map[string]locked // what devices copy by themselves
+
+	all         []*replica // of the first one: the devices that sum among themselves
+	joined      bool       // it is one of those
+	collectives sync.Mutex // all devices must get them in the same order
+
+	link *link // if not nil, the devices of all workers sum among themselves in this step
+
+	delivery
+	late
+}
+
+// sum is gradients that are complete at the same time, in a step.
+type sum struct {
+	part    engine.Part
+	trained packing // of part; nil if nothing in it is frozen
+	shard   handle  // of the shard in progress, or of the only one; nil at its beginning
+	whole   handle  // of whole shards, in units of exact.Unit, and packed; nil before the first
+	largest handle  // bits of the largest magnitude among the summands of whole
+	left    int     // own shards that are still to come
+	total   bool    // whole is a share of the sum over all devices
+	rest    handle  // what is left of that, if anything is
+
+	away   bool // the copy to the host has begun
+	copies []arrival
+	top    []int32 // largest, on the host
+	unpack func()  // if not nil, follows the copies
+}
+
+// size is the length of the packed sum.
+func (x *sum) size() int {
+	if x.trained == nil {
+		return x.part.Len()
+	}
+	return x.trained.size()
+}
+
+// summand describes what a device adds to a sum.
+type summand struct {
+	n       int
+	trained packing // see sum
+	floats  bool    // it is the gradients of one shard, and not yet integers
+	short   bool    // floats are rounded first
+}
+
+// summand describes the gradients of a shard, or with floats unset, x.whole and x.largest.
+func (x *sum) summand(floats, short bool) summand {
+	if !floats {
+		return summand{n: x.size()}
+	}
+	return summand{x.part.Len(), x.trained, true, short}
+}
+
+// sumsOf are the sums of a network that have trained weights, in the order in which they are complete.
+func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights int) (sums []sum, err error) {
+	for _, s := range []model.Stage{model.Head, model.Trunk} {
+		programs, err := newStage(m, p, key{stage: s, mode: engine.Frozen, rows: 1}, weights)
+		if err != nil {
+			return nil, err
+		}
+		for _, leg := range programs.legs {
+			switch trained := trainedIn(t, leg.part); trained.size() {
+			case 0:
+			case leg.part.Len():
+				sums = append(sums, sum{part: leg.part})
+			default:
+				sums = append(sums, sum{part: leg.part, trained: trained})
+			}
+		}
+	}
+	return sums, nil
+}
+
+// Begin implements engine.Replica.
+func (g *gradients) Begin(own int) error {
+	g.forget()
+	if own != g.own {
+		g.freeImageSlots()
+	}
+	g.wanted = g.asked
+	g.own, g.asked, g.alone = own, false, false
+	g.link = nil
+	for i := range g.sums {
+		g.sums[i].left = own
+	}
+	b := g.blocks // the sums of the head are overwritten if they are needed
+	if !g.follows || g.statisticsAtHome {
+		clear(b.ExactOf(engine.Part{Lo: b.Proxies.Hi, Hi: b.Extra.Hi}))
+	}
+	g.statisticsAtHome = false
+	g.staleProxies = g.staleProxies || g.proxiesAtHome
+	g.proxiesAtHome = false
+	return nil
+}
+
+// clearStaleProxies zeroes the host's sums of the proxies' gradients, unless a download of this step overwrites them. They can be so many
+// that Begin must not keep the device waiting for this.
+func (g *gradients) clearStaleProxies() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.staleProxies && !g.proxiesAtHome {
+		clear(g.blocks.ExactOf(g.blocks.Proxies))
+	}
+	g.staleProxies = false
+}
+
+// forget frees the sums of a step.
+func (g *gradients) forget() {
+	g.endStep()
+	g.releaseSums()
+	g.sums = slices.DeleteFunc(g.sums, func(x sum) bool { return x.part == g.blocks.Proxies })
+	for _, copied := range g.lent {
+		_ = copied.await(copied.event)
+	}
+	g.lent = nil
+	g.forgetDelivery()
+}
+
+// releaseSums frees all sums, and leaves them empty.
+func (g *gradients) releaseSums() {
+	for i := range g.sums {
+		x := &g.sums[i]
+		g.release(x)
+		g.sums[i] = sum{part: x.part, trained: x.trained}
+	}
+	g.endLeases()
+}
+
+// release frees what devices have of a sum.
+func (g *gradients) release(x *sum) {
+	_ = x.arrive() // a step that was given up may have left copies behind
+	g.free(x.shard, x.whole, x.largest, x.rest)
+}
+
+// sum adds the gradients of a backward pass to those of the step.
+func (r *replica) sum(part engine.Part, gradients handle, whole bool) error {
+	g := r.gradients
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	x := g.sumOf(part)
+	if x == nil {
+		g.free(gradients)
+		return nil
+	}
+	if x.shard != nil {
+		both := []handle{gradients, x.shard}
+		x.shard = nil
+		var err error
+		gradients, err = g.one(g.once(purpose{name: "plus", sizes: [4]int{part.Len()}}, func() program { return plus(part.Len()) }), both...)
+		g.free(both...)
+		if err != nil {
+			return err
+		}
+	}
+	x.shard = gradients
+	if !whole {
+		return nil
+	}
+	return r.endShard(x)
+}
+
+// endLegs ends a shard's backward pass, whose legs have been summed as if more was to come.
+func (r *replica) endLegs(legs []leg) error {
+	r.gradients.mu.Lock()
+	defer r.gradients.mu.Unlock()
+	var all []*sum
+	for _, leg := range legs {
+		if x := r.sumOf(leg.part); x != nil {
+			all = append(all, x)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return r.endShard(all...)
+}
+
+// endShard adds the gradients of a whole shard to some sums of one stage.
+func (r *replica) endShard(all ...*sum) error {
+	g, part := r.gradients, all[0].part
+	for _, x := range all {
+		if err := r.scaleShard(x); err != nil {
+			return err
+		}
+	}
+	if collective := g.joined && g.own == 1 && g.link == nil; !collective && (!g.single() || part.Lo >= g.blocks.Trunk.Hi) { // which converts it
+		if err := g.settleAll(all, g.rounds(part)); err != nil {
+			return err
+		}
+	}
+	var err error
+	for _, x := range all {
+		x.left--
+		if x.left == 0 && g.asked && !g.joined {
+			err = errors.Join(err, g.leave(x))
+		}
+	}
+	return err
+}
+
+// sumOf finds the sum of the gradients with respect to a part of the weights. There is none if all of the part is frozen.
+func (g *gradients) sumOf(part engine.Part) *sum {
+	for i := range g.sums {
+		if g.sums[i].part == part {
+			return &g.sums[i]
+		}
+	}
+	return nil
+}
+
+// single reports whether the gradients of one shard are all that this worker adds to a sum. Those of the trunk then go home
+// as they are.
+func (g *gradients) single() bool { return g.own == 1 && !g.several() && g.link == nil }
+
+// settle adds the gradients of a whole shard, rounded if short is set, to the sum.
+func (g *gradients) settle(x *sum, short bool) error {
+	return g.settleAll([]*sum{x}, short)
+}
+
+// settleAll is settle in one program, for sums that have had the same shards.
+func (g *gradients) settleAll(all []*sum, short bool) error {
+	further := all[0].whole != nil
+	var used []handle
+	var summands []summand
+	for _, x := range all {
+		summands = append(summands, x.summand(true, short))
+		used = append(used, x.shard)
+		if further {
+			used = append(used, x.whole, x.largest)
+		}
+		x.shard, x.whole, x.largest = nil, nil, nil
+	}
+	defer g.free(used...)
+	p := g.once(purpose{name: "total", more: fmt.Sprint(summands, further)}, func() program { return total(further, summands...) })
+	results, err := g.run(p, used...)
+	if err != nil {
+		return err
+	}
+	for i, x := range all {
+		x.whole, x.largest = results[2*i], results[2*i+1]
+	}
+	return nil
+}
+
+// plus is the program that adds n gradients of two backward passes.
+func plus(n int) program {
+	b := &builder{function: &function{}}
+	return b.program(b.do("add", b.input("f32", n), b.input("f32", n)))
+}
+
+// leavingFloats is the program that prepares the gradients of a shard for the host.
+func leavingFloats(s summand) program {
+	b := &builder{function: &function{}}
+	return b.program(b.roundAndPack(s, b.input("f32", s.n)))
+}
+
+// largestOf is the program that returns the bits of the largest magnitude in vectors of some sizes, and among so many known ones.
+func largestOf(sizes []int, known int) program {
+	b := &builder{function: &function{}}
+	largest := b.integer(tensor{kind: "i32"}, 0)
+	for _, n := range sizes {
+		largest = b.do("maximum", largest, b.greatest(b.input("f32", n), 0))
+	}
+	for range known {
+		largest = b.do("maximum", largest, b.input("i32"))
+	}
+	return b.program(largest)
+}
+
+// total is the program that converts the gradients of a whole shard to integers, as package exact
+// does, and adds them to the sums of further shards. It also returns the bits of the largest magnitude so far, which are
+// ordered like the magnitudes, with NaN above all.
+func total(further bool, summands ...summand) program {
+	b := &builder{function: &function{}}
+	var results []tensor
+	for _, s := range summands {
+		units, largest := b.summand(s)
+		if further {
+			earlier := b.input("i64", units.size())
+			b.donate(earlier, len(results))
+			units = b.do("add", units, earlier)
+			largest = b.do("maximum", largest, b.input("i32"))
+		}
+		results = append(results, units, largest)
+	}
+	p := b.program(results...)
+	p.shared = len(summands) > 1
+	return p
+}
+
+// summand declares gradients as packed integers, and their largest magnitude. Of floats, the program makes both.
+func (b *builder) summand(s summand) (units, largest tensor) {
+	if !s.floats {
+		return b.input("i64", s.n), b.input("i32")
+	}
+	x := b.input("f32", s.n)
+	return b.toUnits(b.roundAndPack(s, x)), b.greatest(x, 0)
+}
+
+// roundAndPack does either to the gradients of a shard, as far as s says so.
+func (b *builder) roundAndPack(s summand, x tensor) tensor {
+	if s.short {
+		x = b.round(x)
+	}
+	if s.trained != nil {
+		x = b.pack(s.trained, x)
+	}
+	return x
+}
+
+// toUnits returns gradients as exact summands.
+func (b *builder) toUnits(x tensor) tensor { return b.as("i64", b.scale(b.as("f64", x), 1/exact.Unit)) }
+
+// fromUnits returns exact sums as floats.
+func (b *builder) fromUnits(x tensor) tensor { return b.as("f32", b.scale(b.as("f64", x), exact.Unit)) }
+
+// greatest is the bits of the largest magnitudes over a dimension.
+func (b *builder) greatest(x tensor, over int) tensor {
+	bits := b.op("bitcast_convert", "", "i32", x.dims, x)
+	return b.reduce("maximum", b.do("and", bits, b.fill(bits, fmt.Sprint(math.MaxInt32))), b.fill(tensor{kind: "i32"}, "0"), over)
+}
+
+// round rounds as exact.AddRounded does: it adds and subtracts a number that is so large beside the largest of a block that this rounds.
+func (b *builder) round(x tensor) tensor {
+	n := x.size()
+	blocks := (n + exact.Block - 1) / exact.Block
+	full := b.pad(x, b.number(tensor{kind: "f32"}, 0), []int{0}, []int{blocks*exact.Block - n}, []int{0})
+	full = b.reshape(full, blocks, exact.Block)
+	largest := b.greatest(full, 1)
+	number := func(bits int) tensor { return b.fill(largest, fmt.Sprint(bits)) }
+	large := b.do("or", b.do("add", b.do("and", largest, number(0x7f800000)), number(9<<23)), number(1<<22))
+	large = b.spread(b.op("bitcast_convert", "", "f32", large.dims, large), full, 0)
+	full = b.do("subtract", b.do("add", full, large), large)
+	return b.leading(n, b.reshape(full, full.size()), 0)
+}

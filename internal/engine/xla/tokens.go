@@ -1,0 +1,112 @@
+package xla
+
+import (
+	"math"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/model"
+)
+
+// Sequences of tokens are pictures of one column, so a token is a pixel: [rows][tokens][1][channels].
+
+func (l *lowering) gelu(layer *model.GELU, x tensor) (tensor, back) {
+	if layer.Slope != 0 {
+		return l.logisticGELU(layer, x)
+	}
+	below := func() tensor { // the normal distribution function
+		half := l.number(x, 0.5)
+		return l.do("add", half, l.do("multiply", half, l.do("chlo.erf", l.scale(x, math.Sqrt2/2))))
+	}
+	return l.do("multiply", x, below()), func(dy tensor) tensor {
+		density := l.scale(l.do("exponential", l.scale(l.do("multiply", x, x), -0.5)), 1/math.Sqrt(2*math.Pi))
+		return l.do("multiply", dy, l.do("add", below(), l.do("multiply", x, density)))
+	}
+}
+
+func (l *lowering) layerScale(layer *model.Scale, x tensor) (tensor, back) {
+	weight := l.spread(l.param(layer.W), x, 3)
+	return l.do("multiply", x, weight), func(dy tensor) tensor {
+		if l.network.Trains(layer.W) { // otherwise the input is not saved
+			l.gradient(layer.W, l.sum(l.do("multiply", dy, x), 0, 1, 2))
+		}
+		return l.do("multiply", dy, weight)
+	}
+}
+
+// tokens puts class token and registers before the patches and adds positions.
+func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, back) {
+	n, area, c, skip := x.dims[0], x.dims[1]*x.dims[2], x.dims[3], layer.Before()
+	class := skip - layer.Registers
+	vectors := func(r model.Ref, count int) tensor {
+		if r == model.None {
+			return l.number(tensor{kind: "f32", dims: []int{count, c}}, 0)
+		}
+		return l.reshape(l.param(r), count, c)
+	}
+	positions := vectors(layer.Position, class+area)
+	var added []tensor
+	if class > 0 {
+		added = append(added, l.do("add", vectors(layer.Class, 1), l.narrow(positions, 0, 0, 1)))
+	}
+	if layer.Registers > 0 {
+		added = append(added, vectors(layer.Register, layer.Registers))
+	}
+	table := l.join(0, append(added, l.narrow(positions, 0, class, class+area))...)
+	y := l.pad(l.reshape(x, n, area, c), l.number(tensor{kind: x.kind}, 0), []int{0, skip, 0}, make([]int, 3), make([]int, 3))
+	y = l.do("add", y, l.spread(table, y, 1, 2))
+	return l.reshape(y, n, skip+area, 1, c), func(dy tensor) tensor {
+		dy = l.reshape(dy, y.dims...)
+		d := l.sum(dy, 0)
+		if class > 0 {
+			l.gradient(layer.Class, l.narrow(d, 0, 0, 1))
+		}
+		if layer.Registers > 0 {
+			l.gradient(layer.Register, l.narrow(d, 0, class, skip))
+		}
+		if layer.Position != model.None {
+			own := l.narrow(d, 0, skip, skip+area)
+			if class > 0 {
+				own = l.join(0, l.narrow(d, 0, 0, 1), own)
+			}
+			l.gradient(layer.Position, own)
+		}
+		return l.reshape(l.narrow(dy, 1, skip, skip+area), x.dims...)
+	}
+}
+
+// poolTokens gives the class token, the mean of the patches, or both.
+func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, back) {
+	n, count, c := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]
+	flat := l.reshape(x, n, count, c)
+	patches := engine.Part{Lo: layer.Skip, Hi: count}
+	var parts []tensor
+	if layer.Class {
+		parts = append(parts, l.reshape(l.narrow(flat, 1, 0, 1), n, c))
+	}
+	if layer.Mean {
+		parts = append(parts, l.scale(l.sum(l.narrow(flat, 1, patches.Lo, patches.Hi), 1), 1/float64(patches.Len())))
+	}
+	y := l.join(1, parts...)
+	return l.reshape(y, n, 1, 1, y.dims[1]), func(dy tensor) tensor {
+		dy = l.reshape(dy, y.dims...)
+		dx := l.number(flat, 0)
+		// give adds the gradient of a part, from the channel numbered from on, to those of its tokens.
+		give := func(from int, p engine.Part) {
+			d := l.spread(l.scale(l.narrow(dy, 1, from, from+c), 1/float64(p.Len())), tensor{dims: []int{n, p.Len(), c}}, 0, 2)
+			dx = l.do("add", dx, l.pad(d, l.number(tensor{kind: d.kind}, 0), []int{0, p.Lo, 0}, []int{0, count - p.Hi, 0}, make([]int, 3)))
+		}
+		if layer.Class {
+			give(0, engine.Part{Hi: 1})
+		}
+		if layer.Mean {
+			give(y.dims[1]-c, patches)
+		}
+		return l.reshape(dx, x.dims...)
+	}
+}
+
+// padVector puts zeros around the channels.
+func (l *lowering) padVector(layer *model.Pad, x tensor) (tensor, back) {
+	y := l.pad(x, l.number(tensor{kind: x.kind}, 0), []int{0, 0, 0, layer.Before}, []int{0, 0, 0, layer.After}, make([]int, 4))
+	return y, func(dy tensor) tensor { return l.narrow(dy, 3, layer.Before, layer.Before+x.dims[3]) }
+}

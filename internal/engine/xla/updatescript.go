@@ -1,0 +1,74 @@
+package xla
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/metrixml/metrix/internal/engine"
+)
+
+// The GPUs wait while the host prepares an update, so a replica writes that program once, as it does those of the loss (script.go).
+
+// updateScript is the program of an update, with what prepares its arguments.
+type updateScript struct {
+	program
+	requests []func(u *update) // each must read the step from its parameter alone
+}
+
+// updateOutline is all that the program of an update may depend on, beside the replica's configuration.
+type updateOutline struct {
+	active          engine.Part
+	given, averages bool
+	sums            string // for each, whether it is the proxies', and has integers or floats
+}
+
+func (u *update) outline(active engine.Part) updateOutline {
+	o := updateOutline{active: active, given: u.given != nil, averages: u.averages != nil}
+	if o.given {
+		return o
+	}
+	var sums []byte
+	for _, x := range u.sums {
+		sums = append(sums, letter(x.part == u.blocks.Proxies), letter(x.whole != nil), letter(x.shard != nil))
+	}
+	o.sums = string(sums)
+	return o
+}
+
+func letter(holds bool) byte {
+	if holds {
+		return 'y'
+	}
+	return 'n'
+}
+
+// prepare gives the update its arguments, and returns its program.
+func (u *update) prepare(active engine.Part) program {
+	key := u.outline(active)
+	if known := u.updates[key]; known != nil {
+		for _, request := range known.requests {
+			request(u)
+		}
+		return known.program
+	}
+	u.script = &updateScript{}
+	u.script.program = u.program(u.update(active)...)
+	if unrecorded := len(u.arguments) - u.recorded; unrecorded != 0 {
+		u.err = errors.Join(u.err, fmt.Errorf("%d arguments of the update were not recorded", unrecorded))
+	}
+	if u.err == nil {
+		u.updates[key] = u.script
+	}
+	return u.script.program
+}
+
+// need makes a request, and records it if the update is written for later steps too.
+func (u *update) need(request func(u *update) tensor) tensor {
+	before := len(u.arguments)
+	x := request(u)
+	u.recorded += len(u.arguments) - before
+	if u.script != nil {
+		u.script.requests = append(u.script.requests, func(u *update) { request(u) })
+	}
+	return x
+}
