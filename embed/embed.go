@@ -16,8 +16,8 @@ import (
 	"runtime"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
@@ -42,10 +42,10 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 		return nil, err
 	}
 	if n.HasNoRun() {
-		engines.UseDefaultPrecision(n.Recipe, "")
+		devices.UseDefaultPrecision(n.Recipe, "")
 	}
 	threads := runtime.GOMAXPROCS(0)
-	all, at, err := engines.OpenAll(n.Recipe, "auto", threads)
+	all, at, err := devices.OpenAll(n.Recipe, "auto", threads)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	e := &Embedder{network: n, engines: all, notes: said, free: make(chan struct{}, 1)}
 	e.free <- struct{}{}
 	if e.encoder, err = n.Encoder(all, threads); err != nil {
-		return nil, errors.Join(err, engines.CloseAll(all))
+		return nil, errors.Join(err, devices.CloseAll(all))
 	}
 	return e, nil
 }
@@ -141,5 +141,5 @@ func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]
 
 // Close frees the network and the GPUs. Nothing may be embedded afterwards.
 func (e *Embedder) Close() error {
-	return errors.Join(e.encoder.Close(), engines.CloseAll(e.engines))
+	return errors.Join(e.encoder.Close(), devices.CloseAll(e.engines))
 }

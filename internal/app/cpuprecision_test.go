@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -25,7 +25,7 @@ import (
 func withBF16(t *testing.T) {
 	inFolder(t)
 	t.Setenv("ONEDNN_MAX_CPU_ISA", "AVX512_CORE_BF16")
-	if !engines.FastBF16(recipe.Default(), "onednn") {
+	if !devices.FastBF16(recipe.Default(), "onednn") {
 		t.Skip("needs a processor with AVX-512 and bf16, and oneDNN")
 	}
 	tiled(t, "photos/%d/%d.png", 0, 8, 0, 7)

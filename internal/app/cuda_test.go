@@ -17,11 +17,11 @@ import (
 	"gorgonia.org/cu"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/engine/enginetest"
 	"github.com/metrixml/metrix/internal/engine/onednn"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/recipe"
@@ -223,7 +223,7 @@ func TestCUDAHoldsItsMemory(t *testing.T) {
 	size := onCard(t)
 	network, err := mustRecipe(t, size.workspace(t).recipe).NewNetwork()
 	require.NoError(t, err)
-	eng, _, err := engines.Find(recipe.Engine{Name: "cuda", Precision: "bf16"}, engines.RankDevice)
+	eng, _, err := devices.Find(recipe.Engine{Name: "cuda", Precision: "bf16"}, devices.RankDevice)
 	require.NoError(t, err)
 	trainer := enginetest.NewTrainer(t, eng, network, size.rows, 1, metrix.Mix{})
 	images := make([]float32, size.rows*3*size.side*size.side)

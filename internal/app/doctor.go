@@ -18,9 +18,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/engine/gpudriver"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/machine/crash"
 	"github.com/metrixml/metrix/internal/selfcheck"
@@ -59,7 +59,7 @@ of --train fails; 64 for wrong usage.`,
 				return printJSON(cmd.OutOrStdout(), gpudriver.Ask())
 			}
 			if trial {
-				return engines.TryXLA(e.Precision, device)
+				return devices.TryXLA(e.Precision, device)
 			}
 			if train {
 				return cli.Interruptible(func(cmd *cobra.Command, _ []string) error { return checkTraining(cmd, e, asJSON) })(cmd, nil)
@@ -68,7 +68,7 @@ of --train fails; 64 for wrong usage.`,
 			if asJSON { // for a program, such as doctor --train
 				trialLog = cmd.ErrOrStderr()
 			}
-			r, err := engines.Examine(e, device, func(precision string, device int) error { return tryXLA(precision, device, trialLog) })
+			r, err := devices.Examine(e, device, func(precision string, device int) error { return tryXLA(precision, device, trialLog) })
 			r.Program.Revision = cli.Revision()
 			say := newPrinter(cmd, false).briefly(verbose || asJSON)
 			if say.brief {
@@ -77,15 +77,15 @@ of --train fails; 64 for wrong usage.`,
 			}
 			print := printDoctor
 			if asJSON {
-				print = func(w io.Writer, r *engines.Report) error { return printJSON(w, r) }
+				print = func(w io.Writer, r *devices.Report) error { return printJSON(w, r) }
 			}
 			return errors.Join(print(cmd.OutOrStdout(), r), err)
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&e.Name, "engine", e.Name, "engine, as engine.name in a recipe: "+engines.Usage)
+	f.StringVar(&e.Name, "engine", e.Name, "engine, as engine.name in a recipe: "+devices.Usage)
 	f.StringVar(&e.Precision, "precision", e.Precision, "precision, as engine.precision in a recipe: f32, tf32 or bf16")
-	f.IntVar(&device, "device", engines.RankDevice, engines.DeviceUsage)
+	f.IntVar(&device, "device", devices.RankDevice, devices.DeviceUsage)
 	f.BoolVar(&asJSON, "json", false, "print one JSON object")
 	f.BoolVar(&trial, "trial", false, "only run the convolution")
 	f.BoolVar(&driver, "driver", false, "only print what NVIDIA's driver says")
@@ -125,14 +125,14 @@ func checkTraining(cmd *cobra.Command, e recipe.Engine, asJSON bool) (err error)
 
 // tryXLA is the trial of doctor, which says what to install if it fails on a GPU. log gets what its process prints.
 func tryXLA(precision string, device int, log io.Writer) error {
-	if !engines.Accelerated() {
-		return engines.TryXLA(precision, device)
+	if !devices.Accelerated() {
+		return devices.TryXLA(precision, device)
 	}
 	err := logTrial(context.Background(), precision, device, log)
 	if err == nil || errors.Is(err, errHangs) {
 		return err
 	}
-	return fmt.Errorf(`%w; "make install-gpu" and the wheel's extra [cuda12] install a plugin with libraries that fit it%s`, err, engines.VoltaAdvice())
+	return fmt.Errorf(`%w; "make install-gpu" and the wheel's extra [cuda12] install a plugin with libraries that fit it%s`, err, devices.VoltaAdvice())
 }
 
 var errHangs = errors.New("the GPU or its driver may hang, see nvidia-smi")
@@ -146,7 +146,7 @@ func tryGPU(ctx context.Context, precision string, device int) error {
 func logTrial(ctx context.Context, precision string, device int, log io.Writer) error {
 	exe, err := os.Executable()
 	if err != nil {
-		return engines.TryXLA(precision, device)
+		return devices.TryXLA(precision, device)
 	}
 	const patience = 5 * time.Minute
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -184,8 +184,8 @@ func (t *trialLines) Write(b []byte) (int, error) {
 
 // checkEngineFlags refuses what no recipe could ask for.
 func checkEngineFlags(e recipe.Engine) error {
-	if e.Name != "auto" && !slices.Contains(engines.Names[:], e.Name) {
-		return fmt.Errorf("--engine is %q; it must be %s", e.Name, engines.Usage)
+	if e.Name != "auto" && !slices.Contains(devices.Names[:], e.Name) {
+		return fmt.Errorf("--engine is %q; it must be %s", e.Name, devices.Usage)
 	}
 	if !slices.Contains([]string{"f32", "tf32", "bf16"}, e.Precision) {
 		return fmt.Errorf("--precision is %q; it must be f32, tf32 or bf16", e.Precision)
@@ -195,7 +195,7 @@ func checkEngineFlags(e recipe.Engine) error {
 
 const turboMissing = "not found; new runs decode JPEG files several times slower, and models with data.decoder: turbo need it (Debian: apt-get install libturbojpeg0; Ubuntu: libturbojpeg; without root: make install, or the wheel)"
 
-func printDoctor(out io.Writer, r *engines.Report) error {
+func printDoctor(out io.Writer, r *devices.Report) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	line := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
 	build := "without the CUDA engine"
@@ -266,7 +266,7 @@ func cudaLines(line func(name, format string, args ...any), m *probe.Machine) {
 }
 
 // verdict says what a recipe gets here.
-func verdict(r *engines.Report) string {
+func verdict(r *devices.Report) string {
 	asked := fmt.Sprintf("engine.name: %s with engine.precision: %s", r.Asked, r.Precision)
 	if r.Used == "" {
 		return asked + " cannot be used here."
@@ -289,7 +289,7 @@ func verdict(r *engines.Report) string {
 	return text
 }
 
-func memoryText(m engines.Machine) string {
+func memoryText(m devices.Machine) string {
 	text := dryrun.BytesText(int64(m.MemoryBytes))
 	if m.LimitBytes > 0 {
 		text += ", of which this job or container may use " + dryrun.BytesText(int64(m.LimitBytes))

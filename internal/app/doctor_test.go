@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/cuda/probe"
-	"github.com/metrixml/metrix/internal/engines"
 )
 
 func TestDoctorSaysWhatAutoTakes(t *testing.T) {
@@ -24,9 +24,9 @@ func TestDoctorSaysWhatAutoTakes(t *testing.T) {
 
 	text, _, _, err = execute(NewMetrix(), "doctor", "--json")
 	require.NoError(t, err)
-	var r engines.Report
+	var r devices.Report
 	require.NoError(t, json.Unmarshal([]byte(text), &r))
-	require.Len(t, r.Engines, len(engines.Names))
+	require.Len(t, r.Engines, len(devices.Names))
 	for _, e := range r.Engines { // the first that can be used
 		require.NotEqual(t, e.Usable, e.Reason != "", e.Name)
 		if e.Usable {
@@ -64,40 +64,40 @@ func TestDoctorExitCodes(t *testing.T) {
 
 func TestMachineIsReadFromLinux(t *testing.T) {
 	for _, limit := range []string{"memory.max", "memory/memory.limit_in_bytes"} {
-		m := engines.ReadMachine(fstest.MapFS{
+		m := devices.ReadMachine(fstest.MapFS{
 			"proc/cpuinfo":           {Data: []byte("processor\t: 0\nmodel name\t: AMD EPYC 9R14\nflags\t\t: fpu avx2 avx512f avx512_bf16\n\nprocessor\t: 1\n")},
 			"proc/meminfo":           {Data: []byte("MemTotal:       32000000 kB\nMemFree:        1000 kB\nMemAvailable:   16000000 kB\n")},
 			"sys/fs/cgroup/" + limit: {Data: []byte("4294967296\n")},
 		})
-		require.Equal(t, engines.Machine{
+		require.Equal(t, devices.Machine{
 			Processor: "AMD EPYC 9R14", Vectors: []string{"avx2", "avx512f", "avx512_bf16"}, Cores: runtime.NumCPU(), Usable: runtime.GOMAXPROCS(0),
 			MemoryBytes: 32000000 << 10, LimitBytes: 4 << 30, FreeBytes: 16000000 << 10,
 		}, m)
 	}
-	require.Zero(t, engines.ReadMachine(fstest.MapFS{"sys/fs/cgroup/memory.max": {Data: []byte("max\n")}}).LimitBytes)
+	require.Zero(t, devices.ReadMachine(fstest.MapFS{"sys/fs/cgroup/memory.max": {Data: []byte("max\n")}}).LimitBytes)
 }
 
 // What the report concludes, on machines that this one is not.
 func TestVerdict(t *testing.T) {
 	card := &probe.Machine{Devices: []probe.Device{{Name: "NVIDIA H100 80GB HBM3", Capability: "9.0", MemoryBytes: 80 << 30}}, CUDA: "12.8"}
-	state := func(cuda, onednn bool) []engines.State {
-		return []engines.State{{Name: "xla", Reason: "why not"}, {Name: "cuda", Usable: cuda, Reason: "why not"}, {Name: "onednn", Usable: onednn, Reason: "why not"}, {Name: "gorgonia", Usable: true}}
+	state := func(cuda, onednn bool) []devices.State {
+		return []devices.State{{Name: "xla", Reason: "why not"}, {Name: "cuda", Usable: cuda, Reason: "why not"}, {Name: "onednn", Usable: onednn, Reason: "why not"}, {Name: "gorgonia", Usable: true}}
 	}
 	for _, c := range []struct {
-		report engines.Report
+		report devices.Report
 		want   string
 	}{
-		{engines.Report{Program: engines.Program{GPU: true}, CUDA: card, Engines: state(true, true), Asked: "auto", Precision: "bf16", Used: "cuda"},
+		{devices.Report{Program: devices.Program{GPU: true}, CUDA: card, Engines: state(true, true), Asked: "auto", Precision: "bf16", Used: "cuda"},
 			"engine.name: auto with engine.precision: bf16 computes on cuda."},
-		{engines.Report{Program: engines.Program{GPU: true}, CUDA: card, Engines: state(false, true), Asked: "auto", Precision: "f32", Used: "onednn"},
+		{devices.Report{Program: devices.Program{GPU: true}, CUDA: card, Engines: state(false, true), Asked: "auto", Precision: "f32", Used: "onednn"},
 			"engine.name: auto with engine.precision: f32 computes on onednn. The GPU is not used; the line of xla above says why. The faster engine cuda cannot be used; its line above says why."},
-		{engines.Report{CUDA: card, Engines: state(false, true), Asked: "auto", Precision: "f32", Used: "onednn"},
+		{devices.Report{CUDA: card, Engines: state(false, true), Asked: "auto", Precision: "f32", Used: "onednn"},
 			"engine.name: auto with engine.precision: f32 computes on onednn. The GPU is not used; the line of xla above says why."},
-		{engines.Report{CUDA: &probe.Machine{}, Engines: state(false, false), Asked: "auto", Precision: "f32", Used: "gorgonia"},
+		{devices.Report{CUDA: &probe.Machine{}, Engines: state(false, false), Asked: "auto", Precision: "f32", Used: "gorgonia"},
 			"engine.name: auto with engine.precision: f32 computes on gorgonia. The faster engine onednn cannot be used; its line above says why."},
-		{engines.Report{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "gorgonia", Precision: "f32", Used: "gorgonia"},
+		{devices.Report{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "gorgonia", Precision: "f32", Used: "gorgonia"},
 			"engine.name: gorgonia with engine.precision: f32 computes on gorgonia. onednn is faster and can be used here; engine.name: auto takes it."},
-		{engines.Report{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "cuda", Precision: "f32"},
+		{devices.Report{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "cuda", Precision: "f32"},
 			"engine.name: cuda with engine.precision: f32 cannot be used here."},
 	} {
 		require.Equal(t, c.want, verdict(&c.report))
@@ -105,8 +105,8 @@ func TestVerdict(t *testing.T) {
 
 	var out bytes.Buffer
 	card.CuDNN, card.CuBLAS = probe.Library{Path: "/lib/libcudnn.so.9", Version: "9.10.2"}, probe.Library{Problem: "cuBLAS 12 or 13: install it"}
-	m := engines.Machine{Processor: "p", Cores: 64, Usable: 8, MemoryBytes: 64 << 30, LimitBytes: 8 << 30, FreeBytes: 4 << 30}
-	require.NoError(t, printDoctor(&out, &engines.Report{CUDA: card, Machine: m, Engines: state(false, true), Asked: "auto", Used: "onednn"}))
+	m := devices.Machine{Processor: "p", Cores: 64, Usable: 8, MemoryBytes: 64 << 30, LimitBytes: 8 << 30, FreeBytes: 4 << 30}
+	require.NoError(t, printDoctor(&out, &devices.Report{CUDA: card, Machine: m, Engines: state(false, true), Asked: "auto", Used: "onednn"}))
 	for _, part := range []string{"GPU 0          NVIDIA H100 80GB HBM3, 80 GiB, compute capability 9.0", "CUDA 12.8",
 		"cuDNN          9.10.2, /lib/libcudnn.so.9", "cuBLAS         not found: cuBLAS 12 or 13: install it", "64, of which 8 are used", "job or container may use 8 GiB, free 4 GiB"} {
 		require.Contains(t, out.String(), part)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/message/console"
 	"github.com/metrixml/metrix/internal/message/usertext"
@@ -13,7 +13,7 @@ import (
 )
 
 // diagnosis is what a brief printer shows of metrix doctor: the hardware, the engines that matter here, and last the verdict.
-func (p *printer) diagnosis(r *engines.Report) {
+func (p *printer) diagnosis(r *devices.Report) {
 	m := r.Machine
 	p.field("CPU", fmt.Sprintf("%s, %d of %d cores, %s", cmp.Or(m.Processor, "unknown"), m.Usable, m.Cores, strings.Join(m.Vectors, " ")))
 	p.field("memory", memoryText(m))
@@ -53,7 +53,7 @@ func (p *printer) diagnosis(r *engines.Report) {
 }
 
 // noGPU says why there is none, unless the machine has no NVIDIA driver at all.
-func noGPU(r *engines.Report) string {
+func noGPU(r *devices.Report) string {
 	if r.CUDA.Driver.Path == "" {
 		return "none; there is no NVIDIA driver"
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 	"github.com/metrixml/metrix/retrieval"
@@ -164,7 +164,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	warn(cmd, set.LeftOut())
 	warn(cmd, set.Faint())
 	sayCrop(cmd, n, addSqueeze, choice.Split)
-	all, at, err := engines.OpenCount(r, o.engine, o.devices)
+	all, at, err := devices.OpenCount(r, o.engine, o.devices)
 	if err != nil {
 		return err
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/engine/onednn"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
@@ -29,7 +29,7 @@ import (
 func TestDifferentProcessorsTrainOneRun(t *testing.T) {
 	testenv.Long(t)
 	e := recipe.Engine{Precision: "f32", ISA: "auto"}
-	if engines.FixISA(&e); e.ISA != "avx512_core" {
+	if devices.FixISA(&e); e.ISA != "avx512_core" {
 		t.Skip("this needs a processor with AVX-512, which can also do as if it had none")
 	}
 	var engines []string
@@ -111,7 +111,7 @@ func TestTheLibraryKeepsToTheInstructionSet(t *testing.T) {
 // The first pod of a self-contained Job trains without waiting for others. One on an older processor ends alone, and says why.
 func TestAPodOnAnotherProcessorEndsAlone(t *testing.T) {
 	e := recipe.Engine{Precision: "f32", ISA: "auto"}
-	engines.FixISA(&e)
+	devices.FixISA(&e)
 	if _, err := onednn.Find(engine.F32); err != nil || !strings.HasPrefix(e.ISA, "avx") {
 		t.Skip("this needs oneDNN and a processor with AVX2, which can also do as if it had none")
 	}

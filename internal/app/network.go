@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -54,8 +54,8 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 		return n, nil
 	}
 	as := recipe.Engine{ISA: "auto", Precision: n.Recipe.Engine.Precision}
-	engines.FixISA(&as)
-	return n, engines.UseISA(as.ISA) // The feature cache is shared only with workers that use the same instructions.
+	devices.FixISA(&as)
+	return n, devices.UseISA(as.ISA) // The feature cache is shared only with workers that use the same instructions.
 }
 
 // choosePrecision takes that of the flag, or else that of the model's index, or else the model's default.
@@ -63,13 +63,13 @@ func (o *encoding) choosePrecision(n *trained.Network, index *vectors.Table) {
 	network, _ := n.Identity()
 	switch e := &n.Recipe.Engine; {
 	case o.precision != "":
-		engines.UsePrecision(e, o.precision)
+		devices.UsePrecision(e, o.precision)
 	case index != nil && index.Network == network:
 		if slices.Contains(precisions(), index.Precision) && index.Precision != e.Precision {
-			engines.UsePrecision(e, index.Precision)
+			devices.UsePrecision(e, index.Precision)
 		}
 	case n.HasNoRun():
-		engines.UseDefaultPrecision(n.Recipe, o.engine)
+		devices.UseDefaultPrecision(n.Recipe, o.engine)
 	}
 }
 
@@ -82,13 +82,13 @@ type encoding struct {
 	precision string // empty for the default
 	fit       string // of a pretrained model; empty for its own
 	threads   int
-	devices   engines.Count // 0 for the default of the command
+	devices   devices.Count // 0 for the default of the command
 	threshold *float64      // in place of the model's
 }
 
 func (o *encoding) flags(f *pflag.FlagSet) {
 	o.threads = runtime.GOMAXPROCS(0)
-	f.StringVar(&o.engine, "engine", "auto", engines.Usage)
+	f.StringVar(&o.engine, "engine", "auto", devices.Usage)
 	f.Func("precision", "`type` to compute in: f32, tf32 or bf16; f32 is used where another is unavailable or slower (default: the index's, or else the model's)", o.parsePrecision)
 	f.Func("threads", "`number` of cores to use, at most 1024 (default: all)", cli.Threads(&o.threads, 1))
 }
@@ -111,7 +111,7 @@ func (o *encoding) newEncoder(n *trained.Network) (*encoder.Encoder, error) {
 	if o.devices == 0 {
 		return encoder.New(n, o.engine, o.threads)
 	}
-	all, at, err := engines.OpenCount(n.Recipe, o.engine, o.devices)
+	all, at, err := devices.OpenCount(n.Recipe, o.engine, o.devices)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (o *encoding) thresholdFlag(f *pflag.FlagSet) {
 }
 
 // sayPlacement names the engine and the device on standard error, since standard output is for the results.
-func sayPlacement(cmd *cobra.Command, at engines.Placement) {
+func sayPlacement(cmd *cobra.Command, at devices.Placement) {
 	warn(cmd, at.String())
 	if note := at.Note(); note != "" {
 		warn(cmd, "Note: "+note)

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/local"
 	"github.com/metrixml/metrix/internal/message/event"
@@ -26,7 +26,7 @@ import (
 type trainOptions struct {
 	job.Request
 	local.Runner
-	devices engines.Count
+	devices devices.Count
 	tasks   int
 	address string
 	dryRun  bool
@@ -77,7 +77,7 @@ Without a launcher, start the command on each machine with --tasks N (docs/guide
 	f := cmd.Flags()
 	f.Func("set", "override a key of the recipe, `key=value`; may be repeated", cli.Setting(&o.Set))
 	f.Func("workers", "`number` of worker processes (default: the recipe's workers; in each of several tasks, one for all its GPUs)", cli.Positive(&o.Workers))
-	f.Func("devices", engines.DevicesUsage, o.devices.Parse)
+	f.Func("devices", devices.DevicesUsage, o.devices.Parse)
 	f.StringVar(&o.Out, "out", "", "output folder (default runs/NAME, or runs/NAME-2 and so on)")
 	f.StringVar(&o.Data, "data", "", "folder of the dataset (default: the recipe's data.path, or generated images)")
 	dataFlags(f, &o.Set)

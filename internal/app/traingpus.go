@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -18,9 +18,9 @@ func (o *trainOptions) joinGPUs(ctx context.Context, tasks rendezvous.Job) {
 	if o.statesGPUs() || tasks.Size < 2 && !tasks.Elastic {
 		return
 	}
-	gpus := tasks.Devices(engines.Visible())
-	if gpus > 1 && engines.SumsAmongGPUs(o.engineOfRun(ctx)) {
-		o.devices = engines.Count(gpus)
+	gpus := tasks.Devices(devices.Visible())
+	if gpus > 1 && devices.SumsAmongGPUs(o.engineOfRun(ctx)) {
+		o.devices = devices.Count(gpus)
 		o.JoinsGPUs = true
 		o.Joining = job.Joining{Tasks: tasks.Size, GPUs: gpus}
 		if tasks.Elastic {

@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -111,7 +111,7 @@ func (o *trainOptions) takeGPUs(workers int) {
 	if !o.InJob || o.dryRun {
 		return
 	}
-	visible := engines.Visible()
+	visible := devices.Visible()
 	o.GPUsPerWorker = o.devices.GPUs()
 	share := o.share.Keeping(os.Getenv, visible, workers*o.GPUsPerWorker)
 	o.GPUs = share.Found(visible)
@@ -198,5 +198,5 @@ func (o *trainOptions) workersOf(tasks rendezvous.Job) int {
 	if o.Workers > 0 || o.devices != 0 {
 		return max(1, o.Workers)
 	}
-	return tasks.Devices(engines.Visible())
+	return tasks.Devices(devices.Visible())
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/workerprocess"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -69,9 +69,9 @@ of the workers who train the run; 130 if stopped by a signal; 1 for any other er
 	f.Int64Var(&p.Cache, "cache", bucket.CacheBytes>>30, "`GiB` of the local disk for images that are read from an object store")
 	f.IntVar(&p.MinWorkers, "min-workers", 0, "number of workers that must have joined before training starts (default: the recipe's workers)")
 	f.Func("threads", "`number` of cores to use, at most 1024 (default: the recipe's engine.threads, or all)", cli.Threads(&p.Threads, 0))
-	f.StringVar(&p.Engine, "engine", "", engines.Usage+" (default: the recipe's engine.name)")
-	f.IntVar(&p.Device, "device", engines.RankDevice, engines.DeviceUsage)
-	f.Func("devices", engines.DevicesUsage, p.Devices.Parse)
+	f.StringVar(&p.Engine, "engine", "", devices.Usage+" (default: the recipe's engine.name)")
+	f.IntVar(&p.Device, "device", devices.RankDevice, devices.DeviceUsage)
+	f.Func("devices", devices.DevicesUsage, p.Devices.Parse)
 	f.StringVar(&p.Name, "name", "", "unique name of this worker process (default: host, process id and time)")
 	f.StringVar(&p.Host, "host", "", "name of the machine; workers with the same one get adjacent ranks (default: its host name)")
 	f.Float64Var(&p.Weight, "weight", 1, "speed relative to the other workers; a faster worker gets more shards")

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"runtime"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -16,9 +16,9 @@ import (
 
 // target is this machine. But only the xla engine computes on several devices, so a plan for them with engine auto is one for GPUs.
 func (p Planned) target(r *recipe.Recipe) (gpus, bf16 bool) {
-	e, err := engines.Of(r, "")
-	gpus = engines.OnGPU(r) || p.GPUs > 1 && err == nil && e.Name == "auto"
-	return gpus, gpus && engines.HasBF16()
+	e, err := devices.Of(r, "")
+	gpus = devices.OnGPU(r) || p.GPUs > 1 && err == nil && e.Name == "auto"
+	return gpus, gpus && devices.HasBF16()
 }
 
 // workers is the number of workers of all tasks.
@@ -29,7 +29,7 @@ var earlierXLA = regexp.MustCompile(`^$|\[revision 2\]$`)
 
 // Machine is what a job has here.
 type Machine struct {
-	Devices engines.Count // of each worker
+	Devices devices.Count // of each worker
 	Cores   int           // 0 for all
 	Tasks   bool          // other machines take part, whose GPUs are not known yet; see AdviceForTasks
 	Shared  bool          // its other GPUs are those of other tasks
@@ -46,24 +46,24 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	}
 	host := j.Host(on)
 	all = append(all, j.Needs.OutOfMemory(host.Workers, host.Bytes)...)
-	if gpus && !engines.OnGPU(r) {
+	if gpus && !devices.OnGPU(r) {
 		all = append(all, "this plan is for GPUs with the xla engine, in "+r.Engine.Precision+", because of --devices; this machine cannot run it (see metrix doctor)")
 	} else if !gpus && j.Planned.GPUs > 0 && r.Engine.Name != "xla" {
 		all = append(all, "this plan ignores --devices; to plan for GPUs, add --set engine.name=xla")
 	}
-	if change := engines.Change(r); change != "" {
+	if change := devices.Change(r); change != "" {
 		all = append(all, change)
 	}
-	if slow := engines.SlowPrecision(r); slow != "" && !gpus {
+	if slow := devices.SlowPrecision(r); slow != "" && !gpus {
 		all = append(all, slow)
 	}
-	if unused := engines.UnusedGPUs(r); unused != "" {
+	if unused := devices.UnusedGPUs(r); unused != "" {
 		all = append(all, unused)
 	}
 	if !gpus {
 		return all
 	}
-	each, visible := on.Devices.GPUs(), engines.Visible()
+	each, visible := on.Devices.GPUs(), devices.Visible()
 	if !on.Tasks {
 		all = append(all, j.adviceOnGPUs(func(workers int) int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, workers) * each })...)
 	}
@@ -102,16 +102,16 @@ func (j *Job) adviceOnGPUs(count func(workers int) int) []string {
 // SweepAdvice is Advice for so many runs like this one at the same time. It leaves out the data loader, and what would change the recipe.
 func (j *Job) SweepAdvice(runs int) (all []string) {
 	r, workers := j.Recipe, runs*j.Recipe.Workers
-	if change := engines.Change(r); change != "" {
+	if change := devices.Change(r); change != "" {
 		all = append(all, change)
 	}
-	if slow := engines.SlowPrecision(r); slow != "" {
+	if slow := devices.SlowPrecision(r); slow != "" {
 		all = append(all, slow)
 	}
-	if unused := engines.UnusedGPUs(r); unused != "" {
+	if unused := devices.UnusedGPUs(r); unused != "" {
 		all = append(all, unused)
 	}
-	if !engines.OnGPU(r) && j.Purpose != DryRun { // which may plan for another machine, and prints the memory anyway
+	if !devices.OnGPU(r) && j.Purpose != DryRun { // which may plan for another machine, and prints the memory anyway
 		all = append(all, j.Needs.OutOfMemory(workers, machineBytes())...)
 	}
 	return all
@@ -128,6 +128,6 @@ func (j *Job) Host(on Machine) dryrun.Host {
 
 // machineBytes is the memory that this process may use; 0 if that is unknown.
 func machineBytes() uint64 {
-	m := engines.ReadMachine(os.DirFS("/"))
+	m := devices.ReadMachine(os.DirFS("/"))
 	return cmp.Or(m.LimitBytes, m.MemoryBytes)
 }

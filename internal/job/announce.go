@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/networks/hub"
@@ -97,15 +97,15 @@ func (p *preparation) useISA(context.Context) error {
 	if begun, _ := rundir.Begun(p.Out); begun != nil && level == "auto" { // chooseOutput has refused a damaged recipe.
 		level = begun.Engine.ISA
 	}
-	return engines.UseISAInProgram(p.Recipe, level)
+	return devices.UseISAInProgram(p.Recipe, level)
 }
 
 // checkEngine refuses an engine that this machine lacks, unless the plan is for GPUs elsewhere.
 func (p *preparation) checkEngine() error {
-	if gpus, _ := p.Target(p.Recipe); gpus && !engines.Accelerated() {
+	if gpus, _ := p.Target(p.Recipe); gpus && !devices.Accelerated() {
 		return nil
 	}
-	return engines.Check(p.Recipe)
+	return devices.Check(p.Recipe)
 }
 
 // each says those of some texts that are not empty.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/internal/training/loader"
@@ -92,7 +92,7 @@ func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err er
 	if rate != nil {
 		probe.Network = network.Freeze(func(p model.Param) bool { return rate(p) == 0 })
 	}
-	if probe.Engine, _, err = engines.Open(r, "", engines.RankDevice, slog.New(slog.DiscardHandler)); err != nil {
+	if probe.Engine, _, err = devices.Open(r, "", devices.RankDevice, slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
 	defer debug.FreeOSMemory() // the workers need it
@@ -100,7 +100,7 @@ func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err er
 	if err == nil {
 		j.embedded = speed.Embedded
 	}
-	return errors.Join(err, engines.Close(probe.Engine))
+	return errors.Join(err, devices.Close(probe.Engine))
 }
 
 // FineTuning returns the expected time of `metrix train DATA --from OUT` after this job on cached features, or nil. It follows from

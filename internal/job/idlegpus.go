@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/recipe"
@@ -65,7 +65,7 @@ func (j *Job) largerShards(advice string, gpus int) string {
 func (j *Job) smallestCard() gpumemory.Card {
 	var cards []gpumemory.Card
 	if j.Purpose != Submit { // whose GPUs are elsewhere
-		cards, _ = engines.Cards() // without them, the common ones count
+		cards, _ = devices.Cards() // without them, the common ones count
 	}
 	return slices.Concat(cards, gpumemory.CommonCards())[0]
 }

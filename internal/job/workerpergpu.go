@@ -3,7 +3,7 @@ package job
 import (
 	"cmp"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 )
 
 // Joining describes tasks that give all their GPUs to one worker each, because no flag says otherwise.
@@ -14,10 +14,10 @@ type Joining struct {
 
 // chooseWorkers sets WorkerPerGPU if the run fits the smallest GPU here only in that way. It reports whether that has changed Planned.
 func (p *preparation) chooseWorkers() (changed bool) {
-	if p.Joining.GPUs < 2 || !engines.OnGPU(p.Recipe) {
+	if p.Joining.GPUs < 2 || !devices.OnGPU(p.Recipe) {
 		return false
 	}
-	cards, _ := engines.Cards() // the workers report a wrong memory fraction
+	cards, _ := devices.Cards() // the workers report a wrong memory fraction
 	tasks := cmp.Or(p.Joining.Tasks, p.Recipe.Batch.Shards)
 	if len(cards) == 0 || !p.Needs.NeedsWorkerPerGPU(p.Recipe, tasks, p.Joining.GPUs, cards[0]) {
 		return false

@@ -11,7 +11,7 @@ import (
 var pure = []string{"run", "internal/numeric/random", "metrix", "sampler", "model", "retrieval", "internal/semi", "optim"}
 
 // composers put a program together, or choose its engine: only they may name one.
-var composers = []string{"cmd", "app", "engine", "internal/app", "internal/engines", "bench"}
+var composers = []string{"cmd", "app", "engine", "internal/app", "internal/devices", "bench"}
 
 // They may ask the processor what it can do, and compute with matrices.
 func TestPurePackagesImportOnlyTheVocabularyAndTheRandomness(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
@@ -16,8 +16,8 @@ import (
 // devices take their place.
 func (c *checker) copies(ctx context.Context) (string, error) {
 	n := 2
-	if engines.IsGPU(c.Engine.Name) {
-		n = engines.Visible()
+	if devices.IsGPU(c.Engine.Name) {
+		n = devices.Visible()
 	}
 	if c.Engine.Name != "xla" || n < 2 {
 		return "only xla on several GPUs copies between them", errSkipped

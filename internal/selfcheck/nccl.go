@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/fabric"
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // nccl trains with --transport nccl on two workers. With four GPUs, each takes two, so that it has XLA's communicator beside its own.
 func (c *checker) nccl(ctx context.Context) (string, error) {
-	if c.Engine.Name != "xla" || engines.Accelerated() && engines.Visible() < 2 {
+	if c.Engine.Name != "xla" || devices.Accelerated() && devices.Visible() < 2 {
 		return "--transport nccl needs xla on two NVIDIA GPUs", errSkipped
 	}
 	what, flags := "a run on 2 workers with --transport nccl", []string{"--workers=2", "--transport=nccl"}
-	if engines.Accelerated() && engines.Visible() >= 4 {
+	if devices.Accelerated() && devices.Visible() >= 4 {
 		what = "a run on 2 workers of 2 GPUs with --transport nccl"
 		flags = append(flags, "--devices=2")
 	}
@@ -31,7 +31,7 @@ func (c *checker) nccl(ctx context.Context) (string, error) {
 	}
 	declined, bandwidth := logged(logs, event.SlowTransport), logged(logs, event.Bandwidth)
 	switch {
-	case declined != "" && !engines.Accelerated():
+	case declined != "" && !devices.Accelerated():
 		return "--transport nccl needs xla on two NVIDIA GPUs", errSkipped
 	case declined != "":
 		return "", errors.New(declined)

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/nccl"
 	"github.com/metrixml/metrix/internal/engine/xlaflags"
-	"github.com/metrixml/metrix/internal/engines"
 )
 
 // remedy is a variable that avoids a known kind of fault.
@@ -55,7 +55,7 @@ type Remedy struct {
 
 // canRemedy reports whether the remedies, which are for XLA on NVIDIA's GPUs, can change a check.
 func (c *checker) canRemedy() bool {
-	return len(c.report.GPUs) > 0 && engines.Accelerated() && (c.Engine.Name == "xla" || c.Engine.Name == "auto")
+	return len(c.report.GPUs) > 0 && devices.Accelerated() && (c.Engine.Name == "xla" || c.Engine.Name == "auto")
 }
 
 // tryRemedies repeats a check with each remedy that the user has not set, until it passes. It returns the setting with which it has, or "".

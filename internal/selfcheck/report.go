@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -17,7 +17,7 @@ import (
 type Report struct {
 	Passed       bool            `json:"passed"` // all checks have ended, and none has failed
 	Version      string          `json:"version"`
-	Machine      engines.Machine `json:"machine"`
+	Machine      devices.Machine `json:"machine"`
 	Kernel       string          `json:"kernel,omitempty"`
 	GPUs         []string        `json:"gpus,omitempty"`
 	FreeGPUBytes []int64         `json:"free_gpu_memory_bytes,omitempty"` // before the checks
@@ -45,7 +45,7 @@ type Check struct {
 	Logs        []Log  `json:"logs,omitempty"`
 }
 
-func (r *Report) describe(found *engines.Report) {
+func (r *Report) describe(found *devices.Report) {
 	m := found.CUDA
 	r.Machine, r.CUDA, r.CuDNN, r.CuBLAS = found.Machine, m.CUDA, m.CuDNN.Version, m.CuBLAS.Version
 	r.GPUs = nil

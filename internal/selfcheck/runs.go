@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
@@ -40,7 +40,7 @@ func (c *checker) steps(ctx context.Context, name string, n int64, overrides str
 
 // train runs metrix train into the folder name, and returns the parameter hash.
 func (c *checker) train(ctx context.Context, name string, steps int64, kill func() bool, flags ...string) (string, error) {
-	shards := max(2, engines.Visible())
+	shards := max(2, devices.Visible())
 	file, images, out := filepath.Join(c.dir, "recipe.yaml"), filepath.Join(c.dir, "images"), filepath.Join(c.dir, name)
 	if _, missing := os.Stat(file); missing != nil {
 		if _, err := c.metrix(ctx, nil, "data", "synth", images, "--classes", fmt.Sprint(max(32, 2*shards)), "--test-classes=4", "--side=32"); err != nil {
@@ -126,8 +126,8 @@ func (c *checker) resume(ctx context.Context) (string, error) {
 // devices compares one GPU with all. Without GPUs, two workers or two virtual devices take their place.
 func (c *checker) devices(ctx context.Context) (string, error) {
 	n, kind := 2, "workers"
-	if engines.IsGPU(c.Engine.Name) {
-		n = engines.Visible()
+	if devices.IsGPU(c.Engine.Name) {
+		n = devices.Visible()
 	}
 	if n < 2 {
 		return "there is only one GPU", errSkipped

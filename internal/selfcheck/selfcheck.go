@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/gpudriver"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -204,7 +204,7 @@ func judge(ctx context.Context, name string, run func(context.Context) (string, 
 // engine finds the one that training would use. A GPU that it passes over is a failure, since the other checks would not test it.
 func (c *checker) engine(ctx context.Context) (string, error) {
 	out, err := c.metrix(ctx, nil, "doctor", "--json", "--engine", c.Engine.Name, "--precision", cmp.Or(c.Engine.Precision, "f32"))
-	var found engines.Report
+	var found devices.Report
 	if unreadable := json.Unmarshal(out, &found); unreadable != nil {
 		return "", cmp.Or(err, unreadable)
 	}
@@ -212,11 +212,11 @@ func (c *checker) engine(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if c.Engine.Name == "auto" && !engines.IsGPU(found.Used) {
-		unused := engines.UnusedGPUs(recipe.Default())
-		if unused != "" || len(c.report.GPUs) > 0 || engines.Accelerated() {
+	if c.Engine.Name == "auto" && !devices.IsGPU(found.Used) {
+		unused := devices.UnusedGPUs(recipe.Default())
+		if unused != "" || len(c.report.GPUs) > 0 || devices.Accelerated() {
 			return "", fmt.Errorf("training would not use a GPU (--engine %s checks the CPU): %s", found.Used,
-				cmp.Or(strings.TrimPrefix(unused, engines.NoGPU+": "), found.Engines[0].Reason))
+				cmp.Or(strings.TrimPrefix(unused, devices.NoGPU+": "), found.Engines[0].Reason))
 		}
 	}
 	for _, e := range found.Engines {
@@ -225,7 +225,7 @@ func (c *checker) engine(ctx context.Context) (string, error) {
 		}
 	}
 	usual := "f32"
-	if found.Used == "xla" && engines.Accelerated() && engines.HasBF16() {
+	if found.Used == "xla" && devices.Accelerated() && devices.HasBF16() {
 		usual = "bf16"
 	}
 	c.Engine = recipe.Engine{Name: found.Used, Precision: cmp.Or(c.Engine.Precision, usual)}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -25,7 +25,7 @@ type Speed struct {
 // The rate in the step log is that of the last 20 steps, and never includes the first, which compiles.
 func (c *checker) trainResNet(ctx context.Context, name string) (_ *Speed, hash string, err error) {
 	s, shards, steps := &Speed{BatchSize: 100, ImageSize: 224}, 4, 40
-	if !engines.IsGPU(c.Engine.Name) {
+	if !devices.IsGPU(c.Engine.Name) {
 		s, shards, steps = &Speed{BatchSize: 10, ImageSize: 32}, 1, 3
 	}
 	log, err := c.steps(ctx, name, int64(steps), fmt.Sprintf("model.arch=resnet50 model.width=64 model.dim=512 loss.form=multi_similarity optimizer.lr=1e-4 "+

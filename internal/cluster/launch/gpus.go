@@ -9,7 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cluster/gpushare"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/recipe"
@@ -20,7 +20,7 @@ import (
 
 // placement is the GPUs of the workers of one process.
 type placement struct {
-	gpus  []engines.GPU // that they can take; nil without UUIDs
+	gpus  []devices.GPU // that they can take; nil without UUIDs
 	cards *claim.Cards  // nil without UUIDs, too
 	dealt bool          // the workers are told their GPUs, and do not find them by their local ranks
 
@@ -38,19 +38,19 @@ func (s Settings) JoiningGPUs(cards []int) Settings {
 
 // place plans the GPUs for a share of the workers.
 func (s *Settings) place(ctx context.Context, own share) {
-	if s.Separate || s.joined != nil || !engines.CanUseGPUs() {
+	if s.Separate || s.joined != nil || !devices.CanUseGPUs() {
 		return
 	}
-	var devices engines.Count
-	_ = devices.Parse(cmp.Or(s.Devices, os.Getenv(envDevices), "1")) // the workers report a wrong one
-	each, stated := devices.GPUs(), os.Getenv(envDevice) != ""
+	var count devices.Count
+	_ = count.Parse(cmp.Or(s.Devices, os.Getenv(envDevices), "1")) // the workers report a wrong one
+	each, stated := count.GPUs(), os.Getenv(envDevice) != ""
 	p := placement{}
 	if each == 1 && !stated && !s.Beside && len(s.Cards) <= 1 {
-		p.gpus = engines.Instances(ctx)
+		p.gpus = devices.Instances(ctx)
 		p.dealt = p.gpus != nil
 	}
 	if p.gpus == nil {
-		p.gpus = engines.Identify()
+		p.gpus = devices.Identify()
 	}
 	if p.gpus == nil {
 		return
@@ -93,7 +93,7 @@ func (s *Settings) firstGPU(own share, i, each int) int {
 func (p placement) passOverBusy() {
 	var free []int
 	for gpu := range p.gpus {
-		if engines.Busy(gpu) {
+		if devices.Busy(gpu) {
 			p.cards.Busy = append(p.cards.Busy, gpu)
 		} else {
 			free = append(free, gpu)
@@ -109,7 +109,7 @@ func (p placement) passOverBusy() {
 // env returns the variables that give worker i of so many its GPUs. It is nil if they are not dealt.
 func (p placement) env(i, workers int) []string {
 	if p.joined != nil {
-		return []string{envDevice + "=" + strconv.Itoa(p.joined[0]), engines.ListGPUs(p.joined)}
+		return []string{envDevice + "=" + strconv.Itoa(p.joined[0]), devices.ListGPUs(p.joined)}
 	}
 	if !p.dealt {
 		return nil
@@ -117,14 +117,14 @@ func (p placement) env(i, workers int) []string {
 	each := len(p.cards.Takes) / workers
 	takes := p.cards.Takes[i*each : (i+1)*each]
 	if instance := p.gpus[takes[0]].Instance; instance != "" {
-		return []string{engines.EnvVisible + "=" + instance, envDevice + "=0"}
+		return []string{devices.EnvVisible + "=" + instance, envDevice + "=0"}
 	}
-	return []string{envDevice + "=" + strconv.Itoa(takes[0]), engines.ListGPUs(takes)}
+	return []string{envDevice + "=" + strconv.Itoa(takes[0]), devices.ListGPUs(takes)}
 }
 
 // divide divides the GPUs among the tasks that have arrived. Other claims may be those of a job that has died.
 func (l *leadership) divide(ctx context.Context, r *recipe.Recipe) {
-	l.onCPU = !engines.TakesGPUs(r)
+	l.onCPU = !devices.TakesGPUs(r)
 	tasks := l.tasks(ctx, nil)
 	if gpushare.Known(tasks) {
 		tasks = l.ofArrived(tasks)
@@ -150,7 +150,7 @@ func (c *Cluster) GPUs(ctx context.Context) int {
 
 // settle takes the GPUs for the first assignment of this task. They stay for later ones.
 func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Recipe) {
-	if t.cards == nil || t.settled || !engines.TakesGPUs(r) {
+	if t.cards == nil || t.settled || !devices.TakesGPUs(r) {
 		return
 	}
 	t.settled = true

@@ -5,12 +5,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 )
 
 func TestTheWorkerOfJoinedGPUsIsToldThem(t *testing.T) {
 	s := Settings{Cards: []int{1}}.JoiningGPUs([]int{1, 4})
 	s.place(t.Context(), share{count: 1})
 	require.Equal(t, "2", s.Devices)
-	require.Equal(t, []string{"METRIX_DEVICE=1", engines.ListGPUs([]int{1, 4})}, s.env(0, 1))
+	require.Equal(t, []string{"METRIX_DEVICE=1", devices.ListGPUs([]int{1, 4})}, s.env(0, 1))
 }

@@ -14,8 +14,8 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/nccl"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -139,11 +139,11 @@ func TestAConnectedTaskSeldomReadsTheFolder(t *testing.T) {
 // The user hears once where workers compute, and not what was said before the run.
 func TestPlacementsAreRelayed(t *testing.T) {
 	var notes []string
-	told, fallback := engines.NoGPU+": no plugin", engines.NoGPU+`: "x" is broken`
+	told, fallback := devices.NoGPU+": no plugin", devices.NoGPU+`: "x" is broken`
 	w := &workers{run: &Run{Settings: Settings{Told: []string{told}}}, note: func(e event.Event) { notes = append(notes, e.Line()) }}
 	log := workerLog(&tailWriter{to: full{}, relay: w.relay})
 	for _, unused := range []string{"", told, fallback, fallback} {
-		engines.Placement{Engine: "onednn", Precision: "f32", Unused: unused}.Log(log)
+		devices.Placement{Engine: "onednn", Precision: "f32", Unused: unused}.Log(log)
 	}
 	require.Equal(t, []string{"computing on the CPU with onednn in f32", "Note: " + fallback}, notes)
 }

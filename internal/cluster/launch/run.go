@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -120,7 +120,7 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	if c.job.complete(t) { // under an earlier leader
 		return rundir.ReadResult(t.Out)
 	}
-	if _, alone := c.job.(*oneTask); alone && t.Recipe.Workers > 1 && engines.TakesGPUs(t.Recipe) {
+	if _, alone := c.job.(*oneTask); alone && t.Recipe.Workers > 1 && devices.TakesGPUs(t.Recipe) {
 		t.place(ctx, t.localShare())
 	}
 	tasks := c.job.tasks(ctx, t)

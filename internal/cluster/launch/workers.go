@@ -13,8 +13,8 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/nccl"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/results/claim"
@@ -84,7 +84,7 @@ func (w *workers) describe(task *claim.Holder) {
 func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers {
 	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, min(max(1, t.cores()/own.count), cli.MaxThreads)))
 	engine := t.Recipe.Engine.Name
-	if len(t.Cards) > 0 && engines.OnGPU(t.Recipe) {
+	if len(t.Cards) > 0 && devices.OnGPU(t.Recipe) {
 		engine = "xla"
 	}
 	w := &workers{
@@ -100,7 +100,7 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 	if t.Stored != nil {
 		w.args = append(w.args, "--scratch", t.Stored.Scratch())
 	}
-	if t.Devices != "" && (!t.JoinsGPUs || engines.OnGPU(t.Recipe)) {
+	if t.Devices != "" && (!t.JoinsGPUs || devices.OnGPU(t.Recipe)) {
 		w.args = append(w.args, "--devices", t.Devices)
 	}
 	if t.GPUsPerWorker > 1 && os.Getenv(envWeight) == "" {
@@ -125,9 +125,9 @@ func (w *workers) start(slot int) error {
 	name := fmt.Sprintf("%sworker-%d", w.name, w.started)
 	env := slices.Clone(w.env)
 	if cards := w.run.Cards; len(cards) > 0 {
-		env = append(env, engines.LocalRank+"="+strconv.Itoa(cards[(slot-w.first)%len(cards)]))
+		env = append(env, devices.LocalRank+"="+strconv.Itoa(cards[(slot-w.first)%len(cards)]))
 	} else if w.count > 1 || w.shared {
-		env = append(env, engines.LocalRank+"="+strconv.Itoa(slot))
+		env = append(env, devices.LocalRank+"="+strconv.Itoa(slot))
 	}
 	if first := w.run.FirstGPUs; len(first) > 0 && os.Getenv(envDevice) == "" {
 		env = append(env, envDevice+"="+strconv.Itoa(first[(slot-w.first)%len(first)]))

@@ -9,12 +9,12 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 )
 
 // OtherHardware explains the refusal of a worker whose CPU, GPU or library rounds differently from those of the run. It is empty for other errors.
 func OtherHardware(err error) string {
-	if errors.As(err, new(*engines.NoBF16)) {
+	if errors.As(err, new(*devices.NoBF16)) {
 		return err.Error()
 	}
 	var refusal *api.Error
@@ -24,12 +24,12 @@ func OtherHardware(err error) string {
 	remedy := "Use machines of one kind (metrix job --node-selector)"
 	switch refusal.Part {
 	case "engine":
-		remedy = cmp.Or(engines.Remedy(refusal.Got, refusal.Want), remedy+", or for CPUs start a new run with --set engine.isa=avx2")
+		remedy = cmp.Or(devices.Remedy(refusal.Got, refusal.Want), remedy+", or for CPUs start a new run with --set engine.isa=avx2")
 	case "arithmetic": // no instruction set bridges two architectures
 	default:
 		return ""
 	}
-	processor := cmp.Or(engines.ReadMachine(os.DirFS("/")).Processor, runtime.GOARCH)
+	processor := cmp.Or(devices.ReadMachine(os.DirFS("/")).Processor, runtime.GOARCH)
 	return fmt.Sprintf("this machine (%s) cannot take part, since its results would not be bitwise identical: its %s is %s, the run's is %s. "+
 		"%s. A new run with --from keeps what this one has learned, on any machine", processor, refusal.Part, refusal.Got, refusal.Want, remedy)
 }

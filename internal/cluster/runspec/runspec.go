@@ -8,7 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )
@@ -43,7 +43,7 @@ func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Sp
 // CreateRun creates the run that spec names, or agrees with whoever has, and gives the recipe the processor
 // instructions that are fixed for the run.
 func CreateRun(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec) error {
-	engines.FixISA(&r.Engine)
+	devices.FixISA(&r.Engine)
 	spec.Recipe, spec.Hash, spec.Shards = r.Canonical(), r.Hash(), r.Batch.Shards
 	if err := client.Create(ctx, spec); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -28,7 +28,7 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	if text := set.LeftOut(); text != "" {
 		p.log.Warn(text)
 	}
-	if err := engines.CheckBF16(r, p.Engine); err != nil {
+	if err := devices.CheckBF16(r, p.Engine); err != nil {
 		return nil, err
 	}
 	if err := p.useISA(r.Engine.ISA); err != nil {
@@ -38,14 +38,14 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	if err != nil {
 		return nil, err
 	}
-	eng, at, err := engines.OpenDevices(r, p.Engine, p.Device, p.Devices, demand, p.log)
+	eng, at, err := devices.OpenDevices(r, p.Engine, p.Device, p.Devices, demand, p.log)
 	if err != nil {
 		return nil, err
 	}
 	at.Log(p.log)
 	p.engine = eng
 	p.gpus = at.GPUs
-	if slow := engines.SlowPrecision(r); slow != "" && eng.Name() == "onednn" {
+	if slow := devices.SlowPrecision(r); slow != "" && eng.Name() == "onednn" {
 		p.log.Warn(slow)
 	}
 	if p.Threads <= 0 {
@@ -61,15 +61,15 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 // useISA is engines.UseISA, unless engines.Check has started the libraries in this process. The limit would then only mislead the
 // program's later runs about its processor.
 func (p *Process) useISA(level string) error {
-	if p.inside && !engines.CanUseGPUs() {
+	if p.inside && !devices.CanUseGPUs() {
 		return nil
 	}
-	return engines.UseISA(level)
+	return devices.UseISA(level)
 }
 
 // closeEngine gives back the GPU memory of a stage that has ended well. The next stage would find it taken.
 func (p *Process) closeEngine() {
-	if err := engines.Close(p.engine); err != nil {
+	if err := devices.Close(p.engine); err != nil {
 		p.log.Warn("the engine cannot be closed", "reason", err)
 	}
 }

@@ -24,10 +24,10 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/engine/nccl"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/progress/counters"
@@ -59,7 +59,7 @@ type Process struct {
 
 	Name, Host, Engine string
 	Threads, Device    int
-	Devices            engines.Count
+	Devices            devices.Count
 	Weight             float64
 
 	log      *slog.Logger
@@ -88,7 +88,7 @@ func (p *Process) Work(ctx context.Context) error {
 	if os.Getenv("GOGC") == "" {
 		defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent))
 	}
-	if limit := engines.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // of the container
+	if limit := devices.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // of the container
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
 	}
 	ctx, stop, release := cli.Interrupts(ctx)

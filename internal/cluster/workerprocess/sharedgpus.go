@@ -6,7 +6,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/gpushare"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 
@@ -16,7 +16,7 @@ func cardsOf(gpus []int) *claim.Cards {
 		return nil
 	}
 	cards := &claim.Cards{Takes: gpus, Settled: true}
-	for _, gpu := range engines.Identify() {
+	for _, gpu := range devices.Identify() {
 		cards.UUIDs = append(cards.UUIDs, gpu.UUID)
 	}
 	if cards.UUIDs == nil {

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/networks/trained"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
@@ -24,7 +24,7 @@ type Encoder struct {
 	Network   *trained.Network
 	Recipe    *recipe.Recipe
 	Maker     vectors.Maker
-	Placement engines.Placement
+	Placement devices.Placement
 	// Threshold is the similarity below which a Prediction is "unknown"; nil for none.
 	Threshold *float64
 	// ThresholdSource says where that is from, for a server to show; it may be nil.
@@ -36,7 +36,7 @@ type Encoder struct {
 
 // New opens a network for embedding, on all devices.
 func New(n *trained.Network, engineName string, threads int) (*Encoder, error) {
-	all, at, err := engines.OpenAll(n.Recipe, engineName, threads)
+	all, at, err := devices.OpenAll(n.Recipe, engineName, threads)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func New(n *trained.Network, engineName string, threads int) (*Encoder, error) {
 }
 
 // On is New on engines that are open.
-func On(n *trained.Network, all []engine.Engine, at engines.Placement, threads int) (_ *Encoder, err error) {
+func On(n *trained.Network, all []engine.Engine, at devices.Placement, threads int) (_ *Encoder, err error) {
 	r := n.Recipe
 	if _, err := os.Stat(n.Path); err == nil { // a published network has no path
 		if n.Path, err = filepath.Abs(n.Path); err != nil {

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
-	"github.com/metrixml/metrix/internal/engines"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/training/evaluate"
 )
@@ -69,7 +69,7 @@ func (m *model) close() error {
 	m.users.Wait()
 	m.stop()
 	m.running.Wait()
-	return errors.Join(m.Encoder.Close(), engines.CloseAll(m.Engines))
+	return errors.Join(m.Encoder.Close(), devices.CloseAll(m.Engines))
 }
 
 // checkUnchanged refuses a checkpoint that was replaced between the reading of its manifest and that of its weights, which would then

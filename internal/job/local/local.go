@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/workerprocess"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/claim"
@@ -49,12 +49,12 @@ type Screen interface {
 // cli.ErrInterrupted.
 func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job.Job, show Screen) (_ []job.Run, err error) {
 	j := *prepared
-	noEngine := engines.Check(j.Recipe)
+	noEngine := devices.Check(j.Recipe)
 	if noEngine != nil && j.Earlier.Result == nil {
 		return nil, noEngine
 	}
 	if !j.Resume {
-		j.Recipe.Engine.Used = engines.Expected(j.Recipe)
+		j.Recipe.Engine.Used = devices.Expected(j.Recipe)
 	}
 	if j.Unnamed {
 		if j.Out, err = rundir.Take(j.Out, j.Recipe.Name); err != nil {
@@ -243,13 +243,13 @@ func trainHere(ctx context.Context, stop <-chan struct{}, t *launch.Run, out str
 		return nil, err
 	}
 	defer log.Close()
-	engines.FixISA(&t.Recipe.Engine) // A resume on another processor needs it in the stored recipe.
+	devices.FixISA(&t.Recipe.Engine) // A resume on another processor needs it in the stored recipe.
 	if err := errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx)); err != nil {
 		return nil, err
 	}
 	p := workerprocess.Process{
 		NATS: cluster.NATS, Group: cluster.Group, WaitForGroup: time.Minute, Timeout: t.Timeout, CheckpointEvery: t.CheckpointEvery,
-		Run: string(t.ID), Recipe: t.Recipe, MinWorkers: 1, Data: t.Data, Out: t.Stored.Address(t.Out), Cache: bucket.CacheBytes >> 30, Device: engines.RankDevice, Weight: 1,
+		Run: string(t.ID), Recipe: t.Recipe, MinWorkers: 1, Data: t.Data, Out: t.Stored.Address(t.Out), Cache: bucket.CacheBytes >> 30, Device: devices.RankDevice, Weight: 1,
 	}
 	if err := errors.Join(p.WorkInside(ctx, stop, slog.New(slog.NewTextHandler(log, nil))), t.Stored.Pull(ctx)); err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -39,7 +39,7 @@ func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 		}
 	}
 	unfinished := slices.ContainsFunc(row.Runs, func(r *report.Run) bool { return r.State != report.Finished })
-	if o.Purpose == job.DryRun || unfinished && engines.OnGPU(j.Recipe) { // Estimate and Advice ask for it.
+	if o.Purpose == job.DryRun || unfinished && devices.OnGPU(j.Recipe) { // Estimate and Advice ask for it.
 		j.TimedLoading(ctx)
 	}
 	j = j.WithoutImages()

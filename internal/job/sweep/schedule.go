@@ -10,7 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -168,13 +168,13 @@ func (s *schedule) one(ctx, waiting context.Context, r *turn, slots []int) endin
 		return ending{err: cli.ErrInterrupted}
 	case len(slots) > 1: // only a failure on one GPU says whether the run or the GPU is to blame
 		s.narrowed.Store(true)
-		s.Say("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, engines.GPUsText(share.Cards), failure)
+		s.Say("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, devices.GPUsText(share.Cards), failure)
 		s.queue.giveBack(r)
 		return ending{free: slots}
 	case fault != "":
 		s.working.Add(-1)
 		s.Say("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
-		s.Say("Note: the sweep goes on without %s: %s", engines.GPUsText(share.Cards), fault)
+		s.Say("Note: the sweep goes on without %s: %s", devices.GPUsText(share.Cards), fault)
 		s.queue.giveBack(r)
 		return ending{}
 	default:

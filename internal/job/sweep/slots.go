@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/report"
@@ -19,7 +19,7 @@ import (
 type gpus struct {
 	count int                // 0 if none of the runs trains on one
 	busy  func(gpu int) bool // another process has filled it, or it does not answer
-	kinds []string           // see engines.Kinds
+	kinds []string           // see devices.Kinds
 }
 
 // modelsOf returns that of the first GPU of each slot. GPUs whose model is unknown may all differ.
@@ -36,8 +36,8 @@ func (g gpus) modelsOf(slots []launch.Settings) (models []string) {
 
 // gpusFor returns the GPUs on which some runs can train.
 func gpusFor(runs []pending) gpus {
-	if slices.ContainsFunc(runs, func(r pending) bool { return engines.OnGPU(r.Recipe) }) {
-		return gpus{engines.Visible(), engines.Busy, engines.Kinds()}
+	if slices.ContainsFunc(runs, func(r pending) bool { return devices.OnGPU(r.Recipe) }) {
+		return gpus{devices.Visible(), devices.Busy, devices.Kinds()}
 	}
 	return gpus{}
 }
@@ -87,7 +87,7 @@ func (o Grid) slots(all launch.Settings, runs []pending, machine gpus) []launch.
 // coresOf is launch.Settings.Cores for a run in a slot, of a task that has so many. A run on GPUs mostly loads images, and so can
 // use any core that the others leave idle. The threads of a run that computes on the host would spin against theirs.
 func coresOf(r *recipe.Recipe, slot launch.Settings, ofTask int) int {
-	if len(slot.Cards) > 0 && engines.OnGPU(r) && !r.KeepsFeatures() {
+	if len(slot.Cards) > 0 && devices.OnGPU(r) && !r.KeepsFeatures() {
 		return ofTask
 	}
 	return slot.Cores
@@ -115,11 +115,11 @@ func (o Grid) freeGPUs(machine gpus, wanted, needed int) []int {
 		return free
 	}
 	if len(free) >= needed {
-		o.Say("Note: the sweep leaves out %s, which other processes use or which cannot be opened; see nvidia-smi.", engines.GPUsText(busy))
+		o.Say("Note: the sweep leaves out %s, which other processes use or which cannot be opened; see nvidia-smi.", devices.GPUsText(busy))
 		return free
 	}
 	shared := busy[:min(len(busy), needed-len(free))]
-	o.Say("Note: too few GPUs are free, so the sweep shares %s with other processes, and may run out of memory; see nvidia-smi.", engines.GPUsText(shared))
+	o.Say("Note: too few GPUs are free, so the sweep shares %s with other processes, and may run out of memory; see nvidia-smi.", devices.GPUsText(shared))
 	return append(free, shared...)
 }
 
@@ -147,7 +147,7 @@ func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (
 	demands := map[*report.Row]dryrun.Demand{}
 	var together []dryrun.Demand
 	for i, j := range jobs {
-		if engines.OnGPU(j.Recipe) {
+		if devices.OnGPU(j.Recipe) {
 			demands[rows[i]] = j.TimedLoading(ctx).Demand(j.Recipe, j.Recipe.Workers, j.Recipe.Workers)
 			together = append(together, demands[rows[i]].Later())
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/engines"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/report"
@@ -57,7 +57,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 		return result, err
 	}
 	slots := o.slots(machine, q.waiting, s.gpus)
-	if !slices.ContainsFunc(q.waiting, func(r pending) bool { return !engines.OnGPU(r.Recipe) }) {
+	if !slices.ContainsFunc(q.waiting, func(r pending) bool { return !devices.OnGPU(r.Recipe) }) {
 		s.widths = o.widen(q.waiting, s.gpus.modelsOf(slots))
 	}
 	if text := s.widths.sentence(rows); text != "" {

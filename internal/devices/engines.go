@@ -1,6 +1,6 @@
-// Package engines chooses what computes a network on this machine: the engine that a recipe or a user names, or the fastest
+// Package devices chooses what computes a network on this machine: the engine that a recipe or a user names, or the fastest
 // that works. Besides programs, only this package knows the engines by name.
-package engines
+package devices
 
 import (
 	"cmp"
