@@ -3,10 +3,10 @@ package worker
 import (
 	"context"
 
+	"github.com/metrixml/metrix/internal/eval/analysis"
 	phase "github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/training/analysis"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
 )

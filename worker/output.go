@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/run"
 )
 

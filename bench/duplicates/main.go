@@ -23,8 +23,8 @@ import (
 	"golang.org/x/image/draw"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
-	"github.com/metrixml/metrix/internal/split"
 )
 
 const copied = 100

@@ -17,8 +17,8 @@ import (
 	"syscall"
 
 	"github.com/metrixml/metrix/internal/engine/gpurank"
-	"github.com/metrixml/metrix/internal/training/ranking"
-	"github.com/metrixml/metrix/internal/training/ranking/rankingtest"
+	"github.com/metrixml/metrix/internal/eval/ranking"
+	"github.com/metrixml/metrix/internal/eval/ranking/rankingtest"
 	"github.com/metrixml/metrix/retrieval"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/engine/gpurank"
-	"github.com/metrixml/metrix/internal/training/ranking/rankingtest"
+	"github.com/metrixml/metrix/internal/eval/ranking/rankingtest"
 )
 
 // replaying is a device that computes each block once, and afterwards only copies its answer. It serves one search again and again, in

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/networks/trained"
-	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
 // fitFlag is of the commands that can embed without an index. With one, they follow its fit.

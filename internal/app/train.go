@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/local"
 	"github.com/metrixml/metrix/internal/message/event"
@@ -19,7 +20,6 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
-	"github.com/metrixml/metrix/internal/split"
 )
 
 // trainOptions are the flags of metrix train.

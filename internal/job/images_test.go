@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/eval/split"
 )
 
 // What can stand for a recipe is told apart: images of this folder, a file, and a recipe of the program.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/eval/split"
 )
 
 // forgetParent makes a run one of a release that did not record its parent.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/split"
 )
 
 func TestTheRecipeOfAResumedRunRepeatsItsValidation(t *testing.T) {

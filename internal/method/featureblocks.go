@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
 )
 
 // Features are computed and cached in blocks, since those of an image can depend in their last bits on the others of its block.

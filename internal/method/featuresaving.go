@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/training/featurecache"
+	"github.com/metrixml/metrix/internal/eval/featurecache"
 )
 
 // leastSaved is the number of images from which their features are worth saving in the output folder.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
 	"github.com/metrixml/metrix/step"

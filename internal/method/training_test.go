@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/recipe"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/internal/split"
 )
 
 func TestPodsDecodeNoThumbnailsThatTheCommandHas(t *testing.T) {

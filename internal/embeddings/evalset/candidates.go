@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/split"
-	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/eval/split"
 )
 
 // candidates are the queries of a dataset, of a search in an index or of stored embeddings, before those that the model was given are left out.

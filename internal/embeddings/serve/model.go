@@ -14,8 +14,8 @@ import (
 
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
-	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
 // model is an encoder that embeds the images of many requests in batches.

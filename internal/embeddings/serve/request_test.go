@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/storage/archive"
-	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
 func ask(takes []string, query, body string) (*question, error) {

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/machine/access"
-	"github.com/metrixml/metrix/internal/training/evaluate"
 )
 
 // Config says whom a server answers, and where.

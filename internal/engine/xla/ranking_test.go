@@ -16,10 +16,10 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/engine/multidevice"
+	"github.com/metrixml/metrix/internal/eval/ranking"
+	"github.com/metrixml/metrix/internal/eval/ranking/rankingtest"
 	"github.com/metrixml/metrix/internal/standin"
 	"github.com/metrixml/metrix/internal/testenv"
-	"github.com/metrixml/metrix/internal/training/ranking"
-	"github.com/metrixml/metrix/internal/training/ranking/rankingtest"
 	"github.com/metrixml/metrix/retrieval"
 )
 

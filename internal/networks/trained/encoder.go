@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/eval/featurecache"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/training/evaluate"
-	"github.com/metrixml/metrix/internal/training/featurecache"
 	"github.com/metrixml/metrix/model"
 )
 

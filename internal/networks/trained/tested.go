@@ -3,8 +3,8 @@ package trained
 import (
 	"context"
 
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/split"
 )
 
 // BeforeRefit returns the model that the run of a checkpoint has tested, with the precision of n, and the record of what

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/retrieval"
 )
 

@@ -1,8 +1,8 @@
 package headsearch
 
 import (
-	"github.com/metrixml/metrix/internal/split"
-	"github.com/metrixml/metrix/internal/training/evaluate"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/recipe"
 )
 

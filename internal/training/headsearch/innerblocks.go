@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/split"
 	"github.com/metrixml/metrix/model"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/engine/gpurank"
+	"github.com/metrixml/metrix/internal/eval/ranking/rankingtest"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/testenv"
-	"github.com/metrixml/metrix/internal/training/ranking/rankingtest"
 	"github.com/metrixml/metrix/retrieval"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/split/splitfile"
+	"github.com/metrixml/metrix/internal/results/splitfile"
 	"github.com/metrixml/metrix/recipe"
 )
 

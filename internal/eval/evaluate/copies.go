@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/split"
+	"github.com/metrixml/metrix/internal/eval/split"
 )
 
 // joinIdentical gives identical files one ID, so that none finds another. With cameras, a copy counts as taken by the camera of the first

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/split/splitfile"
+	"github.com/metrixml/metrix/internal/results/splitfile"
 	"github.com/metrixml/metrix/recipe"
 )
 

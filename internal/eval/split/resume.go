@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/earlier"
 	"github.com/metrixml/metrix/internal/numeric/unionfind"
-	"github.com/metrixml/metrix/internal/split/splitfile"
+	"github.com/metrixml/metrix/internal/results/splitfile"
 	"github.com/metrixml/metrix/recipe"
 )
 
