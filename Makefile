@@ -10,7 +10,7 @@ PKG      ?= ./...
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
 build demo compile onnx-check export-check workflow-check release: export GOGC = 400
 
-CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/ranking bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/released/testdata internal/app/testdata/model_card.py internal/app/testdata/consumers.py internal/app/testdata/export_guide.py internal/networks/huggingface/code metrix/testdata step/testdata scripts/pgvector_check.py
+CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/ranking bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/released/testdata internal/app/testdata/model_card.py internal/app/testdata/consumers.py internal/app/testdata/export_guide.py internal/models/huggingface/code metrix/testdata step/testdata scripts/pgvector_check.py
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test compile check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check export-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
@@ -136,7 +136,7 @@ onnx-check: bin/libmetrix_onednn.so ## run exported networks with onnxruntime, a
 	@bin/onnx/bin/python -c 'import onnxruntime, onnx, PIL' 2>/dev/null || \
 		{ python3 -m venv bin/onnx && bin/onnx/bin/pip install -q --no-compile onnxruntime onnx numpy 'pillow<13'; }
 	PYTHONDONTWRITEBYTECODE= METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) METRIX_ONNXRUNTIME_PYTHON=$(CURDIR)/bin/onnx/bin/python \
-		GO="$(GO)" scripts/gotest.sh -count=1 -run 'TestONNXRuntime|TestEveryModelInEveryConsumer' ./weights ./internal/app
+		GO="$(GO)" scripts/gotest.sh -count=1 -run 'TestONNXRuntime|TestEveryModelInEveryConsumer' ./internal/models/weights ./internal/app
 
 export-check: bin/libmetrix_onednn.so bin/pytorch/installed ## run the code of the export guide and of model cards, with the oldest timm that they name; needs micromamba
 	PYTHONDONTWRITEBYTECODE= METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) METRIX_TIMM_PYTHON=$(CURDIR)/bin/pytorch/bin/python \

@@ -19,7 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/retrieval"
 )
 

@@ -13,13 +13,13 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
-	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/models/hub"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
-	"github.com/metrixml/metrix/weights"
 )
 
 // trainerConfig is what Run gives to a trainer.

@@ -4,7 +4,7 @@
     python3 bench/peers/onnx_check.py MODEL.onnx VALUES.safetensors [MODEL VALUES]...
 
 VALUES holds "images" (N x 3 x S x S) and "embeddings" (N x D). Prints one JSON object per model with the
-largest difference, for all rows at once and row by row. Run by `go test ./weights/ -run
+largest difference, for all rows at once and row by row. Run by `go test ./internal/models/weights/ -run
 TestONNXRuntime` with METRIX_ONNXRUNTIME_PYTHON set to a Python that has onnxruntime and numpy; the
 package onnx, if there, checks the file against the standard too.
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Write small files in all formats of torch.save, for the tests of package weights.
 
-    python3 bench/peers/pth_fixtures.py weights/testdata
+    python3 bench/peers/pth_fixtures.py internal/models/weights/testdata
 
 expected.json holds every tensor's shape and values.
 

@@ -2,8 +2,8 @@
 """Records what small vision transformers of timm and of Hugging Face's transformers compute with given weights.
 
     python3 -m venv ~/vit && ~/vit/bin/pip install torch timm transformers
-    ~/vit/bin/python bench/peers/vit_golden.py files > weights/testdata/transformers.json
-    ~/vit/bin/python bench/peers/vit_golden.py families > weights/testdata/families.json
+    ~/vit/bin/python bench/peers/vit_golden.py files > internal/models/weights/testdata/transformers.json
+    ~/vit/bin/python bench/peers/vit_golden.py families > internal/models/weights/testdata/families.json
     ~/vit/bin/python bench/peers/vit_golden.py steps > internal/engine/enginetest/testdata/vit4.json
 
 The first file holds the names and shapes of the tensors that each package writes, or the authors of DINOv2 do, and

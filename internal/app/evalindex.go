@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )

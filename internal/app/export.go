@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/networks/huggingface"
-	"github.com/metrixml/metrix/internal/networks/trained"
-	"github.com/metrixml/metrix/weights"
+	"github.com/metrixml/metrix/internal/models/huggingface"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/models/weights"
 )
 
 // exportOptions are the flags of metrix export.

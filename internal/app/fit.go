@@ -9,7 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/trained"
 )
 
 // fitFlag is of the commands that can embed without an index. With one, they follow its fit.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/eval/featurecache"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 

@@ -14,11 +14,11 @@ import (
 
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/testenv"
-	"github.com/metrixml/metrix/weights"
 )
 
 // train, sweep, standalone workers, which are what a Kubernetes Job runs, and a Go program all test, refit and deliver alike.

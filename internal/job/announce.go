@@ -10,8 +10,8 @@ import (
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
-	"github.com/metrixml/metrix/internal/networks/hub"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/hub"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )

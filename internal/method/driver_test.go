@@ -20,7 +20,8 @@ import (
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/method"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -29,7 +30,6 @@ import (
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/step"
-	"github.com/metrixml/metrix/weights"
 )
 
 // This file drives a method as package worker does, with ranks in one process.

@@ -6,10 +6,10 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/weights"
 )
 
 // innerOption is the network with inner blocks in a run with model.inner_blocks auto. It gives the features, of which those of the run's

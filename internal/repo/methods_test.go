@@ -48,7 +48,7 @@ func TestOneFunctionOfWorkerSelectsTheMethod(t *testing.T) {
 }
 
 func TestAModelIsOpenedInOnePlace(t *testing.T) {
-	assert.Equal(t, []string{"find", "findRun"}, callers(t, "internal/networks/trained", "Find", "FindCheckpoint"))
+	assert.Equal(t, []string{"find", "findRun"}, callers(t, "internal/models/trained", "Find", "FindCheckpoint"))
 	assert.Empty(t, callers(t, "internal/method/finetune", "Describe", "FindParent"), "openParent opens the earlier run")
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/models/hub"
 )
 
 // cachedNet makes a cache with one model, and keeps package hub from asking a server.

@@ -32,7 +32,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/progress/counters"
-	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/worker"

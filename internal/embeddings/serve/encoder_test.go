@@ -7,7 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/trained"
 )
 
 func TestTheFitIsPartOfAModelsID(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/message/usererror"
-	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/method"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/training/headsearch"

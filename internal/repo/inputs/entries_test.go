@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/semi"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/metrix"
@@ -24,7 +25,6 @@ import (
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
 	"github.com/metrixml/metrix/step"
-	"github.com/metrixml/metrix/weights"
 	"github.com/metrixml/metrix/worker"
 )
 

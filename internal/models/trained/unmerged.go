@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/models/pretrained"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
-	"github.com/metrixml/metrix/weights"
 )
 
 // An export has LoRA's adapters merged into the weights, so that other programs need no code for them. That sum rounds, so the export

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/models/pretrained"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/weights"
 )
 
 // StateDict is the model of an exported safetensors file. m is what Exported has returned. The embedding layer includes the identity of a

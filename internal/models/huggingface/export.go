@@ -17,11 +17,11 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/message/usererror"
-	"github.com/metrixml/metrix/internal/networks/pretrained"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/pretrained"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/weights"
 )
 
 // Format is the value of metrix export --format.

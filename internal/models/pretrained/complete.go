@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/facts"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/weights"
 )
 
 // Recipe is that of the pretrained model, whose pooled features are the embedding.

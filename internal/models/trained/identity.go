@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/models/pretrained"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/weights"
 )
 
 // Identity returns the hashes by which an index knows the model that made it: of its architecture and weights, and of its preprocessing.

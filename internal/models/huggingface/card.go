@@ -13,9 +13,9 @@ import (
 	"text/template"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/networks/hub"
-	"github.com/metrixml/metrix/internal/networks/pretrained"
-	"github.com/metrixml/metrix/internal/networks/trained"
+	"github.com/metrixml/metrix/internal/models/hub"
+	"github.com/metrixml/metrix/internal/models/pretrained"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"

@@ -17,7 +17,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )

@@ -12,11 +12,11 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/networks/pretrained"
+	"github.com/metrixml/metrix/internal/models/pretrained"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
-	"github.com/metrixml/metrix/weights"
 )
 
 // The keys of checkpoint.Manifest.Extra that say what a model has seen and how sure it must be.

@@ -15,9 +15,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/weights"
 )
 
 // weightFiles are the names that weights have, the best first. Recipes hold the hash of the one that is taken, so new names go last.

@@ -7,14 +7,14 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/networks/hub"
+	"github.com/metrixml/metrix/internal/models/hub"
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/weights"
 )
 
 // ErrPretrained says that the weights that a recipe names cannot be taken, by no worker.

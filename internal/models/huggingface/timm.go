@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
-	"github.com/metrixml/metrix/weights"
 )
 
 // timmModel is a network as timm.create_model builds it, with the embedding head as its classifier.
