@@ -10,7 +10,7 @@ PKG      ?= ./...
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
 build demo compile onnx-check export-check workflow-check release: export GOGC = 400
 
-CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/ranking bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/released/testdata internal/app/testdata/model_card.py internal/app/testdata/consumers.py internal/app/testdata/export_guide.py internal/models/huggingface/code metrix/testdata step/testdata scripts/pgvector_check.py
+CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/ranking bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/released/testdata internal/app/testdata/model_card.py internal/app/testdata/consumers.py internal/app/testdata/export_guide.py internal/models/huggingface/code metrix/testdata internal/train/step/testdata scripts/pgvector_check.py
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test compile check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check export-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
@@ -51,7 +51,7 @@ demo: setup bin/libmetrix_onednn.so ## train on a cluster of local processes whi
 # The packages that take longest begin.
 quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a change affects; Go's test cache answers for the others
 	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GOGC=400 HIDE=skipped GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
-		-short $(if $(filter ./...,$(PKG)),./worker ./step ./internal/app ./coordinator ./allreduce) $(PKG)
+		-short $(if $(filter ./...,$(PKG)),./worker ./internal/train/step ./internal/app ./coordinator ./allreduce) $(PKG)
 
 test: setup bin/libmetrix_onednn.so ## run the short tests; METRIX_TEST_ALL=yes adds the long ones, the race detector and an emulated GPU, as in CI
 	@GO="$(GO)" scripts/test.sh $(PKG)
@@ -101,7 +101,7 @@ chaos: export METRIX_ONEDNN_SHIM = $(realpath bin/libmetrix_onednn.so)
 chaos: bin/libmetrix_onednn.so ## read random datasets, train random recipes, and runs that suffer FAULTS random faults (default 300), with new seeds; faults must not change a result
 	@echo "chaos: to repeat these seeds, set METRIX_CHAOS_FIRST_SEED=$$METRIX_CHAOS_FIRST_SEED"
 	@scripts/gpu-toolchain.sh .gpu/xla scripts/xla-plugin.txt >/dev/null || echo "chaos: without XLA's plugin, the random recipes are skipped"
-	@METRIX_CHAOS_SEEDS=$$(($(or $(SEEDS),3000) / 5)) $(GO) test -count=1 -timeout 0 -run TestRandomRecipes ./step
+	@METRIX_CHAOS_SEEDS=$$(($(or $(SEEDS),3000) / 5)) $(GO) test -count=1 -timeout 0 -run TestRandomRecipes ./internal/train/step
 	@METRIX_LAW_ROUNDS=86 $(GO) test -count=1 -timeout 0 -run TestTheLawsOfBatchGPUs ./recipe # three numbers of GPUs a round, so all 256
 	@METRIX_CHAOS_SEEDS=$$(($(or $(SEEDS),3000) / 3)) $(GO) test -count=1 -timeout 0 -run 'RandomDatasetsKeep|TableOfAnyDataset' ./dataset/internal/corpus
 	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -run 'Simulated|TestALongLog' ./internal/storage/parts ./internal/embeddings/indexer ./internal/results/rundir

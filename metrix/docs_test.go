@@ -16,7 +16,7 @@ func TestMethodPageNamesWhatExists(t *testing.T) {
 	page, err := os.ReadFile("README.md")
 	require.NoError(t, err)
 	var sources strings.Builder
-	for _, dir := range []string{".", "../retrieval", "../recipe", "../step", "../worker", "../internal/method"} {
+	for _, dir := range []string{".", "../retrieval", "../recipe", "../internal/train/step", "../worker", "../internal/train/method"} {
 		entries, err := os.ReadDir(dir)
 		require.NoError(t, err)
 		for _, e := range entries {

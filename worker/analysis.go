@@ -5,8 +5,8 @@ import (
 
 	"github.com/metrixml/metrix/internal/eval/analysis"
 	phase "github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/train/method"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
 )

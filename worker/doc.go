@@ -23,7 +23,7 @@
 // A trainer has parts that can be read by themselves:
 //
 //	state      what all workers hold alike: weights, step, scores, step log; how they compare and hand it over, save and load it
-//	method     what leads to the next state, and how the best one is tested (internal/method)
+//	method     what leads to the next state, and how the best one is tested (internal/train/method)
 //	timetable  after which steps an evaluation or a checkpoint is due, and when the run is over
 //	output     writes in the background what internal/results/outbox makes due
 //	shown      what people see while the run goes on

@@ -8,10 +8,10 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	phase "github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/train/method"
 	"github.com/metrixml/metrix/retrieval"
 )
 

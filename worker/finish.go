@@ -11,9 +11,9 @@ import (
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/eval/split"
 	phase "github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/train/method"
 )
 
 // finish ends a run that has done its last step. Rank 0 writes the result and tells the coordinator;

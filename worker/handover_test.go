@@ -15,8 +15,8 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/testenv"
+	"github.com/metrixml/metrix/internal/train/step"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // mortal is a transport whose rank dies when it has received so many frames.

@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
-	"github.com/metrixml/metrix/internal/method"
+	"github.com/metrixml/metrix/internal/train/method"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
-	"github.com/metrixml/metrix/step"
+	"github.com/metrixml/metrix/internal/train/step"
 )
 
 // logEvery is the least time between two steps that a worker logs.

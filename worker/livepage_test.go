@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/train/method"
 )
 
 // Whoever watches a run sees each step once, also if its state was lost and it was done again; and so does TensorBoard.

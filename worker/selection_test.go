@@ -6,9 +6,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
-	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/train/method"
 	"github.com/metrixml/metrix/run"
 )
 

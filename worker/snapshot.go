@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
-	"github.com/metrixml/metrix/step"
+	"github.com/metrixml/metrix/internal/train/step"
 )
 
 // snapshot is a network to be saved.

@@ -8,15 +8,15 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/train/method"
+	"github.com/metrixml/metrix/internal/train/step"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // state is what all workers of a run hold alike, and what one gives to others when they meet.

@@ -17,9 +17,9 @@ import (
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/train/step"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // trainerConfig is what Run gives to a trainer.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	phase "github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/step"
+	"github.com/metrixml/metrix/internal/train/step"
 )
 
 func TestAGenerationsPhasesLeaveOutEarlierOnes(t *testing.T) {

@@ -2,7 +2,7 @@ package worker
 
 import (
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/method"
+	"github.com/metrixml/metrix/internal/train/method"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"github.com/metrixml/metrix/step"
+	"github.com/metrixml/metrix/internal/train/step"
 )
 
 // All workers describe a step in one trace, with its phases and for whom the ring waited. Another run of the same name and recipe

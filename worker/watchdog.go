@@ -10,7 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/fabric"
+	"github.com/metrixml/metrix/internal/train/fabric"
 	"github.com/metrixml/metrix/run"
 )
 

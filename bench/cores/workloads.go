@@ -12,12 +12,12 @@ import (
 	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/numeric/random"
-	"github.com/metrixml/metrix/internal/training/headsearch"
+	"github.com/metrixml/metrix/internal/train/headsearch"
+	"github.com/metrixml/metrix/internal/train/method"
+	"github.com/metrixml/metrix/internal/train/step"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // workload prepares some work for a number of cores. Its memory is kept until the program ends.

@@ -13,10 +13,10 @@ trap 'rm -rf "$work"' EXIT
 
 short='return !slices.Equal(got, want)' long='trial.Right\[i\] != n'
 for check in "$short" "$long"; do
-    grep -q "$check" internal/fabric/connect.go || { echo "bench: a check has moved from internal/fabric/connect.go" >&2; exit 1; }
+    grep -q "$check" internal/train/fabric/connect.go || { echo "bench: a check has moved from internal/train/fabric/connect.go" >&2; exit 1; }
 done
-sed "s/$short/return len(got) != len(want)/; s/$long/len(trial.Right) <= i/" internal/fabric/connect.go >"$work/connect.go"
-printf '{"Replace": {"%s": "%s"}}' "$PWD/internal/fabric/connect.go" "$work/connect.go" >"$work/overlay.json"
+sed "s/$short/return len(got) != len(want)/; s/$long/len(trial.Right) <= i/" internal/train/fabric/connect.go >"$work/connect.go"
+printf '{"Replace": {"%s": "%s"}}' "$PWD/internal/train/fabric/connect.go" "$work/connect.go" >"$work/overlay.json"
 go build -overlay "$work/overlay.json" -ldflags=-s -o "$work/" ./cmd/metrix
 
 library=

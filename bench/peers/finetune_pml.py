@@ -28,7 +28,7 @@ from torchvision.transforms import v2
 
 BATCH, EPOCHS, DIMENSIONS, HEAD_RATE = 64, 10, 512, 1e-3
 TIMED_EVALUATIONS, MOST_STEPS = 5, 10**6
-SHRINKAGE, WHITENING_IMAGES, WHITENING_CLASSES = 0.5, 4096, 1024  # as in internal/training/headsearch
+SHRINKAGE, WHITENING_IMAGES, WHITENING_CLASSES = 0.5, 4096, 1024  # as in internal/train/headsearch
 NORMALISE = v2.Normalize([0.485, 0.456, 0.406], [0.229, 0.224, 0.225])
 LOSSES = {"supcon": losses.SupConLoss, "multi_similarity": losses.MultiSimilarityLoss}
 

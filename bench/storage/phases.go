@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
-	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/internal/train/loader"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"

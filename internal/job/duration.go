@@ -14,8 +14,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job/dryrun"
-	"github.com/metrixml/metrix/internal/training/loader"
-	"github.com/metrixml/metrix/internal/training/pace"
+	"github.com/metrixml/metrix/internal/train/loader"
+	"github.com/metrixml/metrix/internal/train/pace"
 	"github.com/metrixml/metrix/model"
 )
 

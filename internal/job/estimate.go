@@ -6,7 +6,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
-	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/internal/train/loader"
 	"github.com/metrixml/metrix/recipe"
 )
 

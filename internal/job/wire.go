@@ -6,8 +6,8 @@ import (
 
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/method"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/train/method"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )

@@ -61,7 +61,7 @@ func TestCommandsLeaveTheWorkToOthers(t *testing.T) {
 		}
 	}
 	for _, imported := range packages(t)["internal/app"].imports {
-		assert.False(t, below(imported, "step", "allreduce", "internal/engine") && imported != "internal/engine/cuda/probe", "internal/app imports %s", imported)
+		assert.False(t, below(imported, "internal/train/step", "allreduce", "internal/engine") && imported != "internal/engine/cuda/probe", "internal/app imports %s", imported)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 func TestMethodsKnowNothingOfWorkersOrCoordinators(t *testing.T) {
-	for _, name := range []string{"internal/method", "internal/method/finetune", "internal/method/probe"} {
+	for _, name := range []string{"internal/train/method", "internal/train/method/finetune", "internal/train/method/probe"} {
 		deps := packages(t)[name].deps
 		assert.NotEmpty(t, deps)
 		for _, dep := range deps {
@@ -49,13 +49,13 @@ func TestOneFunctionOfWorkerSelectsTheMethod(t *testing.T) {
 
 func TestAModelIsOpenedInOnePlace(t *testing.T) {
 	assert.Equal(t, []string{"find", "findRun"}, callers(t, "internal/models/trained", "Find", "FindCheckpoint"))
-	assert.Empty(t, callers(t, "internal/method/finetune", "Describe", "FindParent"), "openParent opens the earlier run")
+	assert.Empty(t, callers(t, "internal/train/method/finetune", "Describe", "FindParent"), "openParent opens the earlier run")
 }
 
 func TestTrainingKnowsScoresButNotTheOutputFolder(t *testing.T) {
 	all := packages(t)
 	for name, p := range all {
-		if below(name, "internal/method", "internal/training") {
+		if below(name, "internal/train", "internal/eval") && name != "internal/eval/split" {
 			assert.NotContains(t, p.imports, "internal/results/rundir", name)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"regexp"
 
 	"github.com/metrixml/metrix/internal/devices"
-	"github.com/metrixml/metrix/internal/fabric"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/train/fabric"
 )
 
 // nccl trains with --transport nccl on two workers. With four GPUs, each takes two, so that it has XLA's communicator beside its own.

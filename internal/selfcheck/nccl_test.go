@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/fabric"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/train/fabric"
 )
 
 func FuzzLogged(f *testing.F) {

@@ -19,12 +19,12 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/standin"
+	"github.com/metrixml/metrix/internal/train/step"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/recipe"
 	vocabulary "github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
-	"github.com/metrixml/metrix/step"
 )
 
 const sopClasses = 11318

@@ -19,8 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/xlaflags"
 	"github.com/metrixml/metrix/internal/standin"
+	"github.com/metrixml/metrix/internal/train/step"
 	vocabulary "github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // advisedFineTuning is the recipe finetune with the batch that a run advises for eight GPUs, without its pretrained weights.

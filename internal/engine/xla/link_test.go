@@ -11,9 +11,9 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/enginetest"
 	"github.com/metrixml/metrix/internal/engine/gpulink"
-	"github.com/metrixml/metrix/internal/fabric"
 	"github.com/metrixml/metrix/internal/standin"
 	"github.com/metrixml/metrix/internal/testenv"
+	"github.com/metrixml/metrix/internal/train/fabric"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 )

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/internal/train/step"
 	vocabulary "github.com/metrixml/metrix/run"
-	"github.com/metrixml/metrix/step"
 )
 
 // proxyAnchorOnNodes is the paper's Proxy Anchor with the batch of 32 GPUs, and with images that take little memory.

@@ -97,7 +97,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	return nil
 }
 
-// finishesShards reports whether a step finishes each shard before the next, and so repeats no forward pass (step/earlyshards.go).
+// finishesShards reports whether a step finishes each shard before the next, and so repeats no forward pass (internal/train/step/earlyshards.go).
 func finishesShards(r *recipe.Recipe) bool {
 	plain := r.Mix.Level == metrix.LevelNone || r.Mix.Level == metrix.LevelEmbed
 	return plain && r.MixupSetup(0).IndependentShards()

@@ -6,7 +6,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/training/pace"
+	"github.com/metrixml/metrix/internal/train/pace"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/training/pace"
+	"github.com/metrixml/metrix/internal/train/pace"
 )
 
 func durationOnSOP(t *testing.T, s Speed, refit int, set ...string) (*Duration, *Plan) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/training/loader"
+	"github.com/metrixml/metrix/internal/train/loader"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
-	"github.com/metrixml/metrix/internal/training/headsearch"
+	"github.com/metrixml/metrix/internal/train/headsearch"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 )

@@ -18,13 +18,13 @@ import (
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/semi"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/train/step"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
-	"github.com/metrixml/metrix/step"
 	"github.com/metrixml/metrix/worker"
 )
 

@@ -1,0 +1,107 @@
+package headsearch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/train/loader"
+	"github.com/metrixml/metrix/internal/train/step"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
+)
+
+// Trainer trains the candidates of a search as its recipe says.
+type Trainer struct {
+	Search *Search
+	Recipe *recipe.Recipe
+	Run    run.ID
+	// Configure describes the steps of a recipe, on one thread.
+	Configure func(*recipe.Recipe, *dataset.Split, *sampler.Sampler) (step.Config, error)
+}
+
+// Attach makes the search use the trainer, with Metrix too if the loss can mix.
+func (t *Trainer) Attach() {
+	s := t.Search
+	s.Train, s.Mixing = t.train, []bool{t.Recipe.Mix.Level != "none"}
+	if _, err := t.recipe(true, nil); err == nil && !s.Mixing[0] {
+		s.Mixing = append(s.Mixing, true)
+	}
+}
+
+// recipe is that of one candidate: its batch is a single shard, with no more classes than there are.
+func (t *Trainer) recipe(mixed bool, train *dataset.Split) (*recipe.Recipe, error) {
+	r := t.Recipe
+	set := []string{"model.search=none", "model.inner_blocks=no", "workers=1", "batch.shards=1", "batch.micro=0", "batch.gradient_cache=off", fmt.Sprint("model.dim=", t.Search.Dim)}
+	if mixed && r.Mix.Level == "none" {
+		set = append(set, "mix.level=embed")
+	}
+	if train != nil {
+		set = append(set, fmt.Sprint("train.steps=", t.Search.Stops[len(t.Search.Stops)-1]), fmt.Sprint("batch.classes=", min(r.Batch.Classes, len(train.Classes))))
+		if len(train.Classes) < r.Batch.Classes {
+			set = append(set, "batch.super_classes=0")
+		}
+	}
+	return recipe.Parse(r.Name, r.Canonical(), set)
+}
+
+// train implements Search.Train with the steps of any run, on a ring of its own.
+func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bool, steps int64, stop func([]float32) error) (err error) {
+	split := t.Search.Plan.Pool.Select(images)
+	r, err := t.recipe(mixed, split)
+	if err != nil {
+		return err
+	}
+	batches, err := r.NewSampler(split)
+	if err != nil {
+		return err
+	}
+	c, err := t.Configure(r, split, batches)
+	if err != nil {
+		return err
+	}
+	alone := allreduce.DefaultConfig()
+	alone.Run, alone.Generation, alone.World = t.Run, 1, 1
+	ring, err := allreduce.New(alone, nil)
+	if err != nil {
+		return err
+	}
+	trainer, err := step.New(c)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, trainer.Close()) }()
+	l := loader.Start(ctx, &loader.Source{Sampler: batches, Features: x, Width: t.Search.Dim}, 0, c.Rows, c.Rows, 0, run.Step(steps))
+	defer l.Close()
+	place := step.NewPlace(ring, 0, []run.Shards{{Count: 1}}, c.Rows)
+	err = trainer.Initialize()
+	for done := int64(1); done <= steps && err == nil; done++ {
+		if err := batches.Check(run.Step(done - 1)); err != nil {
+			return err
+		}
+		if err = trainOnce(ctx, trainer, place, l); err == nil && slices.Contains(t.Search.Stops, done) {
+			err = trainer.Averaged(run.Step(done), func() error {
+				now, err := trainer.State()
+				if err != nil {
+					return err
+				}
+				return stop(now.Params)
+			})
+		}
+	}
+	return err
+}
+
+func trainOnce(ctx context.Context, trainer *step.Trainer, place *step.Place, l *loader.Loader) error {
+	b, recycle, err := l.Next(ctx)
+	if err != nil {
+		return err
+	}
+	defer recycle()
+	_, err = trainer.Step(ctx, place, b)
+	return err
+}

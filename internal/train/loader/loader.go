@@ -1,0 +1,349 @@
+// Package loader prepares the images of training batches ahead of the step.
+package loader
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/numeric/classorder"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/train/step"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
+)
+
+// CacheBytes is the budget of decoded training images that a worker keeps in memory: all of a small set. Large sets are packed, and
+// then kept by the system as far as it has room.
+const CacheBytes = 256 << 20
+
+// prefetch is the number of batches that wait decoded ahead of the step, beside the one in use.
+const prefetch = 2
+
+// PrefetchBytes is the memory of the host that batches may take although the gradient cache is on.
+const PrefetchBytes = 8 << 30
+
+// announced is the number of batches ahead whose images are announced to the data set, which may be far away.
+const announced = 8
+
+// Source turns places in the plan of batches into pixels. It is shared by the loaders of all generations.
+type Source struct {
+	Seed      uint64
+	Sampler   *sampler.Sampler
+	Split     *dataset.Split
+	Images    *dataset.Cache // of Split
+	Logger    *slog.Logger
+	Loaded    *atomic.Int64 // counts the images that have been loaded
+	Transform *dataset.Transform
+	Threads   int
+	// ByShard loads the images of one shard at a time, when the step asks for them: for the gradient cache,
+	// which is there to save memory.
+	ByShard bool
+	// Accelerated says that the network runs on accelerators, which would wait for images that are loaded within a step. It turns
+	// ByShard off, as far as the batches that wait take at most PrefetchBytes.
+	Accelerated bool
+	// Features, if not nil, are the rows that enter the network in place of the images of Split: Width values of each.
+	Features []float32
+	Width    int
+	// Pack, if not nil, returns the pack that the warning of waiting accelerators advises.
+	Pack func() ExactPack
+
+	slow  sync.Once // the log has said that accelerators wait for images
+	named sync.Map  // broken images that the log has named
+}
+
+// newBuffer makes memory for images: for bytes where the transform leaves mirroring and normalising to the network's
+// side, a quarter of what floats take.
+func (s *Source) newBuffer(rows int) engine.Input {
+	size := s.rowSize()
+	if !s.takesBytes() {
+		return engine.Input{Floats: make([]float32, rows*size)}
+	}
+	return engine.Input{Pixels: make([]byte, rows*size), Mirrored: make([]bool, rows), Mean: s.Transform.Mean, Deviation: s.Transform.Std}
+}
+
+func (s *Source) takesBytes() bool { return s.Features == nil && s.Transform.TakesBytes() }
+
+// byShard reports whether a worker with so many rows loads one shard at a time.
+func (s *Source) byShard(rows int) bool {
+	bytes := int64(prefetch+1) * int64(rows) * int64(s.rowSize())
+	if !s.takesBytes() {
+		bytes *= 4
+	}
+	return s.ByShard && (!s.Accelerated || bytes > PrefetchBytes)
+}
+
+// rowSize is the number of values of an image.
+func (s *Source) rowSize() int {
+	if s.Features != nil {
+		return s.Width
+	}
+	return 3 * s.Transform.Bounds().X * s.Transform.Size
+}
+
+// fill decodes and augments items, one row each. An image's augmentation is a function of (seed, epoch,
+// image, use): who loads it, and when, changes nothing.
+func (s *Source) fill(ctx context.Context, dst engine.Input, items []sampler.Item) error {
+	size := s.rowSize()
+	if s.Features != nil {
+		for i, it := range items {
+			copy(dst.Floats[i*size:][:size], s.Features[it.Image*size:])
+		}
+		return ctx.Err()
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(s.Threads)
+	order := classorder.Of(labelsOf(items)) // A class's images can share a request to a bucket, which stays in memory until all are read.
+	for position := range items {
+		i := order.Row(position)
+		it := items[i]
+		g.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			defer s.Loaded.Add(1)
+			return dataset.Persistently(ctx, func() (err error) {
+				r := random.Of(s.Seed, random.Augment, uint64(it.Epoch), uint64(it.Image), uint64(it.Use))
+				if dst.Floats != nil {
+					return s.Images.Train(dst.Floats[i*size:][:size], it.Image, s.Transform, r)
+				}
+				dst.Mirrored[i], err = s.Images.TrainBytes(dst.Pixels[i*size:][:size], it.Image, s.Transform, r)
+				return err
+			})
+		})
+	}
+	return g.Wait()
+}
+
+// announce tells the split that some items will be loaded, until release is called.
+func (s *Source) announce(items []sampler.Item) (release func()) {
+	if s.Features != nil {
+		return func() {}
+	}
+	images := make([]int, len(items))
+	for i, it := range items {
+		images[i] = it.Image
+	}
+	return s.Images.Prefetch(images)
+}
+
+// load writes the images of any items to dst as floats.
+func (s *Source) load(ctx context.Context, dst []float32, items []sampler.Item) error {
+	defer s.announce(items)()
+	return s.fill(ctx, engine.Input{Floats: dst}, items)
+}
+
+// loadInput returns the images of any items in new memory.
+func (s *Source) loadInput(ctx context.Context, items []sampler.Item) (engine.Input, error) {
+	x := s.newBuffer(len(items))
+	defer s.announce(items)()
+	return x, s.fill(ctx, x, items)
+}
+
+// batch is one that has been prepared, and what the step calls of it. Its images lie in memory of the loader, which another batch
+// gets once the step is done.
+type batch struct {
+	step.Batch
+	src    *Source
+	ctx    context.Context
+	own    []sampler.Item
+	buffer engine.Input
+	first  int // own row with which buffer begins; -1 if it has none
+
+	reached int // reached is the end of the own rows that have been loaded once.
+}
+
+// fill loads own rows [lo, hi).
+func (b *batch) fill(lo, hi int) error {
+	b.first = -1
+	if lo < b.reached { // The gradient cache loads a shard again for its backward pass.
+		defer b.src.announce(b.own[lo:hi])()
+	}
+	b.reached = max(b.reached, hi)
+	if err := b.src.fill(b.ctx, b.buffer, b.own[lo:hi]); err != nil {
+		return fmt.Errorf("loading batch %d: %w", b.Step, err)
+	}
+	b.first = lo
+	return nil
+}
+
+// images are own rows [lo, hi): all are there, or one shard at a time, which takes the place of the one before.
+func (b *batch) images(lo, hi int) (engine.Input, error) {
+	if !b.Loaded && lo != b.first {
+		if err := b.fill(lo, hi); err != nil {
+			return engine.Input{}, err
+		}
+	}
+	return b.buffer.Slice(lo-b.first, hi-b.first, b.src.rowSize()), nil
+}
+
+// replaced counts the own images for which others have been loaded, as they are broken, and names each of these once.
+func (b *batch) replaced() (n int) {
+	if b.src.Features != nil {
+		return 0 // it is known to whoever computed them
+	}
+	for _, it := range b.own {
+		why := b.src.Split.Replaced(it.Image)
+		if why == nil {
+			continue
+		}
+		n++
+		if _, known := b.src.named.LoadOrStore(it.Image, true); !known {
+			b.src.Logger.Warn("a training image is broken; another image of its class is used instead", "error", why)
+		}
+	}
+	return n
+}
+
+// Loader prepares the batches of one generation ahead of the step, in order.
+type Loader struct {
+	src     *Source
+	lo, hi  int // own rows of the global batch
+	byShard bool
+	pace    pace
+	taken   time.Time // the last batch
+	next    *batch    // has been taken from batches for the step before, to look ahead
+	batches chan *batch
+	free    chan engine.Input
+	done    chan struct{}
+	err     error
+	cancel  context.CancelFunc
+
+	releases []func() // releases end the announcements of batches, the oldest first. They belong to work until it is done.
+}
+
+// Start begins to load rows [lo, hi) of the batches first, first+1, … end-1. Close must be called.
+func Start(ctx context.Context, src *Source, lo, hi, shardRows int, first, end run.Step) *Loader {
+	ctx, cancel := context.WithCancel(ctx)
+	l := &Loader{
+		src: src, lo: lo, hi: hi, byShard: src.byShard(hi - lo),
+		batches: make(chan *batch, prefetch),
+		free:    make(chan engine.Input, prefetch+1),
+		done:    make(chan struct{}),
+		cancel:  cancel,
+	}
+	if l.byShard {
+		l.free <- src.newBuffer(shardRows)
+	} else {
+		for range prefetch + 1 {
+			l.free <- src.newBuffer(hi - lo)
+		}
+	}
+	go l.work(ctx, first, end)
+	return l
+}
+
+func (l *Loader) work(ctx context.Context, first, end run.Step) {
+	defer close(l.done)
+	defer close(l.batches)
+	next := first // to be announced
+	var coming [][]sampler.Item
+	for at := first; at < end; at++ {
+		for ; next < min(at+announced, end); next++ {
+			items := l.src.Sampler.Batch(next)
+			coming = append(coming, items)
+			l.releases = append(l.releases, l.src.announce(items[l.lo:l.hi]))
+		}
+		var r engine.Input
+		select {
+		case r = <-l.free:
+		case <-ctx.Done():
+			return
+		}
+		if at > first { // The batch before is loaded: by this loop, or by the step that has returned the only buffer.
+			l.releases[0]()
+			l.releases = l.releases[1:]
+		}
+		b := l.plan(ctx, at, coming[0], r)
+		coming = coming[1:]
+		if !l.byShard {
+			if l.err = b.fill(0, l.hi-l.lo); l.err != nil {
+				return
+			}
+		}
+		select {
+		case l.batches <- b:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// plan makes a batch whose images are still to be loaded.
+func (l *Loader) plan(ctx context.Context, at run.Step, items []sampler.Item, r engine.Input) *batch {
+	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: r, first: -1}
+	b.Batch = step.Batch{Step: at, Items: items, Labels: labelsOf(items), Images: b.images, Load: l.src.load, Replaced: b.replaced}
+	b.LoadInput, b.Loaded, b.Next = l.src.loadInput, !l.byShard, l.peek
+	return b
+}
+
+func labelsOf(items []sampler.Item) []int32 {
+	labels := make([]int32, len(items))
+	for i, it := range items {
+		labels[i] = int32(it.Class)
+	}
+	return labels
+}
+
+// peek returns what Next will return, if that has been loaded.
+func (l *Loader) peek() *step.Batch {
+	if l.next == nil && !l.byShard {
+		select {
+		case l.next = <-l.batches:
+		default:
+		}
+	}
+	if l.next == nil {
+		return nil
+	}
+	return &l.next.Batch
+}
+
+// Next returns the next batch, and what gives its memory back once the step is done.
+func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err error) {
+	defer l.watchPace(time.Now())
+	if x := l.next; x != nil {
+		l.next = nil
+		return &x.Batch, func() { l.free <- x.buffer }, nil
+	}
+	select {
+	case x, ok := <-l.batches:
+		if ok {
+			return &x.Batch, func() { l.free <- x.buffer }, nil
+		}
+		if l.err != nil {
+			return nil, nil, l.err
+		}
+		return nil, nil, context.Canceled
+	case <-ctx.Done():
+		return nil, nil, ctx.Err()
+	}
+}
+
+// watchPace warns once if accelerators wait for images. The step has asked for its batch at a time, and gets it now.
+func (l *Loader) watchPace(asked time.Time) {
+	before := l.taken
+	if l.taken = time.Now(); !l.src.Accelerated || l.src.Features != nil || before.IsZero() {
+		return
+	}
+	if text := l.pace.add(l.taken.Sub(asked), asked.Sub(before), l.src.Threads); text != "" {
+		l.src.slow.Do(func() { l.src.Logger.Warn(text + l.src.remedy()) })
+	}
+}
+
+// Close stops loading and waits until nothing of it is left.
+func (l *Loader) Close() {
+	l.cancel()
+	<-l.done
+	for _, release := range slices.Backward(l.releases) {
+		release()
+	}
+}

@@ -1,0 +1,158 @@
+// Package finetune is the method of training steps: it draws a batch, and updates the model with the gradient of the loss. It trains from
+// scratch, fine-tunes a pretrained model, or trains a head on cached features. Whatever else a run does is a Hook.
+package finetune
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/train/headsearch"
+	"github.com/metrixml/metrix/internal/train/loader"
+	"github.com/metrixml/metrix/internal/train/method"
+	"github.com/metrixml/metrix/internal/train/step"
+	"github.com/metrixml/metrix/run"
+)
+
+// fineTuning implements method.Method.
+type fineTuning struct {
+	*method.Training
+	hooks     []Hook
+	testSplit *dataset.Split // once it is needed
+	sampled   *dataset.Split // see trainingSample
+}
+
+// New returns the method and what it trains. Further hooks follow the built-in ones.
+func New(cfg method.Config, further ...Hook) (method.Method, *method.Training, error) {
+	t, err := method.NewTraining(cfg, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, whitensLast := cfg.Recipe.Whitening()
+	t.EvaluatesBeforeLast = whitensLast && !cfg.Recipe.DeliversLast()
+	f := &fineTuning{Training: t}
+	f.hooks = append(f.builtInHooks(), further...)
+	return f, t, nil
+}
+
+func (f *fineTuning) Start(ctx context.Context, g *method.Group) (method.Stepper, error) {
+	if err := f.GatherFeatures(ctx, g); err != nil {
+		return nil, err
+	}
+	lo, hi := g.Rows()
+	return &stepper{f, loader.Start(ctx, f.Batches, lo, hi, (hi-lo)/g.Own.Count, g.Step, f.Total)}, nil
+}
+
+// stepper implements method.Stepper.
+type stepper struct {
+	*fineTuning
+	batches *loader.Loader
+}
+
+func (s *stepper) Close() { s.batches.Close() }
+
+func (s *stepper) Advance(ctx context.Context, g *method.Group) (out step.Outcome, err error) {
+	err = s.around(ctx, g, func(h Hook) Wrapper { return h.Update }, func() (err error) {
+		out, err = s.update(ctx, g)
+		return err
+	})
+	return out, err
+}
+
+// update trains on the next batch.
+func (s *stepper) update(ctx context.Context, g *method.Group) (out step.Outcome, err error) {
+	if err := s.Sampler.Check(g.Step); err != nil {
+		return out, err
+	}
+	var batch *step.Batch
+	var recycle func()
+	load := func() (err error) {
+		batch, recycle, err = s.batches.Next(ctx)
+		return err
+	}
+	compute := func(ctx context.Context) (err error) {
+		out, err = s.Steps.Step(ctx, g.Place, batch)
+		if err != nil {
+			return fmt.Errorf("step %d: %w", g.Step, err)
+		}
+		return nil
+	}
+	if err := s.Monitor.TimeStep(ctx, load, compute); err != nil {
+		return out, err
+	}
+	recycle()
+	return out, nil
+}
+
+func (f *fineTuning) Evaluate(ctx context.Context, g *method.Group, score func(method.Embedded) (*scoring.Evaluation, error)) (*scoring.Evaluation, error) {
+	test := method.Embedded{Split: f.Data.Test, Known: evaluate.Known(f.Data.Train, f.Data.Test)}
+	err := f.around(ctx, g, func(h Hook) Wrapper { return h.Embed }, func() (err error) {
+		test.Rows, err = f.Embed(ctx, g, test.Split, "test embeddings")
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	e, err := score(test)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.calibrate(ctx, g, e, test); err != nil {
+		return nil, fmt.Errorf("evaluation: %w", err)
+	}
+	if g.Step == 0 && headsearch.IsShort(f.Recipe) { // the projection is not fitted yet
+		return e, nil
+	}
+	return e, f.AddGeometry(ctx, g, e, test)
+}
+
+// calibrate lets the hooks add to an evaluation, and then fits the threshold for "unknown" on the validation images.
+func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) error {
+	for _, h := range f.hooks {
+		if h.Evaluated == nil {
+			continue
+		}
+		final, err := h.Evaluated(ctx, g, e, of)
+		if final || err != nil {
+			return err
+		}
+	}
+	if !f.Data.HeldOut {
+		return nil
+	}
+	searches := evaluate.Searches{Rule: f.Recipe.Eval.Prediction}
+	queries, gallery := evaluate.Queries(of.Split, of.Rows)
+	err := searches.Add(ctx, queries, gallery, of.Known, f.Threads)
+	e.Threshold, e.NoThreshold = searches.Calibrate(len(f.Train.Classes))
+	e.TradeOff = searches.TradeOff()
+	return err
+}
+
+func (*fineTuning) Heads(run.Step) []checkpoint.Tensor { return nil }
+
+func (f *fineTuning) Fitted(sums []uint64) []uint64 { return sums[:len(f.Data.Train.Images)] }
+
+func (f *fineTuning) Used(images []int, steps run.Step) []int {
+	seen := make([]bool, len(f.Data.Train.Images))
+	whitens, _ := f.Recipe.Whitening()
+	if whitens || headsearch.IsShort(f.Recipe) {
+		for _, i := range headsearch.WhiteningSample(f.Train.ByClass()) {
+			seen[i] = true
+		}
+	}
+	if headsearch.StartsAtClassMeans(f.Recipe) {
+		for _, i := range slices.Concat(headsearch.MeanSample(f.Train.ByClass())...) {
+			seen[i] = true
+		}
+	}
+	for step := range steps {
+		for _, it := range f.Sampler.Batch(step) {
+			seen[it.Image] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(images), func(i int) bool { return i < len(seen) && !seen[i] })
+}

@@ -1,0 +1,58 @@
+package finetune
+
+import (
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/models/weights"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/train/method"
+)
+
+// inherits reports whether the run goes on from another one's model, with that run's split.
+func (f *fineTuning) inherits() bool { return f.Plan != nil && f.Plan.Inherited }
+
+// openParent returns the earlier run with whose embeddings this one begins; nil if the initial model is another.
+func (f *fineTuning) openParent(ctx context.Context) (*trained.Network, error) {
+	r := f.Recipe
+	parent, err := trained.Open(ctx, r.Model.Pretrained, nil)
+	if err != nil || parent.Published || len(trained.Compare(r, parent.Recipe).Embedding) > 0 {
+		return nil, err
+	}
+	return parent, nil
+}
+
+// keepParent lets step 0 stand for the model that the earlier run has delivered, if this one continues it. A later step replaces it only
+// if it leads by a standard error. The model keeps its threshold, unless that is for another prediction rule.
+func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring.Evaluation, _ method.Embedded) (keepsThreshold bool, err error) {
+	sameImages := f.inherits() || f.FromEarlierHead
+	if g.Step > 0 || !sameImages {
+		return false, nil
+	}
+	parent, err := f.openParent(ctx)
+	if parent == nil {
+		return false, err
+	}
+	now, err := f.Steps.State()
+	if err != nil {
+		return false, err
+	}
+	whole := f.Whole(now)
+	params, buffers := bulk.Clone(whole.Params), slices.Clone(whole.Buffers)
+	loaded, err := trained.BeginRun(f.Recipe, f.Recipe.Model, whole.Network, params, buffers, "")
+	if err != nil {
+		return false, err
+	}
+	e.Margin = scoring.ScoresOf(e.Compared()).Margin()
+	f.Checkpoints.ReplaceInitial(loaded.From.Manifest, append(weights.Tensors(whole.Network, params, buffers), loaded.Heads...), loaded.From.Record)
+	if parent.Recipe.Eval.Prediction != f.Recipe.Eval.Prediction {
+		return false, nil
+	}
+	e.Threshold = trained.ThresholdOf(parent.Manifest)
+	if e.Threshold == nil {
+		e.NoThreshold = "the model of the earlier run, which is kept, has none"
+	}
+	return true, nil
+}

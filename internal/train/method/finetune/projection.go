@@ -1,0 +1,112 @@
+package finetune
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/train/headsearch"
+	"github.com/metrixml/metrix/internal/train/method"
+)
+
+// A residual head with fewer dimensions than the trunk has features (headsearch.IsShort) is a PCA projection. It begins as zeros, and
+// like the whitening is fitted in the first step. The evaluation of step 0 fits one for itself.
+
+// trainingSample is the training images on which heads are fitted in closed form.
+func (f *fineTuning) trainingSample(ctx context.Context, g *method.Group) (*dataset.Split, error) {
+	if f.sampled == nil {
+		f.sampled = f.Train.Select(headsearch.WhiteningSample(f.Train.ByClass()))
+	}
+	return f.sampled, f.GatherFeaturesOf(ctx, g, f.sampled)
+}
+
+// fitProjection returns the parameters of the projection for the current trunk. Before the first step it projects the head of the initial
+// model. whiten asks for within-class whitening, unless that head is a trained one.
+func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial, whiten bool) ([]float32, error) {
+	ctx = f.Monitor.WithProgress(ctx)
+	r := f.Recipe
+	full, err := newOtherModel(headsearch.FullSize(r))
+	if err != nil {
+		return nil, err
+	}
+	if initial && r.Model.Pretrained != "" {
+		if err := full.load(split.Start(r, f.Plan, f.Data.HeldOut)); err != nil {
+			return nil, err
+		}
+	}
+	now, err := f.Steps.State()
+	if err != nil {
+		return nil, err
+	}
+	whole := f.Whole(now)
+	bulk.Copy(full.blocks.Weights, whole.Params[:headOffset(whole.Network)])
+	copy(full.blocks.Buffers, whole.Buffers)
+
+	sample, err := f.trainingSample(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := f.embedOther(ctx, g, full, sample, "embeddings for the projection")
+	if err != nil {
+		return nil, err
+	}
+	var white headsearch.Head
+	if whiten && evaluate.IsZero(full.head()) {
+		if white, err = headsearch.Whiten(ctx, rows.X, sample.Labels(), rows.Dim); err != nil {
+			return nil, err
+		}
+	}
+	return headsearch.Shorten(ctx, full.head(), white, rows.X, r.Model.Dim, rows.Dim)
+}
+
+// withInitialProjection calls do while a head that is not fitted yet is the projection of the initial model. That model is
+// the one which step 0 stands for.
+func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group, do func() error) error {
+	if g.Step > 0 || !headsearch.IsShort(f.Recipe) {
+		return do()
+	}
+	head, err := f.headParameters()
+	if err != nil {
+		return err
+	}
+	if !evaluate.IsZero(head) {
+		return do()
+	}
+	zeros := slices.Clone(head)
+	projection, err := f.fitProjection(ctx, g, true, false)
+	if err != nil {
+		return fmt.Errorf("fitting the projection to model.dim: %w", err)
+	}
+	if err := f.setHead(projection); err != nil {
+		return err
+	}
+	err = do()
+	if err == nil {
+		err = f.Checkpoints.HoldInitial()
+	}
+	return errors.Join(err, f.setHead(zeros))
+}
+
+// scoreSizes adds to the evaluation of the last model of a fine-tuning what that would score with fewer dimensions.
+func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) (final bool, err error) {
+	r := f.Recipe
+	if g.Step != f.Total || r.Model.Head != "residual" || r.Model.Pretrained == "" || r.DeliversLast() {
+		return false, nil
+	}
+	sample, err := f.trainingSample(ctx, g)
+	if err != nil {
+		return false, err
+	}
+	train, err := f.Embed(ctx, g, sample, "embeddings for the table of sizes")
+	if err != nil {
+		return false, err
+	}
+	e.Sizes, err = headsearch.ScoreSizes(ctx, train, of.Rows, of.Split, of.Known, r.Seed)
+	return false, err
+}

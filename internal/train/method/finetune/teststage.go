@@ -1,0 +1,146 @@
+package finetune
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/train/headsearch"
+	"github.com/metrixml/metrix/internal/train/method"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+)
+
+// Test takes the scores of the best evaluation where that was of the test split, and has nothing to add for the new classes of a benchmark.
+// Any other test is embedded again, so that its near-duplicates are counted.
+func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
+	found := &evaluate.Findings{Validated: f.Data.HeldOut}
+	source, _ := f.Plan.Source()
+	if !found.Validated && f.Plan.Test.Known == 0 && source.IsPublished() {
+		return found, nil
+	}
+	if f.testSplit == nil {
+		f.testSplit = f.Plan.Split(f.Plan.Test)
+	}
+	if err := f.GatherFeaturesOf(ctx, g, f.testSplit); err != nil {
+		return nil, err
+	}
+	test := method.Embedded{Split: f.testSplit, Known: f.Plan.Test.Known}
+	err := f.withBest(ctx, g, best, &found.Untested, func() (err error) {
+		test.Rows, err = f.Embed(ctx, g, test.Split, "embeddings of the test")
+		return err
+	})
+	if err != nil || found.Untested != nil {
+		return found, err
+	}
+	if found.Validated && f.Recipe.Model.Pretrained != "" && best.BestAt > 0 {
+		if err := f.testInitial(ctx, g, test, found); err != nil {
+			return nil, err
+		}
+	}
+	return found, score(found, test)
+}
+
+// withBest calls do while all ranks have the weights of the best model, and then gives them back their own. If none of them can
+// load it, it says why in missing.
+func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring.Selection, missing *error, do func() error) error {
+	if best.Best < 0 || best.BestAt == g.Step {
+		return f.Steps.Averaged(g.Step, do)
+	}
+	now, err := f.Steps.State()
+	if err != nil {
+		return err
+	}
+	whole := f.Whole(now)
+	params, buffers := bulk.Clone(whole.Params), slices.Clone(whole.Buffers)
+	why := errors.New("rank 0 could not load it")
+	if f.Checkpoints.Readable(g.Rank) {
+		why = f.loadBest(ctx, best.BestAt, whole.Network, params, buffers)
+	}
+	has, err := g.WhoHas(ctx, why == nil)
+	if err == nil && !slices.Contains(has, true) {
+		*missing = why
+		return nil
+	}
+	for _, block := range [][]float32{params, buffers} {
+		if err == nil {
+			err = g.Broadcast(ctx, g.Step, "the best model", has, block)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	exchange := func() {
+		for _, pair := range [][2][]float32{{whole.Params, params}, {whole.Buffers, buffers}} {
+			for i := range pair[0] {
+				pair[0][i], pair[1][i] = pair[1][i], pair[0][i]
+			}
+		}
+		f.Written(now)
+	}
+	exchange()
+	defer exchange()
+	return do()
+}
+
+// loadBest loads the best model as it is tested: that of the earlier run, if it is kept, from before its refit.
+func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network, params, buffers []float32) error {
+	if f.inherits() && at == 0 {
+		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has it
+			m, _ := split.Start(f.Recipe, f.Plan, true)
+			_, err := trained.BeginRun(f.Recipe, m, n, params, buffers, split.HeadBeforeRefit)
+			return err
+		}
+	}
+	path, err := f.Checkpoints.FindBest(at)
+	if err != nil {
+		return err
+	}
+	if at == 0 { // which may be the model of an earlier run, with its heads
+		_, err = trained.Begin(recipe.Model{Pretrained: path}, n, params, buffers, split.HeadBeforeRefit)
+		return err
+	}
+	return trained.LoadNetwork(path, n, params, buffers)
+}
+
+// testInitial scores the pretrained model on the test images, or the model of the earlier run as that was tested. There are no scores if
+// a worker cannot load it any more.
+func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded, found *evaluate.Findings) error {
+	r := f.Recipe
+	if parent, _ := f.openParent(ctx); parent == nil { // loading it says what is wrong
+		r = headsearch.FullSize(r)
+	}
+	m, why := newOtherModel(r)
+	if why == nil {
+		start, _ := split.Start(f.Recipe, f.Plan, true)
+		why = m.load(start, split.HeadBeforeRefit)
+	}
+	has, err := g.WhoHas(ctx, why == nil)
+	if err != nil {
+		return err
+	}
+	if slices.Contains(has, false) {
+		f.Log.Warn("the initial model is not tested, since a worker cannot load it", "error", why)
+		return nil
+	}
+	rows, err := f.embedOther(ctx, g, m, test.Split, "embeddings of the initial model")
+	if err != nil {
+		return err
+	}
+	queries, gallery := evaluate.Queries(test.Split, rows)
+	results, err := f.Score(ctx, g, queries, gallery, test.Split.HasCameras())
+	if err != nil {
+		return err
+	}
+	e := scoring.NewEvaluation(0, results, queries, test.Known, r.Eval.Recall)
+	e.Datasets = scoring.ByDataset(results, queries, test.Split.Dataset, r.Eval.Recall)
+	found.Initial = e
+	found.InitialResults = results
+	return nil
+}

@@ -1,0 +1,130 @@
+package finetune
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/train/headsearch"
+	"github.com/metrixml/metrix/internal/train/method"
+	"github.com/metrixml/metrix/model"
+)
+
+// withInitialHead calls update, and before the first step initialises an untrained head. The initialisation counts as part of that step,
+// and is undone if the step fails: step 0 is the pretrained model in every evaluation, checkpoint and worker that joins.
+func (f *fineTuning) withInitialHead(ctx context.Context, g *method.Group, update func() error) error {
+	first, _ := f.Recipe.Whitening()
+	if g.Step > 0 || !first && !headsearch.IsShort(f.Recipe) {
+		return update()
+	}
+	head, err := f.headParameters()
+	if err != nil {
+		return err
+	}
+	if !evaluate.IsZero(head) { // an earlier run has trained it
+		return update()
+	}
+	untrained := slices.Clone(head)
+	fitted, err := f.fitInitialHead(ctx, g, first)
+	if err == nil {
+		err = f.setHead(fitted)
+	}
+	if err != nil {
+		return fmt.Errorf("initialising the head: %w", err)
+	}
+	if first {
+		f.Log.Info("the head is initialised with within-class whitening")
+	}
+	err = update()
+	if err != nil {
+		_ = f.setHead(untrained) // fails only after a divergence or the loss of the device, and then nobody takes this state
+	}
+	return err
+}
+
+func (f *fineTuning) fitInitialHead(ctx context.Context, g *method.Group, whiten bool) ([]float32, error) {
+	if headsearch.IsShort(f.Recipe) {
+		return f.fitProjection(ctx, g, true, whiten)
+	}
+	return f.fitWhitening(ctx, g)
+}
+
+// withFinalWhitening calls update, and in the last step replaces the trained head by the whitening of the trained trunk. That is fitted
+// before the update, which cannot be undone if a worker fails. At the end of a cosine schedule, the update hardly changes the trunk.
+func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, update func() error) error {
+	_, last := f.Recipe.Whitening()
+	if g.Step+1 != f.Total || !last {
+		return update()
+	}
+	var whitened []float32
+	err := f.Steps.Averaged(g.Step, func() (err error) {
+		whitened, err = f.whitenTrunk(ctx, g)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("whitening after fine-tuning: %w", err)
+	}
+	if err := update(); err != nil {
+		return err
+	}
+	f.Log.Info("the trained head is replaced by within-class whitening")
+	return f.Steps.Averaged(g.Step+1, func() error { return f.setHead(whitened) })
+}
+
+// whitenTrunk is fitWhitening of the trunk's features. It leaves the head as it was.
+func (f *fineTuning) whitenTrunk(ctx context.Context, g *method.Group) ([]float32, error) {
+	if headsearch.IsShort(f.Recipe) {
+		return f.fitProjection(ctx, g, false, true)
+	}
+	head, err := f.headParameters()
+	if err != nil {
+		return nil, err
+	}
+	trained := slices.Clone(head)
+	if err := f.setHead(make([]float32, len(head))); err != nil {
+		return nil, err
+	}
+	whitened, err := f.fitWhitening(ctx, g)
+	return whitened, errors.Join(err, f.setHead(trained))
+}
+
+// fitWhitening returns the parameters of the residual head that whitens the embeddings of a sample of the training images.
+func (f *fineTuning) fitWhitening(ctx context.Context, g *method.Group) ([]float32, error) {
+	ctx = f.Monitor.WithProgress(ctx)
+	sample, err := f.trainingSample(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := f.Embed(ctx, g, sample, "embeddings for whitening")
+	if err != nil {
+		return nil, err
+	}
+	head, err := headsearch.Whiten(ctx, rows.X, sample.Labels(), rows.Dim)
+	if err != nil {
+		return nil, err
+	}
+	return head.Residual(rows.Dim), nil
+}
+
+// headParameters returns a view of the residual head's weights and bias.
+func (f *fineTuning) headParameters() ([]float32, error) {
+	now, err := f.Steps.State()
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(f.Network.Params, func(p model.Param) bool { return p.Name == "embedding.weight" })
+	weight, bias := f.Network.Params[at], f.Network.Params[at+1]
+	return now.Params[weight.Offset : bias.Offset+bias.Size], nil
+}
+
+func (f *fineTuning) setHead(params []float32) error {
+	head, err := f.headParameters()
+	if err != nil {
+		return err
+	}
+	copy(head, params)
+	f.Steps.Written()
+	return nil
+}

@@ -1,0 +1,235 @@
+// Package probe is the method of model.search: a linear probe on cached features, whose kind validation chooses (package headsearch).
+// The files of a run call the pretrained model step 0, and the chosen head step 1. The result follows from the features and the seed, so
+// a group in which a rank lacks it searches again.
+//
+// The workers divide a fixed list of fits among themselves, and gather the results. One that joins meanwhile waits for the end of the run.
+//
+// A search reads each image twice: the leader hashes it, and one worker decodes it. split.json passes the hashes on, with each file's size,
+// times and inode. Only fixed samples, such as the report's neighbours, are read more often.
+package probe
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/train/headsearch"
+	"github.com/metrixml/metrix/internal/train/method"
+	"github.com/metrixml/metrix/internal/train/step"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
+)
+
+// linearProbe implements method.Method, and method.Stepper for its one step.
+type linearProbe struct {
+	*method.Training
+	search  headsearch.Search
+	related evaluate.Related
+	found   *headsearch.Result
+}
+
+// New returns the method and what it trains.
+func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
+	r := cfg.Recipe
+	if cfg.Plan == nil {
+		if cfg.Plan, err = split.New(cfg.Data, r); err != nil {
+			return nil, nil, err
+		}
+	}
+	t, err = method.NewTraining(cfg, func(c *step.Config) { c.Average = 0 }) // the candidates have averages of their own
+	if err != nil {
+		return nil, nil, err
+	}
+	t.EvaluatesPlan = true
+	if r.Data.Protocol != recipe.ProtocolAll { // the search does its own validation
+		t.Evaluated = scoring.OnTest
+	}
+	plain := *r
+	plain.Model.InnerBlocks = "no"
+	dim := headsearch.FullSize(&plain).Model.Dim
+	p := &linearProbe{Training: t, search: headsearch.Search{
+		Plan: t.Plan, Dim: dim, Inner: headsearch.InnerWidths(t.Extractor()), OnlyInner: r.Model.InnerBlocks == "yes", Size: t.Network.Dim, Stops: stops(r, t.Sampler.StepsPerEpoch()),
+		Refits: split.HasStage(split.RefitStage, r, t.Plan),
+	}}
+	configure := func(r *recipe.Recipe, train *dataset.Split, batches *sampler.Sampler) (step.Config, error) {
+		return method.StepConfig(method.Config{Recipe: r, Engine: cfg.Engine, Threads: 1}, train, batches)
+	}
+	(&headsearch.Trainer{Search: &p.search, Recipe: r, Run: cfg.Run, Configure: configure}).Attach()
+	return p, t, nil
+}
+
+// stops returns the steps after which a trained head is a candidate: those at which the recipe would evaluate it.
+func stops(r *recipe.Recipe, epoch int) (steps []int64) {
+	if r.Model.Search == "whitening" {
+		return nil
+	}
+	schedule := r.NewSchedule()
+	total := run.Step(schedule.Total(epoch))
+	for at := run.Step(1); at <= total; at++ {
+		if method.IsEvaluated(r.Train, at, run.Step(epoch), total) {
+			steps = append(steps, int64(at))
+		}
+	}
+	return steps
+}
+
+// Start gives every rank the result of the search.
+func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Stepper, error) {
+	if err := p.GatherFeatures(ctx, g); err != nil {
+		return nil, err
+	}
+	has, err := g.WhoHas(ctx, p.found != nil)
+	if err != nil || !slices.Contains(has, false) {
+		return p, err
+	}
+	progress.Enter(p.Monitor.WithProgress(ctx), progress.HeadSearch)
+	p.search.Features = p.PoolFeatures()
+	p.search.Unlabelled = p.UnlabelledFeatures()
+	p.search.Share = p.share(g)
+	p.search.Prediction = p.Recipe.Eval.Prediction
+	if p.related, err = p.search.Settle(ctx, p.Threads); err != nil {
+		return nil, fmt.Errorf("model.search: %w", err)
+	}
+	p.Plan = p.search.Plan
+	found, err := p.search.Run(headsearch.WithThreads(ctx, p.Threads))
+	if err != nil {
+		return nil, fmt.Errorf("model.search: %w", err)
+	}
+	p.found = found
+	return p, nil
+}
+
+// share implements headsearch.Search.Share with the ranks of a group.
+func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, int, func(context.Context, int, []float32) error) ([]float32, error) {
+	threads := p.Threads
+	if name := p.Engine.Name(); name == "xla" || name == "cuda" { // one replica at a time has the device
+		threads = 1
+	}
+	return func(ctx context.Context, name string, n, width int, fit func(context.Context, int, []float32) error) ([]float32, error) {
+		all := make([]float32, n*width)
+		parts := g.Deal(n)
+		own := parts[g.Rank]
+		if name == headsearch.RefitFits {
+			progress.Enter(p.Monitor.WithProgress(ctx), progress.Refit)
+		}
+		done := progress.BeginShare(p.Monitor.WithProgress(ctx), "fits for choosing the head ("+name+")", own.Len())
+		err := headsearch.EachFit(ctx, threads, own.Len(), func(ctx context.Context, i int) error {
+			defer done(1)
+			return fit(p.Monitor.WithLiveness(ctx), own.Lo+i, all[(own.Lo+i)*width:][:width])
+		})
+		if err != nil {
+			return nil, err
+		}
+		return all, g.AllGather(ctx, 0, name, all, method.Lengths(parts, width))
+	}
+}
+
+// Advance gives the model the chosen head.
+func (p *linearProbe) Advance(context.Context, *method.Group) (step.Outcome, error) {
+	return step.Outcome{}, p.SetHead(p.found.Final.Parameters(p.search.Size, p.search.Dim))
+}
+
+func (*linearProbe) Close() {}
+
+// embedTest embeds the test images, with the head that was fitted without them.
+func (p *linearProbe) embedTest(ctx context.Context, at run.Step) (method.Embedded, error) {
+	var head headsearch.Head
+	if at > 0 {
+		head = p.found.Tested
+	}
+	rows, err := p.search.Embed(ctx, head, p.Plan.Test)
+	if err == nil && at > 0 && p.search.Size < p.search.Dim {
+		rows = headsearch.Truncated(rows, p.search.Size)
+	}
+	return method.Embedded{Split: p.Plan.Split(p.Plan.Test), Rows: rows, Known: p.Plan.Test.Known}, err
+}
+
+func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(method.Embedded) (*scoring.Evaluation, error)) (*scoring.Evaluation, error) {
+	test, err := p.embedTest(ctx, g.Step)
+	if err != nil {
+		return nil, err
+	}
+	e, err := score(test)
+	if err != nil {
+		return nil, err
+	}
+	if g.Step == 0 && headsearch.IsShort(p.Recipe) { // the projection is not fitted yet
+		return e, nil
+	}
+	if g.Step > 0 {
+		e.Candidates = p.found.Candidates
+		e.Threshold = p.found.Threshold
+		e.NoThreshold = p.found.NoThreshold
+		e.TradeOff = p.found.TradeOff
+		e.Sizes = p.found.Sizes
+	}
+	return e, p.addGeometry(ctx, g, e, test)
+}
+
+// addGeometry is AddGeometry, also for a head that the steps' network cannot hold, for a sample and for a catalogue.
+func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scoring.Evaluation, test method.Embedded) error {
+	if p.Plan.Bare { // its classes have no spread
+		return nil
+	}
+	if p.Recipe.Eval.Geometry != "yes" || !p.ChoseInnerBlocks() && p.Plan.Featured == nil && p.Plan.Guessed == 0 {
+		return p.AddGeometry(ctx, g, e, test)
+	}
+	var head headsearch.Head
+	if g.Step > 0 {
+		head = p.found.Final
+	}
+	fitted := p.Plan.Fitted(p.Plan.Final)
+	train, err := p.search.Embed(ctx, head, split.Fold{Queries: fitted, Gallery: fitted})
+	if err != nil {
+		return err
+	}
+	return p.AddGeometryWith(ctx, e, test, headsearch.Truncated(train, p.search.Size))
+}
+
+func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
+	f := &evaluate.Findings{Searches: p.found.Strangers}
+	test, err := p.embedTest(ctx, g.Step)
+	if err == nil {
+		err = score(f, test)
+	}
+	f.Related = p.related // of all images, and of features that no head has changed
+	return f, err
+}
+
+func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
+	add := func(name string, h headsearch.Head) {
+		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{h.Inputs(p.search.Dim) + 1, p.search.Size}, Data: h.Parameters(p.search.Size, p.search.Dim)})
+	}
+	if p.found == nil || at == 0 {
+		return nil
+	}
+	if p.search.Refits {
+		add(split.HeadBeforeRefit, p.found.Tested)
+	}
+	if p.found.Validated != nil {
+		add(split.HeadBeforeValidation, p.found.Validated)
+	}
+	return all
+}
+
+func (p *linearProbe) Fitted(sums []uint64) (own []uint64) {
+	if p.search.Refits || p.Plan.Unscored() {
+		return sums
+	}
+	end := len(p.Data.Train.Images) // the unlabelled images are its last
+	own = slices.Clone(sums[end-p.Plan.Guessed : end])
+	sums = slices.Concat(sums[:end-p.Plan.Guessed], sums[end:])
+	for _, i := range p.Plan.Test.Train {
+		own = append(own, sums[i])
+	}
+	return own
+}
+
+func (*linearProbe) Used(images []int, _ run.Step) []int { return images }

@@ -1,0 +1,40 @@
+package method
+
+import (
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/train/step"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// setLoss gives the steps all terms of a recipe's loss.
+func setLoss(c *step.Config, r *recipe.Recipe, train *dataset.Split) error {
+	first, err := r.Loss.NewForm()
+	if err != nil {
+		return err
+	}
+	c.Loss = fitted(first, train)
+	c.LossWeight = r.Loss.Weight
+	for _, t := range r.Loss.Terms() {
+		form, err := t.NewForm()
+		if err != nil {
+			return err
+		}
+		waits := t.Memory == "wait"
+		c.Terms = append(c.Terms, step.Term{Form: fitted(form, train), Weight: t.Weight, BatchOnly: waits || t.Memory == "no", Waits: waits})
+	}
+	return nil
+}
+
+// fitted returns a form for the sizes of the classes.
+func fitted(f metrix.Form, train *dataset.Split) metrix.Form {
+	f.Float32 = true
+	if f.Fit != nil {
+		var images []int // of each class
+		for _, class := range train.ByClass() {
+			images = append(images, len(class))
+		}
+		f.Fit(images)
+	}
+	return f
+}

@@ -1,0 +1,202 @@
+package method
+
+import (
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpurank"
+	"github.com/metrixml/metrix/internal/eval/ranking"
+	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/models/weights"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/train/headsearch"
+	"github.com/metrixml/metrix/internal/train/loader"
+	"github.com/metrixml/metrix/internal/train/step"
+	"github.com/metrixml/metrix/metrix"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+	"github.com/metrixml/metrix/sampler"
+)
+
+// Config is all that a method is given.
+type Config struct {
+	Run    run.ID
+	Recipe *recipe.Recipe
+	Data   *dataset.Set
+	Plan   *split.Plan // from which Data was made; nil if there is no test stage. A method may replace it
+
+	Engine  engine.Engine
+	Threads int
+	Scratch string // a folder for the gradient cache
+	Cache   FeatureCache
+
+	Log         *slog.Logger
+	Monitor     Monitor
+	Loaded      *atomic.Int64 // counts the images that are loaded for steps
+	Checkpoints Checkpoints
+}
+
+// FeatureCache says where cached features are stored, and what decides their bits beside the model, the images and the engine.
+type FeatureCache struct {
+	Folder      string // empty for none
+	InOutput    string // the folder of featurecache.Saved; empty for none
+	Corrections func() []string
+	Arithmetic  string
+	Numerics    int
+}
+
+// Training is the model that a method trains, with its optimizer and its batches.
+type Training struct {
+	Config
+	Network *model.Network // that Steps train: only the head, if features are cached
+	Loss    metrix.Form
+	Steps   *step.Trainer
+	Train   *dataset.Split // that batches are drawn from
+	Sampler *sampler.Sampler
+	Batches *loader.Source
+	Total   run.Step // steps of the run
+
+	// EvaluatesBeforeLast is set by a method whose last step replaces the head, so that model selection compares the two.
+	EvaluatesBeforeLast bool
+	// Evaluated says which kind of images the evaluations of the run are of, such as scoring.OnValidation.
+	Evaluated string
+	// EvaluatesPlan says that the evaluations are of the folds of Plan, and not of Data.Test.
+	EvaluatesPlan bool
+	// FromEarlierHead is set by whoever loads the initial model, if its head lacks the refit of its run.
+	FromEarlierHead bool
+
+	trunk  *frozenTrunk // nil unless features are cached
+	pixels []float32    // of the images that are embedded at a time
+	ranker ranking.Ranker
+}
+
+// NewTraining builds what a recipe trains. adjust, which may be nil, changes the configuration of its steps. The caller calls
+// Initialize, and in the end closes Steps.
+func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error) {
+	r := cfg.Recipe
+	t = &Training{Config: cfg, Train: split.Trained(cfg.Data, cfg.Plan, r), Evaluated: evaluatedImages(cfg)}
+	t.ranker = ranking.Ranker{Threads: cfg.Threads, Log: cfg.Log}
+	if t.ranker.Wanted, err = gpurank.Wanted(); err != nil {
+		return nil, usererror.Mark(err)
+	}
+	if t.Sampler, err = r.NewSampler(t.Train); err != nil {
+		return nil, err
+	}
+	t.Total = run.Step(r.Steps(t.Sampler.StepsPerEpoch()))
+	c, err := StepConfig(cfg, t.Train, t.Sampler)
+	if err != nil {
+		return nil, err
+	}
+	c.Phase = cfg.Monitor.EndPhase
+	c.Begin = cfg.Monitor.BeginPhase
+	if adjust != nil {
+		adjust(&c)
+	}
+	t.Network = c.Network
+	t.Loss = c.Loss
+	if r.KeepsFeatures() {
+		if t.trunk, err = newFrozenTrunk(&t.Config); err != nil {
+			return nil, err
+		}
+	}
+	if t.Steps, err = step.New(c); err != nil {
+		return nil, err
+	}
+	t.ranker.Devices = ranking.DevicesOf(t.Steps.Replica())
+	t.Batches = &loader.Source{
+		Seed: r.Seed, Sampler: t.Sampler, Split: t.Train, Images: t.Train.Cache(loader.CacheBytes),
+		Transform: r.Data.Transform(), Threads: cfg.Threads, ByShard: c.GradientCache, Logger: cfg.Log, Loaded: cfg.Loaded,
+		Accelerated: len(engine.Accelerators(t.Steps.Replica())) > 0,
+	}
+	if _, packed := cfg.Data.Packed(); !packed {
+		t.Batches.Pack = func() loader.ExactPack {
+			return loader.ExactPack{Reading: r.Data.Reading(), Delivery: r.Data.Delivery(r.Seed), Bytes: loader.PackBytes(cfg.Data)}
+		}
+	}
+	return t, nil
+}
+
+// Initialize gives the model its random weights, unless the initial model's will replace them, and resets the optimizer.
+func (t *Training) Initialize() error {
+	if k := t.trunk; k != nil {
+		trained.Undrawn(t.Recipe, k.network).Init(k.blocks.Weights, k.blocks.Buffers, t.Recipe.Seed)
+		if k.inner != nil {
+			clear(k.inner.head)
+		}
+	}
+	err := t.Steps.Initialize()
+	if err != nil || !headsearch.StartsAtClassMeans(t.Recipe) {
+		return err
+	}
+	now, err := t.Steps.State()
+	bulk.Clear(now.Proxies) // the first step fits them
+	t.Steps.Written()
+	return err
+}
+
+// Whole is the network that a checkpoint has, with what the steps train as it is now. After writing to it, call Written first.
+func (t *Training) Whole(now step.State) weights.Model {
+	if t.trunk == nil {
+		return weights.Model{Network: t.Network, Params: now.Params, Buffers: now.Buffers}
+	}
+	b := t.trunk.blocks
+	copy(b.Head.Of(b.Weights), now.Params)
+	if inner := t.trunk.inner; inner.isChosen() {
+		b = inner.fill(b)
+		return weights.Model{Network: inner.network, Params: b.Weights, Buffers: b.Buffers}
+	}
+	return weights.Model{Network: t.trunk.network, Params: b.Weights, Buffers: b.Buffers}
+}
+
+// Written takes over what was written to the whole network, or to the rest of the state.
+func (t *Training) Written(now step.State) {
+	if t.trunk != nil {
+		b := t.trunk.blocks
+		copy(now.Params, b.Head.Of(b.Weights))
+	}
+	t.Steps.Written()
+}
+
+// Blocks returns views of all that the ranks must have alike: the state of the steps, and a frozen trunk.
+func (t *Training) Blocks(now step.State) [][]float32 {
+	if t.trunk == nil {
+		return now.Blocks()
+	}
+	return append(now.Blocks(), t.trunk.weights()...)
+}
+
+// IsEvaluated reports whether a recipe asks for an evaluation after a step: before the first, after the last, and at its interval.
+func IsEvaluated(train recipe.Train, at, epoch, total run.Step) bool {
+	every := func(n run.Step) bool { return n > 0 && at%n == 0 }
+	if at == 0 && total > 0 {
+		return train.EvalInitial != "no"
+	}
+	return at == total || every(run.Step(train.EvalEverySteps)) || every(run.Step(train.EvalEveryEpochs)*epoch)
+}
+
+// StopsEarly reports whether the evaluations since the best one, up to a step, have exhausted train.patience.
+func StopsEarly(train recipe.Train, best, at, epoch, total run.Step) bool {
+	worse := 0
+	for step := best + 1; step <= at && train.Patience > 0; step++ {
+		if IsEvaluated(train, step, epoch, total) {
+			worse++
+		}
+	}
+	return train.Patience > 0 && worse >= train.Patience
+}
+
+func evaluatedImages(cfg Config) string {
+	switch protocol := cfg.Recipe.Data.Protocol; {
+	case protocol == recipe.ProtocolAll, protocol == recipe.ProtocolTrain && cfg.Plan != nil && !cfg.Plan.Given:
+		return scoring.OnTraining
+	case cfg.Data.HeldOut:
+		return scoring.OnValidation
+	}
+	return scoring.OnTest
+}

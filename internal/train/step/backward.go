@@ -1,0 +1,209 @@
+package step
+
+import (
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/train/rowstore"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// meanwhile is the host's work between the last launch of the backward pass and the end of the all-reduce. Each function acts once,
+// however often it is called.
+type meanwhile struct {
+	count    func() error // completes the figures of the step
+	prepare  func() error // does what the next step needs
+	computed func()       // notes that the backward pass is over
+}
+
+// backward propagates the gradients of own shards' embeddings, clean and mixed. While only the head is
+// trained the trunk is left out. The trunk's gradients are summed over all workers as the last backward
+// completes them. The functions of w are called in between, unless the trunk is left out.
+func (s *step) backward(ctx context.Context, w meanwhile) error {
+	for _, stage := range s.path.heads {
+		if err := stage(ctx); err != nil {
+			return within("backward", err)
+		}
+	}
+	propagate := s.backwardTrunk
+	if s.path.mapGradient == nil {
+		propagate = s.backwardShard
+	} else if s.headOnly {
+		return nil
+	}
+	turns := s.turns()[s.early/engine.Devices(s.replica):]
+	if s.cache && !s.recomputes(s.place.Own.Count-1) { // the activations that were kept make room for the others
+		slices.Reverse(turns)
+	}
+	for at, shards := range turns {
+		if err := ctx.Err(); err != nil {
+			return within("backward", err)
+		}
+		if s.headOnly || at < len(turns)-1 {
+			if err := together(shards, func(i int) error { return propagate(i, nil) }); err != nil {
+				return within("backward", err)
+			}
+			continue
+		}
+		o := s.reduction.startOverlap(ctx)
+		failed := together(shards, func(i int) error { return propagate(i, o.announce) })
+		if err := o.finish(within("backward", failed), w); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// backwardShard propagates the gradients of own shard i through all that is trained, those of mixes first.
+func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
+	stages := engine.Both
+	if s.headOnly {
+		stages = engine.HeadOnly
+	}
+	if s.mixed != nil {
+		if _, err := s.mixed.backward(i, engine.Backward{Stages: stages}); err != nil {
+			return err
+		}
+	}
+	t, err := s.again(i)
+	if err != nil {
+		return err
+	}
+	defer t.Release()
+	_, err = s.replica.Backward(t, s.shardGrads(i), engine.Backward{Stages: stages, Whole: true, Ready: ready})
+	return err
+}
+
+// backward propagates the gradient with respect to own shard i's mixed embeddings.
+func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err error) {
+	t := m.tapes[i]
+	if m.cache {
+		if t, err = m.forward(i, true); err != nil {
+			return nil, err
+		}
+		defer t.Release()
+	}
+	n := m.place.shardRows * m.k * m.dim
+	return m.replica.Backward(t, m.grads[i*n:][:n], opt)
+}
+
+// backwardHeads propagates gradients through the heads of own shards down to their feature maps, clean and
+// mixed, and stores them. Those with respect to mixes with maps of other workers go to these, too.
+func (m *mixing) backwardHeads(ctx context.Context) error {
+	g, width, tr := m.place, m.width(), m.gradientTrade()
+	m.stores.mapGrads.Reset(width, g.hi-g.lo)
+	m.stores.mixGrads.Reset(width, (g.hi-g.lo)*m.k+len(m.returned))
+	if err := m.each(ctx, m.backwardHead, func(int) error { return nil }); err != nil {
+		return err
+	}
+	return m.trade(ctx, tr)
+}
+
+// backwardHead propagates the gradients of own shard i.
+func (m *mixing) backwardHead(i int) error {
+	head, err := m.headAgain(i)
+	if err != nil {
+		return err
+	}
+	d, err := m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly})
+	if err == nil {
+		err = m.put(&m.stores.mapGrads, i*m.place.shardRows, d)
+	}
+	if err != nil {
+		return err
+	}
+	if d, err = m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true}); err != nil {
+		return err
+	}
+	return m.put(&m.stores.mixGrads, i*m.place.shardRows*m.k, d)
+}
+
+// put stores rows of a shard, while others may be doing so.
+func (m *mixing) put(to *rowstore.Store, at int, rows []float32) error {
+	m.loading.Lock()
+	defer m.loading.Unlock()
+	return to.Put(at, rows)
+}
+
+// headAgain returns the forward of own shard i through the head: the one that was kept, or with the
+// gradient cache a new one from the feature maps that were.
+func (s *step) headAgain(i int) (engine.Tape, error) {
+	if !s.recomputes(i) {
+		return s.clean[i], nil
+	}
+	n, maps := s.place.shardRows, engine.Input{Device: s.maps[i]}
+	if !s.onDevice {
+		maps.Floats = make([]float32, n*s.cfg.Network.Features.Size())
+		if err := s.stores.own.Get(maps.Floats, i*n); err != nil {
+			return nil, err
+		}
+	}
+	return s.replica.Forward(maps, n, engine.Forward{Shard: i, Stages: engine.HeadOnly, Mode: s.mode, Repeat: true, Keep: s.keepShard(i)})
+}
+
+// backwardTrunk propagates the gradient with respect to the feature maps of own shard i.
+func (s *step) backwardTrunk(i int, ready func(lo, hi int)) error {
+	d, err := s.path.mapGradient(i)
+	if err != nil {
+		return err
+	}
+	defer release([]engine.DeviceRows{d.Device})
+	t, err := s.again(i)
+	if err != nil {
+		return err
+	}
+	defer t.Release()
+	_, err = s.replica.Backward(t, d.Floats, engine.Backward{Stages: engine.TrunkOnly, Whole: true, Ready: ready, DeviceOut: d.Device})
+	return err
+}
+
+// mapGradient is the gradient with respect to the feature maps of own shard i: that of the clean rows and
+// what the mixes with these maps say of them, wherever they were made, in the order of the mixes.
+func (m *mixing) mapGradient(i int) (engine.Input, error) {
+	n, width := m.place.shardRows, m.width()
+	lo := m.place.lo + i*n
+	place := func(row int32) int32 {
+		if int(row) >= lo && int(row) < lo+n {
+			return row - int32(lo)
+		}
+		return int32(n) // room for what belongs to others
+	}
+	out, d, pair := make([]float32, (n+1)*width), make([]float32, width), metrix.Operator{{}}
+	if err := m.stores.mapGrads.Get(out[:n*width], i*n); err != nil {
+		return engine.Input{}, err
+	}
+	for v := range m.first {
+		pair[0] = metrix.Pair{I: place(m.first[v]), J: place(m.second[v]), Lambda: m.lambda[v]}
+		if int(pair[0].I) == n && int(pair[0].J) == n {
+			continue
+		}
+		if err := m.stores.mixGrads.Get(d, m.stored(m.place, int32(v))); err != nil {
+			return engine.Input{}, err
+		}
+		m.round(d)
+		pair.Transpose(out, d, width)
+	}
+	return engine.Input{Floats: out[:n*width]}, nil
+}
+
+// again returns the forward of own shard i: the one that was kept, or with the gradient cache a new
+// one, which has the same bits. It goes through the head alone if that is all that is trained.
+func (s *step) again(i int) (engine.Tape, error) {
+	if !s.recomputes(i) || s.headOnly && s.keepsMaps() {
+		return s.headAgain(i)
+	}
+	images, err := s.ownImages(i)
+	if err != nil {
+		return nil, err
+	}
+	opt := s.cleanForward(i)
+	opt.Repeat = true
+	return s.replica.Forward(images, s.place.shardRows, opt)
+}
+
+// shardGrads is the gradient with respect to the embeddings of own shard i.
+func (s *step) shardGrads(i int) []float32 {
+	n := s.place.shardRows * s.dim
+	return s.grads[i*n:][:n]
+}

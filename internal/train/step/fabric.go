@@ -1,0 +1,124 @@
+package step
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpulink"
+	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/train/fabric"
+)
+
+// If the ring has a fabric, the accelerators of all workers sum a fused step among themselves. The ring then only carries the figures.
+
+// joinFabric decides whether the step uses a fabric, alike on all workers.
+func (s *step) joinFabric(ctx context.Context) error {
+	f, offered := s.place.Ring.(*fabric.Ring)
+	if !offered {
+		return nil
+	}
+	if reason := s.whyNoWorkerJoins(); reason != "" {
+		f.Decline(reason)
+		return nil
+	}
+	joined, err := f.Begin(ctx, s.batch.Step, s.devices, s.whyThisWorkerCannotJoin)
+	if joined {
+		s.reduction.fabric = f
+	}
+	return err
+}
+
+// whyNoWorkerJoins is empty if only the memory of a worker's devices can keep the step from a fabric.
+func (s *step) whyNoWorkerJoins() string {
+	if len(s.devices) == 0 {
+		return "the engine is not xla"
+	}
+	_, can := s.devices[0].(gpulink.Accelerator)
+	switch {
+	case !can:
+		return "the engine is not xla"
+	case s.settings.Short:
+		return "train.wire is not exact"
+	case s.path.stages == engine.TrunkOnly:
+		return ""
+	case s.mixed != nil:
+		return "a step with this mixup of images or feature maps is not fused"
+	case !s.lossIsFusable():
+		return "a step with this model and loss is not fused"
+	}
+	return ""
+}
+
+// whyThisWorkerCannotJoin is empty if its devices have the memory for a fused step, and for the sums of all gradients.
+func (s *step) whyThisWorkerCannotJoin() string {
+	if s.path.stages != engine.TrunkOnly {
+		return "the step is not fused, since it needs the gradient cache"
+	}
+	run, limit := s.memoryOf(s.place, s.batch)
+	run.Recompute, run.ImagesOnHost = s.cache, !s.onDevice
+	if limit > 0 && !run.FitsWithFabric(limit) {
+		return gpumemory.NoRoomForFabric
+	}
+	return ""
+}
+
+// gradientOverFabric is gradient in such a step. Until the workers have committed it, a loss that is not finite may come from a sum that
+// was aborted.
+func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) {
+	r := &s.reduction
+	defer func() { err = r.fabric.End(err) }()
+	finish, err := s.forwardAndLoss(ctx)
+	if err != nil {
+		return out, err
+	}
+	if err := s.prepareNext(); err != nil {
+		return out, within("uploading the next batch", err)
+	}
+	nothing := func() error { return nil }
+	if err := s.backward(ctx, meanwhile{count: nothing, prepare: nothing, computed: func() {}}); err != nil {
+		return out, err
+	}
+	if err := r.fabric.Start(host.Active(s.blocks, s.headOnly).Lo); err != nil {
+		return out, err
+	}
+	counted := finish()
+	if counted != nil && !errors.Is(diverged(counted), ErrDiverged) {
+		return out, within("loss", counted)
+	}
+	if err := r.reduce(ctx, r.figures(), allreduce.Float32); err != nil {
+		return out, err
+	}
+	err = r.fabric.Commit(counted == nil, func() { s.cfg.Phase("backward") })
+	if err == nil {
+		err = r.takeSums()
+	}
+	s.cfg.Phase("reduce")
+	if err != nil {
+		return out, err
+	}
+	return s.outcome()
+}
+
+// sumOverFabric starts the sums of each range that is announced.
+func (o *overlap) sumOverFabric() error {
+	for part := range o.ready {
+		if err := o.fabric.Start(part.Lo); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeSums has the replica treat the sums of all workers as its own gradients.
+func (r *reduction) takeSums() (err error) {
+	if !r.headOnly {
+		for _, part := range trainedRanges(r.trained, r.blocks.Trunk.Hi) {
+			err = cmp.Or(err, r.replica.Reduce(part, nil))
+		}
+	}
+	return cmp.Or(err, r.replica.Reduce(engine.Part{Lo: r.blocks.Head.Lo, Hi: r.blocks.Proxies.Hi}, nil))
+}

@@ -1,0 +1,94 @@
+package step
+
+import (
+	"context"
+	"slices"
+
+	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gradscale"
+	"github.com/metrixml/metrix/internal/train/fabric"
+	"github.com/metrixml/metrix/run"
+)
+
+// reduction is the all-reduce of a step: in buckets during the backward pass (overlap.go), at once for a small network
+// (smallnetwork.go), and afterwards whatever these leave.
+type reduction struct {
+	replica  engine.Replica
+	blocks   *engine.Blocks
+	place    *Place
+	at       run.Step
+	trained  []engine.Part // of the trunk's weights
+	params   int           // tensors of the network
+	headOnly bool
+	training *engine.Training
+	fabric   *fabric.Ring // nil unless the accelerators sum among themselves (fabric.go)
+}
+
+// throughHosts reports whether embeddings and gradients take the ring.
+func (r *reduction) throughHosts() bool { return r.place.World > 1 && r.fabric == nil }
+
+// reduceRest sums what backward has not summed yet: gradients, and figures that are never rounded.
+func (r *reduction) reduceRest(ctx context.Context) error {
+	rest := r.blocks.Rest()
+	switch {
+	case r.sumsAtOnce():
+		return r.reduceAll(ctx)
+	case r.sumsAllEarly():
+		return nil
+	case r.sumsHeadEarly():
+		rest.Lo = r.blocks.Head.Hi
+	}
+	if !r.training.Short {
+		return r.reduce(ctx, rest, allreduce.Float32)
+	}
+	for _, part := range append(r.behindTrunk(rest.Lo), r.figures()) {
+		if err := r.reduce(ctx, part, r.wire(part)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// behindTrunk cuts the gradients of the head and the proxies, from one of them on, into parts that have one wire each.
+func (r *reduction) behindTrunk(lo int) []engine.Part {
+	b := r.blocks
+	parts := []engine.Part{{Lo: lo, Hi: b.Proxies.Hi}}
+	if r.training.Scaled {
+		parts = []engine.Part{{Lo: lo, Hi: b.Head.Hi}, b.Proxies}
+	}
+	return slices.DeleteFunc(parts, func(p engine.Part) bool { return p.Len() == 0 })
+}
+
+// figures is the part of Blocks.Sums that has no gradients: the batch statistics, the loss, and what else a step counts.
+func (r *reduction) figures() engine.Part {
+	return engine.Part{Lo: r.blocks.Proxies.Hi, Hi: r.blocks.Rest().Hi}
+}
+
+// wire is the format in which the summed gradients of a part return to the workers.
+func (r *reduction) wire(part engine.Part) allreduce.Wire {
+	switch {
+	case part == r.figures():
+		return allreduce.Float32
+	case gradscale.Of(r.blocks, r.training, part).On():
+		return allreduce.Float8
+	case r.training.Short:
+		return allreduce.BFloat16
+	}
+	return allreduce.Float32
+}
+
+// reduce sums a part of Blocks.Sums over all workers: whole integers travel to the rank that owns a piece,
+// the piece's values travel to everybody as wire has them.
+func (r *reduction) reduce(ctx context.Context, part engine.Part, wire allreduce.Wire) error {
+	if r.place.World == 1 && wire == allreduce.Float32 {
+		return r.replica.Reduce(part, nil)
+	}
+	return r.replica.Reduce(part, func(own engine.Summands) error {
+		sum := func() error { return r.place.sumGradients(ctx, r.at, own, part.Of(r.blocks.Sums), wire) }
+		if r.fabric != nil {
+			return r.fabric.Lend(ctx, r.at, sum)
+		}
+		return sum()
+	})
+}

@@ -1,0 +1,289 @@
+package step
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gradscale"
+	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
+	"github.com/metrixml/metrix/internal/losssum"
+	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/numeric/bulk"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/random"
+	"github.com/metrixml/metrix/internal/semi"
+	"github.com/metrixml/metrix/internal/train/rowstore"
+	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/optim"
+)
+
+// Trainer is what outlives the steps of a run: the state that all workers hold alike, and what computes
+// with it.
+type Trainer struct {
+	cfg     Config
+	dim     int // of an embedding
+	mode    engine.Mode
+	replica engine.Replica
+	blocks  *engine.Blocks
+	memory  *memory
+	sum     *losssum.Sum    // the supervised loss
+	semi    *semiSupervised // nil without unlabelled rows
+	sampled *sampledProxies // nil unless proxies are sampled
+	stores  stores
+	trained []engine.Part // of the trunk's weights
+	average averages
+
+	devices    []engine.Accelerator // of the replica, if it has any
+	residences map[int]residence    // by the number of own shards
+	ahead      uploaded             // images of the next step
+	drawn      *drawnMix            // and its mixup
+
+	settings    *engine.Training // of the replica
+	interleaves bool             // see multidevice.Interleaves
+
+	// Each step uses them again, because new memory would cost more than what is done with it.
+	rows      []float32 // embeddings of the global batch
+	exact     []int64   // gradient with respect to them, summed exactly
+	grads     []float32 // that with respect to own rows, as floats
+	mixedRows mixedRows
+	all       allNegatives
+}
+
+// What the step itself sums over all workers, in engine.Layout.Extra. The further terms of the loss follow, if there are any.
+const (
+	extraClean = iota // the loss
+	extraMixed
+	extraMined
+	extraReplaced // images
+	extras
+)
+
+// New opens the replica of a run. Initialize or writing to State comes before the first step.
+func New(cfg Config) (*Trainer, error) {
+	if err := cfg.check(); err != nil {
+		return nil, err
+	}
+	if cfg.Phase == nil {
+		cfg.Phase = func(string) {}
+	}
+	if cfg.Begin == nil {
+		cfg.Begin = func(string, int) func(int) { return func(int) {} }
+	}
+	if cfg.Rate != nil {
+		cfg.Network = cfg.Network.Freeze(func(p model.Param) bool { return cfg.Rate(p) == 0 })
+	}
+	t := &Trainer{cfg: cfg, dim: cfg.Network.Dim, memory: newMemory(cfg.Memory, cfg.Network.Dim, cfg.Rows)}
+	t.rows, t.exact = make([]float32, cfg.Rows*t.dim), make([]int64, cfg.Rows*t.dim)
+	t.all.Pooling = mixpool.Of(cfg.Network)
+	if cfg.Frozen {
+		t.mode = engine.Frozen
+	}
+	if cfg.GradientCache {
+		t.stores = storesIn(cfg.Scratch)
+	}
+	training, err := t.training()
+	if err != nil {
+		return nil, err
+	}
+	t.blocks = t.newBlocks()
+	t.blocks.StillLive = cfg.HeadOnlyLive
+	training.Groups, t.settings = t.groups(), training
+	t.trained = optim.Trained(training.Groups, t.blocks.Trunk)
+	o, err := optim.New(cfg.Optimizer, len(t.blocks.Weights), training.Groups)
+	if err != nil {
+		return nil, err
+	}
+	t.blocks.Train(o, extras+len(cfg.Terms))
+	if cfg.Scaled && cfg.ClipNorm > 0 {
+		t.blocks.Clipping = make([]float32, gradscale.ClippingLen)
+	}
+	t.resetProxyState()
+	t.average = newAverages(cfg.Average, len(t.blocks.Weights), len(t.blocks.Buffers))
+	t.replica, err = cfg.Engine.Open(engine.Config{
+		Network: cfg.Network, Blocks: t.blocks, Threads: cfg.Threads, Training: training,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("engine %s: %w", cfg.Engine.Name(), err)
+	}
+	if cfg.Scaled && !gradscale.Supported(t.replica) {
+		refusal := fmt.Errorf("the engine %s cannot send gradients as one byte; set train.wire to short, or use another engine", cfg.Engine.Name())
+		return nil, errors.Join(usererror.Mark(refusal), t.replica.Close())
+	}
+	t.devices, t.residences = engine.Accelerators(t.replica), map[int]residence{}
+	t.interleaves = multidevice.Interleaves(t.replica)
+	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(training) {
+		t.blocks.Averages = t.average.values[:len(t.blocks.Weights)]
+	}
+	return t, nil
+}
+
+// training says how the replica trains, but for the groups.
+func (t *Trainer) training() (*engine.Training, error) {
+	cfg := &t.cfg
+	loss, err := t.newLoss()
+	if err != nil {
+		return nil, err
+	}
+	out := &engine.Training{
+		Shards: cfg.Shards, Loss: loss, Optimizer: cfg.Optimizer, Short: cfg.Short || cfg.Scaled, ClipValue: cfg.ClipValue, ClipNorm: cfg.ClipNorm,
+		LossShards: cfg.LossShards, Threads: cfg.Threads, Scaled: cfg.Scaled,
+	}
+	if cfg.Scaled && cfg.Optimizer.Name != "adam" && cfg.Optimizer.Name != "adamw" {
+		return nil, fmt.Errorf("gradients of one byte are scaled by Adam's second moment, which the optimizer %s lacks; set train.wire to short", cfg.Optimizer.Name)
+	}
+	if cfg.Orthogonal {
+		out.Constrain = t.retract
+	}
+	if s := cfg.Semi; s != nil {
+		t.semi = &semiSupervised{supervised: loss, triplets: semi.New(s.Config, cfg.Threads), weight: s.Weight}
+		out.Loss = t.semi
+	}
+	return out, nil
+}
+
+// groups cuts the weights where stage, decay or rate changes. Proxies are the last group.
+func (t *Trainer) groups() []optim.Group {
+	var out []optim.Group
+	stage := model.Trunk
+	for _, p := range t.cfg.Network.Params {
+		decay := 0.0
+		if p.Decay {
+			decay = t.cfg.Decay
+		}
+		rate := 1.0
+		if t.cfg.Rate != nil {
+			rate = t.cfg.Rate(p)
+		}
+		if n := len(out); n > 0 && out[n-1].WeightDecay == decay && out[n-1].LRScale == rate && p.Stage == stage {
+			out[n-1].Hi = p.Offset + p.Size
+		} else {
+			out = append(out, optim.Group{Lo: p.Offset, Hi: p.Offset + p.Size, LRScale: rate, WeightDecay: decay})
+		}
+		stage = p.Stage
+	}
+	if p := t.blocks.Proxies; p.Len() > 0 {
+		out = append(out, optim.Group{Lo: p.Lo, Hi: p.Hi, LRScale: t.cfg.ProxyRate, WeightDecay: t.cfg.Decay})
+	}
+	return out
+}
+
+// Initialize sets the state of a run that has not begun.
+func (t *Trainer) Initialize() error {
+	b := t.blocks
+	t.cfg.Network.Init(b.Params().Of(b.Weights), b.Buffers, t.cfg.Seed)
+	bulk.Clear(b.Optimizer.Block())
+	clear(b.Clipping)
+	clear(t.memory.rows)
+	clear(t.memory.marks)
+	t.clearAverages()
+	t.resetProxyState()
+	proxies := t.proxies()
+	classes := len(proxies) / t.dim
+	std := math.Sqrt(2 / float64(max(classes, 1))) // Kaiming's fan-out, as the authors of proxy anchor start
+	if t.cfg.ProxyStd > 0 {
+		std = t.cfg.ProxyStd
+	}
+	initialised := t.cfg.Begin("proxies initialised", classes)
+	parallel.For(t.cfg.Threads, classes, func(_, c int) {
+		defer initialised(1)
+		r := random.Of(t.cfg.Seed, random.ProxyInit, uint64(c))
+		for i := range t.dim {
+			proxies[c*t.dim+i] = float32(std * r.Norm())
+		}
+	})
+	b.Version++
+	if !t.cfg.Orthogonal && !startsOrthonormal(t.cfg.Network) {
+		return nil
+	}
+	return t.retract(b.Weights)
+}
+
+func startsOrthonormal(n *model.Network) bool {
+	uniform := func(p model.Param) bool { return p.Name == "embedding.weight" && p.Start == model.Uniform }
+	return (n.Tokens || n.Orthonormal) && !slices.ContainsFunc(n.Params, uniform)
+}
+
+// retract makes the weights of the embedding layer orthonormal. A vision transformer starts so: with at least as many
+// dimensions as its tokens have, embeddings are as similar as what a pretrained trunk gives out.
+func (t *Trainer) retract(weights []float32) error {
+	for _, p := range t.cfg.Network.Params {
+		if p.Name == "embedding.weight" && p.Start != model.Zero { // a correction of the features begins as nothing
+			if err := semi.Retract(p.Slice(weights), p.Shape[0], p.Shape[1]); err != nil {
+				return fmt.Errorf("keeping %s orthonormal: %w", p.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// State is what all workers hold alike, and what a checkpoint keeps. Its slices are shared with the
+// Trainer.
+type State struct {
+	Params, Buffers []float32 // of the network
+	Proxies         []float32 // Dim floats each; empty for losses without
+	Optimizer       *optim.Optimizer
+	ProxyState      []float32 // the optimizer's, if proxies are sampled; those are not averaged
+	Memory, Marks   []float32 // of the cross-batch memory
+	Averages        []float32 // of weights, proxies and statistics, if the run keeps them; within Averaged, the values themselves
+	Clipping        []float32 // engine.Blocks.Clipping
+}
+
+// Blocks lists all of the state.
+func (s State) Blocks() [][]float32 {
+	blocks := [][]float32{s.Params, s.Buffers, s.Proxies, s.Optimizer.Block(), s.Memory, s.Marks}
+	if len(s.Averages) > 0 {
+		blocks = append(blocks, s.Averages)
+	}
+	if len(s.ProxyState) > 0 {
+		blocks = append(blocks, s.ProxyState)
+	}
+	if len(s.Clipping) > 0 {
+		blocks = append(blocks, s.Clipping)
+	}
+	return blocks
+}
+
+// State returns the state as it is now.
+func (t *Trainer) State() (State, error) {
+	b, err := t.blocks, diverged(t.replica.Fetch())
+	return State{
+		Params: b.Params().Of(b.Weights), Buffers: b.Buffers, Proxies: t.proxies(), Optimizer: b.Optimizer,
+		Memory: t.memory.rows, Marks: t.memory.marks, Averages: t.average.values, ProxyState: t.proxyState(t.average.values), Clipping: b.Clipping,
+	}, err
+}
+
+// Written must be called after State has been written to, before anything else.
+func (t *Trainer) Written() { t.blocks.Version++ }
+
+// Replica embeds images with the network as it is now.
+func (t *Trainer) Replica() engine.Replica { return t.replica }
+
+// Close frees what the Trainer holds.
+func (t *Trainer) Close() error {
+	release(t.ahead.shards)
+	return errors.Join(t.replica.Close(), t.stores.close())
+}
+
+// stores hold what a step that mixes images or feature maps needs of all own rows at once. With the
+// gradient cache, which is there to save memory, they are files.
+type stores struct {
+	own      rowstore.Store // own images or feature maps, in the order of the batch
+	others   rowstore.Store // those of other workers that are mixed here, in the order of partners.ids
+	mapGrads rowstore.Store // gradients with respect to own feature maps, of the clean rows
+	mixGrads rowstore.Store // gradients with respect to mixed feature maps: own mixes, then those of mixing.returned
+	incoming rowstore.Store // rows of other workers on their way to the accelerators, in place of all of the above; never a file
+}
+
+func storesIn(dir string) stores {
+	s := rowstore.Store{Dir: dir}
+	return stores{own: s, others: s, mapGrads: s, mixGrads: s}
+}
+
+func (s *stores) close() error {
+	return errors.Join(s.own.Close(), s.others.Close(), s.mapGrads.Close(), s.mixGrads.Close())
+}
