@@ -8,7 +8,7 @@ import (
 	"math"
 	"os"
 
-	"github.com/metrixml/metrix/internal/throughput"
+	"github.com/metrixml/metrix/internal/job/throughput"
 )
 
 // The cluster of the tables.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/job/throughput"
 	"github.com/metrixml/metrix/internal/testenv"
-	"github.com/metrixml/metrix/internal/throughput"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.Run(m)) }

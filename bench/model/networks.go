@@ -3,7 +3,7 @@ package main
 import (
 	"slices"
 
-	"github.com/metrixml/metrix/internal/throughput"
+	"github.com/metrixml/metrix/internal/job/throughput"
 )
 
 // network is the work of a shard, with a name for the tables.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/throughput"
+	"github.com/metrixml/metrix/internal/job/throughput"
 )
 
 // BenchmarkLaunch prints the host's time for a shard of a ResNet-50 beside what the estimates take as measured, and what they charge.

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/throughput"
+	"github.com/metrixml/metrix/internal/job/throughput"
 )
 
 // placedOnSOP puts the paper's baseline on a node.

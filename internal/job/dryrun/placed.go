@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
-	"github.com/metrixml/metrix/internal/throughput"
+	"github.com/metrixml/metrix/internal/job/throughput"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 )

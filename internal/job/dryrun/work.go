@@ -3,7 +3,7 @@ package dryrun
 import (
 	"slices"
 
-	"github.com/metrixml/metrix/internal/throughput"
+	"github.com/metrixml/metrix/internal/job/throughput"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 )
