@@ -109,7 +109,7 @@ chaos: bin/libmetrix_onednn.so ## read random datasets, train random recipes, an
 	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
 	@METRIX_CHAOS_FAULTS=$$((($(or $(FAULTS),300) + 9) / 10)) $(GO) test -count=1 -timeout 0 -run TestAnyFateIsTheSameJob -v ./internal/app
 	@METRIX_CHAOS_FAULTS=all $(GO) test -race -count=1 -timeout 0 -run SurvivesAWorker ./worker
-	@METRIX_CHAOS_FAULTS=all $(GO) test -count=1 -timeout 0 -run TestARunThatIsKilledAfterAnyWrite ./internal/job/local
+	@METRIX_CHAOS_FAULTS=all $(GO) test -count=1 -timeout 0 -run TestARunThatIsKilledAfterAnyWrite ./internal/runner/local
 
 bench: ## run the benchmarks and measure their memory
 	$(GO) test -run '^$$' -bench '$(BENCH)' -benchmem $(PKG)

@@ -124,7 +124,7 @@ race() {
     # These large packages take more time to optimise than tests spend in them.
     flags+=(-gcflags={github.com/{andybalholm,apache,aws,gogo,hashicorp,parquet-go,prometheus},go.opentelemetry.io,gocloud.dev,golang.org/x/net,google.golang.org,k8s.io}/...="$unoptimised")
     flags+=(-gcflags={github.com/nats-io/nats-server,codeberg.org,gonum.org/v1/{plot,gonum/lapack},net/http,crypto/tls}/...="$unoptimised")
-    flags+=(-gcflags="$module"/{coordinator,worker,internal/{app,cluster,job,train/method,models,selfcheck}}/...="$unoptimised")
+    flags+=(-gcflags="$module"/{coordinator,worker,internal/{app,cluster,job,runner,train/method,models,selfcheck}}/...="$unoptimised")
     printf '%s\n' "$@" | sed -nE "${computes}p" | run "${flags[@]}" || failed=1
     printf '%s\n' "$@" | sed -E "${computes}d" | run "${flags[@]}" \
         -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,internal/engine/gorgonia,internal/numeric/{random,exact,tsne}}="$unwatched" || failed=1

@@ -9,7 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
-	"github.com/metrixml/metrix/internal/cluster/kube"
+	"github.com/metrixml/metrix/internal/runner/kube"
 )
 
 func newCerts() *cobra.Command {

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/runner/kube"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/runner/kube"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 

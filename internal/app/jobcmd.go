@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/runner/kube"
 )
 
 // jobOptions are the flags of metrix job.

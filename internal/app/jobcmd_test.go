@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/kube"
+	"github.com/metrixml/metrix/internal/runner/kube"
 )
 
 // printJobs runs metrix job with the demo's recipe.

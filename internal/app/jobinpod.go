@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/runner/kube"
 )
 
 // answerInPod does the part of metrix job that needs the volumes.

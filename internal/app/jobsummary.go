@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/cluster/kube"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/runner/kube"
 )
 
 // noteWriter takes whole lines, and shows them as notes.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/job/dryrun"
-	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/message/console"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/runner/sweep"
 )
 
 // This file has what a brief printer shows of a dry run.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/cluster/kube"
+	"github.com/metrixml/metrix/internal/runner/kube"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 

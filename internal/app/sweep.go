@@ -17,11 +17,11 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/job/local"
-	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
+	"github.com/metrixml/metrix/internal/runner/local"
+	"github.com/metrixml/metrix/internal/runner/sweep"
 )
 
 // sweepOptions are the flags of metrix sweep.

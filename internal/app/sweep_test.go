@@ -17,9 +17,9 @@ import (
 	"gonum.org/v1/gonum/floats"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/runner/sweep"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 

@@ -14,12 +14,12 @@ import (
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/job/local"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
+	"github.com/metrixml/metrix/internal/runner/local"
 )
 
 // trainOptions are the flags of metrix train.

@@ -69,7 +69,7 @@ func TestAWorkerKnowsNothingOfWhatStartsIt(t *testing.T) {
 	deps := packages(t)["internal/cluster/workerprocess"].deps
 	require.Contains(t, deps, "worker")
 	for _, dep := range deps {
-		assert.False(t, below(dep, "internal/cluster/launch", "internal/cluster/kube"), "a worker's process links %s", dep)
+		assert.False(t, below(dep, "internal/cluster/launch", "internal/runner/kube"), "a worker's process links %s", dep)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestReadingADatasetFlowsOneWay(t *testing.T) {
 
 // mayImportUpwards reports whether a package of internal/job may link one of internal/cluster: those that execute jobs start processes.
 func mayImportUpwards(name, dep string) bool {
-	return below(name, "internal/job/local", "internal/job/sweep") && below(dep, "internal/cluster")
+	return below(name, "internal/runner/local", "internal/runner/sweep") && below(dep, "internal/cluster")
 }
 
 func TestCoordinatorDoesNotLinkAnEngine(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/runner/sweep"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 )

@@ -49,5 +49,5 @@ func TestReferenceOfThePublishedMethods(t *testing.T) {
 		require.NoError(t, os.WriteFile(datasetsPage, []byte(strings.Replace(string(page), written, table, 1)), 0o644))
 		return
 	}
-	require.Equal(t, table, written, "go test ./internal/job/sweep -run TestReference -update writes the table anew")
+	require.Equal(t, table, written, "go test ./internal/runner/sweep -run TestReference -update writes the table anew")
 }

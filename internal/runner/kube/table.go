@@ -8,9 +8,9 @@ import (
 
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/runner/sweep"
 	"github.com/metrixml/metrix/retrieval"
 )
 

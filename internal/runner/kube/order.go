@@ -12,8 +12,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/job/sweep"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/runner/sweep"
 )
 
 // Order is what metrix job is asked to train. It can be sent to a pod as JSON.
