@@ -10,7 +10,7 @@ PKG      ?= ./...
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false
 build demo compile onnx-check export-check workflow-check release: export GOGC = 400
 
-CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/ranking bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/app/released/testdata internal/app/testdata/model_card.py internal/app/testdata/consumers.py internal/app/testdata/export_guide.py internal/models/huggingface/code metrix/testdata internal/train/step/testdata scripts/pgvector_check.py
+CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.py bench/peers/finetune_step.py bench/peers/jax_host.py bench/peers/loader.py bench/peers/onnx_embed.py bench/peers/openvino_embed.py bench/peers/paper_pml.py bench/ranking bench/real bench/large dataset/testdata/downloads.py internal/storage/archive/testdata deploy/wheel internal/embeddings/vectors/testdata internal/command/released/testdata internal/command/testdata/model_card.py internal/command/testdata/consumers.py internal/command/testdata/export_guide.py internal/models/huggingface/code metrix/testdata internal/train/step/testdata scripts/pgvector_check.py
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test compile check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check export-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
@@ -51,7 +51,7 @@ demo: setup bin/libmetrix_onednn.so ## train on a cluster of local processes whi
 # The packages that take longest begin.
 quick: bin/libmetrix_onednn.so ## run the short tests of the packages that a change affects; Go's test cache answers for the others
 	@METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) GOGC=400 HIDE=skipped GO="$(GO)" scripts/gotest.sh -p $$(($$(nproc) + 2)) -parallel 4 \
-		-short $(if $(filter ./...,$(PKG)),./worker ./internal/train/step ./internal/app ./coordinator ./allreduce) $(PKG)
+		-short $(if $(filter ./...,$(PKG)),./worker ./internal/train/step ./internal/command ./coordinator ./allreduce) $(PKG)
 
 test: setup bin/libmetrix_onednn.so ## run the short tests; METRIX_TEST_ALL=yes adds the long ones, the race detector and an emulated GPU, as in CI
 	@GO="$(GO)" scripts/test.sh $(PKG)
@@ -107,7 +107,7 @@ chaos: bin/libmetrix_onednn.so ## read random datasets, train random recipes, an
 	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -run 'Simulated|TestALongLog' ./internal/storage/parts ./internal/embeddings/indexer ./internal/results/rundir
 	@METRIX_CHAOS_SEEDS=$(or $(SEEDS),3000) $(GO) test -count=1 -timeout 0 -v ./worker/internal/simulation
 	@METRIX_CHAOS_FAULTS=$$(($(or $(FAULTS),300) * 9 / 10)) $(GO) test -race -count=1 -timeout 0 -run TestAnyFateIsTheSameRun -v ./worker
-	@METRIX_CHAOS_FAULTS=$$((($(or $(FAULTS),300) + 9) / 10)) $(GO) test -count=1 -timeout 0 -run TestAnyFateIsTheSameJob -v ./internal/app
+	@METRIX_CHAOS_FAULTS=$$((($(or $(FAULTS),300) + 9) / 10)) $(GO) test -count=1 -timeout 0 -run TestAnyFateIsTheSameJob -v ./internal/command
 	@METRIX_CHAOS_FAULTS=all $(GO) test -race -count=1 -timeout 0 -run SurvivesAWorker ./worker
 	@METRIX_CHAOS_FAULTS=all $(GO) test -count=1 -timeout 0 -run TestARunThatIsKilledAfterAnyWrite ./internal/runner/local
 
@@ -136,11 +136,11 @@ onnx-check: bin/libmetrix_onednn.so ## run exported networks with onnxruntime, a
 	@bin/onnx/bin/python -c 'import onnxruntime, onnx, PIL' 2>/dev/null || \
 		{ python3 -m venv bin/onnx && bin/onnx/bin/pip install -q --no-compile onnxruntime onnx numpy 'pillow<13'; }
 	PYTHONDONTWRITEBYTECODE= METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) METRIX_ONNXRUNTIME_PYTHON=$(CURDIR)/bin/onnx/bin/python \
-		GO="$(GO)" scripts/gotest.sh -count=1 -run 'TestONNXRuntime|TestEveryModelInEveryConsumer' ./internal/models/weights ./internal/app
+		GO="$(GO)" scripts/gotest.sh -count=1 -run 'TestONNXRuntime|TestEveryModelInEveryConsumer' ./internal/models/weights ./internal/command
 
 export-check: bin/libmetrix_onednn.so bin/pytorch/installed ## run the code of the export guide and of model cards, with the oldest timm that they name; needs micromamba
 	PYTHONDONTWRITEBYTECODE= METRIX_ONEDNN_SHIM=$(abspath $(wildcard $<)) METRIX_TIMM_PYTHON=$(CURDIR)/bin/pytorch/bin/python \
-		GO="$(GO)" scripts/gotest.sh -count=1 -run TestTheCodeOfTheExportGuide ./internal/app
+		GO="$(GO)" scripts/gotest.sh -count=1 -run TestTheCodeOfTheExportGuide ./internal/command
 
 bin/pytorch/installed: scripts/pytorch-env.sh
 	$< $(CURDIR)/$(@D)
@@ -149,7 +149,7 @@ bin/pytorch/installed: scripts/pytorch-env.sh
 huggingface-check: ## load exported networks of every architecture with the newest timm, transformers and sentence-transformers from Python packages
 	@bin/timm/bin/python -c 'import timm, sentence_transformers, onnxruntime' 2>/dev/null || \
 		{ python3 -m venv bin/timm && bin/timm/bin/pip install -q timm 'transformers>=5' 'sentence-transformers>=6.3' onnxruntime 'pillow<13'; }
-	METRIX_TIMM_PYTHON=$(CURDIR)/bin/timm/bin/python $(GO) test -count=1 -v -run 'TestExportToHuggingFace|TestTheCodeOfTheExportGuide' ./internal/app/
+	METRIX_TIMM_PYTHON=$(CURDIR)/bin/timm/bin/python $(GO) test -count=1 -v -run 'TestExportToHuggingFace|TestTheCodeOfTheExportGuide' ./internal/command/
 
 tensorboard-check: ## read the events of a run with TensorBoard's Python package
 	@bin/tensorboard/bin/python -c 'import tensorboard' 2>/dev/null || \

@@ -24,8 +24,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/internal/app"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/command"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/gocloud"
@@ -35,7 +35,7 @@ import (
 // for what the user must mend, 130 if a signal stopped it, 1 for anything else.
 func Main() int {
 	bucket.Register(gocloud.Open)
-	root := app.NewMetrix()
+	root := command.NewMetrix()
 	// Advice must name this program, since plain metrix cannot open a model with a registered architecture.
 	root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: usertext.Quote(os.Args[0])}
 	return cli.Main(root)

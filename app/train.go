@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/metrixml/metrix/internal/app"
+	"github.com/metrixml/metrix/internal/command"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
@@ -44,5 +44,5 @@ type Result = scoring.Result
 // Train does what `metrix train` does, with one worker in this process, and trains the same model bit for bit. It handles no
 // signals. When ctx ends, it writes a checkpoint and returns the error of ctx.
 func Train(ctx context.Context, o TrainOptions) (*Result, error) {
-	return app.Library{Recipe: o.Recipe, Data: o.Data, Out: o.Out, From: o.From, Set: o.Set, Resume: o.Resume, Log: o.Log}.Train(ctx)
+	return command.Library{Recipe: o.Recipe, Data: o.Data, Out: o.Out, From: o.From, Set: o.Set, Resume: o.Resume, Log: o.Log}.Train(ctx)
 }

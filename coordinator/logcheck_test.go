@@ -156,7 +156,7 @@ func TestReleasedLogsAreWhole(t *testing.T) {
 	for _, release := range []string{"4c8ddad", "23867ca"} {
 		simulate(t, 0, func(t *testing.T, c *cluster) {
 			c.name("local")
-			require.NoError(t, os.CopyFS(c.dirs["local"], os.DirFS("../internal/app/testdata/"+release+"/run/coordinator")))
+			require.NoError(t, os.CopyFS(c.dirs["local"], os.DirFS("../internal/command/testdata/"+release+"/run/coordinator")))
 			c.start("local")
 			c.grown(1)
 			require.NotEmpty(t, c.nodes["local"].Status().Runs)

@@ -26,6 +26,6 @@ GOGC=off GOMEMLIMIT=1GiB "$go" build "${flags[@]}" -v $stale 2>&1 | while IFS= r
 done
 
 # Several go commands start the many tests of the commands at once.
-if grep -q '/internal/app$' <<<"$stale"; then
-    "$go" list "${flags[@]}" -export -test ./internal/app >/dev/null
+if grep -q '/internal/command$' <<<"$stale"; then
+    "$go" list "${flags[@]}" -export -test ./internal/command >/dev/null
 fi

@@ -16,13 +16,13 @@ if [ "${1:-}" != tests ]; then
     exit
 fi
 mkdir -p bin/gpu-tests
-for package in internal/engine/enginetest internal/engine/cuda internal/engine/cuda/kernels internal/engine/xla internal/app; do
+for package in internal/engine/enginetest internal/engine/cuda internal/engine/cuda/kernels internal/engine/xla internal/command; do
     scripts/gpu-go.sh test -c -ldflags=-s -o "bin/gpu-tests/$(basename "$package").test" "./$package"
 done
 # The tests of whole runs start themselves as metrix, and so does this: a program less to carry.
 cat >bin/gpu-tests/metrix <<'SH'
 #!/bin/sh
-METRIX_TEST_PROGRAM=metrix exec "$(dirname "$0")/app.test" "$@"
+METRIX_TEST_PROGRAM=metrix exec "$(dirname "$0")/command.test" "$@"
 SH
 chmod +x bin/gpu-tests/metrix
 git describe --always --dirty >bin/gpu-tests/commit

@@ -102,7 +102,7 @@ more() {
     [ $code -eq 0 ] || note cost "$(why $code "$log")"
     awk '/^BenchmarkDeterminism/ { split($1, name, "[/-]"); for (i = 3; i < NF; i += 2) v[$(i + 1)] = $i
         printf "         figure: algorithms %s: %s images/s, same bits twice: %s\n", name[2], v["images/s"], v["same-bits"] ? "yes" : "no" }' "$log" | tee -a "$summary"
-    tests runs internal/app '^TestXLARuns$'
+    tests runs internal/command '^TestXLARuns$'
     BATCHES=${BATCHES:-512} LEVELS=${LEVELS:-feature} MODES=${MODES:-eager} speed xla 180
 }
 
@@ -180,7 +180,7 @@ cuda() {
     tests suite internal/engine/enginetest '^TestCUDA'
     tests engine internal/engine/cuda .
     BATCHES=${BATCHES:-256} LEVELS=${LEVELS:-embed} MODES=${MODES:-compile} speed cuda 200
-    tests runs internal/app '^TestCUDA'
+    tests runs internal/command '^TestCUDA'
 }
 
 memory() {

@@ -49,7 +49,7 @@ else
     step "staticcheck with the tag gpu" scripts/gpu-go.sh tool staticcheck ./internal/engine/cuda
     step "the kernels can be assembled" assemble
     emulated ./internal/engine/cuda &
-    emulated -run '^Test(CUDA|PTX)' ./internal/engine/enginetest ./internal/app ./internal/engine/cuda/kernels || failed=1
+    emulated -run '^Test(CUDA|PTX)' ./internal/engine/enginetest ./internal/command ./internal/engine/cuda/kernels || failed=1
     wait $! || failed=1
 fi
 read -r p f s < <(grep -E "$count" "$log" | awk '{ p += $1; f += $3; s += $5 } END { print p + 0, f + 0, s + 0 }')

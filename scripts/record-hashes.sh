@@ -4,7 +4,7 @@
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/..")
 program=$(realpath "${1:-$root/bin/metrix}")
-testdata=$root/internal/app/testdata
+testdata=$root/internal/command/testdata
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 cd "$tmp"

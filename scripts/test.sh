@@ -79,7 +79,7 @@ repeated() {
 
 # Many tests of the commands change the environment and so cannot be parallel; two processes take about half of the time each.
 plain() {
-    local commands='/internal/app$' half='^Test[E-S]' skip=$elsewhere first second failed=0
+    local commands='/internal/command$' half='^Test[E-S]' skip=$elsewhere first second failed=0
     local through=${through:+$through \"$PWD/scripts/as-stranger.sh\"}
     scripts/compile.sh "$@" || return
     [ -z "$all" ] || skip+="|^($(repeated "$@" | paste -sd '|'))\$" || return
@@ -124,7 +124,7 @@ race() {
     # These large packages take more time to optimise than tests spend in them.
     flags+=(-gcflags={github.com/{andybalholm,apache,aws,gogo,hashicorp,parquet-go,prometheus},go.opentelemetry.io,gocloud.dev,golang.org/x/net,google.golang.org,k8s.io}/...="$unoptimised")
     flags+=(-gcflags={github.com/nats-io/nats-server,codeberg.org,gonum.org/v1/{plot,gonum/lapack},net/http,crypto/tls}/...="$unoptimised")
-    flags+=(-gcflags="$module"/{coordinator,worker,internal/{app,cluster,job,runner,train/method,models,selfcheck}}/...="$unoptimised")
+    flags+=(-gcflags="$module"/{coordinator,worker,internal/{command,cluster,job,runner,train/method,models}}/...="$unoptimised")
     printf '%s\n' "$@" | sed -nE "${computes}p" | run "${flags[@]}" || failed=1
     printf '%s\n' "$@" | sed -E "${computes}d" | run "${flags[@]}" \
         -gcflags="$module"/{metrix,model,optim,dataset/internal/synth/product,internal/engine/gorgonia,internal/numeric/{random,exact,tsne}}="$unwatched" || failed=1

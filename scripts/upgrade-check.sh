@@ -20,4 +20,4 @@ for from in $commits; do
     BUCKET=s3://tests PATH=$tmp/bin:$PATH scripts/store-check.sh -- scripts/upgrade-commands.sh "$tmp/$from/bin/metrix" "$tmp/bin/metrix"
 done
 go build -C "$tmp/$from" -o bin/ ./cmd/worker
-METRIX_EARLIER=$tmp/$from/bin go test -count=1 -v -run TestRollingUpgrade ./internal/app
+METRIX_EARLIER=$tmp/$from/bin go test -count=1 -v -run TestRollingUpgrade ./internal/command

@@ -12,4 +12,4 @@ export METRIX_XLA_NVIDIA
 chmod +x "$METRIX_XLA_NVIDIA/nvidia/cuda_nvcc/bin/ptxas"
 [ ! -f bin/libmetrix_onednn.so ] || export METRIX_ONEDNN_SHIM=$PWD/bin/libmetrix_onednn.so
 [ $# -eq 0 ] || exec "${GO:-go}" test "$@"
-exec scripts/gotest.sh -count=1 -timeout 30m -run NVIDIA ./internal/engine/xla ./internal/app
+exec scripts/gotest.sh -count=1 -timeout 30m -run NVIDIA ./internal/engine/xla ./internal/command

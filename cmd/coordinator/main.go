@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/coordinatorcmd"
+	"github.com/metrixml/metrix/internal/command/coordinatorcmd"
 )
 
 func main() { os.Exit(cli.Main(coordinatorcmd.New())) }

@@ -4,8 +4,8 @@ package main
 import (
 	"os"
 
-	"github.com/metrixml/metrix/internal/app"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/command"
 )
 
-func main() { os.Exit(cli.Main(app.NewWorker())) }
+func main() { os.Exit(cli.Main(command.NewWorker())) }

@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/yaml"
 
-	"github.com/metrixml/metrix/internal/app"
+	"github.com/metrixml/metrix/internal/command"
 )
 
 // roots are the kustomizations that somebody may apply.
@@ -72,7 +72,7 @@ var texts = map[string][]byte{}
 func job(t *testing.T, flags ...string) []byte {
 	t.Helper()
 	var out bytes.Buffer
-	cmd := app.NewMetrix()
+	cmd := command.NewMetrix()
 	cmd.SetOut(&out)
 	cmd.SetArgs(append([]string{"job", "../../recipes/demo.yaml", "--out=s3://bucket/runs", "--set=name=worker", "--set=compare=none", "--image=metrix-worker:dev", "--control-plane=yes"}, flags...))
 	require.NoError(t, cmd.Execute())

@@ -116,7 +116,7 @@ func TestTheReferenceHasExactlyTheFixedPorts(t *testing.T) {
 	port := regexp.MustCompile(`(?:containerPort: |Address = "127\.0\.0\.1:)(\d+)`)
 	var ports []string
 	for _, text := range files(t, func(name string) bool {
-		return below(name, "deploy/k8s") && path.Ext(name) == ".yaml" || name == "internal/app/dashboard.go"
+		return below(name, "deploy/k8s") && path.Ext(name) == ".yaml" || name == "internal/command/dashboard.go"
 	}) {
 		for _, match := range port.FindAllStringSubmatch(text, -1) {
 			ports = append(ports, match[1])

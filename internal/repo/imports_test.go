@@ -11,7 +11,7 @@ import (
 var pure = []string{"run", "internal/numeric/random", "metrix", "sampler", "model", "retrieval", "internal/semi", "optim"}
 
 // composers put a program together, or choose its engine: only they may name one.
-var composers = []string{"cmd", "app", "engine", "internal/app", "internal/devices", "bench"}
+var composers = []string{"cmd", "app", "engine", "internal/command", "internal/devices", "bench"}
 
 // They may ask the processor what it can do, and compute with matrices.
 func TestPurePackagesImportOnlyTheVocabularyAndTheRandomness(t *testing.T) {
@@ -60,8 +60,8 @@ func TestCommandsLeaveTheWorkToOthers(t *testing.T) {
 			assert.NotContains(t, p.imports, "worker", "%s imports it", name)
 		}
 	}
-	for _, imported := range packages(t)["internal/app"].imports {
-		assert.False(t, below(imported, "internal/train/step", "allreduce", "internal/engine") && imported != "internal/engine/cuda/probe", "internal/app imports %s", imported)
+	for _, imported := range packages(t)["internal/command"].imports {
+		assert.False(t, below(imported, "internal/train/step", "allreduce", "internal/engine") && imported != "internal/engine/cuda/probe", "internal/command imports %s", imported)
 	}
 }
 
@@ -165,8 +165,8 @@ func TestTheRingDoesNotKnowWhatItCarries(t *testing.T) {
 func TestNobodyImportsAProgram(t *testing.T) {
 	for name, p := range packages(t) {
 		for _, imported := range p.imports {
-			if below(imported, "cmd", "app", "internal/app") {
-				assert.True(t, below(name, "cmd", "app", "internal/app"), "%s imports %s", name, imported)
+			if below(imported, "cmd", "app", "internal/command") {
+				assert.True(t, below(name, "cmd", "app", "internal/command"), "%s imports %s", name, imported)
 			}
 		}
 	}

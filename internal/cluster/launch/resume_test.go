@@ -37,7 +37,7 @@ func TestAResumeAfterOneThatWasKilledBeforeItWroteItsRecipe(t *testing.T) {
 
 // The log of a release has no checksums, so a wrong byte in its member's name makes it that of another coordinator.
 func TestARunStartsWithoutALogThatCannotBeRepaired(t *testing.T) {
-	log, err := os.ReadFile("../../app/testdata/23867ca/run/coordinator/raft.db")
+	log, err := os.ReadFile("../../command/testdata/23867ca/run/coordinator/raft.db")
 	require.NoError(t, err)
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(rundir.Coordinator(dir), 0o777))

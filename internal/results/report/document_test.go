@@ -90,7 +90,7 @@ func TestTheReportAnswersFourQuestionsInOneFile(t *testing.T) {
 func TestRunsOfEarlierReleasesGetAReport(t *testing.T) {
 	for _, release := range []string{"4c8ddad", "23867ca"} {
 		out := t.TempDir()
-		require.NoError(t, os.CopyFS(out, os.DirFS(filepath.Join("../../app/testdata", release, "run"))))
+		require.NoError(t, os.CopyFS(out, os.DirFS(filepath.Join("../../command/testdata", release, "run"))))
 		result, err := rundir.ReadResult(out)
 		require.NoError(t, err)
 		require.Contains(t, written(t, out), `<span class="big">`+Percent(result.Best.RecallAt1()), release)

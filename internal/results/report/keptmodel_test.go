@@ -17,7 +17,7 @@ import (
 // A run from scratch does not keep its random weights, even if no later step beats them.
 func TestEveryPageNamesTheKeptModelOnce(t *testing.T) {
 	out := t.TempDir()
-	require.NoError(t, os.CopyFS(out, os.DirFS("../../app/testdata/23867ca/run"))) // Its test images select.
+	require.NoError(t, os.CopyFS(out, os.DirFS("../../command/testdata/23867ca/run"))) // Its test images select.
 	var log []byte
 	var evaluations []*scoring.Evaluation
 	for i, recall := range []float64{0.062, 0.041, 0.031} {

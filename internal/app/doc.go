@@ -1,2 +1,0 @@
-// Package app is the commands of metrix: their flags, what they ask other packages for, and what they print.
-package app

@@ -1,0 +1,192 @@
+package command
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// suggestFlags lets a command and those below it say what is meant by a flag that they do not have: a key of the recipe, for
+// those who come from other tools, or a flag with a similar name.
+func suggestFlags(cmd *cobra.Command) {
+	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		hint := ""
+		var unknown *pflag.NotExistError
+		if errors.As(err, &unknown) {
+			hint = meantFlag(c, unknown.GetSpecifiedName(), typedValue(os.Args, unknown.GetSpecifiedName()))
+		}
+		var invalid *pflag.InvalidValueError
+		if errors.As(err, &invalid) && invalid.GetFlag().Name == "resume" {
+			return cli.Usage(resumeWithPath(invalid.GetValue()))
+		}
+		return cli.Usage(fmt.Errorf("%w%s; see '%s --help'", err, hint, c.CommandPath()))
+	})
+	for _, c := range cmd.Commands() {
+		suggestFlags(c)
+	}
+}
+
+// typedValue returns what the user has written behind a flag that the command lacks, or "".
+func typedValue(args []string, name string) string {
+	for i, arg := range args {
+		value, joined := strings.CutPrefix(arg, "--"+name+"=")
+		if joined {
+			return value
+		}
+		if arg == "--"+name && i+1 < len(args) && !strings.HasPrefix(args[i+1], "--") {
+			return args[i+1]
+		}
+	}
+	return ""
+}
+
+// withValue puts the user's value into the settings that stand for a flag of other tools. A switch, such as --amp, has none.
+func withValue(settings []string, value string) []string {
+	key, example, _ := strings.Cut(settings[0], "=")
+	number, notWhole := strconv.Atoi(value)
+	_, notNumber := strconv.ParseFloat(value, 64)
+	_, exampleIsText := strconv.ParseFloat(example, 64)
+	switch {
+	case value == "" || exampleIsText == nil && notNumber != nil:
+	case key == "batch.classes": // a batch size
+		images := 4
+		for images > 1 && (number%images != 0 || number < 2*images) {
+			images--
+		}
+		if notWhole == nil {
+			return []string{fmt.Sprint(key, "=", number/images), fmt.Sprint("batch.images=", images)}
+		}
+	case !strings.HasPrefix(key, "engine."): // whose values have other names elsewhere
+		return []string{quote(key + "=" + value)}
+	}
+	return settings
+}
+
+func meantFlag(c *cobra.Command, name, value string) string {
+	settings := recipe.Elsewhere(name)
+	if c.Flags().Lookup("set") != nil && len(settings) > 0 {
+		return " (did you mean --set " + strings.Join(withValue(settings, value), " --set ") + "?)"
+	}
+	var known []string
+	c.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, "--"+f.Name) })
+	return recipe.Suggestion("--"+name, known)
+}
+
+// oneRecipe are the arguments of train, for people who write the images behind the recipe, too.
+func oneRecipe(c *cobra.Command, args []string) error {
+	if len(args) == 2 && c.Flags().Changed("resume") && slices.Contains(args, resumeAuto) {
+		return errors.New("write --resume=auto with the equals sign")
+	}
+	if len(args) == 2 && c.Flags().Changed("resume") && (runOf(args[1]) != "" || c.Flags().Changed("data")) {
+		return resumeWithPath(args[1])
+	}
+	if len(args) == 2 && !c.Flags().Changed("data") && !job.IsImages(args[0]) && job.IsImages(args[1]) {
+		return fmt.Errorf("the images are a flag: %s %s --data %s", c.CommandPath(), quote(args[0]), quote(args[1]))
+	}
+	return cobra.ExactArgs(1)(c, args)
+}
+
+// resumeWithPath is the error for those who write a run or a checkpoint behind --resume, as other trainers take it.
+func resumeWithPath(path string) error {
+	return fmt.Errorf("--resume takes no path: use --resume --out %s to continue a run from its last checkpoint, or --from %s to start a new run from a model",
+		quote(cmp.Or(runOf(path), path)), quote(path))
+}
+
+// runOf returns the output folder that a path is, or whose checkpoint it is. It is empty for any other path.
+func runOf(path string) string {
+	if bucket.Is(path) {
+		return ""
+	}
+	for range 4 { // RUN/checkpoints/STEP/FILE
+		if rundir.Holds(path) {
+			return path
+		}
+		path = filepath.Dir(filepath.Clean(path))
+		if path == "." {
+			break
+		}
+	}
+	return ""
+}
+
+// networkFirst checks the order of arguments: the network comes first, then images or pictures.
+func networkFirst(c *cobra.Command, args []string) error {
+	wrong := func(problem string, right ...string) error {
+		for i, word := range right {
+			right[i] = quote(word)
+		}
+		return fmt.Errorf("%s; the model comes first: %s %s", problem, c.CommandPath(), strings.Join(right, " "))
+	}
+	if len(args) == 0 {
+		return nil
+	}
+	out := c.Flag("out")
+	rest := []string{}
+	if out != nil && out.Value.String() != "" {
+		rest = []string{"--out", out.Value.String()}
+	}
+	switch extension := filepath.Ext(vectors.Clean(args[0])); {
+	case extension == ".npy" || extension == ".parquet":
+		network := job.ExampleNetwork
+		if index, err := vectors.ReadTable(args[0]); err == nil {
+			network = index.Checkpoint
+		}
+		if c.Flag("index") != nil {
+			rest = append(rest, "--index", args[0])
+		}
+		return wrong(args[0]+" holds embeddings", append(append([]string{network}, args[1:]...), rest...)...)
+	case len(args) == 1 && c.Flag("index") == nil && job.IsImages(args[0]) && !holdsNetwork(args[0]):
+		return wrong("which model should embed "+args[0]+"?", append([]string{job.ExampleNetwork, args[0]}, rest...)...)
+	case len(args) == 2 && job.IsImages(args[0]) && !holdsNetwork(args[0]) && holdsNetwork(args[1]): // The last one lists the images.
+		return wrong(args[1]+" holds a model and no images", append([]string{args[1], args[0]}, rest...)...)
+	}
+	return nil
+}
+
+// holdsNetwork reports whether a folder has a checkpoint or the files of a published network.
+func holdsNetwork(folder string) bool {
+	if bucket.Is(folder) {
+		return false
+	}
+	files, _ := filepath.Glob(filepath.Join(folder, "*.safetensors")) // the pattern is right
+	_, err := rundir.FindCheckpoint(folder)
+	return err == nil || len(files) > 0
+}
+
+// ordered puts networkFirst before the other checks of a command's arguments.
+func ordered(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if err := networkFirst(c, args); err != nil {
+			return err
+		}
+		return check(c, args)
+	}
+}
+
+// takeArgs lets the arguments of a command stand for flags, in this order.
+func takeArgs(cmd *cobra.Command, args []string, flags ...string) error {
+	for i, arg := range args {
+		if cmd.Flags().Changed(flags[i]) {
+			return fmt.Errorf("%q and --%s say the same thing twice: leave out one of them", arg, flags[i])
+		}
+		if err := cmd.Flags().Set(flags[i], arg); err != nil {
+			return err
+		}
+	}
+	return nil
+}

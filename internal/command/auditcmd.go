@@ -1,0 +1,186 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/audit"
+	"github.com/metrixml/metrix/internal/embeddings/evalset"
+	"github.com/metrixml/metrix/internal/embeddings/indexer"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/parts"
+)
+
+// auditOptions are the flags of metrix audit.
+type auditOptions struct {
+	encoding
+	checkpoint, out string
+	reading         dataset.Reading
+	worst           int
+	relabel, json   bool
+}
+
+func newAudit() *cobra.Command {
+	o := auditOptions{worst: 100}
+	cmd := &cobra.Command{
+		Use:   "audit CHECKPOINT DATA --out FOLDER",
+		Short: "Find mislabelled images, classes to merge, and near-duplicates",
+		Long: `audit embeds a dataset and writes to FOLDER:
+
+  index.html    likely mislabelled images, classes to merge, and near-duplicates across classes and splits,
+                with their nearest neighbours as evidence
+  clean.csv     the dataset as a table without the clearly mislabelled images, for metrix train --data
+  vectors.npy   the embeddings, for metrix search
+
+On the page, you can review the other labels and save an updated table. With --relabel, clearly mislabelled
+images get their predicted class instead of being dropped.`,
+		Example: `  metrix audit runs/photos photos --out audit
+  metrix train recipe.yaml --data audit/clean.csv`,
+		Args: cobra.RangeArgs(1, 2),
+		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
+			if o.checkpoint == "" {
+				if err := networkFirst(cmd, args); err != nil {
+					return cli.Usage(err)
+				}
+			}
+			if err := takeArgs(cmd, args[:len(args)-1], "checkpoint"); err != nil {
+				return cli.Usage(err)
+			}
+			if o.checkpoint == "" {
+				return cli.Usage(fmt.Errorf("the model is missing; write: metrix audit CHECKPOINT %s --out FOLDER", quote(args[0])))
+			}
+			return o.audit(cmd, args[len(args)-1])
+		}),
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.checkpoint, "checkpoint", "", checkpointUsage)
+	f.StringVar(&o.out, "out", "", "folder to write (required)")
+	readingFlags(f, &o.reading)
+	f.Func("worst", "maximum `length` of each list that is shown; counts and clean.csv cover all (default 100)", cli.Positive(&o.worst))
+	f.BoolVar(&o.relabel, "relabel", false, "in clean.csv, give clearly mislabelled images their predicted class instead of dropping them")
+	f.BoolVar(&o.json, "json", false, "print the lists as one JSON object")
+	o.flags(f)
+	o.fitFlag(f)
+	_ = cmd.MarkFlagRequired("out") // the flag exists
+	return cmd
+}
+
+// The files of an audit.
+const (
+	auditPage    = "index.html"
+	auditTable   = "clean.csv"
+	auditVectors = "vectors.npy"
+)
+
+// checkOut refuses a folder that has an audit.
+func (o *auditOptions) checkOut() error {
+	if _, err := os.Lstat(filepath.Join(o.out, auditPage)); err == nil {
+		return cli.Usage(fmt.Errorf("%s contains an audit; choose another folder with --out, or delete it", o.out))
+	}
+	return nil
+}
+
+func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
+	ctx := cmd.Context()
+	out, err := rundir.OpenMirror(ctx, &o.out)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer func() { err = errors.Join(err, out.Close(ctx)) }()
+	if err := o.checkOut(); err != nil {
+		return err
+	}
+	reading, halves := readingFor(cmd.Context(), o.checkpoint, data, o.reading)
+	set, err := reading.OpenContext(cmd.Context(), data)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer set.Close()
+	if set.Layout == dataset.LayoutPack {
+		return cli.Usage(fmt.Errorf("%s is a pack, and clean.csv could not name its images; give the folder that it was made from", data))
+	}
+	e, err := o.open(ctx, cmd, o.checkpoint, nil)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	if set, err = e.Deliver(set); err != nil {
+		return cli.Usage(err)
+	}
+	warn(cmd, set.LeftOut())
+	source, err := set.Table(&dataset.Report{})
+	if err != nil {
+		return cli.Usage(err)
+	}
+	sayCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
+	halved := set.Halved
+	if halved && !halves { // it has no splits, and clean.csv gets none
+		set = set.Divide(set.Pool().Select(nil), set.Pool())
+	}
+	if err := rundir.Make(o.out); err != nil {
+		return err
+	}
+	say, file := newPrinter(cmd, o.json), filepath.Join(o.out, auditVectors)
+	if err := disk.Unshare(file); err != nil { // a target follows a link, which the user has not named here
+		return err
+	}
+	target, err := vectors.OpenTarget(ctx, file, parts.Task{})
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	if err := o.checkOut(); err != nil { // another audit may have ended since
+		return err
+	}
+	progress := &counter{say: say}
+	images := indexer.Source{Set: set, Data: data, Reading: reading, Halves: halves, SkipBroken: true}
+	if err := indexer.Write(progress.watch(ctx), e, progress, images, target, nil); err != nil {
+		return progress.interrupted(err)
+	}
+	index, err := vectors.Read(file)
+	if err != nil {
+		return err
+	}
+	pics, err := serve.OpenImages(&index.Table)
+	if err != nil {
+		return err
+	}
+	defer pics.Close()
+	r, err := audit.Examine(progress.watch(ctx), index, pics, halved || len(set.ClassesInBoth()) > 0, o.worst, o.threads)
+	if err != nil {
+		return progress.interrupted(err)
+	}
+	table, err := r.Table(index, source, o.relabel, set.Train, set.Test)
+	if err == nil {
+		err = disk.WriteFile(filepath.Join(o.out, auditTable), table.CSV)
+	}
+	if err == nil {
+		err = r.WritePage(filepath.Join(o.out, auditPage), index, pics, table)
+	}
+	if err != nil {
+		return err
+	}
+	if evalset.TrainedOn(&index.Table) {
+		warn(cmd, "Warning: the model was trained on images of this dataset, and may have memorised wrong labels. Audit with a pretrained model too, such as facebook/dinov2-small.")
+	}
+	if o.json {
+		return printJSON(cmd.OutOrStdout(), r)
+	}
+	say.line("%d likely mislabelled images, %d pairs of classes to merge, %d near-duplicates", r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies)
+	say.line("%d labels are clearly wrong; review the others on the page", r.Counts.Sure)
+	if max(r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies) > o.worst {
+		say.line("The page shows the worst %d of each kind; --worst shows more. The table covers all.", o.worst)
+	}
+	say.line("page        %s\ntable       %s, for metrix train --data", out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable)))
+	say.next("train", out.Address(filepath.Join(o.out, auditTable)))
+	return nil
+}

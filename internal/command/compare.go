@@ -1,0 +1,134 @@
+package command
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/recipe"
+)
+
+func newCompare() *cobra.Command {
+	var page, out string
+	var asJSON, verbose bool
+	cmd := &cobra.Command{
+		Use:   "compare RUN...",
+		Short: "Compare runs: recipe differences, scores with standard errors, curves, neighbours",
+		Long: `compare prints the recipe keys in which runs differ and their scores, and writes a page that adds their curves and
+sample neighbours. RUN is the output folder of a finished or unfinished run.
+
+The scores are those of each run's final model on the test images, from before any refit. Without test scores, they are
+validation scores. Where the runs validate, their validation Recall@1 chooses the best row. A winner needs two standard errors.
+A terminal shows the main columns. --verbose, piped output and the page have all of them, and --out writes them as
+Markdown, CSV and LaTeX.
+
+Finished runs on the same data that differ only in their seed share a row, with the mean and standard deviation over the
+seeds. A single run shows the standard error over its queries, which does not include the variance between seeds.
+If the data differs, a note says which images were added, removed or relabelled.
+
+Rows that were scored on the same queries as the first one show their difference from it, with a paired standard error
+that is clustered by class.`,
+		Example: `  metrix compare runs/photos runs/photos-2 --page photos.html
+  metrix compare runs/photos runs/photos-2 --out tables`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			runs, err := report.ReadAll(cmd.Context(), args)
+			if err != nil {
+				return cli.Usage(err)
+			}
+			if err := identifyData(cmd.Context(), runs); err != nil {
+				return err
+			}
+			t := report.Tabulate(report.GroupSeeds(runs))
+			t.AddErrors()
+			if out != "" {
+				if err := t.SaveDocuments(out); err != nil {
+					return cli.Usage(fmt.Errorf("%w; choose another folder with --out", err))
+				}
+			}
+			if text, err := json.Marshal(t); err == nil && cli.Announce("table", string(text)) { // printJSON reports the error
+				return nil
+			}
+			if asJSON {
+				return printJSON(cmd.OutOrStdout(), t)
+			}
+			return newPrinter(cmd, false).briefly(verbose).comparison(runs, t, page, out)
+		},
+	}
+	cmd.Flags().StringVar(&page, "page", "compare.html", "file of the page")
+	cmd.Flags().StringVar(&out, "out", "", "write table.md, table.csv and table.tex to this `folder`")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the scores as one JSON object and write no page")
+	verboseFlag(cmd.Flags(), &verbose)
+	return cmd
+}
+
+// comparison writes the page of a table, and prints the table. out is the folder of its files, or empty.
+func (p *printer) comparison(runs []report.Ran, t *report.Table, page, out string) error {
+	keys := report.Differences("recipe", runs)
+	if !p.brief && keys != nil {
+		if err := report.Print(p.out, keys); err != nil {
+			return err
+		}
+		p.line("")
+	}
+	if !p.brief {
+		if err := p.wholeTable(t); err != nil {
+			return err
+		}
+	}
+	if err := t.WritePage(page, runs); err != nil {
+		return fmt.Errorf("the page could not be written: %w; choose another file with --page", err)
+	}
+	files := [][2]string{{"page", page}}
+	if out != "" {
+		files = append(files, [2]string{"table", report.TableFile(out, "md") + alsoCSVAndLaTeX})
+	}
+	if p.brief {
+		p.differences(keys)
+		p.ranking(t, files...)
+	}
+	for _, file := range files {
+		p.line("%-12s%s", file[0], file[1])
+	}
+	p.logResult(t.Result)
+	return nil
+}
+
+// identifyData numbers the datasets of runs, and notes how each differs from the first.
+func identifyData(ctx context.Context, runs []report.Ran) (err error) {
+	inventories := make([]*split.Inventory, len(runs))
+	for i, r := range runs {
+		if inventories[i], err = split.ReadInventory(ctx, r.Folder()); err != nil {
+			return err
+		}
+	}
+	numbers := map[int]int{} // of a dataset, by the first run that has it
+	reference := slices.IndexFunc(inventories, func(v *split.Inventory) bool { return v != nil })
+	for i, first := range split.Distinguish(inventories) {
+		r, inventory := &runs[i], inventories[i]
+		r.Validates = inventory.Validates() || r.Recipe.Data.Validation > 0 && r.Recipe.Data.Protocol != recipe.ProtocolTrain
+		r.Warnings = split.NotComparable(r.TestWarnings())
+		if gap := inventory.Unchecked(); gap != "" && len(runs) > 1 {
+			r.Warnings = append(r.Warnings, "a run "+gap)
+		}
+		if inventory == nil {
+			r.Data = "unknown"
+			continue
+		}
+		if first == i {
+			numbers[i] = len(numbers) + 1
+		}
+		r.Data = fmt.Sprint("#", numbers[first])
+		if first != reference {
+			changes := inventories[reference].Diff(inventories[first])
+			r.Warnings = append(r.Warnings, fmt.Sprintf("its dataset differs from that of %s: %v", runs[reference].Name, changes))
+		}
+	}
+	return nil
+}

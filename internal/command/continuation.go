@@ -1,0 +1,67 @@
+package command
+
+import (
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/results/watch"
+)
+
+// repeatCommand returns the continuation that repeats this process's command, with more flags.
+func repeatCommand(more ...string) watch.Continuation {
+	folder, _ := os.Getwd() // A folder that is gone has no relative paths either.
+	return watch.Continuation{
+		Advice:  "This command continues from the last checkpoint, and prints the address of a new dashboard:",
+		Command: commandLine(folder, os.Args, more),
+	}
+}
+
+// commandLine writes a command for a shell in any folder. It leaves out a NATS server with a password, as the embedded one serves too.
+func commandLine(folder string, args, more []string) string {
+	flagsEnd := slices.Index(args, "--")
+	if flagsEnd < 0 {
+		flagsEnd = len(args)
+	}
+	args = slices.Concat(args[:flagsEnd], more, args[flagsEnd:])
+	var words []string
+	if folder != "" {
+		words = []string{"cd", usertext.Quote(folder), "&&"}
+	}
+	for i := 0; i < len(args); i++ {
+		switch {
+		case args[i] == "--nats" && i+1 < len(args) && strings.Contains(args[i+1], "@"):
+			i++
+		case strings.HasPrefix(args[i], "--nats=") && strings.Contains(args[i], "@"):
+		default:
+			words = append(words, usertext.Quote(args[i]))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// continuation says how to continue this command, with more flags.
+func (o trainOptions) continuation(more ...string) watch.Continuation {
+	if o.inPod {
+		return watch.Continuation{Advice: "Kubernetes starts the pod again, which continues from the last checkpoint."}
+	}
+	c := repeatCommand(more...)
+	if o.Cluster != nil {
+		c.Advice = "Other tasks may still train the run. If all have ended, start this command as before, with your launcher or on each machine:"
+	} else if o.InJob {
+		c.Advice = "Unless the job is requeued, start this command as before, with your launcher. It continues from the last checkpoint:"
+	}
+	return c
+}
+
+// resuming returns the flags that this command lacks to resume its run, once that has begun in the output folder at an address.
+func (o trainOptions) resuming(out string) (more []string) {
+	if !slices.ContainsFunc(os.Args, func(arg string) bool { return arg == "--out" || strings.HasPrefix(arg, "--out=") }) {
+		more = []string{"--out", out}
+	}
+	if !o.Resume && !o.OnlyOwn {
+		more = append(more, "--resume")
+	}
+	return more
+}

@@ -1,0 +1,165 @@
+// Package coordinatorcmd is the command of cmd/coordinator. It stands apart from internal/command so that
+// the coordinator's binary contains no engine.
+package coordinatorcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/coordinator"
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/quorum"
+	"github.com/metrixml/metrix/internal/results/watch"
+)
+
+// shortestElection keeps the heartbeat timeout above the pauses of a busy machine.
+const shortestElection = 200 * time.Millisecond
+
+// New is the command of one node of the raft group.
+func New() *cobra.Command {
+	var o struct{ id, raftAddr, nats, tls, group, dataDir, http, token string }
+	var insecure bool
+	var electionTimeout time.Duration
+	var peers map[string]string
+	cmd := &cobra.Command{
+		Use:   "coordinator",
+		Short: "Run one node of the raft-backed coordinator",
+		Long: `coordinator is one node of a replicated group, which assigns shards to workers and stores the state of runs:
+members, generations and checkpoints. Start one node, or three or five nodes with the same --peers; a majority of
+them must be running. Workers reach the group through NATS. On SIGTERM a node hands over leadership and stops.
+
+A new group starts when all its nodes are running. A node that lost its data is restarted with the same command.
+'metrix coordinators' adds and removes nodes without interrupting runs. To be added, a node is started with --peers that list
+the others and itself.
+
+--http serves metrics and probes to everybody. Its dashboard shows sample images, so it answers only you and root on
+localhost, which includes kubectl port-forward, and whoever gives the --token as a password.
+
+Every flag can also be set by an environment variable: --raft-addr is METRIX_RAFT_ADDR.`,
+		Example: `  coordinator --id c0 --raft-addr 127.0.0.1:7000 --nats nats://127.0.0.1:4222 --data-dir /var/lib/metrix \
+      --peers c0=127.0.0.1:7000,c1=127.0.0.1:7001,c2=127.0.0.1:7002`,
+		Args: cobra.NoArgs,
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.id, "id", "", "unique name of this node (required)")
+	f.StringVar(&o.raftAddr, "raft-addr", "", "host:port at which the other nodes reach this one (required with --peers)")
+	f.StringToStringVar(&peers, "peers", nil, "all nodes of a new group as `id=host:port,...`, this one included (default: a group of one)")
+	f.Lookup("peers").DefValue = "" // not "[]"
+	f.StringVar(&o.nats, "nats", nats.DefaultURL, "URL of the NATS server")
+	f.StringVar(&o.tls, "tls", "", credentials.Usage)
+	f.BoolVar(&insecure, "insecure", false, "let other machines connect without certificates: any of them can destroy the group")
+	f.StringVar(&o.group, "group", cli.DefaultGroup, "name of the group")
+	f.StringVar(&o.dataDir, "data-dir", "", "folder for the log and snapshots of this node alone (default coordinators/ID)")
+	f.StringVar(&o.http, "http", "", "address for the dashboard, and for /healthz, /readyz and /metrics (default: none)")
+	f.StringVar(&o.token, "token", "", "password with which other users and machines may open the dashboard")
+	f.DurationVar(&electionTimeout, "election-timeout", quorum.ElectionTimeout, "time for the votes of an election; raise it on all nodes if they report slow disks")
+	cli.GroupFlags(cmd,
+		cli.FlagGroup{Title: "Common flags", Flags: "id peers raft-addr nats data-dir"},
+		cli.FlagGroup{Title: "Security", Flags: "tls insecure token"})
+	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, _ []string) (err error) {
+		cli.OutliveReader(cmd)
+		if err := cli.FromEnvironment(cmd); err != nil {
+			return err
+		}
+		if o.id == "" {
+			return cli.Usage(errors.New("give this node a name with --id"))
+		}
+		if electionTimeout < shortestElection {
+			return cli.Usage(fmt.Errorf("--election-timeout %v is too short: give at least %v", electionTimeout, shortestElection))
+		}
+		if err := cli.LocalPath("--data-dir", o.dataDir); err != nil {
+			return err
+		}
+		if o.dataDir == "" {
+			o.dataDir = filepath.Join("coordinators", o.id)
+		}
+		certs, err := credentials.Load(o.tls, credentials.Coordinator)
+		if err != nil {
+			return cli.Usage(err)
+		}
+		cfg := coordinator.Config{
+			ID: o.id, RaftAddr: o.raftAddr, Peers: peers, Group: o.group, DataDir: o.dataDir,
+			TLS: certs.With(credentials.Coordinator), Insecure: insecure, Heartbeat: electionTimeout / quorum.HeartbeatsPerElection,
+		}
+		if err := cfg.Validate(); err != nil {
+			return cli.Usage(err)
+		}
+		page, err := newDashboard(o.http, o.token)
+		if err != nil {
+			return cli.Usage(err)
+		}
+		log := hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Info})
+		tel := telemetry.Install(cmd.Context(), "coordinator", o.id, func(text string) { log.Warn(text) })
+		defer tel.Shutdown()
+		unwatch, err := certs.Watch(log.Warn)
+		if err != nil {
+			return err
+		}
+		defer unwatch()
+		cfg.Warning = certs.Warning
+		nc, err := cli.AwaitNATS(cmd.Context(), log.Info, o.nats, "coordinator "+o.id, certs.NATS()...)
+		if err != nil {
+			return err
+		}
+		defer nc.Close()
+		ctx, cancel := cli.WhileOpen(cmd.Context(), nc)
+		defer cancel()
+		cfg.NATS, cfg.Logger = nc, log
+		for {
+			err := serve(ctx, cfg, page, tel)
+			if !errors.Is(err, coordinator.ErrRescue) {
+				return err
+			}
+			log.Warn(err.Error())
+			cfg.Rescue = true
+		}
+	})
+	return cmd
+}
+
+// serve runs a node until ctx ends or the node cannot go on.
+func serve(ctx context.Context, cfg coordinator.Config, page dashboard, tel *telemetry.Telemetry) (err error) {
+	node, err := coordinator.Start(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, node.Close()) }()
+	if page.address != "" {
+		board := new(watch.Board)
+		unfollow, err := board.Follow(api.Dial(cfg.NATS, cfg.Group))
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, unfollow()) }()
+		tel.Alive = node.Alive
+		server, err := tel.Serve(page.address, node.Ready, page.guard(board))
+		if err != nil {
+			return cli.Usage(err)
+		}
+		defer server.Close()
+		if page.generated {
+			cfg.Logger.Info("the dashboard needs a generated token, since this system cannot tell which user calls", "url", page.url(server.Addr))
+		}
+	}
+	cfg.Logger.Info("coordinator "+cfg.ID+" has started", "group", cfg.Group, "peers", len(cfg.Peers))
+	select {
+	case <-ctx.Done():
+		if err := context.Cause(ctx); errors.Is(err, cli.ErrClosed) {
+			return err
+		}
+		return nil
+	case err := <-node.Failed():
+		return cli.Usage(err)
+	}
+}

@@ -1,0 +1,83 @@
+package command
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/results/watch"
+	"github.com/metrixml/metrix/internal/storage/scratch"
+)
+
+// pageAddress is where the live page of the first metrix train of a machine is; others take a free port.
+const pageAddress = "127.0.0.1:8484"
+
+// openPage serves a live page of all runs of this process until the returned function is called, and says where
+// it is. A run can do without.
+func openPage(board *watch.Board, say *printer) (close func()) {
+	board.ContinueWith(repeatCommand())
+	page, path := board.Private()
+	server, err := telemetry.Listen(pageAddress, page)
+	if err != nil {
+		server, err = telemetry.Listen("127.0.0.1:0", page)
+	}
+	if err != nil {
+		say.Tell(event.About("dashboard", fmt.Sprint("The dashboard cannot start: ", err)))
+		return func() {}
+	}
+	address := fmt.Sprint("http://", server.Addr)
+	text := address + path
+	forget := func() {}
+	if say.intoLaunchersLog() {
+		text, forget = withoutSecret(address, path)
+	}
+	say.Tell(event.Event{Topic: "dashboard", Prefix: "live page   ", Text: text})
+	return func() {
+		board.End()
+		_ = server.Close() // it ends with the process anyway
+		forget()
+	}
+}
+
+// intoLaunchersLog reports whether the printer's lines go to the log of a launcher or a pod, which others can often read.
+func (p *printer) intoLaunchersLog() bool {
+	inPod := rendezvous.InKubernetes(os.Getenv)
+	if p.console != nil {
+		return inPod && onContainersTerminal()
+	}
+	tasks, err := rendezvous.Detect(os.Getenv, 0)
+	oneMPITask := os.Getenv("OMPI_COMM_WORLD_SIZE") != "" || os.Getenv("PMI_SIZE") != ""
+	return p.tagged || inPod || err != nil || tasks.Launcher != "" || tasks.Requeues || oneMPITask
+}
+
+// onContainersTerminal reports whether this process writes where the first one of its container does. With tty: true, that terminal is
+// the pod's log. kubectl exec opens another.
+func onContainersTerminal() bool {
+	log, err := os.Stat("/proc/1/fd/1")
+	return err == nil && slices.ContainsFunc([]*os.File{os.Stdout, os.Stderr}, func(f *os.File) bool {
+		own, err := f.Stat()
+		return err == nil && os.SameFile(own, log)
+	})
+}
+
+// withoutSecret stores the URL of a page in a private file until forget is called. The text has the address and the file's name.
+func withoutSecret(address, path string) (text string, forget func()) {
+	failed := func(err error) string {
+		return fmt.Sprintf("%s cannot be opened, since there is no private place for its secret: %v", address, err)
+	}
+	folder, err := scratch.NewFolder("")
+	if err != nil {
+		return failed(err), func() {}
+	}
+	forget = func() { _ = folder.Remove() } // the secret is of no use any more
+	file := filepath.Join(folder.Path, "dashboard.url")
+	if err := os.WriteFile(file, []byte(address+path+"\n"), 0o600); err != nil {
+		return failed(err), forget
+	}
+	host, _ := os.Hostname() // the launcher knows it too
+	return fmt.Sprintf("%s on %s; the URL with its secret is in %s", address, host, file), forget
+}

@@ -1,0 +1,298 @@
+package command
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/command/selfcheck"
+	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine/cuda/probe"
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
+	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/machine/crash"
+	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/recipe"
+)
+
+func newDoctor() *cobra.Command {
+	e := recipe.Engine{Name: "auto", Precision: "f32"}
+	var device int
+	var asJSON, trial, driver, train, verbose bool
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Show this machine's hardware and libraries, and which engine a recipe would use",
+		Long: `doctor examines the CPU, memory, GPUs and libraries of this machine and tries every engine. It loads
+the libraries of xla as training does, and runs one convolution with them. It says which engine a recipe with these
+settings would use here, and why it would not use a faster one.
+
+With --train it tests training on that engine instead, in the precision that training defaults to, without a dataset
+or a network connection. It compares losses and gradients of a CNN and a transformer with the CPU's, repeats a run, kills
+and resumes one, recomputes activations, compares one GPU with all, checks copies between GPUs and train.wire byte, and
+times and repeats a ResNet-50. On an NVIDIA GPU it also checks the gradient, the hash and the speed of fused attention.
+With two, it tries --transport nccl and prints its bandwidth. A failure of these two is only a warning.
+On NVIDIA GPUs, it then repeats the first failed check without CUDA graphs, and without virtual memory management.
+It writes ` + doctorFile + `, which has no user or host names (docs/guides/gpu.md).
+
+Exit codes: 0 if an engine can be used; 1 if the engine or precision that was asked for cannot be used here, or a check
+of --train fails; 64 for wrong usage.`,
+		Example: "  metrix doctor\n  metrix doctor --train\n  metrix doctor --engine cuda --precision bf16 --json",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkEngineFlags(e); err != nil {
+				return cli.Usage(err)
+			}
+			if driver {
+				return printJSON(cmd.OutOrStdout(), gpudriver.Ask())
+			}
+			if trial {
+				return devices.TryXLA(e.Precision, device)
+			}
+			if train {
+				return cli.Interruptible(func(cmd *cobra.Command, _ []string) error { return checkTraining(cmd, e, asJSON) })(cmd, nil)
+			}
+			trialLog := io.Discard
+			if asJSON { // for a program, such as doctor --train
+				trialLog = cmd.ErrOrStderr()
+			}
+			r, err := devices.Examine(e, device, func(precision string, device int) error { return tryXLA(precision, device, trialLog) })
+			r.Program.Revision = cli.Revision()
+			say := newPrinter(cmd, false).briefly(verbose || asJSON)
+			if say.brief {
+				say.diagnosis(r)
+				return err
+			}
+			print := printDoctor
+			if asJSON {
+				print = func(w io.Writer, r *devices.Report) error { return printJSON(w, r) }
+			}
+			return errors.Join(print(cmd.OutOrStdout(), r), err)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&e.Name, "engine", e.Name, "engine, as engine.name in a recipe: "+devices.Usage)
+	f.StringVar(&e.Precision, "precision", e.Precision, "precision, as engine.precision in a recipe: f32, tf32 or bf16")
+	f.IntVar(&device, "device", devices.RankDevice, devices.DeviceUsage)
+	f.BoolVar(&asJSON, "json", false, "print one JSON object")
+	f.BoolVar(&trial, "trial", false, "only run the convolution")
+	f.BoolVar(&driver, "driver", false, "only print what NVIDIA's driver says")
+	f.BoolVar(&train, "train", false, "test training on this machine, and write "+doctorFile)
+	verboseFlag(f, &verbose)
+	f.Lookup("trial").Hidden = true
+	f.Lookup("driver").Hidden = true
+	return cmd
+}
+
+const doctorFile = "metrix-doctor.json"
+
+// checkTraining is doctor --train.
+func checkTraining(cmd *cobra.Command, e recipe.Engine, asJSON bool) (err error) {
+	if cmd.Flags().Changed("device") {
+		return cli.Usage(errors.New("--train tests all visible GPUs; choose them with CUDA_VISIBLE_DEVICES instead of --device"))
+	}
+	if !cmd.Flags().Changed("precision") {
+		e.Precision = ""
+	}
+	o := selfcheck.Options{Version: cli.Version(), Engine: e, File: doctorFile, Out: cmd.OutOrStdout()}
+	if o.Program, err = os.Executable(); err != nil {
+		return err
+	}
+	if asJSON {
+		o.Out = cmd.ErrOrStderr()
+	}
+	report, err := selfcheck.Run(cmd.Context(), o)
+	if err == nil {
+		fmt.Fprintf(o.Out, "\nTraining works here. The report is in %s.\n", doctorFile)
+	}
+	if asJSON && report != nil {
+		err = errors.Join(err, printJSON(cmd.OutOrStdout(), report))
+	}
+	return err
+}
+
+// tryXLA is the trial of doctor, which says what to install if it fails on a GPU. log gets what its process prints.
+func tryXLA(precision string, device int, log io.Writer) error {
+	if !devices.Accelerated() {
+		return devices.TryXLA(precision, device)
+	}
+	err := logTrial(context.Background(), precision, device, log)
+	if err == nil || errors.Is(err, errHangs) {
+		return err
+	}
+	return fmt.Errorf(`%w; "make install-gpu" and the wheel's extra [cuda12] install a plugin with libraries that fit it%s`, err, devices.VoltaAdvice())
+}
+
+var errHangs = errors.New("the GPU or its driver may hang, see nvidia-smi")
+
+// tryGPU runs a convolution in a child process, because libraries that do not fit together crash it.
+func tryGPU(ctx context.Context, precision string, device int) error {
+	return logTrial(ctx, precision, device, io.Discard)
+}
+
+// logTrial is tryGPU with a log for what the child prints.
+func logTrial(ctx context.Context, precision string, device int, log io.Writer) error {
+	exe, err := os.Executable()
+	if err != nil {
+		return devices.TryXLA(precision, device)
+	}
+	const patience = 5 * time.Minute
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var cause crash.Cause
+	child := exec.CommandContext(ctx, exe, "doctor", "--trial", "--precision", precision, "--device", strconv.Itoa(device))
+	child.Stderr = io.MultiWriter(&cause, &trialLines{to: log})
+	switch err := child.Run(); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("xla: one convolution did not end in %v; %w", patience, errHangs)
+	default:
+		return errors.New(strings.TrimPrefix(strings.TrimSuffix(cmp.Or(cause.String(), err.Error()), "."), "metrix: "))
+	}
+}
+
+// trialLines marks each line of the trial, so that its crash is not taken for one of this process.
+type trialLines struct {
+	to     io.Writer
+	within bool // a line
+}
+
+// Write implements io.Writer. The trial goes on if its lines cannot be written.
+func (t *trialLines) Write(b []byte) (int, error) {
+	for part := range bytes.Lines(b) {
+		if !t.within {
+			fmt.Fprint(t.to, "trial: ")
+		}
+		fmt.Fprintf(t.to, "%s", part)
+		t.within = part[len(part)-1] != '\n'
+	}
+	return len(b), nil
+}
+
+// checkEngineFlags refuses what no recipe could ask for.
+func checkEngineFlags(e recipe.Engine) error {
+	if e.Name != "auto" && !slices.Contains(devices.Names[:], e.Name) {
+		return fmt.Errorf("--engine is %q; it must be %s", e.Name, devices.Usage)
+	}
+	if !slices.Contains([]string{"f32", "tf32", "bf16"}, e.Precision) {
+		return fmt.Errorf("--precision is %q; it must be f32, tf32 or bf16", e.Precision)
+	}
+	return nil
+}
+
+const turboMissing = "not found; new runs decode JPEG files several times slower, and models with data.decoder: turbo need it (Debian: apt-get install libturbojpeg0; Ubuntu: libturbojpeg; without root: make install, or the wheel)"
+
+func printDoctor(out io.Writer, r *devices.Report) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	line := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
+	build := "without the CUDA engine"
+	if r.Program.GPU {
+		build = "with the CUDA engine"
+	}
+	line("program", "%s, %s, %s", build, r.Program.Go, r.Program.Platform)
+	m := r.Machine
+	line("processor", "%s, %s", cmp.Or(m.Processor, "unknown"), cmp.Or(strings.Join(m.Vectors, " "), "unknown"))
+	line("cores", "%d, of which %d are used", m.Cores, m.Usable)
+	line("memory", "%s", memoryText(m))
+	cache, problem := scratch.Examine()
+	line("cache", "%s", cache)
+	if problem != "" {
+		line("warning", "%s", problem)
+	}
+	cudaLines(line, r.CUDA)
+	line("OpenBLAS", "%s", r.OpenBLAS)
+	if r.JPEGTurbo {
+		line("libjpeg-turbo", "found")
+	} else {
+		line("libjpeg-turbo", "%s", turboMissing)
+	}
+	fmt.Fprintln(w)
+	for _, e := range r.Engines {
+		text := e.Description
+		if !e.Usable {
+			text = "no: " + e.Reason
+		}
+		line("engine "+e.Name, "%s", text)
+	}
+	if r.Device != "" {
+		line("device", "%s", r.Device)
+	}
+	if r.Speed != "" {
+		line("speed", "%s", r.Speed)
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(out, "\n%s\n", verdict(r))
+	return err
+}
+
+// cudaLines prints cards, driver and libraries.
+func cudaLines(line func(name, format string, args ...any), m *probe.Machine) {
+	for i, d := range m.Devices {
+		line(fmt.Sprintf("GPU %d", i), "%s, %s, compute capability %s", d.Name, dryrun.BytesText(int64(d.MemoryBytes)), d.Capability)
+	}
+	if m.Driver.Problem != "" {
+		line("GPU", "%s", m.Driver.Problem)
+	} else {
+		line("NVIDIA driver", "serves CUDA %s", m.CUDA)
+	}
+	if len(m.Devices) == 0 {
+		return // without a card nobody misses its libraries
+	}
+	for _, l := range []struct {
+		name string
+		probe.Library
+	}{{"cuDNN", m.CuDNN}, {"cuBLAS", m.CuBLAS}} {
+		if l.Problem != "" {
+			line(l.name, "not found: %s", l.Problem)
+			continue
+		}
+		line(l.name, "%s, %s", cmp.Or(l.Version, "unknown"), l.Path)
+	}
+}
+
+// verdict says what a recipe gets here.
+func verdict(r *devices.Report) string {
+	asked := fmt.Sprintf("engine.name: %s with engine.precision: %s", r.Asked, r.Precision)
+	if r.Used == "" {
+		return asked + " cannot be used here."
+	}
+	text := fmt.Sprintf("%s computes on %s.", asked, r.Used)
+	for _, e := range r.Engines {
+		if e.Name == r.Used {
+			break
+		}
+		switch {
+		case e.Name == "xla" && (r.Used == "cuda" || len(r.CUDA.Devices) == 0):
+		case r.Asked != "auto" && e.Usable:
+			text += fmt.Sprintf(" %s is faster and can be used here; engine.name: auto takes it.", e.Name)
+		case e.Name == "xla":
+			text += " The GPU is not used; the line of xla above says why."
+		case r.Program.GPU || e.Name != "cuda":
+			text += fmt.Sprintf(" The faster engine %s cannot be used; its line above says why.", e.Name)
+		}
+	}
+	return text
+}
+
+func memoryText(m devices.Machine) string {
+	text := dryrun.BytesText(int64(m.MemoryBytes))
+	if m.LimitBytes > 0 {
+		text += ", of which this job or container may use " + dryrun.BytesText(int64(m.LimitBytes))
+	}
+	return text + ", free " + dryrun.BytesText(int64(m.FreeBytes))
+}

@@ -1,0 +1,292 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
+	"github.com/metrixml/metrix/internal/embeddings/indexer"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/parts"
+)
+
+// embedOptions are the flags of metrix embed.
+type embedOptions struct {
+	encoding
+	out           string
+	reading       dataset.Reading
+	force, update bool
+	skipBroken    bool
+	guardsRebuild bool // with --update --force, another model does not remove many images; Python's force asks for that
+}
+
+func newEmbed() *cobra.Command {
+	var o embedOptions
+	cmd := &cobra.Command{
+		Use:   "embed CHECKPOINT IMAGES --out FILE",
+		Short: "Write the embeddings of a folder of images to a file",
+		Long: `embed writes each image's L2-normalised embedding to a file, with its path, class and split, and with the box and
+the other columns that a table gives it.
+
+CHECKPOINT is a pretrained model such as facebook/dinov2-small, a run's folder (its refit, or else its best
+checkpoint), a folder of checkpoints (the newest), or one checkpoint. IMAGES is a folder of images, with or without
+labels, or any other dataset (docs/guides/search.md).
+
+--update embeds only new and changed images, and removes deleted ones from the file. --force rebuilds the file, as a
+new model requires. Removing many images needs both flags. Both keep the file's --layout, --pattern, --label and --fit,
+unless you give others. After an interruption, the same command resumes.
+
+Unreadable images are named and skipped, or keep their existing embedding. If they are more than ten, and more than a
+tenth of all, the command fails unless you give --skip-broken. The file stores hashes of the model and the
+preprocessing, so that embeddings of different models are never mixed.
+
+Under srun, a Slurm array, torchrun, mpirun or an Indexed Job, the tasks share the work, and a .parquet index becomes a
+folder of parts (docs/guides/large.md).`,
+		Example: `  metrix embed facebook/dinov2-small photos --out photos.npy
+  metrix embed runs/photos photos --out photos.npy --update`,
+		Args: ordered(cobra.ExactArgs(2)),
+		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.embed(cmd, args[0], args[1]) }),
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.out, "out", "", "file to write: FILE.npy or FILE.parquet, also in a bucket (required)")
+	readingFlags(f, &o.reading)
+	f.BoolVar(&o.force, "force", false, "rebuild the file if it exists; with --update, remove or relabel any number of images")
+	f.BoolVar(&o.update, "update", false, "update the file if it exists, embedding only new and changed images")
+	f.BoolVar(&o.skipBroken, "skip-broken", false, "go on however many images cannot be read")
+	f.BoolVar(&o.guardsRebuild, "guard-rebuild", false, "")
+	f.Lookup("guard-rebuild").Hidden = true
+	o.flags(f)
+	o.fitFlag(f)
+	o.devicesFlag(f, "all")
+	_ = cmd.MarkFlagRequired("out") // the flag exists
+	return cmd
+}
+
+// errBegunOtherwise says that the unfinished work on an index does not fit a pretrained model in its default of bf16.
+var errBegunOtherwise = errors.New("it was begun with other settings")
+
+// embed writes the index. An unfinished one keeps f32, in which an earlier release or another processor has begun it. The names of its parts
+// have only a hash of the precision, so it takes an attempt to find that out.
+func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
+	inF32 := *o
+	inF32.precision = "f32"
+	err := o.write(cmd, folder, images)
+	if !errors.Is(err, errBegunOtherwise) {
+		return err
+	}
+	warn(cmd, fmt.Sprintf("Note: the unfinished %s cannot be continued in bf16, so f32 is tried.", o.out))
+	return inF32.write(cmd, folder, images)
+}
+
+// choseBF16 reports whether the encoder computes in bf16 only because this processor has it. followed may be nil.
+func (o *embedOptions) choseBF16(e *encoder.Encoder, followed *vectors.Table) bool {
+	ofIndex := followed != nil && followed.Network == e.Maker.Network
+	return o.precision == "" && !ofIndex && e.Network.HasNoRun() && e.Recipe.Engine.Precision == "bf16"
+}
+
+func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
+	ctx := bucket.ShareClients(cmd.Context())
+	target, err := vectors.OpenTarget(ctx, o.out, rendezvous.Task(os.Getenv))
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer target.Close()
+	old, err := o.old(ctx, target)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	reading, _ := o.labels(cmd, folder, images, old)
+	pieces, err := indexer.OpenPieces(ctx, images, reading, target)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	var source indexer.Source
+	if pieces != nil {
+		defer pieces.Close()
+	} else {
+		source, err = o.openSource(cmd, folder, images, old)
+		if err != nil {
+			return cli.Usage(err)
+		}
+		defer source.Close()
+	}
+	followed := old
+	if !o.update && !isOf(old, images) {
+		followed = nil
+	}
+	if err := o.shareNode(cmd); err != nil {
+		return err
+	}
+	e, err := o.open(ctx, cmd, folder, followed)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	choseBF16 := o.choseBF16(e, followed)
+	if choseBF16 && vectors.CanResume(target.Address, e.Maker, e.Dim, "f32") {
+		return errBegunOtherwise
+	}
+	update, err := o.updateOf(cmd, e, old)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	say := newPrinter(cmd, false)
+	progress := &counter{say: say}
+	if pieces != nil {
+		pieces.SkipBroken = o.skipBroken
+		pieces.Sample = func(set *dataset.Set) { sayCrop(cmd, e.Network, rebuildSqueeze, set.Test) }
+		pieces.Whole = func() (indexer.Source, error) {
+			source, err := o.openSource(cmd, folder, images, old)
+			if err != nil {
+				return source, cli.Usage(err)
+			}
+			err = deliverSource(cmd, say, e, &source)
+			return source, err
+		}
+		err = pieces.Write(progress.watch(ctx), e, progress, target, update)
+	} else if err = deliverSource(cmd, say, e, &source); err == nil {
+		source.SkipBroken = o.skipBroken
+		err = indexer.Write(progress.watch(ctx), e, progress, source, target, update)
+	}
+	if choseBF16 && errors.Is(err, parts.ErrOther) {
+		return errBegunOtherwise
+	}
+	if err != nil {
+		return progress.interrupted(err)
+	}
+	say.next("serve", folder, "--index", o.out)
+	return nil
+}
+
+// updateOf says what becomes of the old index, which may be nil.
+func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
+	switch {
+	case old != nil && !o.update && !o.force:
+		return &indexer.Update{Old: old, Replaces: true, Refusal: o.exists()}, nil
+	case old != nil:
+		mismatch := e.Check(o.out, old)
+		if mismatch != nil && !o.force {
+			return nil, fmt.Errorf("%w: --force does it", mismatch)
+		}
+		update := &indexer.Update{
+			Old: old, Force: o.force, Rereads: readingIsAsked(cmd), Replaces: mismatch != nil || !o.update,
+			Removes: o.update && o.force, ToRemove: "give --update --force",
+		}
+		if o.guardsRebuild && update.Replaces {
+			update.Removes = false
+			update.ToRemove = "pass remove=True"
+		}
+		return update, nil
+	case o.force:
+		return &indexer.Update{Force: true, Replaces: true}, nil
+	}
+	return nil, nil
+}
+
+// deliverSource has the images of a source delivered as the model needs them, and says what one should know of them.
+func deliverSource(cmd *cobra.Command, say *printer, e *encoder.Encoder, source *indexer.Source) error {
+	set, err := e.Deliver(source.Set)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	source.Set = set
+	if text := set.LeftOut(); text != "" {
+		say.line("%s", text)
+	}
+	sayCrop(cmd, e.Network, rebuildSqueeze, set.Train, set.Test, set.Rest)
+	return nil
+}
+
+// old reads the file that is to be updated or replaced; nil: there is none, or one that is replaced is no index.
+func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vectors.Table, error) {
+	switch {
+	case !target.Exists:
+		return nil, nil
+	case !o.update && !o.force && target.Task.Alone():
+		return nil, o.exists()
+	}
+	read := target.Header // The task may be late, and need no more.
+	if target.Task.Alone() {
+		read = target.Old
+	}
+	old, err := read(ctx)
+	if errors.Is(err, bucket.ErrAway) {
+		return nil, err
+	}
+	if !o.update && !o.force && (err != nil || old.Plan == "") { // otherwise the other tasks of this job may have written it
+		return nil, o.exists()
+	}
+	if err != nil && !o.update {
+		return nil, ctx.Err()
+	}
+	if err == nil && o.update {
+		indexer.InferReading(old)
+	}
+	return old, err
+}
+
+var errExists = errors.New("exists; --update brings it up to date with the same folder, and --force replaces it")
+
+func (o *embedOptions) exists() error { return fmt.Errorf("%s %w", o.out, errExists) }
+
+// shareNode leaves this task its share of the cores, and one GPU if its node has a task for each. Flags take precedence.
+func (o *embedOptions) shareNode(cmd *cobra.Command) error {
+	job, err := rendezvous.Detect(os.Getenv, 0)
+	if err != nil || job.LocalSize < 2 || job.Terminal && rendezvous.InShell() {
+		return nil // it works alone
+	}
+	if !cmd.Flags().Changed("threads") {
+		o.threads = job.Cores(o.threads)
+	}
+	if visible := devices.Visible(); o.devices != 0 || visible < 2 || job.Devices(visible) > 1 {
+		return nil
+	}
+	o.devices = 1
+	return os.Setenv(devices.LocalRank, strconv.Itoa(job.LocalRank))
+}
+
+// labels says how the labels are read: as the flags say, or else as the old file did, if that is updated or of the same images.
+func (o *embedOptions) labels(cmd *cobra.Command, model, images string, old *vectors.Table) (reading dataset.Reading, recorded bool) {
+	if old == nil || old.Reading == nil || readingIsAsked(cmd) || !o.update && !isOf(old, images) {
+		reading, _ = readingFor(cmd.Context(), model, images, o.reading)
+		return reading, false
+	}
+	return indexer.Recorded(old.Reading), true
+}
+
+// openSource opens all images.
+func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old *vectors.Table) (indexer.Source, error) {
+	source, err := o.readSource(cmd, model, images, old)
+	if err == nil && old != nil && o.update {
+		source.KeepLabels(old)
+	}
+	return source, err
+}
+
+// readSource opens them with the reading that labels returns.
+func (o *embedOptions) readSource(cmd *cobra.Command, model, images string, old *vectors.Table) (indexer.Source, error) {
+	reading, recorded := o.labels(cmd, model, images, old)
+	if !recorded {
+		return indexer.OpenSource(cmd.Context(), images, reading)
+	}
+	source, err := indexer.ReopenSource(cmd.Context(), images, reading, old.Reading)
+	if r := old.Reading; err != nil && (r.Pattern != "" || r.Label != "") {
+		err = fmt.Errorf("%w; the labels were read as those of %s, and --layout auto detects them anew", err, o.out)
+	}
+	return source, err
+}
+
+// isOf reports whether an index, which may be nil, was made of the images at a path.
+func isOf(index *vectors.Table, images string) bool {
+	return index != nil && bucket.SamePlace(index.Data, images)
+}

@@ -1,0 +1,71 @@
+package command
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
+)
+
+// calibration measures the threshold that --calibrate would store: that of --threshold, or else the one that some searches give. The
+// error says why it must not be stored.
+func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibration, error) {
+	searches := *rows.searches
+	searches.UseStandIns()
+	c := scoring.Calibration{
+		Queries: rundir.Absolute(o.data), Split: r.Split, Index: rundir.Absolute(o.index), Rows: rows.gallery.Len(), Simulated: r.Strangers == 0,
+	}
+	if o.threshold != nil {
+		c.Errors = *searches.Effect(*o.threshold)
+		return c, nil
+	}
+	threshold, enough := searches.Threshold()
+	if !enough {
+		return c, fmt.Errorf("only %d queries get their class, too few to calibrate a threshold; give at least %.0f such queries, and better 50",
+			searches.Accuracy().Count, 1/evaluate.MostLost)
+	}
+	c.Errors = *searches.Effect(threshold)
+	if accepted := c.Errors.Accepted; accepted.Share() > evaluate.MostAccepted {
+		return c, fmt.Errorf("no threshold is stored: the calibrated one, %.4f, would accept %v %s, so the model keeps what it had. "+
+			"Train on images like these, or store a threshold that rejects more correct matches with --calibrate --threshold X", threshold, accepted, r.impostors())
+	}
+	return c, nil
+}
+
+// store gives a model the threshold of a calibration, and writes the report of its run again.
+func (o *evalOptions) store(ctx context.Context, cmd *cobra.Command, r *indexReport, n *trained.Network, c scoring.Calibration) error {
+	if err := n.StoreThreshold(ctx, c); err != nil {
+		return fmt.Errorf("the calibrated threshold, %.4f, cannot be stored: %w; pass it to search or serve as --threshold", c.Errors.Threshold, err)
+	}
+	r.Calibrated = n.Address()
+	var err error
+	r.Report, err = report.Rewrite(ctx, n.Address())
+	if err != nil {
+		warn(cmd, fmt.Sprintf("Warning: the run's report still has the earlier threshold, since it cannot be written: %v", err))
+	}
+	if c.Errors.Accepted.Share() > evaluate.MostAccepted {
+		text := fmt.Sprintf(`the stored threshold accepts %v %s, so do not rely on the answer "unknown"`, c.Errors.Accepted, r.impostors())
+		warn(cmd, "Warning: "+text+".")
+		o.announce("warning", text)
+	}
+	return nil
+}
+
+// thresholdOf returns the threshold that a command uses with a model, which may be nil, and where it is from.
+func (o *encoding) thresholdOf(n *trained.Network) (*float64, *scoring.ThresholdSource) {
+	switch {
+	case o.threshold != nil && n == nil:
+		return o.threshold, &scoring.ThresholdSource{From: scoring.FromFlag, Prediction: evaluate.Nearest}
+	case o.threshold != nil:
+		return o.threshold, &scoring.ThresholdSource{From: scoring.FromFlag, Prediction: n.Recipe.Eval.Prediction}
+	case n == nil:
+		return nil, nil
+	}
+	return n.Threshold(), n.ThresholdSource()
+}

@@ -1,0 +1,341 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/embeddings/evalset"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// evalReport is what metrix eval prints.
+type evalReport struct {
+	Checkpoint string              `json:"checkpoint"`
+	Step       int64               `json:"step"`
+	Data       string              `json:"data"`
+	Split      string              `json:"split"`
+	Images     int                 `json:"images"`
+	Classes    int                 `json:"classes"`
+	Note       string              `json:"note,omitempty"` // on the choice of the images
+	Geometry   *retrieval.Geometry `json:"geometry,omitempty"`
+	scores
+}
+
+// evalOptions are the flags of metrix eval.
+type evalOptions struct {
+	encoding
+	checkpoint, data, split  string
+	reading                  dataset.Reading
+	embeddings, gallery      string
+	index, predictions       string
+	recall                   []int
+	far                      []float64
+	mAP, nmi, geometry, json bool
+	rerank, calibrate        bool
+	verbose                  bool
+
+	facts [][2]string // that were announced
+}
+
+func newEval() *cobra.Command {
+	var o evalOptions
+	cmd := &cobra.Command{
+		Use:   "eval CHECKPOINT DATA",
+		Short: "Evaluate a checkpoint or stored embeddings: Recall@K, MAP@R, mAP, TAR at FAR, NMI",
+		Long: `eval embeds images and computes retrieval metrics. Each image is a query against all others, or against the
+gallery if the dataset has one (In-Shop). The search is exact, and ties go to the lower index. Images that are alone in
+their class are not used as queries.
+
+CHECKPOINT is a run's folder, or a pretrained model such as facebook/dinov2-small for a zero-shot evaluation. eval scores
+the test split; if that has the training classes, the training images are the gallery. Without splits it scores the
+images that the run held out, with the model from before the refit, or else all images. Images that the model was fitted
+on are no queries, unless --split asks for them. Matches of the same camera or group, and identical files, are ignored.
+docs/guides/search.md explains TAR, FAR and the threshold.
+
+--index instead searches the labelled images of DATA in an index, as search and serve do. It prints the accuracy of the
+predicted classes, and the errors at the model's threshold for "unknown". --calibrate also calibrates the threshold on
+these queries, and stores it in the run's checkpoint, unless it would accept over two thirds of the impostors. With
+--threshold, it stores that one.
+
+--embeddings scores precomputed embeddings instead: a file of metrix embed, or a safetensors file with the tensors
+"embeddings" (N x d, normalised if necessary) and "labels" (N integers). --gallery names a second such file to search
+in, which must not contain the queries.`,
+		Example: `  metrix eval runs/demo photos --recall 1,10,100,1000
+  metrix eval runs/photos new-photos --index photos.npy --calibrate
+  metrix eval --embeddings query.safetensors --gallery gallery.safetensors --json`,
+		Args: cobra.MaximumNArgs(2),
+		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
+			if o.checkpoint == "" && o.embeddings == "" {
+				if err := networkFirst(cmd, args); err != nil {
+					return cli.Usage(err)
+				}
+			}
+			if err := takeArgs(cmd, args, "checkpoint", "data"); err != nil {
+				return cli.Usage(err)
+			}
+			return o.evaluateOnce(cmd)
+		}),
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.checkpoint, "checkpoint", "", checkpointUsage)
+	f.StringVar(&o.data, "data", "", "dataset, folder or table of images")
+	f.StringVar(&o.embeddings, "embeddings", "", "file of embeddings to score, instead of a checkpoint and data")
+	f.StringVar(&o.gallery, "gallery", "", "file of embeddings to search in (default: the file of --embeddings)")
+	f.StringVar(&o.index, "index", "", "search the images in this file of metrix embed, and not among each other")
+	f.BoolVar(&o.calibrate, "calibrate", false, "with --index, calibrate the threshold on the images and store it in the model")
+	f.StringVar(&o.predictions, "predictions", "", "write every query with its label, predicted class, similarity and nearest image to this CSV `file`")
+	o.thresholdFlag(f)
+	f.StringVar(&o.split, "split", "", "images to evaluate: test, val, train or all; on a run's own data, as that run split it (default: test, or else all that the model was not fitted on)")
+	readingFlags(f, &o.reading)
+	f.Float64SliceVar(&o.far, "far", nil, "false accept `rates` at which to report the TAR (default: 0.001,0.01,0.1 if the model has a threshold)")
+	f.Lookup("far").DefValue = "" // not "[]"
+	f.BoolVar(&o.mAP, "map", false, "also measure mAP over the whole ranking (default: if the images have cameras)")
+	f.BoolVar(&o.rerank, "rerank", false, "also report the scores after k-reciprocal re-ranking")
+	f.IntSliceVar(&o.recall, "recall", nil, "the K of Recall@K (default: the recipe's, or 1,10,100,1000)")
+	o.flags(f)
+	o.fitFlag(f)
+	o.devicesFlag(f, "1")
+	f.BoolVar(&o.nmi, "nmi", false, "also cluster the embeddings and measure the normalised mutual information")
+	f.BoolVar(&o.geometry, "geometry", false, "also embed the training split and measure alignment, uniformity and utilisation")
+	f.BoolVar(&o.json, "json", false, "print one JSON object")
+	verboseFlag(f, &o.verbose)
+	return cmd
+}
+
+// check refuses combinations of flags that name nothing to evaluate, or two things.
+func (o *evalOptions) check(cmd *cobra.Command) error {
+	if len(o.recall) > 0 && slices.Min(o.recall) < 1 {
+		return fmt.Errorf("--recall holds %d; each K must be at least 1", slices.Min(o.recall))
+	}
+	if i := slices.IndexFunc(o.far, func(far float64) bool { return !(far >= 0 && far <= 1) }); i >= 0 {
+		return fmt.Errorf("--far holds %g; each rate must be from 0 to 1, such as 0.01 for 1 %%", o.far[i])
+	}
+	if err := o.checkPredictions(); err != nil {
+		return err
+	}
+	switch {
+	case o.embeddings != "":
+		return o.checkEmbeddings(cmd)
+	case o.gallery != "":
+		return errors.New("--gallery needs --embeddings, whose embeddings are the queries; to search images in an index, write --index")
+	case o.checkpoint == "" || o.data == "":
+		return errors.New("nothing to evaluate: give a checkpoint and the folder of the images (metrix eval runs/demo photos), or --embeddings")
+	case o.index != "":
+		return o.checkIndex()
+	case o.calibrate:
+		return errors.New("--calibrate needs --index, because a threshold holds only for the index that is searched")
+	}
+	return nil
+}
+
+func (o *evalOptions) evaluate(cmd *cobra.Command) error {
+	ctx := watching(cmd)
+	if err := o.check(cmd); err != nil {
+		return cli.Usage(err)
+	}
+	if o.embeddings != "" {
+		return o.measureEmbeddings(ctx, cmd)
+	}
+	if o.index != "" {
+		return o.measureIndex(ctx, cmd)
+	}
+	n, err := o.openNetwork(ctx, o.checkpoint, nil)
+	if err != nil {
+		return err
+	}
+	set, choice, err := evalset.Choose(ctx, n, o.data, o.reading, o.split, o.geometry)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer set.Close()
+	n = choice.Network
+	r := n.Recipe
+	warn(cmd, set.LeftOut())
+	warn(cmd, set.Faint())
+	sayCrop(cmd, n, addSqueeze, choice.Split)
+	all, at, err := devices.OpenCount(r, o.engine, o.devices)
+	if err != nil {
+		return err
+	}
+	sayPlacement(cmd, at)
+	if len(o.recall) == 0 {
+		o.recall = r.Eval.Recall
+	}
+	rows, err := n.EmbedSplit(ctx, all, choice.Split, o.threads)
+	if err != nil {
+		return err
+	}
+	if err := choice.NoteNearCopies(ctx, rows, o.threads); err != nil {
+		return err
+	}
+	queries, gallery := evaluate.Queries(choice.Split, rows)
+	o.mAP = o.mAP || choice.HasCameras()
+	report := evalReport{
+		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: choice.Count(), Classes: countClasses(rows), Note: choice.Note,
+	}
+	threshold, source := o.thresholdOf(n)
+	searched := scored{queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction}
+	searched.datasetOf = choice.Dataset
+	if report.scores, err = o.measure(ctx, searched); err != nil {
+		return err
+	}
+	if err := o.writePredictions(ctx, cmd, searched, evaluate.NamesOf(choice.Split)); err != nil {
+		return err
+	}
+	report.Gallery = choice.DescribeGallery()
+	if o.geometry {
+		train, err := n.EmbedSplit(ctx, all, choice.Train, o.threads)
+		if err != nil {
+			return err
+		}
+		if report.Geometry, err = evaluate.Geometry(ctx, rows, train, r, o.threads); err != nil {
+			return err
+		}
+	}
+	if o.json {
+		if err := report.finishForJSON(cmd.ErrOrStderr()); err != nil {
+			return err
+		}
+		return printJSON(cmd.OutOrStdout(), report)
+	}
+	say := newPrinter(cmd, false).briefly(o.verbose)
+	next := []string{"embed", o.checkpoint, o.data, "--out", job.RunName(o.data) + ".npy"}
+	if report.Step == 0 {
+		next = []string{"train", o.data}
+	}
+	if say.brief {
+		say.evaluatedSplit(report, next)
+		return report.finishNMI()
+	}
+	if err := printEval(cmd, report); err != nil {
+		return err
+	}
+	say.next(next...)
+	return nil
+}
+
+// printHeading says what was scored.
+func (e evalReport) printHeading(out io.Writer) {
+	part := "all"
+	if e.Split != evalset.SplitAll {
+		part = e.Split + " split"
+	}
+	fmt.Fprintf(out, "%s (step %d)\n%d images of %d classes, %s of %s\n", e.Checkpoint, e.Step, e.Images, e.Classes, part, e.Data)
+	fmt.Fprintf(out, "gallery: %s\n", e.Gallery)
+	if e.Note != "" {
+		fmt.Fprintln(out, e.Note)
+	}
+}
+
+func printEval(cmd *cobra.Command, e evalReport) error {
+	out := cmd.OutOrStdout()
+	e.printHeading(out)
+	if err := e.print(out); err != nil {
+		return err
+	}
+	if g := e.Geometry; g != nil {
+		fmt.Fprintf(out, "alignment %.4f, uniformity %.4f, utilisation %.4f\n", g.Alignment, g.Uniformity, g.Utilisation)
+		fmt.Fprintf(out, "with mixed embeddings: alignment %.4f, uniformity %.4f, utilisation %.4f\n", *g.AlignmentMixed, *g.UniformityMixed, *g.UtilisationMixed)
+	}
+	return nil
+}
+
+func countClasses(rows retrieval.Rows) int {
+	return len(slices.Compact(slices.Sorted(slices.Values(rows.Labels))))
+}
+
+// clusterSeed draws the first centroids of NMI where no recipe gives a seed.
+const clusterSeed = 1
+
+// embeddingsReport is what metrix eval --embeddings prints.
+type embeddingsReport struct {
+	Embeddings string   `json:"embeddings"`
+	Gallery    string   `json:"gallery,omitempty"`
+	Rows       int      `json:"rows"`
+	Classes    int      `json:"classes"`
+	Dim        int      `json:"dim"`
+	Normalised []string `json:"normalised,omitempty"` // files whose rows were not unit
+	Note       string   `json:"note,omitempty"`       // on the choice of the rows
+	scores
+}
+
+// measureEmbeddings evaluates embeddings that were stored, by whatever made them.
+func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command) error {
+	queries, gallery, notes, err := evalset.Read(ctx, o.embeddings, o.gallery, o.split, o.threads)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	for _, text := range notes.Remarks {
+		warn(cmd, text)
+	}
+	o.mAP = o.mAP || notes.Cameras
+	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}
+	report.Note = strings.Join(notes.Remarks, "\n")
+	rows := scored{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
+	n := notes.Network
+	if n != nil {
+		rows.rule = n.Recipe.Eval.Prediction
+	}
+	rows.threshold, rows.source = o.thresholdOf(n)
+	if report.scores, err = o.measure(ctx, rows); err != nil {
+		return err
+	}
+	if err := o.writePredictions(ctx, cmd, rows, notes.Names); err != nil {
+		return err
+	}
+	report.scores.Gallery = notes.Gallery
+	if o.json {
+		if err := report.finishForJSON(cmd.ErrOrStderr()); err != nil {
+			return err
+		}
+		return printJSON(cmd.OutOrStdout(), report)
+	}
+	say := newPrinter(cmd, false).briefly(o.verbose)
+	if say.brief {
+		say.evaluatedEmbeddings(report)
+		return report.finishNMI()
+	}
+	return printEmbeddings(cmd.OutOrStdout(), report)
+}
+
+// checkEmbeddings refuses flags that say nothing about stored embeddings, and fills in the K's.
+func (o *evalOptions) checkEmbeddings(cmd *cobra.Command) error {
+	for _, name := range []string{"checkpoint", "data", "layout", "pattern", "label", "engine", "precision", "fit", "geometry"} {
+		if cmd.Flags().Changed(name) {
+			return fmt.Errorf("--%s has no effect with --embeddings, which measures stored embeddings: give only one of them", name)
+		}
+	}
+	if o.index != "" || o.calibrate {
+		return errors.New("--index and --calibrate take a model and images; stored embeddings are searched in a file with --gallery")
+	}
+	if o.nmi && o.gallery != "" {
+		return errors.New("--nmi clusters a single set of embeddings: leave out --gallery or --nmi")
+	}
+	if len(o.recall) == 0 {
+		o.recall = []int{1, 10, 100, 1000}
+	}
+	return nil
+}
+
+func printEmbeddings(out io.Writer, e embeddingsReport) error {
+	fmt.Fprintf(out, "%s\n%d rows of %d values, %d classes", e.Embeddings, e.Rows, e.Dim, e.Classes)
+	if e.Gallery != "" {
+		fmt.Fprintf(out, ", searched in %s", e.Gallery)
+	}
+	fmt.Fprintf(out, "\ngallery: %s\n", e.scores.Gallery)
+	for _, path := range e.Normalised {
+		fmt.Fprintf(out, "the rows of %s were not of unit length and have been normalised\n", path)
+	}
+	return e.print(out)
+}

@@ -1,0 +1,215 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/evalset"
+	"github.com/metrixml/metrix/internal/embeddings/indexer"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/scoring"
+)
+
+// indexReport is what metrix eval --index prints.
+type indexReport struct {
+	evalReport
+	// Strangers is the number of queries whose class the index lacks. Without any, each query without its own class stands in for one.
+	Strangers int `json:"strangers"`
+	// Errors are those at the threshold; nil if the model has none.
+	Errors   *scoring.Effect  `json:"errors,omitempty"`
+	TradeOff []scoring.Effect `json:"trade_off,omitempty"`
+	// Calibrated is the checkpoint in which --calibrate has stored the threshold of Errors.
+	Calibrated string `json:"calibrated,omitempty"`
+	// Report is that of the run, which was written again with that threshold.
+	Report string `json:"report,omitempty"`
+}
+
+// impostors names those of the report.
+func (r *indexReport) impostors() string {
+	if r.Strangers == 0 {
+		return "simulated impostors"
+	}
+	return "impostors"
+}
+
+// checkIndex refuses flags that say nothing about searches in an index, or that contradict --calibrate.
+func (o *evalOptions) checkIndex() error {
+	switch {
+	case o.geometry || o.nmi:
+		return errors.New("--geometry and --nmi describe one dataset, and no search in an index: leave them out, or --index")
+	case o.calibrate && len(o.far) > 0:
+		return errors.New("--calibrate chooses the threshold that rejects a tenth of the correct matches: leave out --far; --calibrate --threshold X stores any other")
+	case o.calibrate && o.threshold != nil && *o.threshold == 0:
+		return errors.New("a model cannot store the threshold 0, which stands for none: give a value near it, such as 0.0001")
+	}
+	return nil
+}
+
+// measureIndex searches labelled queries in an index, as search and serve do.
+func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) error {
+	if o.devices == 0 {
+		o.devices = 1
+	}
+	e, index, err := o.openIndex(ctx, cmd, o.checkpoint, o.index)
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	n := e.Network
+	if o.calibrate && n.Published {
+		return cli.Usage(fmt.Errorf("%s is no run, so it cannot store a threshold; calibrate the run and export it again, "+
+			"or leave out --calibrate and pass one of the printed thresholds to search or serve as --threshold", o.checkpoint))
+	}
+	warn(cmd, index.Outdated(o.index))
+	q, err := o.openQueries(ctx, cmd, n, &index.Table)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer q.Set.Close()
+	warn(cmd, q.Set.LeftOut())
+	if similar := dataset.SimilarLabels(slices.Concat(index.Labels, q.Classes)); !strings.Contains(q.Set.LeftOut(), similar) {
+		warn(cmd, similar)
+	}
+	sayCrop(cmd, n, rebuildSqueeze, q.Split)
+	embedded, err := e.EmbedSplit(ctx, q.Split)
+	if err != nil {
+		return err
+	}
+	search, err := q.Search(ctx, embedded, index, o.threads)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	o.mAP = o.mAP || search.Cameras
+	rows := scored{queries: search.Queries, gallery: search.Gallery, indexed: search.Known, rule: n.Recipe.Eval.Prediction, inIndex: true}
+	r := indexReport{Strangers: rows.queries.Len() - rows.indexed, evalReport: evalReport{
+		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries), Note: q.Note,
+	}}
+	if rows.searches, err = o.predict(ctx, rows); err != nil {
+		return err
+	}
+	rows.threshold, rows.source = o.thresholdOf(n)
+	var refused error // by --calibrate, after the scores that show why
+	if o.calibrate {
+		var c scoring.Calibration
+		c, refused = o.calibration(&r, rows)
+		if refused == nil {
+			if err := o.store(ctx, cmd, &r, n, c); err != nil {
+				return err
+			}
+			rows.threshold, rows.source = n.Threshold(), n.ThresholdSource()
+		}
+	}
+	if len(o.recall) == 0 {
+		o.recall = n.Recipe.Eval.Recall
+	}
+	if rows.searches.Accuracy().Of > 0 {
+		if r.scores, err = o.measure(ctx, rows); err != nil {
+			return err
+		}
+	}
+	if err := o.writePredictions(ctx, cmd, rows, q.Names(&index.Table)); err != nil {
+		return err
+	}
+	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, rows.gallery.Len(), countClasses(rows.gallery))
+	r.ThresholdSource = rows.source
+	rows.searches.UseStandIns()
+	r.TradeOff = rows.searches.TradeOff()
+	if rows.threshold != nil {
+		r.Errors = rows.searches.Effect(*rows.threshold)
+	}
+	if text, err := json.Marshal(r); err == nil { // printJSON reports the error
+		o.announce("scores", string(text))
+	}
+	if o.json {
+		return cmp.Or(printJSON(cmd.OutOrStdout(), r), cli.Usage(refused))
+	}
+	say := newPrinter(cmd, false).briefly(o.verbose)
+	if say.brief {
+		say.searchedIndex(&r)
+		return cli.Usage(refused)
+	}
+	return cmp.Or(r.print(cmd.OutOrStdout()), cli.Usage(refused))
+}
+
+// openQueries leaves the queries of a calibration out of the index. They would find their own photo shoot, which later images cannot.
+func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, n *trained.Network, index *vectors.Table) (*evalset.Queries, error) {
+	readings := o.queryReadings(cmd, n, index.Reading)
+	q, err := evalset.OpenQueries(ctx, n, index, o.data, o.split, readings)
+	if err != nil || !o.calibrate {
+		return q, err
+	}
+	rows := q.LeaveOut(index)
+	if rows == 0 {
+		return q, nil
+	}
+	warn(cmd, fmt.Sprintf("Note: %d images of the index are queries, and the calibration does not search them.", rows))
+	_ = q.Set.Close() // nothing was written
+	return evalset.OpenQueries(ctx, n, index, o.data, o.split, readings)
+}
+
+// queryReadings lists how the labels of the queries may be read: as the flags say, or else as those of the index or of the model's run.
+func (o *evalOptions) queryReadings(cmd *cobra.Command, n *trained.Network, ofIndex *vectors.Reading) []dataset.Reading {
+	if readingIsAsked(cmd) {
+		return []dataset.Reading{o.reading}
+	}
+	ofRun, _ := n.Reading(cmd.Context(), o.data, o.reading)
+	readings := []dataset.Reading{ofRun}
+	if ofIndex != nil {
+		readings = append(readings, indexer.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})
+	}
+	return readings
+}
+
+func (r *indexReport) print(out io.Writer) error {
+	r.printHeading(out)
+	if r.Accuracy != nil {
+		ranking := r.scores
+		ranking.Metrics.Skipped = max(0, ranking.Metrics.Skipped-r.Strangers) // these count below
+		if err := ranking.printRanking(out); err != nil {
+			return err
+		}
+	}
+	if e := r.Errors; e != nil {
+		fmt.Fprintf(out, "at the threshold %.4f:\n", e.Threshold)
+		if e.Rejected.Of > 0 {
+			fmt.Fprintf(out, "  queries of known classes rejected  %v\n  correct matches rejected           %v\n", e.Rejected, e.Lost)
+		}
+		fmt.Fprintf(out, "  strangers accepted                 %v\n", e.Accepted)
+	} else {
+		fmt.Fprintln(out, "The model has no threshold, so every query gets a class, even a stranger.")
+	}
+	if r.Strangers == 0 {
+		fmt.Fprintln(out, "The index has the classes of all queries, so each was also searched without its class, as a stranger. These impostors are simulated, and real ones may be accepted more often.")
+	}
+	if len(r.TradeOff) > 0 {
+		fmt.Fprintln(out, "other thresholds, with rates in percent:")
+		if err := report.Print(out, report.ThresholdTable(r.TradeOff)); err != nil {
+			return err
+		}
+	}
+	if err := r.printRates(out); err != nil {
+		return err
+	}
+	switch {
+	case r.Calibrated != "":
+		fmt.Fprintf(out, "The threshold %.4f was calibrated on these queries, and is stored in %s. Repeat exports to use it.\n", r.Errors.Threshold, r.Calibrated)
+	case r.ThresholdSource != nil:
+		fmt.Fprintf(out, "The threshold %.4f is %v.\n", r.Errors.Threshold, r.ThresholdSource)
+	}
+	if r.Report != "" {
+		fmt.Fprintf(out, "The report %s has it, too.\n", r.Report)
+	}
+	return nil
+}

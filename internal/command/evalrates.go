@@ -1,0 +1,130 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// tarAtFAR has the operating points for a false accept rate, see retrieval.Verification.
+type tarAtFAR struct {
+	FAR      float64                  `json:"far"`
+	Pairs    retrieval.OperatingPoint `json:"pairs"`
+	Searches retrieval.OperatingPoint `json:"searches"`
+	// These say that the rate is below one in all impostors, so that the point's threshold is merely above the highest of them.
+	TooFewPairs   bool `json:"too_few_pairs,omitempty"`
+	TooFewQueries bool `json:"too_few_queries,omitempty"`
+}
+
+// predict predicts the class of every query, with its class in the gallery and without.
+func (o *evalOptions) predict(ctx context.Context, rows scored) (*evaluate.Searches, error) {
+	s := &evaluate.Searches{Rule: rows.rule, All: true}
+	if rows.inIndex && rows.indexed == 0 {
+		return s, s.AddStrangers(ctx, rows.queries, rows.gallery, o.threads)
+	}
+	return s, s.Add(ctx, rows.queries, rows.gallery, rows.indexed, o.threads)
+}
+
+// measureRates fills in the accuracy of the predictions, and the true and false accept rates.
+func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows scored) (err error) {
+	fars := o.far
+	if len(fars) == 0 && rows.threshold != nil && !rows.inIndex {
+		fars = []float64{0.001, 0.01, 0.1}
+	}
+	if rows.searches == nil && evaluate.Averages(rows.rule) && len(fars) > 0 {
+		if rows.searches, err = o.predict(ctx, rows); err != nil {
+			return err
+		}
+	}
+	if rows.searches != nil {
+		s.Prediction, s.Accuracy = rows.rule, new(rows.searches.Accuracy())
+	}
+	if len(fars) == 0 {
+		return nil
+	}
+	opt := retrieval.Options{Threads: o.threads, Progress: progress.Begin(ctx, "queries verified", rows.queries.Len())}
+	v, err := retrieval.Verify(ctx, rows.queries, rows.gallery, opt)
+	if err != nil {
+		return err
+	}
+	if rows.searches != nil {
+		rows.searches.Verify(v)
+	}
+	if rows.threshold != nil {
+		s.Threshold = new(v.Searches(*rows.threshold))
+	}
+	s.Impostors, s.ImpostorPairs = len(v.Impostor), impostorPairs(rows.queries, rows.gallery)
+	for _, far := range fars {
+		s.TARAtFAR = append(s.TARAtFAR, tarAtFAR{far, v.PairsAt(far), v.SearchesAt(far), far*float64(s.ImpostorPairs) < 1, far*float64(s.Impostors) < 1})
+	}
+	return nil
+}
+
+// impostorPairs counts the pairs of a query and a gallery row that are of different classes and of the same episode. If the queries are
+// their own gallery, a pair counts once.
+func impostorPairs(queries, gallery retrieval.Rows) (n int64) {
+	type class struct{ episode, label int32 }
+	classOf := func(rows retrieval.Rows, i int) class {
+		if queries.Episodes == nil || gallery.Episodes == nil {
+			return class{0, rows.Labels[i]}
+		}
+		return class{rows.Episodes[i], rows.Labels[i]}
+	}
+	episodes, classes := map[int32]int64{}, map[class]int64{}
+	for i := range gallery.Labels {
+		c := classOf(gallery, i)
+		episodes[c.episode]++
+		classes[c]++
+	}
+	for i := range queries.Labels {
+		c := classOf(queries, i)
+		n += episodes[c.episode] - classes[c]
+	}
+	if queries.IDs != nil && slices.Equal(queries.IDs, gallery.IDs) {
+		return n / 2
+	}
+	return n
+}
+
+// rateTable has the true and false accept rates.
+func (s scores) rateTable() [][]string {
+	cells := func(p retrieval.OperatingPoint, tooFew bool) []string {
+		if tooFew {
+			return []string{"-", "-"}
+		}
+		return []string{report.Percent(p.TAR), fmt.Sprintf("%.3f", p.Threshold)}
+	}
+	table := [][]string{{"FAR", "TAR of pairs", "threshold", "TAR of searches", "threshold"}}
+	for _, p := range s.TARAtFAR {
+		table = append(table, slices.Concat([]string{fmt.Sprintf("%g", p.FAR)}, cells(p.Pairs, p.TooFewPairs), cells(p.Searches, p.TooFewQueries)))
+	}
+	return table
+}
+
+// printRates prints the table of true and false accept rates, without those that the queries cannot show.
+func (s scores) printRates(out io.Writer) error {
+	if len(s.TARAtFAR) == 0 {
+		return nil
+	}
+	if err := report.Print(out, s.rateTable()); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(s.TARAtFAR, func(p tarAtFAR) bool { return p.TooFewPairs || p.TooFewQueries }) {
+		fmt.Fprintf(out, "a dash means too few queries: these cannot show a FAR below 1 in %d for pairs, or 1 in %d for searches\n", s.ImpostorPairs, s.Impostors)
+	}
+	return nil
+}
+
+// rates says what a threshold does in searches, of which so many are those of impostors.
+func rates(p retrieval.OperatingPoint, impostors int) string {
+	if p.FAR == 0 {
+		return fmt.Sprintf("a TAR of %s %% at a FAR below 1 in %d", report.Percent(p.TAR), impostors)
+	}
+	return fmt.Sprintf("a TAR of %s %% at a FAR of %s %%", report.Percent(p.TAR), report.Percent(p.FAR))
+}

@@ -1,0 +1,163 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/retrieval"
+)
+
+// scores are what embeddings are worth.
+type scores struct {
+	// Gallery says in words what the queries were searched in.
+	Gallery string `json:"searched_in,omitempty"`
+
+	Metrics       retrieval.Metrics       `json:"metrics"`
+	StandardError float64                 `json:"recall_at_1_standard_error"`
+	Known         *retrieval.Metrics      `json:"known_classes,omitempty"`
+	New           *retrieval.Metrics      `json:"new_classes,omitempty"`
+	Datasets      []scoring.DatasetScores `json:"datasets,omitempty"`
+	NMI           *float64                `json:"nmi,omitempty"`
+	SearchSeconds float64                 `json:"search_seconds"`
+
+	Reranked *scores `json:"reranked,omitempty"` // the scores above after k-reciprocal re-ranking
+
+	// Accuracy is how often the rule Prediction gives a query its class, without a threshold.
+	Accuracy   *scoring.Rate `json:"accuracy,omitempty"`
+	Prediction string        `json:"prediction,omitempty"`
+	// Threshold is that of the model, with its rates in searches here.
+	Threshold       *retrieval.OperatingPoint `json:"threshold,omitempty"`
+	ThresholdSource *scoring.ThresholdSource  `json:"threshold_source,omitempty"`
+	TARAtFAR        []tarAtFAR                `json:"tar_at_far,omitempty"`
+	// The false accept rates of searches and of pairs are shares of these numbers.
+	Impostors     int   `json:"impostor_searches,omitempty"`
+	ImpostorPairs int64 `json:"impostor_pairs,omitempty"`
+
+	computeNMI func() (float64, error) // nil without --nmi; see finishNMI
+}
+
+// scored are rows to be scored.
+type scored struct {
+	queries, gallery, all retrieval.Rows
+	known                 int                      // of the queries, the first, are of the classes of the set's training split
+	threshold             *float64                 // of the model
+	source                *scoring.ThresholdSource // of threshold
+	seed                  uint64                   // draws the first centroids of NMI, which clusters all rows
+	rule                  string                   // of the model's predictions; empty for the nearest image
+	datasetOf             func(query int) string   // may be nil; see dataset.Split.Dataset
+
+	// These are of searches in an index.
+	inIndex  bool
+	indexed  int // of the queries, the first, are of classes that the index has
+	searches *evaluate.Searches
+}
+
+// rank measures the retrieval metrics.
+func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s scores, err error) {
+	start, opt := time.Now(), retrieval.Options{Threads: o.threads, MAP: o.mAP, Rerank: rerank}
+	if rerank {
+		opt.Progress = progress.Begin(ctx, "searches for re-ranking", 3*rows.queries.Len())
+	} else {
+		opt.Progress = progress.Begin(ctx, "queries ranked", rows.queries.Len())
+	}
+	results, err := retrieval.Evaluate(ctx, rows.queries, rows.gallery, 0, rows.queries.Len(), opt)
+	if err != nil {
+		return s, err
+	}
+	e := scoring.NewEvaluation(0, results, rows.queries, rows.known, o.recall)
+	if e.Metrics.Queries == 0 {
+		return s, cli.Usage(errors.New("there is nothing to score: no query that can be read has another image of its class to find; `metrix data verify` lists broken images"))
+	}
+	if rows.datasetOf != nil {
+		e.Datasets = scoring.ByDataset(results, rows.queries, rows.datasetOf, o.recall)
+	}
+	return scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, Datasets: e.Datasets, SearchSeconds: time.Since(start).Seconds()}, nil
+}
+
+// measure fills the scores.
+func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err error) {
+	if s, err = o.rank(ctx, rows, false); err != nil {
+		return s, err
+	}
+	if o.rerank {
+		s.Reranked = new(scores)
+		if *s.Reranked, err = o.rank(ctx, rows, true); err != nil {
+			return s, err
+		}
+	}
+	if o.nmi {
+		s.computeNMI = o.lazyNMI(ctx, rows)
+	}
+	s.ThresholdSource = rows.source
+	err = o.measureRates(ctx, &s, rows)
+	return s, err
+}
+
+func (s scores) rows(title string) [][]string {
+	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets})
+}
+
+// imbalances are sentences with the mean over classes, where large classes decide Recall@1.
+func (s scores) imbalances() (sentences []string) {
+	clauses := []string{scoring.Imbalance(&s.Metrics, "queries")}
+	if s.Known != nil {
+		clauses = []string{scoring.Imbalance(s.Known, "queries of seen classes"), scoring.Imbalance(s.New, "queries of unseen classes")}
+	}
+	for _, clause := range clauses {
+		if clause != "" {
+			sentences = append(sentences, usertext.Sentence(clause))
+		}
+	}
+	return sentences
+}
+
+// printRanking prints the retrieval metrics and the accuracy.
+func (s scores) printRanking(out io.Writer) error {
+	table := append([][]string{report.Header(s.Metrics)}, s.rows("")...)
+	if s.Reranked != nil {
+		table = append(table, s.Reranked.rows("re-ranked")...)
+	}
+	if err := report.Print(out, report.Telling(table)); err != nil {
+		return err
+	}
+	for _, sentence := range s.imbalances() {
+		fmt.Fprintln(out, sentence)
+	}
+	if err := s.finishNMI(); err != nil {
+		return err
+	}
+	if s.NMI != nil {
+		fmt.Fprintf(out, "NMI %.2f%%\n", 100**s.NMI)
+	}
+	if s.Metrics.Skipped > 0 {
+		fmt.Fprintf(out, "%d embeddings were not used as queries, because no other one has their class\n", s.Metrics.Skipped)
+	}
+	if s.Accuracy != nil {
+		fmt.Fprintf(out, "accuracy of the predicted class: %v, without a threshold (eval.prediction: %s)\n", s.Accuracy, s.Prediction)
+	}
+	return nil
+}
+
+func (s scores) print(out io.Writer) error {
+	if err := s.printRanking(out); err != nil {
+		return err
+	}
+	if t := s.Threshold; t != nil {
+		fmt.Fprintf(out, "the model's threshold for \"unknown\" is %.3f; in these searches it has %s\n", t.Threshold, rates(*t, s.Impostors))
+		fmt.Fprintf(out, "that threshold is %v\n", s.ThresholdSource)
+	}
+	if err := s.printRates(out); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "the search took %.1f s\n", s.SearchSeconds)
+	return nil
+}

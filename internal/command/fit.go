@@ -1,0 +1,42 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/models/trained"
+)
+
+// fitFlag is of the commands that can embed without an index. With one, they follow its fit.
+func (o *encoding) fitFlag(f *pflag.FlagSet) {
+	const usage = "`fit` of images to a pretrained model's input: crop keeps their middle, and squeeze all of them (default: the index's, or else the model's)"
+	f.Func("fit", usage, func(text string) error {
+		if text != dataset.FitCrop && text != dataset.FitSqueeze {
+			return errors.New("it must be crop or squeeze")
+		}
+		o.fit = text
+		return nil
+	})
+}
+
+// The remedies of sayCrop.
+const (
+	addSqueeze     = "add --fit squeeze"
+	rebuildSqueeze = "build the index with `metrix embed --force --fit squeeze`"
+)
+
+// sayCrop says so if a pretrained model crops much of the images away, unless the user has chosen that.
+func sayCrop(cmd *cobra.Command, n *trained.Network, remedy string, splits ...*dataset.Split) {
+	if !n.Published || n.ChosenFit() != "" {
+		return
+	}
+	crop := evaluate.MeasureCrop(cmd.Context(), n.Recipe.Data.Transform(), splits...)
+	if crop != nil {
+		warn(cmd, fmt.Sprintf("Note: the model's centre crop discards %.0f %% of a typical image's %s. To show it the whole images, %s.", 100*crop.Discarded, crop.Side, remedy))
+	}
+}

@@ -1,0 +1,64 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/credentials"
+)
+
+// group is the coordinators that a command asks.
+type group struct{ url, tls, name string }
+
+func (g *group) flags(f *pflag.FlagSet) {
+	f.StringVar(&g.url, "nats", nats.DefaultURL, "URL of the NATS server")
+	f.StringVar(&g.tls, "tls", "", credentials.Usage)
+	f.StringVar(&g.name, "group", cli.DefaultGroup, "name of the group of coordinators")
+}
+
+// with does something with the group, if do is not nil, and returns its state afterwards.
+func (g *group) with(cmd *cobra.Command, do func(context.Context, *api.Client, api.Status) error, roles ...credentials.Role) (s api.Status, err error) {
+	if err := cli.FromEnvironment(cmd); err != nil {
+		return s, err
+	}
+	certs, err := credentials.Load(g.tls, roles...)
+	if err != nil {
+		return s, cli.Usage(err)
+	}
+	warn := func(text string) {
+		if text != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", text)
+		}
+	}
+	warn(certs.Warning())
+	nc, err := cli.ConnectNATS(g.url, cmd.CommandPath(), certs.NATS()...)
+	if err != nil {
+		return s, err
+	}
+	defer nc.Close()
+	warn(certs.ServerWarning(nc))
+	client := api.Dial(nc, g.name)
+	ask := func() (api.Status, error) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), 5*time.Second)
+		defer cancel()
+		s, err := client.Status(ctx)
+		if err != nil {
+			return s, fmt.Errorf("no coordinator of group %q answered as its leader within 5 s: %w", g.name, err)
+		}
+		return s, nil
+	}
+	if s, err = ask(); err != nil || do == nil {
+		return s, err
+	}
+	if err := do(cmd.Context(), client, s); err != nil {
+		return s, err
+	}
+	return ask()
+}

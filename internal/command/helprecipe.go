@@ -1,0 +1,69 @@
+package command
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// addRecipeHelp adds "help recipe", which explains the keys of recipes, and the manual to the help command, and makes it
+// refuse commands that there are not.
+func addRecipeHelp(root *cobra.Command) {
+	root.InitDefaultHelpCmd()
+	help, _, err := root.Find([]string{"help"})
+	if err != nil {
+		return
+	}
+	help.Args = func(_ *cobra.Command, args []string) error {
+		_, _, err := root.Find(args)
+		return err
+	}
+	addPageHelp(root, help)
+	var schema bool
+	cmd := &cobra.Command{
+		Use:   "recipe [KEY]",
+		Short: "Explain the keys of a recipe: all, those of a section, or one",
+		Example: `  metrix help recipe optimizer
+  metrix help recipe mix.level
+  metrix help recipe --schema >recipe.schema.json`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			out := cmd.OutOrStdout()
+			if schema {
+				text, err := recipe.Schema()
+				if err == nil {
+					_, err = out.Write(text)
+				}
+				return err
+			}
+			sections, err := recipe.Explain(append(args, "")[0])
+			if err != nil {
+				return cli.Usage(err)
+			}
+			var text strings.Builder
+			for _, s := range sections {
+				if s.Path != "" {
+					fmt.Fprintf(&text, "\n%s: %s\n\n", s.Path, s.Meaning)
+				}
+				for _, k := range s.Keys {
+					fmt.Fprintf(&text, "  %s: %s\n      %s; %s\n", k.Path, k.Default, k.Meaning, k.Values)
+					for _, d := range recipe.Dependents() {
+						if d.Key == k.Path {
+							fmt.Fprintf(&text, "      default: %s (%s)\n", d.Default, d.When)
+						}
+					}
+				}
+			}
+			if hint := pageHint(fmt.Sprint(sections)); hint != "" {
+				fmt.Fprintf(&text, "\n%s\n", hint)
+			}
+			return cli.WriteHelp(out, text.String())
+		},
+	}
+	cmd.Flags().BoolVar(&schema, "schema", false, "print a JSON schema, with which editors complete and check recipes")
+	help.AddCommand(cmd)
+}

@@ -1,0 +1,129 @@
+package command
+
+import (
+	"context"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/onednn"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
+	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
+)
+
+// TestDifferentProcessorsTrainOneRun: a run computes with the instructions of the worker that created it. One
+// that has more gives the same bits; one that has fewer is refused.
+func TestDifferentProcessorsTrainOneRun(t *testing.T) {
+	testenv.Long(t)
+	e := recipe.Engine{Precision: "f32", ISA: "auto"}
+	if devices.FixISA(&e); e.ISA != "avx512_core" {
+		t.Skip("this needs a processor with AVX-512, which can also do as if it had none")
+	}
+	var engines []string
+	if _, err := onednn.Find(engine.F32); err == nil {
+		engines = append(engines, "onednn")
+	}
+	// Gorgonia's products are the same on all levels without OpenBLAS, or if the environment selects its kernels.
+	if gorgonia.FindBLAS() != (gorgonia.BLAS{}) && os.Getenv("OPENBLAS_CORETYPE") == "" {
+		engines = append(engines, "gorgonia")
+	}
+	if len(engines) == 0 {
+		t.Skip("this needs oneDNN, or an OpenBLAS whose kernels engine.isa selects")
+	}
+	w := newWorkspace(t)
+	c := startByHand(t, w, 1)
+	for _, engine := range engines {
+		// start starts a worker of a run, and waits until the run is created.
+		start := func(name, kind, limit string) *exec.Cmd {
+			t.Setenv("ONEDNN_MAX_CPU_ISA", limit)
+			id := engine + "-" + kind
+			cmd := c.worker(id+name, filepath.Join(w.dir, id), "--run", id, "--engine", engine, "--min-workers", "2")
+			require.Eventually(t, func() bool {
+				_, err := c.client.Describe(context.Background(), run.ID(id))
+				return err == nil
+			}, time.Minute, 10*time.Millisecond)
+			return cmd
+		}
+		hash := func(kind string, workers ...*exec.Cmd) string {
+			for _, cmd := range workers {
+				require.NoError(t, cmd.Wait())
+			}
+			r, err := rundir.ReadResult(filepath.Join(w.dir, engine+"-"+kind))
+			require.NoError(t, err)
+			return r.ParameterHash
+		}
+		want := hash("narrow", start("a", "narrow", "AVX2"), start("b", "narrow", "AVX2"))
+		require.Equal(t, want, hash("mixed", start("a", "mixed", "AVX2"), start("b", "mixed", "")))
+
+		first, refused := start("a", "wide", ""), start("b", "wide", "AVX2")
+		if engine == "onednn" { // OpenBLAS has a variable of its own
+			require.Error(t, refused.Wait())
+			require.Contains(t, []int{cli.ExitElsewhere, cli.ExitFailure}, refused.ProcessState.ExitCode(), "neither fails a Job")
+			refused = start("c", "wide", "")
+		}
+		require.NotEqual(t, want, hash("wide", first, refused))
+	}
+}
+
+// The library trains with the instructions of its recipe as the command does. It refuses if its process already computes with others.
+func TestTheLibraryKeepsToTheInstructionSet(t *testing.T) {
+	testenv.Long(t)
+	set := []string{"engine.name=onednn", "engine.isa=sse41", "train.steps=2", "data.refit=no", "workers=1"}
+	train := func(dir, out string) error {
+		_, err := Library{Recipe: filepath.Join(dir, "tiny.yaml"), Data: filepath.Join(dir, "data"), Out: filepath.Join(dir, out), Set: set}.Train(t.Context())
+		return err
+	}
+	if flag.Arg(0) == "inside" {
+		require.NoError(t, train(flag.Arg(1), "library"))
+		return
+	}
+	if !strings.HasPrefix(onednn.ISA(), "avx") {
+		t.Skip("this needs oneDNN and a processor with AVX2")
+	}
+	w := newWorkspace(t)
+	said, err := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "inside", w.dir).CombinedOutput()
+	require.NoError(t, err, string(said))
+	args := []string{"train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "command")}
+	for _, setting := range set {
+		args = append(args, "--set", setting)
+	}
+	says(t, args...)
+	requireSameParameters(t, filepath.Join(w.dir, "command"), filepath.Join(w.dir, "library"))
+
+	limit := os.Getenv("ONEDNN_MAX_CPU_ISA")
+	require.ErrorContains(t, train(w.dir, "late"), "start the program with ONEDNN_MAX_CPU_ISA=SSE41")
+	require.Equal(t, limit, os.Getenv("ONEDNN_MAX_CPU_ISA"))
+}
+
+// The first pod of a self-contained Job trains without waiting for others. One on an older processor ends alone, and says why.
+func TestAPodOnAnotherProcessorEndsAlone(t *testing.T) {
+	e := recipe.Engine{Precision: "f32", ISA: "auto"}
+	devices.FixISA(&e)
+	if _, err := onednn.Find(engine.F32); err != nil || !strings.HasPrefix(e.ISA, "avx") {
+		t.Skip("this needs oneDNN and a processor with AVX2, which can also do as if it had none")
+	}
+	w := newWorkspace(t)
+	out, flags := filepath.Join(w.dir, "job"), []string{"--in-pod", "--address=lo", "--set=engine.name=onednn", "--set", endless}
+	first := w.startTask(t, nil, out, flags...)
+	waitForStep(t, out, 1)
+	require.Contains(t, w.startTask(t, []string{"ONEDNN_MAX_CPU_ISA=SSE41"}, out, flags...).ends(cli.ExitElsewhere), "set ONEDNN_MAX_CPU_ISA=")
+	second := w.startTask(t, nil, out, flags...)
+	waitForWorkers(t, out, 2)
+	for _, k := range []task{first, second} {
+		require.NoError(t, k.Process.Signal(syscall.SIGTERM))
+		k.ends(cli.ExitInterrupted)
+	}
+}

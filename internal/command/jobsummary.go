@@ -1,0 +1,148 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/runner/kube"
+)
+
+// noteWriter takes whole lines, and shows them as notes.
+type noteWriter struct{ *printer }
+
+func (w noteWriter) Write(lines []byte) (int, error) {
+	w.note("%s", lines)
+	return len(lines), nil
+}
+
+// jobState implements kube.Follower.Live.
+func (p *printer) jobState(text string) {
+	if text == "" {
+		p.clear()
+		return
+	}
+	p.live(progress.Status{Stage: "job", What: text})
+}
+
+// conclude prints the summaries or the table of Jobs that have ended, and how to go on. Its error names the Jobs that have failed.
+func (o *jobOptions) conclude(cmd *cobra.Command, say *printer) error {
+	var failed []string
+	for _, j := range o.Jobs {
+		if j.Failure != "" {
+			failed = append(failed, j.Name)
+		}
+	}
+	var failure error
+	if len(failed) > 0 {
+		failure = fmt.Errorf("failed: %s", strings.Join(failed, ", "))
+	}
+	if len(failed) == len(o.Runs) || failure != nil && !o.Order.Sweeps() {
+		return failure
+	}
+	err := o.summarize(cmd, say)
+	switch {
+	case o.Fetches() && err != nil:
+		return errors.Join(failure, err)
+	case err != nil:
+		say.note("\nThe scores are in each run's result.json, which cannot be read from here: %v", err)
+	}
+	o.advise(say)
+	return failure
+}
+
+// advise names the reports of runs that are on this machine, or else the command that fetches them.
+func (o *jobOptions) advise(say *printer) {
+	if o.Fetches() {
+		for _, r := range o.Runs {
+			if r.Row == nil && !r.Twin {
+				say.field("report", rundir.ReportFile(r.Out))
+			}
+		}
+		return
+	}
+	from := o.Runs[len(o.Runs)-1].Out
+	if o.Order.Sweeps() || slices.ContainsFunc(o.Runs, func(r kube.Planned) bool { return !strings.HasPrefix(r.Out+"/", from+"/") }) {
+		from = o.Order.Out
+	}
+	next := []string{"fetch", from}
+	for _, v := range o.Volumes {
+		if v.Holds(from) {
+			next = append(next, "--volume", v.Claim+":"+v.Path, "--image", o.Image)
+		}
+	}
+	if o.Mounted(from) || kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace { // the default is metrix only if the chart is there
+		next = append(next, "--namespace", o.Namespace)
+	}
+	say.line("")
+	say.next(next...)
+}
+
+// summarize prints the results. If only workers can read the output, a pod does.
+func (o *jobOptions) summarize(cmd *cobra.Command, say *printer) error {
+	ctx, out := cmd.Context(), o.Order.Out
+	if o.Fetches() {
+		return say.results(ctx, out, o.Runs)
+	}
+	if stop, err := reachSmallStore(cmd, o.Namespace, out); err == nil {
+		read := !o.Mounted(out) && say.results(ctx, out, o.Runs) == nil
+		stop()
+		if read {
+			return nil
+		}
+	}
+	return o.Summarize(ctx, say.out)
+}
+
+// results prints the table of the runs of a sweep, which it also writes to their folder, and the summaries of other runs.
+func (p *printer) results(ctx context.Context, out string, runs []kube.Planned) error {
+	if runs[0].Row == nil {
+		return p.summaries(ctx, runs)
+	}
+	table, err := kube.Table(ctx, out, runs, p.note)
+	if err != nil {
+		return err
+	}
+	return p.sweepTable(table, rundir.InFolder(out, report.TableFile("", "md")))
+}
+
+// summaries prints what metrix train does at its end, for each run with its twin.
+func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
+	var folders []string
+	for i, r := range runs {
+		if folders = append(folders, r.Out); i+1 < len(runs) && strings.HasPrefix(r.Out, runs[i+1].Out+"/") {
+			continue
+		}
+		ran, err := report.ReadOwn(ctx, nil, folders)
+		if err != nil {
+			return err
+		}
+		own := job.Run{Steps: r.Outline.Steps}
+		own.Recipe, own.Out, folders = ran[len(ran)-1].Recipe, r.Out, nil
+		if own.Result, err = rundir.FetchResult(ctx, r.Out); err != nil {
+			return err
+		}
+		own.Result = amended(own.Result, ran)
+		p.note("\n%s: %s", r.ID, r.Title)
+		s := report.Summarize(ran)
+		if p.brief {
+			p.attention(s)
+			p.result(own, s)
+		} else if err := p.summary(own, r.Outline, ran); err != nil {
+			return err
+		}
+		if r.Finished {
+			p.note("%s", job.Earlier{}.NothingTrained(r.Out))
+		}
+		p.logResult(s.Verdict)
+	}
+	return nil
+}

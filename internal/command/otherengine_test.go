@@ -1,0 +1,68 @@
+package command
+
+import (
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/onednn"
+	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+// A finished run takes a threshold on a machine whose engine rounds differently, or is missing. It trains no further step there.
+func TestAFinishedRunNeedsNoEqualEngine(t *testing.T) {
+	trains(t)
+	if _, err := onednn.Find(engine.F32); err != nil {
+		t.Skip(err)
+	}
+	w := newWorkspace(t)
+	out := filepath.Join(w.dir, "run")
+	train := func(environment string, set ...string) (string, error) {
+		args := []string{"train", w.recipe, "--data", w.data, "--out", out, "--workers=1", "--set=engine.name=onednn", "--set=train.steps=2"}
+		cmd := program(t, "metrix", append(args, set...)...)
+		cmd.Env = append(cmd.Env, environment)
+		text, err := cmd.CombinedOutput()
+		return string(text), err
+	}
+	const asItIs, otherRounding, noEngine = "UNCHANGED=", "ONEDNN_MAX_CPU_ISA=SSE41", "METRIX_ONEDNN_SHIM=/missing"
+	text, err := train(asItIs)
+	require.NoError(t, err, text)
+	want, err := rundir.ReadResult(out)
+	require.NoError(t, err)
+	for environment, threshold := range map[string]float64{otherRounding: 0.25, noEngine: 0.5} {
+		text, err = train(environment, "--resume", "--set=eval.threshold="+strconv.FormatFloat(threshold, 'g', -1, 64))
+		require.NoError(t, err, text)
+		require.Contains(t, text, "Nothing was trained")
+		n, err := trained.Open(t.Context(), out, nil)
+		require.NoError(t, err)
+		require.Equal(t, &threshold, n.Threshold())
+	}
+	text, err = train(noEngine, "--resume", "--set=train.steps=3")
+	require.Error(t, err)
+	require.Contains(t, text, "/missing")
+	got, err := rundir.ReadResult(out)
+	require.NoError(t, err)
+	require.Equal(t, want.ParameterHash, got.ParameterHash)
+}
+
+// An index serves the queries of any precision, whether this machine has it or falls back to f32.
+func TestAnIndexServesEitherPrecision(t *testing.T) {
+	w := newWorkspace(t)
+	out, index := filepath.Join(w.dir, "run"), filepath.Join(w.dir, "index.npy")
+	w.train(t, "--out", out, "--workers=1", "--set=train.steps=1")
+	_, errs, _, err := execute(NewMetrix(), "embed", out, w.data, "--out", index, "--precision=bf16")
+	require.NoError(t, err, errs)
+	queries, err := filepath.Glob(filepath.Join(w.data, "*", "*.JPG"))
+	require.NoError(t, err)
+	require.NotEmpty(t, queries)
+	hits, errs, _, err := execute(NewMetrix(), "search", out, "--index", index, queries[0], "--precision=f32")
+	require.NoError(t, err, errs)
+	require.Contains(t, errs, "in f32")
+	require.Contains(t, hits, filepath.Base(queries[0]))
+	_, _, _, err = execute(NewMetrix(), "search", out, "--index", index, queries[0], "--precision=fp16")
+	require.ErrorContains(t, err, "must be f32, tf32 or bf16")
+}

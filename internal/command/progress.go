@@ -1,0 +1,165 @@
+package command
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/models/hub"
+	"github.com/metrixml/metrix/internal/results/scoring"
+)
+
+// Where progress cannot be drawn in place, some work gets its first line after firstLine, and further ones every lineInterval.
+const (
+	firstLine    = 5 * time.Second
+	lineInterval = time.Minute
+)
+
+// counter shows how much of some work is done: in place on a terminal, otherwise in a line now and then.
+type counter struct {
+	say   *printer
+	what  string // is counted, such as "images"
+	stage string // of a run, which stays in the live line between two phases; may be empty
+
+	mu       sync.Mutex
+	counting bool // false between two phases
+	began    time.Time
+	due      time.Time // of the next line
+}
+
+// watch returns a context whose phases c shows.
+func (c *counter) watch(ctx context.Context) context.Context { return progress.With(ctx, c.show) }
+
+// watching is the context of a command, whose phases are shown on standard error.
+func watching(cmd *cobra.Command) context.Context {
+	return (&counter{say: newPrinter(cmd, true)}).watch(cmd.Context())
+}
+
+// Count shows work that does not report through a context.
+func (c *counter) Count(done, total int) {
+	if c.began.IsZero() {
+		c.began = time.Now()
+	}
+	c.show(progress.Status{What: c.what, Done: done, Total: total, Elapsed: time.Since(c.began)})
+}
+
+func (c *counter) show(s progress.Status) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.counting || s.What != c.what {
+		c.what = s.What
+		c.due = time.Now().Add(firstLine - s.Elapsed)
+	}
+	c.counting = !s.Finished()
+	s.Stage = c.stage
+	switch {
+	case s.Finished() && c.stage != "":
+		c.say.live(progress.Status{Stage: c.stage})
+	case s.Finished():
+		c.say.clear()
+	case c.say.console != nil:
+		c.say.live(s)
+	case !time.Now().Before(c.due):
+		c.due = time.Now().Add(lineInterval)
+		c.say.Tell(event.Event{Code: event.Progress, Prefix: "  ", Text: s.String()})
+	}
+}
+
+// stage shows a stage of a run that this process does itself, until end is called. On a terminal that includes the phases without a
+// context, which would otherwise be logged across the live line.
+func (p *printer) stage(ctx context.Context, name string) (_ context.Context, end func()) {
+	c := &counter{say: p, stage: name}
+	if p.console == nil {
+		return c.watch(ctx), func() {}
+	}
+	p.live(progress.Status{Stage: name})
+	logger, flags, writer := slog.Default(), log.Flags(), log.Writer()
+	slog.SetDefault(slog.New(progress.Display{Handler: slog.NewTextHandler(p.out, nil), Show: c.show}))
+	return c.watch(ctx), func() {
+		slog.SetDefault(logger) // which leaves package log redirected
+		log.SetFlags(flags)
+		log.SetOutput(writer)
+		p.clear()
+	}
+}
+
+// Line implements indexer.Progress.
+func (c *counter) Line(format string, args ...any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.say.line("%s", usertext.Line(fmt.Sprintf(format, args...)))
+}
+
+// interrupted says how to go on if err is that of a command that a signal ended while it embedded images.
+func (c *counter) interrupted(err error) error {
+	if errors.Is(err, context.Canceled) {
+		c.Line("Interrupted; the embeddings so far are saved. Repeat the command to resume.")
+		return cli.ErrInterrupted
+	}
+	return err
+}
+
+// fetching shows on standard error how much of a pretrained model has arrived, and the notes on it.
+func fetching() hub.Progress {
+	return &download{counter: counter{say: printerTo(usertext.NewWriter(os.Stderr))}}
+}
+
+type download struct {
+	counter
+	file string
+}
+
+// Arrived implements hub.Progress.
+func (d *download) Arrived(file string, done, total int64) {
+	if total < 1<<20 { // over before anybody has read it
+		return
+	}
+	if file != d.file {
+		d.file, d.counter = file, counter{say: d.say, what: "MB"}
+		if d.say.brief {
+			d.what = "MB of " + file + " downloaded"
+		}
+		d.say.line("fetching %s, %d MB", file, total/1e6)
+	}
+	d.Count(int(done/1e6), int(total/1e6))
+}
+
+// Note implements hub.Progress.
+func (d *download) Note(text string) {
+	e := event.Note(usertext.Line(text))
+	e.Topic = "model"
+	d.say.Tell(e)
+}
+
+// rankOf says why a run's status shows a score: it is the best, or the last of a run that selects none.
+func rankOf(s *api.Score) string {
+	if s.Replaces {
+		return "last"
+	}
+	return "best"
+}
+
+// onImages says which images a score is of, after a space. It is empty for the score of an earlier release.
+func onImages(s *api.Score) string {
+	var m scoring.Reported
+	if json.Unmarshal(s.Metrics, &m) != nil || m.Images == "" {
+		return ""
+	}
+	if m.SelectedOnTest {
+		return " on test images, which select the model"
+	}
+	return " on " + usertext.Line(m.Images) + " images"
+}

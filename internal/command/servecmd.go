@@ -1,0 +1,196 @@
+package command
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"strconv"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/telemetry"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
+	"github.com/metrixml/metrix/internal/embeddings/serve"
+	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/machine/access"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+)
+
+// serveOptions are the flags of metrix serve.
+type serveOptions struct {
+	encoding
+	index, listen, cert, key string
+	config                   serve.Config
+}
+
+func newServe() *cobra.Command {
+	var o serveOptions
+	cmd := &cobra.Command{
+		Use:   "serve CHECKPOINT --index FILE",
+		Short: "Serve embeddings and search over HTTP, with a page to search by image",
+		Long: `serve runs an inference server for the model of CHECKPOINT:
+
+  POST /v1/embeddings   embeds images, in OpenAI's format
+  POST /v1/search       returns each image's nearest neighbours in the index and its class, or "unknown"
+  GET /                 a page to search by image
+  GET /healthz, /readyz probes, which need no token
+  GET /metrics          Prometheus metrics
+
+The model and the index may be in a bucket. A replaced index goes live without a restart, and so does a new model once
+the index is of that model (docs/guides/serve.md).
+
+Without a token, it listens only on localhost, and answers only you and root. Where the system cannot tell who calls, as
+on macOS, the printed address contains a generated token. Clients send a token as "Authorization: Bearer TOKEN";
+browsers prompt for it as a password. Every flag can also be set by an environment variable: --token is METRIX_TOKEN.`,
+		Example: `  metrix serve facebook/dinov2-small --index photos.npy
+  curl --data-binary @shoe.jpg 'http://127.0.0.1:8080/v1/search?top=5'`,
+		Args: ordered(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error { return o.serve(cmd, args[0]) },
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.index, "index", "", "file of embeddings to search in, written by metrix embed (default: only embeddings are served)")
+	f.StringVar(&o.listen, "listen", "127.0.0.1:8080", "address and port to listen on; port 0 takes a free one")
+	f.StringVar(&o.config.Token, "token", "", "bearer token that every request but the probes must send")
+	f.BoolVar(&o.config.Public, "public", false, "answer everybody who reaches the address, without a token")
+	f.StringVar(&o.cert, "cert", "", "certificate file for HTTPS; it is read again when it is renewed")
+	f.StringVar(&o.key, "key", "", "key file of the certificate")
+	f.StringSliceVar(&o.config.Hosts, "allow-host", nil, "host `names` to answer to, besides localhost and addresses (default: none, or any with --token, --cert or --public)")
+	f.StringSliceVar(&o.config.Origins, "allow-origin", nil, "`origins` whose pages may call the API (CORS), such as https://shop.example.com")
+	f.StringVar(&o.config.PathPrefix, "path-prefix", "", "`path` below which a proxy passes requests on without stripping it, such as /search")
+	o.flags(f)
+	o.fitFlag(f)
+	o.thresholdFlag(f)
+	return cmd
+}
+
+// serve answers until it is stopped by a signal. Probes are answered while the model is loaded.
+func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
+	ctx, stop, release := cli.Interrupts(bucket.ShareClients(cmd.Context()))
+	defer release()
+	if err := cli.FromEnvironment(cmd); err != nil {
+		return err
+	}
+	host, _ := os.Hostname() // only tells replicas apart
+	measuring := telemetry.Install(ctx, "serve", host, func(text string) { slog.Warn(text) })
+	defer measuring.Shutdown()
+	o.config.Threads, o.config.Metrics, o.config.Log = o.threads, measuring.Metrics(), slog.Default()
+	if cli.Driven() { // Python raises what is refused
+		o.config.Log = slog.New(slog.DiscardHandler)
+	}
+	listener, err := o.listener()
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer listener.Close()
+	if o.ownerOnly() && !access.IdentifiesCallers() {
+		o.config.Token = rand.Text()
+		o.config.TokenInPath = true
+	}
+	server, err := serve.NewServer(o.config)
+	if err != nil {
+		return cli.Usage(err)
+	}
+
+	running, end := context.WithCancel(ctx)
+	defer end()
+	served := make(chan error, 1)
+	go func() {
+		defer end()
+		served <- server.Serve(running, listener, stop)
+	}()
+	loading, loaded := cli.Until(running, stop)
+	shelf, err := server.AwaitShelf(loading, o.origin(cmd, name))
+	loaded()
+	if errors.Is(err, context.Canceled) {
+		err = cli.ErrInterrupted
+	}
+	if err != nil {
+		end()
+		return errors.Join(err, <-served)
+	}
+	o.announce(cmd, shelf, listener.Addr())
+	var watching sync.WaitGroup
+	watching.Go(func() { shelf.Watch(running) })
+	server.Compute(running, shelf)
+	watching.Wait()
+	return errors.Join(<-served, shelf.Close())
+}
+
+// origin pins the model for Python, where a Model keeps its weights.
+func (o *serveOptions) origin(cmd *cobra.Command, name string) serve.Origin {
+	return serve.Origin{
+		Model: name, Index: o.index, Pinned: cli.Driven(),
+		Open: func(ctx context.Context, index *vectors.Table) (*encoder.Encoder, error) {
+			e, err := o.open(ctx, cmd, name, index)
+			if err == nil {
+				e.Threshold, e.ThresholdSource = o.thresholdOf(e.Network)
+			}
+			return e, err
+		},
+	}
+}
+
+// announce says what is served, and where.
+func (o *serveOptions) announce(cmd *cobra.Command, shelf *serve.Shelf, address net.Addr) {
+	e, index := shelf.Serving()
+	cli.Announce("id", e.Name)
+	cli.Announce("dimensions", strconv.Itoa(e.Dim))
+	cli.Announce(map[bool]string{false: "checkpoint", true: "pretrained"}[e.Published], e.Path)
+	if index != nil {
+		warn(cmd, index.Outdated(o.index))
+		warn(cmd, index.SimilarLabels())
+	}
+	scheme := "http"
+	if o.cert != "" {
+		scheme = "https"
+	}
+	url := fmt.Sprintf("%s://%s", scheme, address)
+	if o.config.TokenInPath {
+		url += "/" + o.config.Token
+	}
+	if !cli.Announce("address", address.String()) {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s answers on %s\n", e.Name, url)
+	}
+	if o.config.TokenInPath {
+		warn(cmd, "The address ends in a generated token, since this system cannot tell which user calls. To choose the token, set METRIX_TOKEN.")
+	}
+}
+
+// ownerOnly reports whether the flags let nobody else in.
+func (o *serveOptions) ownerOnly() bool { return o.config.Token == "" && !o.config.Public }
+
+// listener listens, for other machines only with a token or --public.
+func (o *serveOptions) listener() (net.Listener, error) {
+	if (o.cert == "") != (o.key == "") {
+		return nil, errors.New("--cert and --key must be given together")
+	}
+	address, err := net.ResolveTCPAddr("tcp", o.listen)
+	if err != nil {
+		return nil, fmt.Errorf("--listen %s: %w; write it as HOST:PORT", o.listen, err)
+	}
+	if !address.IP.IsLoopback() && o.ownerOnly() {
+		return nil, fmt.Errorf("--listen %s would show the images and labels to other machines: add --token, or --public if everybody may see them", o.listen)
+	}
+	var secure *tls.Config
+	if o.cert != "" {
+		secure, err = serve.TLSConfig(o.cert, o.key)
+		if err != nil {
+			return nil, fmt.Errorf("--cert and --key: %w", err)
+		}
+	}
+	listener, err := net.ListenTCP("tcp", address)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w; choose another address with --listen", err)
+	case secure != nil:
+		return tls.NewListener(listener, secure), nil
+	}
+	return listener, nil
+}

@@ -1,0 +1,87 @@
+package command
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/coordinator/api"
+)
+
+// Workers of equal speed wait too: for the network, and for those with more shards, if the shards do not divide evenly. The functions
+// here therefore name only a wait that exceeds these.
+const (
+	longWait     = 0.2 // of a step
+	leastSeconds = 10  // of steps that a worker has timed; the first ones also compile and connect
+)
+
+// timedRing returns the members that have a rank, in its order, or nil unless there are several and all have timed enough steps.
+func timedRing(members []api.MemberStatus) []api.MemberStatus {
+	ring := slices.DeleteFunc(slices.Clone(members), func(m api.MemberStatus) bool { return m.Rank == api.NoRank })
+	untimed := func(m api.MemberStatus) bool { return stepSeconds(m) < leastSeconds }
+	if len(ring) < 2 || slices.ContainsFunc(ring, untimed) {
+		return nil
+	}
+	return ring
+}
+
+// slowest names the worker that waits least, if the others wait long for it, and would not if it computed a shard as fast as they do.
+func slowest(members []api.MemberStatus) string {
+	ring := timedRing(members)
+	if ring == nil {
+		return ""
+	}
+	slices.SortStableFunc(ring, func(a, b api.MemberStatus) int { return cmp.Compare(waiting(a), waiting(b)) })
+	slow, others := ring[0], ring[1:]
+	var perShard []float64
+	for _, m := range others {
+		perShard = append(perShard, (1-waiting(m))/float64(m.Shards.Count))
+	}
+	expected := median(perShard) * float64(slow.Shards.Count)
+	longest := waiting(others[len(others)-1])
+	if 1-waiting(slow)-expected > longWait && longest-waiting(slow) > longWait {
+		return slow.Worker
+	}
+	return ""
+}
+
+// hop names the place where the ring waits much longer than elsewhere: each rank waits for the one before it.
+func hop(members []api.MemberStatus) string {
+	ring := timedRing(members)
+	if ring == nil {
+		return ""
+	}
+	mostShards := 0
+	for _, m := range ring {
+		mostShards = max(mostShards, m.Shards.Count)
+	}
+	var excess, late []float64
+	for _, m := range ring {
+		idle := 1 - float64(m.Shards.Count)/float64(mostShards)
+		excess = append(excess, m.Progress.Late-idle)
+		late = append(late, m.Progress.Late)
+	}
+	at := slices.Index(excess, slices.Max(excess))
+	if excess[at]-median(slices.Delete(late, at, at+1)) <= longWait {
+		return ""
+	}
+	before := ring[(at+len(ring)-1)%len(ring)]
+	return fmt.Sprintf("the ring waits most between rank %d (%s) and rank %d (%s): %.0f %% of the time", before.Rank, before.Worker, ring[at].Rank, ring[at].Worker, 100*ring[at].Progress.Late)
+}
+
+// median returns the upper median of at least one value.
+func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+
+// waiting is the share of a worker's steps that goes into communication, most of it waiting for slower workers.
+func waiting(m api.MemberStatus) float64 {
+	phases := m.Progress.Phases
+	return (phases["gather"] + phases["scatter"] + phases["reduce"]) / max(stepSeconds(m), 1e-9)
+}
+
+// stepSeconds is the time of a worker's steps in this generation.
+func stepSeconds(m api.MemberStatus) (total float64) {
+	for _, seconds := range m.Progress.Phases {
+		total += seconds
+	}
+	return total
+}

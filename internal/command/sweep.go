@@ -1,0 +1,235 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/watch"
+	"github.com/metrixml/metrix/internal/runner/local"
+	"github.com/metrixml/metrix/internal/runner/sweep"
+)
+
+// sweepOptions are the flags of metrix sweep.
+type sweepOptions struct {
+	sweep.Grid
+	local.Runner
+	json, dryRun, verbose bool
+}
+
+func newSweep() *cobra.Command {
+	o := sweepOptions{Grid: sweep.Grid{Seeds: 3, Parallel: 1, TryGPU: tryGPU}}
+	cmd := &cobra.Command{
+		Use:   "sweep RECIPES...",
+		Short: "Run a grid search over recipes, hyperparameters and seeds",
+		Long: `sweep runs a hyperparameter grid search: every recipe with every combination of the --grid values and the seeds
+1 to N. Each run has its own folder below --out, and --parallel trains several at once. After each run, it updates a table with
+the test scores of the final models, as mean and standard deviation over seeds: table.md, table.csv, table.tex (LaTeX),
+table.json, table.svg and table.png. Where the runs validate, the validation Recall@1 chooses the best row.
+
+paper/sop, paper/cub, paper/cars and paper/inshop each stand for the 12 recipes of a table of the Metrix paper, and
+published/sop for ten published methods on Stanford Online Products. These built-in sweeps verify the images first.
+A recipe's published scores are printed beside its own, if the dataset is the one that they were published for.
+
+Ctrl-C saves a checkpoint and stops. Repeat the command to resume, optionally with more seeds, recipes or grid values;
+finished runs are skipped, and other data is refused. If a run fails, the table says why, the others continue,
+and the exit code is 1.
+
+Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. If a task is lost, another resumes its run.`,
+		Example: `  metrix sweep finetune --data photos --seeds 3 --grid mix.level=none,embed
+  metrix sweep paper/sop --data SOP --parallel 8 --out runs/sop
+  srun metrix sweep paper/sop --data SOP --out runs/sop
+  metrix sweep published/sop --dry-run
+  metrix sweep demo --grid mix.weight=0.2,0.4 --grid mix.alpha=1,2`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return o.sweep(cmd, args) },
+	}
+	f := cmd.Flags()
+	f.Func("seeds", "train every row of the table with the seeds 1 to `N` (default 3, or 1 for a built-in sweep such as paper/sop)", cli.Positive(&o.Seeds))
+	f.Func("parallel", "`number` of runs at the same time, each with a free GPU of its own or its share of the cores (default 1)", cli.Positive(&o.Parallel))
+	f.StringArrayVar(&o.Values, "grid", nil, "values to try for a key of the recipes, `key=a,b,c`; if repeated, all combinations are trained")
+	f.Func("set", "override a key of all recipes, `key=value`; may be repeated", cli.Setting(&o.Set))
+	f.Func("workers", "`number` of worker processes of a run (default: the recipe's workers)", cli.Positive(&o.Workers))
+	f.StringVar(&o.Out, "out", "runs/sweep", "folder of the runs and the table")
+	dataFlags(f, &o.Set)
+	shortcutFlags(f, &o.Set)
+	verboseFlag(f, &o.verbose)
+	f.StringVar(&o.Data, "data", "", "folder of the dataset (default: each recipe's data.path, or generated images)")
+	f.StringVar(&o.NATS, "nats", "", "use the NATS server at this URL instead of embedded ones")
+	f.BoolVar(&o.Insecure, "insecure", false, cli.InsecureUsage)
+	f.BoolVar(&o.dryRun, "dry-run", false, "estimate the hours, memory and disk space of the runs that are left, without training")
+	f.BoolVar(&o.json, "json", false, "print the table as one JSON object, and progress on standard error only")
+	f.IntVar(&o.Restarts, "max-restarts", 3, "maximum number of worker restarts in a run")
+	clockFlags(f, &o.Timeout, &o.CheckpointEvery)
+	return cmd
+}
+
+func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
+	o.Tasks, err = rendezvous.Detect(os.Getenv, 0)
+	if err != nil || o.Tasks.Terminal && rendezvous.InShell() { // variables that describe no job leave this process alone
+		o.Tasks = rendezvous.Job{}
+	}
+	if o.dryRun && o.Tasks.Rank > 0 {
+		return nil
+	}
+	o.Volatile = o.Tasks.Size > 1
+	var skipped string // a note on the folders of other users
+	if !cmd.Flags().Changed("out") {
+		o.Out, skipped = rundir.DefaultOfSweep()
+	}
+	stored, err := rundir.OpenMirror(cmd.Context(), &o.Out)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	defer func() { err = errors.Join(err, stored.Discard(cmd.Context())) }()
+	if sweep.HasTable(paths, o.Data) && !cmd.Flags().Changed("seeds") {
+		o.Seeds = 1
+	}
+	say := newPrinter(cmd, o.json).briefly(o.verbose)
+	say.inSweep = true
+	if say.brief {
+		o.Tell = say.Tell
+		say.noLive = o.Parallel > 1
+	}
+	o.Datasets, o.Fetching, o.Say, o.Board = new(split.Opener), fetching(), say.once(), new(watch.Board)
+	defer o.Datasets.Close()
+	if skipped != "" {
+		o.Say("Note: %s", skipped)
+	}
+	if o.dryRun {
+		o.Purpose = job.DryRun
+	} else if o.NATS != "" {
+		if err := o.tryNATS(cmd.Context()); errors.Is(err, cli.ErrUnencrypted) { // Every run would fail for it.
+			return err
+		}
+	}
+	rows, err := o.Rows(watching(cmd), paths, stored)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	if say.brief { // the details of each row
+		o.Say = say.line
+	}
+	var jobs []*job.Job
+	for _, row := range rows {
+		j, err := o.Check(watching(cmd), row)
+		if err != nil {
+			return fmt.Errorf("%s: %w", row.Name, err)
+		}
+		jobs = append(jobs, j)
+		runtime.GC() // The row's split is garbage now. A collection that had counted it would let the heap grow to several times that.
+	}
+	other, err := report.FindOtherTable(cmd.Context(), stored, o.Out, rows)
+	if err != nil {
+		return err
+	}
+	if other != nil {
+		say.note("Note: %s", other.Note())
+	}
+	o.Told = append(report.Confounds(rows), o.Advice(watching(cmd), rows, jobs)...)
+	if o.dryRun {
+		estimate := o.Estimate(watching(cmd), rows, jobs)
+		estimate.Advice = append(estimate.Advice, o.Told...)
+		if say.brief && !o.json {
+			say.estimate(estimate)
+		} else {
+			err = show(cmd, o.json, estimate)
+		}
+		for _, j := range jobs {
+			err = cmp.Or(err, cli.Usage(j.Fault))
+		}
+		return err
+	}
+	if say.brief {
+		say.warnings(o.Told)
+	}
+	for _, note := range o.Told {
+		say.line("Note: %s", note)
+	}
+	if at := slices.IndexFunc(rows, func(r *report.Row) bool { return r.OfTable }); at >= 0 && !rundir.Holds(rows[at].Runs[0].Out) {
+		if err := o.Verify(watching(cmd), rows[at]); err != nil {
+			return err
+		}
+	}
+	if err := rundir.Make(o.Out); err != nil {
+		return err
+	}
+	if other != nil {
+		if err := other.Keep(cmd.Context()); err != nil {
+			return err
+		}
+	}
+	ctx, stop, release := cli.Interrupts(cmd.Context())
+	defer release()
+	defer openPage(o.Board, say)()
+	var screen sync.Mutex
+	o.Say = say.beside(&screen, "").line
+	if say.brief {
+		o.Say = say.note
+	}
+	left := o.Left(rows)
+	switch all := len(rows) * o.Seeds; {
+	case left == 0:
+		say.note("\nNothing was trained: every run in %s had already finished, and these are the results.", stored.Address(o.Out))
+	case left < all:
+		say.note("\n%d of the %d runs had already finished, and are not trained again.", all-left, all)
+	}
+	if o.NATS != "" {
+		o.TryNATS = o.tryNATS
+	}
+	var trained sync.Map // of the runs' names, since an outage repeats a run
+	table, err := o.Train(ctx, stop, rows, stored, o.Settings, func(j *job.Job, name string, share launch.Settings) error {
+		trained.Store(name, true)
+		runner, say := o.Runner, say
+		runner.Settings = share
+		if share.Beside && !say.brief {
+			say = say.beside(&screen, "["+name+"] ")
+		}
+		runs, err := runner.Execute(ctx, stop, j, say)
+		return say.conclude(cmd.Context(), j, runs, err, nil)
+	})
+	if err != nil {
+		return err
+	}
+	page := stored.Address(report.TableFile(o.Out, "md"))
+	own := 0
+	for range trained.Range {
+		own++
+	}
+	switch {
+	case o.Tasks.Rank > 0 && own < left: // task 0 prints the table of a shared sweep
+		say.note("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, own, page)
+	case o.json:
+		say.logResult(table.Result)
+		err = printJSON(cmd.OutOrStdout(), table)
+	default:
+		err = say.sweepTable(table, page)
+	}
+	if n := table.Failed(); err == nil && n > 0 {
+		err = fmt.Errorf("%d of %d runs failed; %s says why; repeat the command to try them again", n, len(rows)*o.Seeds, page)
+	}
+	return err
+}
+
+// tryNATS returns an error if the server of --nats does not answer.
+func (o *sweepOptions) tryNATS(context.Context) error {
+	nc, err := cli.ConnectNATS(o.NATS, "metrix sweep", o.NATSOptions()...)
+	if err == nil {
+		nc.Close()
+	}
+	return err
+}

@@ -1,0 +1,47 @@
+package command
+
+import (
+	"context"
+	"os"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/results/rundir"
+)
+
+// joinGPUs gives all GPUs of a task to one worker, if several tasks train one run with xla. The GPUs then sum their gradients among
+// themselves, and only one sum for each task goes through the host. Flags and the workers' variables that say otherwise keep their meaning.
+// The leader takes it back if the run would not fit; see job.Job.WorkerPerGPU.
+func (o *trainOptions) joinGPUs(ctx context.Context, tasks rendezvous.Job) {
+	if o.statesGPUs() || tasks.Size < 2 && !tasks.Elastic {
+		return
+	}
+	gpus := tasks.Devices(devices.Visible())
+	if gpus > 1 && devices.SumsAmongGPUs(o.engineOfRun(ctx)) {
+		o.devices = devices.Count(gpus)
+		o.JoinsGPUs = true
+		o.Joining = job.Joining{Tasks: tasks.Size, GPUs: gpus}
+		if tasks.Elastic {
+			o.Joining.Tasks = 0
+		}
+	}
+}
+
+// statesGPUs reports whether flags, the workers' variables or a Job's pod say how many GPUs a worker takes, and how many workers there are.
+func (o *trainOptions) statesGPUs() bool {
+	isSet := func(variable string) bool { return os.Getenv(variable) != "" }
+	flagged := o.Workers > 0 || o.devices != 0 && !o.JoinsGPUs
+	return flagged || o.inPod || slices.ContainsFunc([]string{"METRIX_DEVICE", "METRIX_DEVICES", "METRIX_WEIGHT"}, isSet)
+}
+
+// engineOfRun is engine.name of the run that is resumed, or else of the command. It is empty if the recipe can be read only once.
+func (o *trainOptions) engineOfRun(ctx context.Context) string {
+	if o.Out != "" && rundir.Holds(o.Out) {
+		if begun, _ := rundir.FindRecipe(ctx, o.Out); begun != nil { // a folder on a disk gives no error
+			return begun.Engine.Name
+		}
+	}
+	return o.Stated(ctx).Engine
+}

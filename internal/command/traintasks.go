@@ -1,0 +1,202 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+
+	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
+	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/recipe"
+)
+
+// launched trains alone, or as one task of the job that the environment or --tasks describes.
+func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
+	tasks, err := o.detect(cmd)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	if o.inPod {
+		end, err := o.ServeMetrics(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
+	say, aside := o.printers(cmd)
+	o.File = arg
+	o.Planned.Transport = cmp.Or(string(o.Transport), os.Getenv("METRIX_TRANSPORT")) // which the workers inherit
+	if cli.Transport(o.Planned.Transport) == cli.TransportNCCL {
+		o.NCCLInterface = rendezvous.Interface(cmd.Context(), o.address)
+	}
+	if tasks.Elastic && !o.inPod && (o.Out == "" || bucket.Is(o.Out) || o.NATS != "") {
+		aside.Tell(event.Advice("this pod trains alone; the pods of a job meet only in a folder --out that they share, and without --nats."))
+		tasks.Elastic = false
+	}
+	o.joinGPUs(cmd.Context(), tasks)
+	o.takeShare(tasks, aside)
+	auto := o.Repeated
+	mustBeNew := cmd.Flags().Changed("resume") && !o.Resume && !auto && !o.inPod
+	if o.Out == "" && tasks.Size == 1 && !o.dryRun && !o.Resume && !mustBeNew {
+		if err := o.continueRequeued(); err != nil {
+			return err
+		}
+	}
+	o.Volatile = auto || tasks.Requeues && o.Out != ""
+	o.Repeated = o.Volatile && !mustBeNew
+	o.Start = startOfJob()
+	if o.devices != 0 {
+		o.Devices = o.devices.String()
+	}
+	switch {
+	case tasks.Idle > 0:
+		aside.Tell(event.Advice(fmt.Sprintf("the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1)))
+	case o.dryRun && tasks.Rank > 0:
+		return nil
+	case tasks.Size > 1, tasks.Elastic && !bucket.Is(o.Out), tasks.Launcher != "" && o.Out != "" && !bucket.Is(o.Out) && o.NATS == "" && o.workersOf(tasks) > max(1, o.Workers):
+		if !o.dryRun {
+			return o.asTask(cmd, tasks, mustBeNew, say, aside)
+		}
+		o.Planned.Tasks, o.Planned.Workers = tasks.Size, o.workersOf(tasks)
+		o.Planned.NodeTasks = tasks.LocalSize
+		o.Workers = 0 // as in asTask
+	}
+	if o.dryRun && o.devices != 0 {
+		o.Planned.GPUs = o.devices.GPUs()
+	}
+	return o.train(cmd.Context(), nil, cmd.OutOrStdout(), say)
+}
+
+// startOfJob tells a restart from a new command.
+func startOfJob() job.Start {
+	switch restarted, known := rendezvous.Restarted(os.Getenv); {
+	case restarted:
+		return job.Restart
+	case known:
+		return job.First
+	}
+	return job.FirstOrRestart
+}
+
+// takeShare limits the workers to this task's part of its node.
+func (o *trainOptions) takeShare(tasks rendezvous.Job, aside *printer) {
+	o.InJob = tasks.Launcher != "" || tasks.Requeues
+	o.share = tasks
+	if tasks.GPUs == 0 { // otherwise a task cannot take the others
+		o.NodeGPUs = tasks.NodeGPUs
+	}
+	o.Separate = tasks.Beside != ""
+	o.Planned.TaskCores = tasks.CPUs
+	o.takeGPUs(max(1, o.Workers))
+	o.Cores = tasks.Cores(runtime.GOMAXPROCS(0))
+	if tasks.Confined() && tasks.LocalRank == 0 {
+		aside.Tell(event.Advice(fmt.Sprintf("mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores)))
+	}
+}
+
+// takeGPUs chooses the GPUs of a task with so many workers.
+func (o *trainOptions) takeGPUs(workers int) {
+	if !o.InJob || o.dryRun {
+		return
+	}
+	visible := devices.Visible()
+	o.GPUsPerWorker = o.devices.GPUs()
+	share := o.share.Keeping(os.Getenv, visible, workers*o.GPUsPerWorker)
+	o.GPUs = share.Found(visible)
+	o.FirstGPUs = share.FirstGPUs(visible, max(1, o.Workers), o.GPUsPerWorker)
+}
+
+// continueRequeued gives a Slurm job without --out the folder that it had before it was requeued.
+func (o *trainOptions) continueRequeued() error {
+	note := rendezvous.NoteOf(os.Getenv, "runs", os.Args[1:])
+	if note == nil {
+		return nil
+	}
+	o.Named = note.Keep
+	folder := note.Folder()
+	if folder == "" || !rundir.Holds(folder) {
+		return nil
+	}
+	o.Out = folder
+	return note.Keep(folder)
+}
+
+// printers returns the printer of the run, and one for what this task says beside it. That goes to standard error, unless there is a
+// live line to keep intact.
+func (o *trainOptions) printers(cmd *cobra.Command) (say, aside *printer) {
+	say = newPrinter(cmd, o.json)
+	say.tagged = o.inPod
+	say.briefly(o.verbose || o.Explain || o.inPod || o.dryRun && o.json)
+	say.notes = new(event.Notes)
+	if say.console != nil {
+		return say, say
+	}
+	return say, &printer{out: cmd.ErrOrStderr(), tagged: o.inPod, notes: say.notes}
+}
+
+// detect finds out of which job this process is a task.
+func (o *trainOptions) detect(cmd *cobra.Command) (rendezvous.Job, error) {
+	if o.inPod {
+		return rendezvous.InPod(), cli.FromEnvironment(cmd)
+	}
+	tasks, err := rendezvous.Detect(os.Getenv, o.tasks)
+	if tasks.Terminal && o.tasks == 0 && (o.Out == "" || rendezvous.InShell()) {
+		return tasks.Alone(), nil
+	}
+	return tasks, err
+}
+
+// asTask takes part in a job of several tasks.
+func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNew bool, say, aside *printer) error {
+	switch {
+	case o.Out == "" || bucket.Is(o.Out):
+		return cli.Usage(fmt.Errorf("the %d tasks of this job find each other in their output folder: give --out a folder on a file system that they share, or train alone with --tasks 1", tasks.Size))
+	case o.NATS != "":
+		return cli.Usage(errors.New("the tasks of a job start their own NATS server: leave out --nats, or use metrix worker with yours"))
+	}
+	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: aside.Tell}
+	task.Flexible = !o.statesGPUs() && tasks.GPUs == 0
+	task.AwaitsPods = mustBeNew && cmd.Flags().Changed("timeout")
+	o.Workers = 0 // they are not the recipe's
+	// With --resume=false, a new leader still continues the job's own run. That begins only after all tasks have arrived.
+	var ownRun atomic.Bool
+	ownRun.Store(!rundir.Holds(o.Out))
+	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
+		own := *o
+		own.Cluster = c
+		if ownRun.Load() {
+			own.Start = job.Restart
+		}
+		if !o.Repeated && ownRun.Load() {
+			own.Resume = rundir.Holds(o.Out)
+		}
+		return own.train(ctx, stop, cmd.OutOrStdout(), say)
+	}
+	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) {
+		ownRun.Store(true) // for a task that joins later
+		return job.Agree(ctx, o.Request, r)
+	}
+	ctx, stop, release := cli.Interrupts(cmd.Context())
+	defer release()
+	return task.Do(ctx, stop)
+}
+
+// workersOf is the number of workers of a task: one for each of its GPUs, unless flags or joinGPUs say otherwise.
+func (o *trainOptions) workersOf(tasks rendezvous.Job) int {
+	if o.Workers > 0 || o.devices != 0 {
+		return max(1, o.Workers)
+	}
+	return tasks.Devices(devices.Visible())
+}
