@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/cluster/simnet"
 	"github.com/metrixml/metrix/internal/machine/diskwatch"
 	"github.com/metrixml/metrix/internal/testenv"
+	"github.com/metrixml/metrix/internal/testenv/simnet"
 	"github.com/metrixml/metrix/run"
 )
 

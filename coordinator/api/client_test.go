@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/cluster/simnet"
 	"github.com/metrixml/metrix/internal/testenv"
+	"github.com/metrixml/metrix/internal/testenv/simnet"
 )
 
 func TestMain(m *testing.M) { os.Exit(testenv.RunWithoutLeaks(m)) }

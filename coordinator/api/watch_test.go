@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/cluster/simnet"
+	"github.com/metrixml/metrix/internal/testenv/simnet"
 )
 
 // TestWatch: plans arrive by push and by beat; older ones, and those of other runs, do not; the

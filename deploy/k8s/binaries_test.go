@@ -14,8 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/metrixml/metrix/internal/cluster/credentials"
-	"github.com/metrixml/metrix/internal/cluster/proxytest"
 	"github.com/metrixml/metrix/internal/testenv"
+	"github.com/metrixml/metrix/internal/testenv/proxytest"
 	"github.com/metrixml/metrix/recipe"
 )
 

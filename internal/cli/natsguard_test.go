@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cluster/natsd"
-	"github.com/metrixml/metrix/internal/cluster/proxytest"
+	"github.com/metrixml/metrix/internal/testenv/proxytest"
 )
 
 // farAway is GuardNATS for a client to which all servers are on other machines.

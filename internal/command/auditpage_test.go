@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/browsertest"
+	"github.com/metrixml/metrix/internal/testenv/browsertest"
 )
 
 // In a real browser, the page writes the table that the command has written, and after clicks that of the decisions.

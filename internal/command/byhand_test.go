@@ -20,9 +20,9 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/natsd"
-	"github.com/metrixml/metrix/internal/cluster/proxytest"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/testenv"
+	"github.com/metrixml/metrix/internal/testenv/proxytest"
 	"github.com/metrixml/metrix/run"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/cluster/proxytest"
 	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/testenv/proxytest"
 )
 
 func TestASupervisorServesItsProgressWhileNoWorkerHasTheAddress(t *testing.T) {

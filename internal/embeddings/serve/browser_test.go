@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/browsertest"
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/testenv/browsertest"
 )
 
 // stock replaces the index by one of so many images, PREFIX0.png and so on, in two classes. The values of each column repeat.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/browsertest"
+	"github.com/metrixml/metrix/internal/testenv/browsertest"
 )
 
 func TestTheAnswerIsTheHeadlineInABrowser(t *testing.T) {

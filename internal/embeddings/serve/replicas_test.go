@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/browsertest"
+	"github.com/metrixml/metrix/internal/testenv/browsertest"
 )
 
 func TestReplicasWithCopiesOfAnIndexHaveOneOverview(t *testing.T) {

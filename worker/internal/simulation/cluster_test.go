@@ -17,8 +17,8 @@ import (
 	"github.com/metrixml/metrix/coordinator"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/cluster/simnet"
 	"github.com/metrixml/metrix/internal/storage/simstore"
+	"github.com/metrixml/metrix/internal/testenv/simnet"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 )

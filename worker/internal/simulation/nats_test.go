@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/cluster/simnet"
+	"github.com/metrixml/metrix/internal/testenv/simnet"
 )
 
 func (c *cluster) startNATS() {

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/metrixml/metrix/internal/cluster/simnet"
 	"github.com/metrixml/metrix/internal/machine/diskwatch"
+	"github.com/metrixml/metrix/internal/testenv/simnet"
 )
 
 // until is the end of a fault.

@@ -63,7 +63,7 @@ func TestOneFileNamesTheVersionsOfGPUPackages(t *testing.T) {
 	}
 	delete(texts, gpuPackages)
 	delete(texts, "CHANGELOG.md")
-	delete(texts, "internal/repo/gpupackages_test.go")
+	delete(texts, "internal/testenv/repo/gpupackages_test.go")
 	other := regexp.MustCompile(`jax-cuda\d+-plugin|(jax-cuda\d+-pjrt|nvidia-cudnn-cu\d+)[=>~]=`)
 	for name, text := range texts {
 		assert.Empty(t, other.FindString(text), "%s installs other versions than %s", name, gpuPackages)

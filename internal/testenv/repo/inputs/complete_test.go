@@ -54,7 +54,7 @@ func TestEveryPublicFunctionThatReturnsAnErrorHasATrial(t *testing.T) {
 // publicFiles lists the sources of the public packages.
 func publicFiles(t *testing.T) (all []string) {
 	for _, folder := range []string{"*", "engine/*", "coordinator/api"} {
-		files, err := filepath.Glob("../../../" + folder + "/*.go")
+		files, err := filepath.Glob("../../../../" + folder + "/*.go")
 		require.NoError(t, err)
 		all = append(all, files...)
 	}

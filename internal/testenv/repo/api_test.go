@@ -45,7 +45,7 @@ func TestDocumentedNamesKeepTheirTypes(t *testing.T) {
 	}
 	for i, line := range promised {
 		assert.Equal(t, line, found[i], "programs may rely on this name; if users gain from the change, give it an upgrade step, "+
-			"and run go test ./internal/repo -run DocumentedNames -update")
+			"and run go test ./internal/testenv/repo -run DocumentedNames -update")
 	}
 }
 

@@ -75,12 +75,12 @@ func TestAWorkerKnowsNothingOfWhatStartsIt(t *testing.T) {
 
 func TestFoldersOfInternalImportDownwards(t *testing.T) {
 	var above []string
-	for _, folder := range []string{"app", "cluster", "job", "embeddings", "method", "networks", "training", "split", "results", "engines", "storage", "numeric"} {
+	for _, folder := range []string{"command", "runner", "cluster", "job", "train", "embeddings", "models", "eval", "results", "devices", "engine", "storage", "numeric"} {
 		folder = "internal/" + folder
 		require.DirExists(t, root+"/"+folder)
 		for name, p := range packages(t) {
 			for _, dep := range p.deps {
-				assert.False(t, below(name, folder) && below(dep, above...) && !mayImportUpwards(name, dep), "%s links %s", name, dep)
+				assert.False(t, below(name, folder) && below(dep, above...), "%s links %s", name, dep)
 			}
 		}
 		above = append(above, folder)
@@ -101,11 +101,6 @@ func TestReadingADatasetFlowsOneWay(t *testing.T) {
 	}
 	assert.NotContains(t, all["dataset/internal/roles"].deps, "dataset/internal/listing", "roles follow from counts alone")
 	assert.NotContains(t, all["dataset/internal/formats"].deps, "dataset/internal/choice", "a format reads the file that it is given")
-}
-
-// mayImportUpwards reports whether a package of internal/job may link one of internal/cluster: those that execute jobs start processes.
-func mayImportUpwards(name, dep string) bool {
-	return below(name, "internal/runner/local", "internal/runner/sweep") && below(dep, "internal/cluster")
 }
 
 func TestCoordinatorDoesNotLinkAnEngine(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 const module = "github.com/metrixml/metrix"
 
 // root is the repository, seen from this package's folder, where go test runs.
-const root = "../.."
+const root = "../../.."
 
 // pkg is what go list knows of a package. Names of our own packages are relative to the module:
 // "internal/engine/gorgonia".
