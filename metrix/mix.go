@@ -13,8 +13,8 @@ import (
 // (Operator); what differs is what it is applied to.
 const (
 	LevelNone    = "none"    // nothing is mixed
-	LevelInput   = "input"   // images, before the trunk
-	LevelFeature = "feature" // feature maps, between trunk and head
+	LevelInput   = "input"   // images, before the backbone
+	LevelFeature = "feature" // feature maps, between backbone and head
 	LevelEmbed   = "embed"   // embeddings, after the head: no row is materialised
 	LevelRandom  = "random"  // one of the three per step
 )

@@ -25,12 +25,12 @@ type builder struct {
 // Assemble makes a network of layers: it checks every layer against the shape it sees, lays the
 // parameters out and sets the layers' Refs. The layers must not be used in another network. The
 // head must end in a vector, normally through L2Norm. Errors name the layer.
-func Assemble(name string, input Shape, trunk, head []Layer) (*Network, error) {
+func Assemble(name string, input Shape, backbone, head []Layer) (*Network, error) {
 	if input.C < 1 || input.H < 1 || input.W < 1 {
 		return nil, fmt.Errorf("model: %s: the input shape %v must be at least 1 in each extent", name, input)
 	}
 	b := &builder{seen: map[string]bool{}}
-	features, err := b.layers(Trunk, trunk, input)
+	features, err := b.layers(Backbone, backbone, input)
 	if err != nil {
 		return nil, fmt.Errorf("model: %s: %w", name, err)
 	}
@@ -43,7 +43,7 @@ func Assemble(name string, input Shape, trunk, head []Layer) (*Network, error) {
 	}
 	return &Network{
 		Name: name, Input: input, Features: features, Dim: out.C,
-		Params: b.params, Buffers: b.buffers, Trunk: trunk, Head: head, External: b.external, Tokens: b.tokens, Drops: b.drops,
+		Params: b.params, Buffers: b.buffers, Backbone: backbone, Head: head, External: b.external, Tokens: b.tokens, Drops: b.drops,
 	}, nil
 }
 

@@ -16,7 +16,7 @@ type Architecture struct {
 	// Least is the smallest side of an image in pixels that it takes.
 	Least int
 	// Patch is the side in pixels of the patches that a vision transformer makes tokens of, and images are
-	// multiples of it; 0 for other networks. The trunk of one ends in tokens, as those of a Tokens layer with
+	// multiples of it; 0 for other networks. The backbone of one ends in tokens, as those of a Tokens layer with
 	// Spec.Registers.
 	Patch int
 	// Norm and Width are what Spec.Norm and Spec.Width are by default; "batch" and 64 if left out.
@@ -24,7 +24,7 @@ type Architecture struct {
 	Width int
 	// Layers returns the layers from the image to the pooling, and the channels that leave the last. It has
 	// no other input than s, whose fields are all set and valid.
-	Layers func(s Spec) (trunk []Layer, channels int)
+	Layers func(s Spec) (backbone []Layer, channels int)
 	// Pool returns the layers that make a vector of the last layer's features, of so many channels, as the network's
 	// makers do. Without it that is the class token of a vision transformer, and average plus maximum elsewhere.
 	Pool func(s Spec, channels int) []Layer
@@ -86,11 +86,11 @@ type Spec struct {
 	Pool string
 	// InnerBlocks appends three vectors to the pooled features of a vision transformer: the mean of the patches after half of its blocks,
 	// three quarters, and all, each behind a layer norm like the final one. To those of a ResNet it appends the means of the
-	// inputs of the last two stages. The trunk then ends after the pooling.
+	// inputs of the last two stages. The backbone then ends after the pooling.
 	InnerBlocks bool
 	// Head is what follows the pooling: one of Heads, the first by default.
 	Head string
-	// Cut is the layer or stage after which features are mixed, one of Cuts: the trunk ends there, with
+	// Cut is the layer or stage after which features are mixed, one of Cuts: the backbone ends there, with
 	// the norm, the activation and the pooling that follow, and what comes after belongs to the head.
 	// It changes neither parameters nor embeddings. The default is the end, before the pooling; AfterPooling is behind it.
 	Cut string
@@ -157,13 +157,13 @@ func (s Spec) Validate() error {
 	return nil
 }
 
-// Cuts lists what the trunk of an architecture can be cut after: its convolutions, its blocks, and the
+// Cuts lists what the backbone of an architecture can be cut after: its convolutions, its blocks, and the
 // stages they belong to ("layer3" is after the last of "layer3.0", "layer3.1" and so on).
 func (s Spec) Cuts() []string {
 	s = s.withDefaults()
-	trunk, _ := s.layers()
+	backbone, _ := s.layers()
 	var cuts []string
-	for _, l := range trunk {
+	for _, l := range backbone {
 		name := label(l)
 		if !startsBlock(l) || name == "" {
 			continue
@@ -182,7 +182,7 @@ func (s Spec) Cuts() []string {
 
 // End returns where in the flat block the parameters up to one of Cuts end.
 func (s Spec) End(cut string) (int, error) {
-	if s.InnerBlocks && cut != AfterPooling { // the parameters up to any other cut are those of the plain trunk
+	if s.InnerBlocks && cut != AfterPooling { // the parameters up to any other cut are those of the plain backbone
 		s.InnerBlocks = false
 		s.Head = "linear"
 	}
@@ -191,11 +191,11 @@ func (s Spec) End(cut string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, end := n.StageRange(Trunk)
+	_, end := n.StageRange(Backbone)
 	return end, nil
 }
 
-// Made returns where in the flat block the parameters end that the makers of a network trained: those of the trunk, and of
+// Made returns where in the flat block the parameters end that the makers of a network trained: those of the backbone, and of
 // the pooling if it is their own.
 func (s Spec) Made() (int, error) {
 	if s.poolsItself() || s.InnerBlocks {
@@ -214,7 +214,7 @@ func startsBlock(l Layer) bool {
 }
 
 // cut divides the layers after the last one that is named so or belongs to the stage named so.
-func cut(layers []Layer, name string) (trunk, rest []Layer) {
+func cut(layers []Layer, name string) (backbone, rest []Layer) {
 	end := len(layers)
 	for i, l := range layers {
 		if is := label(l); is == name || strings.HasPrefix(is, name+".") {
@@ -232,25 +232,25 @@ func Build(spec Spec) (*Network, error) {
 	}
 	spec = spec.withDefaults()
 	layers, _ := spec.layers()
-	trunk, rest, head := layers, []Layer(nil), spec.head()
+	backbone, rest, head := layers, []Layer(nil), spec.head()
 	switch {
 	case spec.InnerBlocks:
-		trunk, head = spec.innerTrunk(), head[len(spec.pool()):]
+		backbone, head = spec.innerBackbone(), head[len(spec.pool()):]
 	case spec.Cut == "":
 	case spec.Cut == AfterPooling:
 		pool := len(spec.pool())
-		trunk, head = append(trunk, head[:pool]...), head[pool:]
+		backbone, head = append(backbone, head[:pool]...), head[pool:]
 	default:
-		trunk, rest = cut(layers, spec.Cut)
+		backbone, rest = cut(layers, spec.Cut)
 	}
-	n, err := Assemble(spec.Arch, spec.input(), trunk, append(rest, head...))
+	n, err := Assemble(spec.Arch, spec.input(), backbone, append(rest, head...))
 	if err == nil {
 		n.Orthonormal = n.Tokens || spec.Norm == "layer"
 	}
 	return n, err
 }
 
-// BuildHead makes a network of what follows the trunk of a spec. Its images are the features at the cut, and its
+// BuildHead makes a network of what follows the backbone of a spec. Its images are the features at the cut, and its
 // parameters start as those of the whole network do.
 func BuildHead(spec Spec) (*Network, error) {
 	whole, err := Build(spec)
@@ -327,8 +327,8 @@ func (s Spec) poolsItself() bool {
 
 // before is the number of tokens before the patches.
 func (s Spec) before() int {
-	trunk, _ := s.layers()
-	for _, l := range trunk {
+	backbone, _ := s.layers()
+	for _, l := range backbone {
 		if t, ok := l.(*Tokens); ok {
 			return t.Before()
 		}
@@ -359,7 +359,7 @@ func (s Spec) head() []Layer {
 }
 
 // layers are those from the image to the pooling, and the channels that leave the last.
-func (s Spec) layers() (trunk []Layer, channels int) {
+func (s Spec) layers() (backbone []Layer, channels int) {
 	a, ok := Find(s.Arch)
 	if !ok {
 		return nil, 0

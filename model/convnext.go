@@ -9,26 +9,26 @@ import "fmt"
 //	stages.N.blocks.M        x + gamma mlp.fc2(GELU(mlp.fc1(norm(conv_dw(x)))))   conv_dw sees 7x7 pixels of a channel
 //	average, head.norm
 func convnext(name string, width int, blocks [4]int) Architecture {
-	layers := func(s Spec) (trunk []Layer, channels int) { return convnextLayers(s, blocks) }
+	layers := func(s Spec) (backbone []Layer, channels int) { return convnextLayers(s, blocks) }
 	pool := func(_ Spec, channels int) []Layer {
 		return []Layer{&PoolTokens{Mean: true}, &LayerNorm{Name: "head.norm", Channels: channels}}
 	}
 	return Architecture{Name: name, Least: 32, Norm: "layer", Width: width, Layers: layers, Pool: pool}
 }
 
-func convnextLayers(s Spec, blocks [4]int) (trunk []Layer, channels int) {
+func convnextLayers(s Spec, blocks [4]int) (backbone []Layer, channels int) {
 	w := s.Width
-	trunk = []Layer{&Conv{Name: "stem.0", In: 3, Out: w, Kernel: 4, Stride: 4, Bias: true}, &LayerNorm{Name: "stem.1", Channels: w}}
+	backbone = []Layer{&Conv{Name: "stem.0", In: 3, Out: w, Kernel: 4, Stride: 4, Bias: true}, &LayerNorm{Name: "stem.1", Channels: w}}
 	last, done := blocks[0]+blocks[1]+blocks[2]+blocks[3]-1, 0
 	for stage, count := range blocks {
 		if stage > 0 {
 			name := fmt.Sprintf("stages.%d.downsample", stage)
-			trunk = append(trunk, &LayerNorm{Name: name + ".0", Channels: w}, &Conv{Name: name + ".1", In: w, Out: 2 * w, Kernel: 2, Stride: 2, Bias: true})
+			backbone = append(backbone, &LayerNorm{Name: name + ".0", Channels: w}, &Conv{Name: name + ".1", In: w, Out: 2 * w, Kernel: 2, Stride: 2, Bias: true})
 			w *= 2
 		}
 		for i := range count {
 			name := fmt.Sprintf("stages.%d.blocks.%d", stage, i)
-			trunk = append(trunk, &Residual{Name: name, Drop: s.DropPath * float64(done) / float64(last), Main: []Layer{
+			backbone = append(backbone, &Residual{Name: name, Drop: s.DropPath * float64(done) / float64(last), Main: []Layer{
 				&Depthwise{Name: name + ".conv_dw", Channels: w, Kernel: 7},
 				&LayerNorm{Name: name + ".norm", Channels: w},
 				&Linear{Name: name + ".mlp.fc1", In: w, Out: 4 * w, Bias: true, Each: true},
@@ -39,5 +39,5 @@ func convnextLayers(s Spec, blocks [4]int) (trunk []Layer, channels int) {
 			done++
 		}
 	}
-	return trunk, w
+	return backbone, w
 }

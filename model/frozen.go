@@ -10,7 +10,7 @@ func (n *Network) Freeze(frozen func(Param) bool) *Network {
 	for i, p := range out.Params {
 		out.Params[i].Frozen = frozen(p)
 	}
-	out.freeze(n.Trunk)
+	out.freeze(n.Backbone)
 	out.freeze(n.Head)
 	return &out
 }

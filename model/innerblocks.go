@@ -73,13 +73,13 @@ func (s Spec) innerWidth() (width int) {
 	return width
 }
 
-// innerTrunk returns the layers from the image to the features of Spec.InnerBlocks. Each mean is the shortcut of a Residual whose main
-// branch is the rest of the trunk. The parameters are those of the plain trunk and its pooling, followed in a vision transformer by
+// innerBackbone returns the layers from the image to the features of Spec.InnerBlocks. Each mean is the shortcut of a Residual whose main
+// branch is the rest of the backbone. The parameters are those of the plain backbone and its pooling, followed in a vision transformer by
 // "inner_norm.1" and "inner_norm.0".
-func (s Spec) innerTrunk() []Layer {
+func (s Spec) innerBackbone() []Layer {
 	a, _ := Find(s.Arch)
 	layers, _ := s.layers()
-	trunk := slices.Concat(layers, s.pool(), []Layer{&Pad{After: s.innerWidth()}})
+	backbone := slices.Concat(layers, s.pool(), []Layer{&Pad{After: s.innerWidth()}})
 	after := 0
 	for place, mean := range slices.Backward(s.innerMeans()) {
 		pool := &PoolTokens{Mean: true}
@@ -91,8 +91,8 @@ func (s Spec) innerTrunk() []Layer {
 			final := layers[len(layers)-1].(*LayerNorm)
 			shortcut = slices.Insert(shortcut, 0, Layer(&LayerNorm{Name: fmt.Sprint("inner_norm.", place), Channels: mean.channels, Eps: final.Eps}))
 		}
-		trunk = append(trunk[:mean.layers], &Residual{Main: slices.Clone(trunk[mean.layers:]), Shortcut: shortcut})
+		backbone = append(backbone[:mean.layers], &Residual{Main: slices.Clone(backbone[mean.layers:]), Shortcut: shortcut})
 		after += mean.channels
 	}
-	return trunk
+	return backbone
 }

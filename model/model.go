@@ -6,8 +6,8 @@ import "fmt"
 type Stage int
 
 const (
-	// Trunk maps images to features.
-	Trunk Stage = iota
+	// Backbone maps images to features.
+	Backbone Stage = iota
 	// Head maps features to unit embeddings.
 	Head
 )
@@ -15,7 +15,7 @@ const (
 // String returns "trunk" or "head".
 func (s Stage) String() string {
 	switch s {
-	case Trunk:
+	case Backbone:
 		return "trunk"
 	case Head:
 		return "head"
@@ -58,12 +58,12 @@ const None Ref = -1
 type Network struct {
 	Name     string
 	Input    Shape // one image
-	Features Shape // one row at the cut between trunk and head
+	Features Shape // one row at the cut between backbone and head
 	Dim      int   // length of an embedding
 	// Params and Buffers list the views of the two flat blocks in canonical order. Buffers are the
 	// running means and variances of batch norms.
 	Params, Buffers []Param
-	Trunk, Head     []Layer
+	Backbone, Head  []Layer
 	// Drops are the probabilities with which rows go around branches, see engine.Forward.
 	Drops []float64
 	// External says that a layer is an External one.
@@ -71,7 +71,7 @@ type Network struct {
 	// Tokens says that it is a vision transformer, which not every engine computes.
 	Tokens bool
 	// Orthonormal says that the embedding layer starts with orthonormal weights, so that embeddings are as similar as what
-	// the trunk gives out. It is so for all vision transformers and for what Build makes with layer norm.
+	// the backbone gives out. It is so for all vision transformers and for what Build makes with layer norm.
 	Orthonormal bool
 	// First is the number of the first parameter, by which starting values are drawn: not 0 if it is a part of another network.
 	First int
@@ -99,7 +99,7 @@ func (n *Network) Layers(s Stage) []Layer {
 	if s == Head {
 		return n.Head
 	}
-	return n.Trunk
+	return n.Backbone
 }
 
 // StageInput is the shape of one row that enters a stage.
@@ -122,11 +122,11 @@ func (n *Network) StageOutput(s Stage) Shape {
 // ranges of the two stages are adjacent; a stage without parameters has lo == hi.
 func (n *Network) StageRange(s Stage) (lo, hi int) {
 	for _, p := range n.Params {
-		if p.Stage == Trunk {
+		if p.Stage == Backbone {
 			lo = p.Offset + p.Size
 		}
 	}
-	if s == Trunk {
+	if s == Backbone {
 		return 0, lo
 	}
 	return lo, n.NumParams()

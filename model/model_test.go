@@ -16,7 +16,7 @@ func build(t *testing.T, s Spec) *Network {
 	return n
 }
 
-// Parameter counts of torchvision's trunks (11 689 512, 21 797 672, 25 557 032 and 44 549 160 less the
+// Parameter counts of torchvision's backbones (11 689 512, 21 797 672, 25 557 032 and 44 549 160 less the
 // classifiers), plus the embedding layer.
 func TestResNetsAreTorchvisions(t *testing.T) {
 	r18 := build(t, Spec{Arch: "resnet18", Side: 224, Dim: 512})
@@ -88,7 +88,7 @@ func TestTransformersAreTimms(t *testing.T) {
 // The stride of a downsampling bottleneck is on its 3x3 convolution (torchvision's v1.5).
 func TestBottleneckStride(t *testing.T) {
 	r50 := build(t, Spec{Arch: "resnet50", Side: 64, Dim: 8})
-	for _, l := range r50.Trunk {
+	for _, l := range r50.Backbone {
 		if r, ok := l.(*Residual); ok && r.Name == "layer2.0" {
 			assert.Equal(t, 1, r.Main[0].(*Conv).Stride)
 			assert.Equal(t, 2, r.Main[3].(*Conv).Stride)
@@ -98,7 +98,7 @@ func TestBottleneckStride(t *testing.T) {
 	t.Fatal("layer2.0 is missing")
 }
 
-// The blocks are gapless, trunk before head, and StageRange cuts them.
+// The blocks are gapless, backbone before head, and StageRange cuts them.
 func TestLayout(t *testing.T) {
 	for _, s := range []Spec{
 		{Arch: "conv4", Side: 48, Dim: 128}, {Arch: "conv4", Side: 33, Dim: 16, Norm: "batch", Width: 16},
@@ -116,7 +116,7 @@ func TestLayout(t *testing.T) {
 			assert.Equal(t, p.Start == Kaiming, p.Decay, p.Name)
 			at += p.Size
 		}
-		lo, mid := n.StageRange(Trunk)
+		lo, mid := n.StageRange(Backbone)
 		mid2, hi := n.StageRange(Head)
 		assert.Equal(t, []int{0, mid, at}, []int{lo, mid2, hi})
 		assert.Equal(t, at, n.NumParams())
@@ -130,7 +130,7 @@ func TestLayout(t *testing.T) {
 func TestConv4Cost(t *testing.T) {
 	n := build(t, Spec{Arch: "conv4", Side: 48, Dim: 128})
 	assert.Equal(t, Shape{128, 6, 6}, n.Features)
-	assert.Equal(t, 12_607_488, products(n.Trunk, n.Input))
+	assert.Equal(t, 12_607_488, products(n.Backbone, n.Input))
 }
 
 func products(layers []Layer, in Shape) (sum int) {
@@ -208,7 +208,7 @@ func TestSpecErrors(t *testing.T) {
 
 func TestAssembleErrors(t *testing.T) {
 	in := Shape{3, 8, 8}
-	for want, trunk := range map[string][]Layer{
+	for want, backbone := range map[string][]Layer{
 		"a convolution from 4 to 8 channels cannot take 3x8x8":    {&Conv{Name: "c", In: 4, Out: 8, Kernel: 3, Stride: 1}},
 		"kernel 0, stride 1, padding 0 are impossible":            {&Conv{Name: "c", In: 3, Out: 8, Stride: 1}},
 		"a window of 9 does not fit into 3x8x8":                   {&MaxPool{Name: "p", Kernel: 9, Stride: 1}},
@@ -225,14 +225,14 @@ func TestAssembleErrors(t *testing.T) {
 		"parameter e.w makes the network larger than":             {&External{Name: "e", Out: in, Params: []Declared{{Name: "v", Shape: []int{1 << 31}}, {Name: "w", Shape: []int{1}}}}},
 		"parameter e.w has the impossible shape [65536 65536 65]": {&External{Name: "e", Params: []Declared{{Name: "w", Shape: []int{65536, 65536, 65}}}}},
 	} {
-		_, err := Assemble("net", in, trunk, nil)
+		_, err := Assemble("net", in, backbone, nil)
 		assert.ErrorContains(t, err, want)
 	}
 	_, err := Assemble("net", Shape{3, 0, 8}, nil, nil)
 	assert.ErrorContains(t, err, "the input shape 3x0x8 must be at least 1")
 }
 
-// A cut moves layers from the trunk to the head; it changes neither their order nor the parameters.
+// A cut moves layers from the backbone to the head; it changes neither their order nor the parameters.
 func TestCut(t *testing.T) {
 	spec := Spec{Arch: "resnet18", Side: 64, Dim: 8, Width: 16}
 	require.Equal(t, []string{
@@ -245,7 +245,7 @@ func TestCut(t *testing.T) {
 		n, err := Build(spec)
 		require.NoError(t, err)
 		require.Equal(t, features, n.Features, name)
-		require.Equal(t, len(whole.Trunk)+len(whole.Head), len(n.Trunk)+len(n.Head))
+		require.Equal(t, len(whole.Backbone)+len(whole.Head), len(n.Backbone)+len(n.Head))
 		require.Equal(t, len(whole.Params), len(n.Params))
 		for i, p := range n.Params {
 			p.Stage = whole.Params[i].Stage
@@ -279,7 +279,7 @@ func TestHeadsOfFeatures(t *testing.T) {
 	}
 }
 
-// A network of the head alone has the parameters of the whole one behind its trunk, which may end with the pooling.
+// A network of the head alone has the parameters of the whole one behind its backbone, which may end with the pooling.
 func TestHeadAlone(t *testing.T) {
 	for _, s := range []Spec{{Arch: "conv4", Side: 32, Dim: 12}, {Arch: "vit4", Side: 32, Dim: 12, Pool: "both"}, {Arch: "resnet18", Side: 64, Dim: 512, Head: "residual"}} {
 		plain, err := Build(s)

@@ -48,7 +48,7 @@ func architectures() []Architecture {
 //	conv4  3x3, 4w -> 4w          norm, + its input, ReLU     Side/8
 //
 // At 48 pixels and w = 32 a forward takes 12.6 million multiply-adds.
-func conv4(s Spec) (trunk []Layer, channels int) {
+func conv4(s Spec) (backbone []Layer, channels int) {
 	w := s.Width
 	conv := func(i, in, out, stride int) []Layer {
 		return []Layer{
@@ -56,23 +56,23 @@ func conv4(s Spec) (trunk []Layer, channels int) {
 			s.normLayer(fmt.Sprintf("norm%d", i), out, 8),
 		}
 	}
-	trunk = append(conv(1, 3, w, 1), &ReLU{}, &MaxPool{Name: "maxpool", Kernel: 2, Stride: 2})
-	trunk = append(trunk, conv(2, w, 2*w, 2)...)
-	trunk = append(trunk, &ReLU{})
-	trunk = append(trunk, conv(3, 2*w, 4*w, 2)...)
-	trunk = append(trunk, &ReLU{})
-	trunk = append(trunk, &Residual{Name: "block4", Main: conv(4, 4*w, 4*w, 1)}, &ReLU{})
-	return trunk, 4 * w
+	backbone = append(conv(1, 3, w, 1), &ReLU{}, &MaxPool{Name: "maxpool", Kernel: 2, Stride: 2})
+	backbone = append(backbone, conv(2, w, 2*w, 2)...)
+	backbone = append(backbone, &ReLU{})
+	backbone = append(backbone, conv(3, 2*w, 4*w, 2)...)
+	backbone = append(backbone, &ReLU{})
+	backbone = append(backbone, &Residual{Name: "block4", Main: conv(4, 4*w, 4*w, 1)}, &ReLU{})
+	return backbone, 4 * w
 }
 
 // block builds one residual block: its two branches and the number of channels that leave it.
 type block func(s Spec, name string, in, planes, stride int) (main []Layer, out int)
 
-// resnet builds the trunk of a ResNet with torchvision's names and shapes (its stride is on the 3x3
+// resnet builds the backbone of a ResNet with torchvision's names and shapes (its stride is on the 3x3
 // convolution, "v1.5"), up to the output of layer4.
-func resnet(s Spec, make block, blocks [4]int) (trunk []Layer, channels int) {
+func resnet(s Spec, make block, blocks [4]int) (backbone []Layer, channels int) {
 	in := s.Width
-	trunk = []Layer{
+	backbone = []Layer{
 		&Conv{Name: "conv1", In: 3, Out: in, Kernel: 7, Stride: 2, Pad: 3},
 		s.resnetNorm("bn1", in),
 		&ReLU{},
@@ -87,11 +87,11 @@ func resnet(s Spec, make block, blocks [4]int) (trunk []Layer, channels int) {
 			}
 			name := fmt.Sprintf("layer%d.%d", stage+1, i)
 			main, out := make(s, name, in, planes, stride)
-			trunk = append(trunk, &Residual{Name: name, Main: main, Shortcut: s.downsample(name, in, out, stride)}, &ReLU{})
+			backbone = append(backbone, &Residual{Name: name, Main: main, Shortcut: s.downsample(name, in, out, stride)}, &ReLU{})
 			in = out
 		}
 	}
-	return trunk, in
+	return backbone, in
 }
 
 // resnetNorm groups into 32, the value of the group norm paper (Wu and He 2018), or 8 where a narrow

@@ -33,13 +33,13 @@ func (v vit) architecture(name string, width int) Architecture {
 	return Architecture{Name: name, Least: 2 * v.patch, Patch: v.patch, Norm: "layer", Width: width, Layers: v.layers, Pool: v.pool}
 }
 
-func (v vit) layers(s Spec) (trunk []Layer, channels int) {
+func (v vit) layers(s Spec) (backbone []Layer, channels int) {
 	w, heads := s.Width, s.Width/headChannels(s.Width)
 	tokens := &Tokens{Channels: w, Registers: s.Registers, Classless: v.classless, Unplaced: v.rotary}
-	trunk = []Layer{&Conv{Name: "patch_embed.proj", In: 3, Out: w, Kernel: v.patch, Stride: v.patch, Bias: !v.before}, tokens}
+	backbone = []Layer{&Conv{Name: "patch_embed.proj", In: 3, Out: w, Kernel: v.patch, Stride: v.patch, Bias: !v.before}, tokens}
 	norm := func(name string) Layer { return &LayerNorm{Name: name, Channels: w, Eps: v.eps} }
 	if v.before {
-		trunk = append(trunk, norm("norm_pre"))
+		backbone = append(backbone, norm("norm_pre"))
 	}
 	linear := func(name string, in, out int) Layer {
 		return &Linear{Name: name, In: in, Out: out, Bias: !v.rotary || !strings.HasSuffix(name, ".qkv"), Each: true}
@@ -69,9 +69,9 @@ func (v vit) layers(s Spec) (trunk []Layer, channels int) {
 			attend = slices.Insert(attend, 1, Layer(&Rotary{Name: name + ".attn.rope", Heads: heads, Skip: tokens.Before(), Columns: s.ImageWidth / v.patch}))
 		}
 		gelu := v.gelu
-		trunk = append(trunk,
-			&Residual{Drop: drop, Main: branch(1, attend...)}, // without a name: a trunk is cut between blocks
+		backbone = append(backbone,
+			&Residual{Drop: drop, Main: branch(1, attend...)}, // without a name: a backbone is cut between blocks
 			&Residual{Drop: drop, Name: name, Main: branch(2, linear(name+".mlp.fc1", w, 4*w), &gelu, linear(name+".mlp.fc2", 4*w, w))})
 	}
-	return append(trunk, norm("norm")), w
+	return append(backbone, norm("norm")), w
 }

@@ -37,7 +37,7 @@ func (o *Optimizer) steps() []float32 { return o.block[len(o.rule.State)*o.n:] }
 
 // Step updates the groups that lie in active, with learning rate lr, from grads (read only). Groups outside
 // active, and those with the learning rate 0, keep their parameters, their state and their own count of steps: a frozen
-// trunk's weights do not decay and its bias correction starts when it does. Params and grads have the length given to New. A group
+// backbone's weights do not decay and its bias correction starts when it does. Params and grads have the length given to New. A group
 // that active cuts in two is an error, and then nothing has changed.
 func (o *Optimizer) Step(params, grads []float32, lr float64, active Range) error {
 	lo, hi, err := Active(o.groups, active)

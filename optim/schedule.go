@@ -22,7 +22,7 @@ type Schedule struct {
 	WarmupLimitEpochs float64 // if > 0, WarmupSteps is cut to so many epochs
 	// WarmupLimitShare, if > 0, cuts WarmupSteps to this share of the steps from the start of the last warm-up to the next drop.
 	WarmupLimitShare float64
-	// WarmupAgain repeats the warm-up after the head-only epochs, so that the trunk's first updates are small.
+	// WarmupAgain repeats the warm-up after the head-only epochs, so that the backbone's first updates are small.
 	WarmupAgain bool
 
 	// Milestones and MilestoneSteps are the epochs and the steps after which multistep multiplies the rate by Factor. Zeros are unused.

@@ -60,7 +60,7 @@ func TestWarmupHasAFloorInSteps(t *testing.T) {
 	require.Equal(t, 0.125, s.LR(0, 4))
 }
 
-func TestWarmupBeginsAgainWithTheTrunk(t *testing.T) {
+func TestWarmupBeginsAgainWithTheBackbone(t *testing.T) {
 	s := Schedule{Name: "constant", Base: 1, Epochs: 10, WarmupEpochs: 1, HeadOnlyEpochs: 2, WarmupAgain: true}
 	var rates []float64
 	for step := range int64(7) {

@@ -38,10 +38,10 @@ func TestCompleteRecipesKeepTheirDefaults(t *testing.T) {
 func TestDefaultsOfFineTuning(t *testing.T) {
 	r := parse(t, "model: {arch: resnet18, pretrained: w}")
 	require.Equal(t, []any{"residual", 512, "frozen", 2}, []any{r.Model.Head, r.Model.Dim, r.Model.BatchNorm, r.Batch.Shards})
-	require.Equal(t, []any{1e-3, 0.1, "cosine", 1., 10}, []any{r.Optimizer.LR, r.Optimizer.TrunkLRScale, r.Schedule.Name, r.Schedule.WarmupEpochs, r.Train.Epochs})
-	require.Equal(t, 0.01, parse(t, "model: {arch: vit_s14, pretrained: w}").Optimizer.TrunkLRScale)
+	require.Equal(t, []any{1e-3, 0.1, "cosine", 1., 10}, []any{r.Optimizer.LR, r.Optimizer.BackboneLRScale, r.Schedule.Name, r.Schedule.WarmupEpochs, r.Train.Epochs})
+	require.Equal(t, 0.01, parse(t, "model: {arch: vit_s14, pretrained: w}").Optimizer.BackboneLRScale)
 	r = parse(t, "model: {arch: resnet18, pretrained: w, dim: 64, batchnorm: live}\noptimizer: {lr: 1e-4}\nschedule: {name: constant}")
-	require.Equal(t, []any{"linear", 64, "live", 0.1, "constant"}, []any{r.Model.Head, r.Model.Dim, r.Model.BatchNorm, r.Optimizer.TrunkLRScale, r.Schedule.Name})
+	require.Equal(t, []any{"linear", 64, "live", 0.1, "constant"}, []any{r.Model.Head, r.Model.Dim, r.Model.BatchNorm, r.Optimizer.BackboneLRScale, r.Schedule.Name})
 	require.Equal(t, Default().Model.Head, parse(t, "model: {arch: resnet18, pretrained: w}", "model.pretrained=").Model.Head)
 }
 

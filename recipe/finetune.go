@@ -12,10 +12,10 @@ import (
 // 0 means that a parameter is not trained. It is nil if all are trained alike.
 func (r *Recipe) NewRate() (func(model.Param) float64, error) {
 	m, o, spec := r.Model, r.Optimizer, r.spec()
-	if m.Frozen == "" && m.LoRA == 0 && o.TrunkLRScale == 1 && o.LayerDecay == 1 {
+	if m.Frozen == "" && m.LoRA == 0 && o.BackboneLRScale == 1 && o.LayerDecay == 1 {
 		return nil, nil
 	}
-	trunk, err := spec.Made()
+	backbone, err := spec.Made()
 	if err != nil {
 		return nil, err
 	}
@@ -37,12 +37,12 @@ func (r *Recipe) NewRate() (func(model.Param) float64, error) {
 	ends = slices.Compact(ends)
 	return func(p model.Param) float64 {
 		switch {
-		case p.Offset >= trunk:
+		case p.Offset >= backbone:
 			return 1
 		case p.Offset < frozen, m.LoRA > 0 && !strings.Contains(p.Name, ".lora_"):
 			return 0
 		}
 		before, _ := slices.BinarySearch(ends, p.Offset+1)
-		return o.TrunkLRScale * math.Pow(o.LayerDecay, float64(len(ends)-before))
+		return o.BackboneLRScale * math.Pow(o.LayerDecay, float64(len(ends)-before))
 	}, nil
 }

@@ -19,7 +19,7 @@ func TestEveryTransformerIsFineTunedAtAHundredth(t *testing.T) {
 	for _, name := range model.Architectures() {
 		arch, _ := model.Find(name)
 		r := parsedRecipe(t, fmt.Sprintf("model: {arch: %s, pretrained: weights}", name))
-		require.Equal(t, map[bool]float64{true: 0.01, false: 0.1}[arch.Patch > 0], r.Optimizer.TrunkLRScale, name)
+		require.Equal(t, map[bool]float64{true: 0.01, false: 0.1}[arch.Patch > 0], r.Optimizer.BackboneLRScale, name)
 	}
 }
 

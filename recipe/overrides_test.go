@@ -7,13 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAnOverrideOfTheLearningRateKeepsTheRatesOfTrunkAndProxiesInProportion(t *testing.T) {
+func TestAnOverrideOfTheLearningRateKeepsTheRatesOfBackboneAndProxiesInProportion(t *testing.T) {
 	const text = "model: {arch: vit_s16, pretrained: some/model}\nloss: {form: proxy_anchor}\n"
 	for file, want := range map[string][2]float64{text: {0.01, 10}, text + "optimizer: {lr: 1e-3}": {0.01, 10}} {
 		for _, set := range [][]string{nil, {"optimizer.lr=5e-4"}} {
 			r, err := Parse("r.yaml", []byte(file), set)
 			require.NoError(t, err)
-			require.Equal(t, want, [2]float64{r.Optimizer.TrunkLRScale, r.Optimizer.ProxyLRScale}, "%s %v", file, set)
+			require.Equal(t, want, [2]float64{r.Optimizer.BackboneLRScale, r.Optimizer.ProxyLRScale}, "%s %v", file, set)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func TestAResolvedRecipeIsScaledFromItsOwnBatch(t *testing.T) {
 	want := parseTuned(t, "batch.classes=256")
 	require.Equal(t, want.Batch, got.Batch)
 	require.Equal(t, want.NewSchedule(), got.NewSchedule())
-	require.Equal(t, want.Optimizer.TrunkLRScale, got.Optimizer.TrunkLRScale)
+	require.Equal(t, want.Optimizer.BackboneLRScale, got.Optimizer.BackboneLRScale)
 	require.InDelta(t, want.Optimizer.Average, got.Optimizer.Average, 1e-4)
 }
 
@@ -129,14 +129,14 @@ func TestThePapersRecipesKeepItsMethodAtItsBatch(t *testing.T) {
 	}
 }
 
-func TestTheLargeRecipesDrawPerClassAndKeepPublishedTrunkRates(t *testing.T) {
+func TestTheLargeRecipesDrawPerClassAndKeepPublishedBackboneRates(t *testing.T) {
 	for name, most := range map[string]float64{"sop/metrix_8gpu": 6e-4, "sop/metrix_32gpu": 6e-4, "sop/metrix_vit_s16_32gpu": 5e-5} {
 		r, err := Load(name)
 		require.NoError(t, err)
 		require.Equal(t, "class", r.Mix.Feature.Per, name)
 		require.Equal(t, 0.8, r.Optimizer.Betas[0], name)
 		require.GreaterOrEqual(t, r.NewSchedule().Warmup(14), int64(100), name)
-		require.LessOrEqual(t, r.NewSchedule().Base*r.Optimizer.TrunkLRScale, most*1.001, name)
+		require.LessOrEqual(t, r.NewSchedule().Base*r.Optimizer.BackboneLRScale, most*1.001, name)
 	}
 }
 

@@ -49,7 +49,7 @@ func TestTheBatchOfFineTuningFollowsTheDataset(t *testing.T) {
 		set := append(strings.Fields(c.set), "data.protocol=known")
 		r, _, _, err := Resolve("finetune", set, world{classes: c.classes, images: c.images, aspect: 1}.facts(t))
 		require.NoError(t, err, c.set)
-		got := fmt.Sprintf("%dx%d, %d epochs at %.3g", r.Batch.Classes, r.Batch.Images, r.Train.Epochs, r.peakLR()*r.Optimizer.TrunkLRScale)
+		got := fmt.Sprintf("%dx%d, %d epochs at %.3g", r.Batch.Classes, r.Batch.Images, r.Train.Epochs, r.peakLR()*r.Optimizer.BackboneLRScale)
 		require.Equal(t, c.want, got, c)
 	}
 }

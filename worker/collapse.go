@@ -70,7 +70,7 @@ func quarterRate(r *recipe.Recipe) string {
 		set += fmt.Sprintf(" --set schedule.min_lr=%.2g", r.Schedule.MinLR/4)
 	}
 	if r.Model.Pretrained != "" && r.NewSchedule().Base > o.LR { // the scaling may have capped the backbone's rate, and would raise it to the cap again
-		set += fmt.Sprintf(" --set optimizer.trunk_lr_scale=%g", o.TrunkLRScale)
+		set += fmt.Sprintf(" --set optimizer.trunk_lr_scale=%g", o.BackboneLRScale)
 	}
 	return set
 }

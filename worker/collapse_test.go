@@ -71,7 +71,7 @@ func TestTheAdvisedRateIsAQuarterOfTheRuns(t *testing.T) {
 		before := resolve(set)
 		after := resolve(append(set, strings.Fields(strings.ReplaceAll(quarterRate(before), "--set", ""))...))
 		require.InEpsilon(t, before.NewSchedule().Base/4, after.NewSchedule().Base, 0.05, command)
-		require.Equal(t, before.Optimizer.TrunkLRScale, after.Optimizer.TrunkLRScale, command)
+		require.Equal(t, before.Optimizer.BackboneLRScale, after.Optimizer.BackboneLRScale, command)
 	}
 	require.Contains(t, collapseRemedy(resolve([]string{"loss.form=triplet", "loss.params.hard=1"})), "again with --set loss.params.hard=0")
 }

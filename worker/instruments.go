@@ -53,8 +53,8 @@ func (i *instruments) span(ctx context.Context, name string, g *generation, id r
 	if name != "step" {
 		clear(sum[8:16]) // samplers keep the lowest ids: what is rare always
 	}
-	trunk := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID(sum[:16])})
-	ctx, s := i.tracer.Start(trace.ContextWithSpanContext(ctx, trunk), name, trace.WithAttributes(attribute.String("run", string(id)),
+	backbone := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID(sum[:16])})
+	ctx, s := i.tracer.Start(trace.ContextWithSpanContext(ctx, backbone), name, trace.WithAttributes(attribute.String("run", string(id)),
 		attribute.Int64("step", int64(step)), attribute.Int64("generation", int64(g.number)), attribute.Int("rank", int(g.Rank)), attribute.Int("workers", g.World)))
 	defer s.End()
 	err := f(ctx)

@@ -35,7 +35,7 @@ var recipeRevisions = []struct {
 }
 
 func freezes(r *recipe.Recipe) bool {
-	return r.Model.Frozen != "" || r.Model.LoRA > 0 || r.Optimizer.TrunkLRScale == 0
+	return r.Model.Frozen != "" || r.Model.LoRA > 0 || r.Optimizer.BackboneLRScale == 0
 }
 
 // revisions lists those that affect this worker's run: by its recipe, its data and its engine.

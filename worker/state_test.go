@@ -85,7 +85,7 @@ func TestAShorterRunDoesNotGoOn(t *testing.T) {
 }
 
 // A run starts from the network of another one: its folder of checkpoints, a checkpoint, an exported
-// file. With another number of dimensions the trunk alone is taken; another trunk is refused.
+// file. With another number of dimensions the backbone alone is taken; another backbone is refused.
 func TestStartsFromAnotherRunsNetwork(t *testing.T) {
 	t.Parallel()
 	out := t.TempDir()
@@ -95,15 +95,15 @@ func TestStartsFromAnotherRunsNetwork(t *testing.T) {
 	net := weights.Model{Network: from.network, Params: stateOf(t, from).Params, Buffers: stateOf(t, from).Buffers}
 	require.NoError(t, weights.Export(file, weights.Safetensors, net, false))
 	want := stateOf(t, from).Params
-	trunk, _ := from.network.StageRange(model.Head)
+	backbone, _ := from.network.StageRange(model.Head)
 	for _, path := range []string{CheckpointDir(out), saved, file} {
 		same := newTestTrainer(t, t.TempDir(), "seed=9", "model.pretrained="+path)
 		require.Equal(t, want, stateOf(t, same).Params, path)
 		plain := newTestTrainer(t, t.TempDir(), "seed=9", "model.dim=20")
 		wider := newTestTrainer(t, t.TempDir(), "seed=9", "model.dim=20", "model.pretrained="+path)
 		got, start := stateOf(t, wider).Params, stateOf(t, plain).Params
-		require.Equal(t, want[:trunk], got[:trunk], path)
-		require.Equal(t, start[trunk:], got[trunk:], path)
+		require.Equal(t, want[:backbone], got[:backbone], path)
+		require.Equal(t, start[backbone:], got[backbone:], path)
 
 		_, err := newTrainer(t.Context(), trainerConfig(t, t.TempDir(), "model.width=16", "model.pretrained="+path))
 		require.ErrorIs(t, err, ErrPretrained)

@@ -30,7 +30,7 @@ func newGradients(cfg allreduce.Config, o options) (*gradients, error) {
 	g := &gradients{back: returned[o.wire], layers: layers(cfg.Rank, o.wire)}
 	g.training = engine.Training{Shards: cfg.World, ClipValue: 1e3, Short: o.wire == "short"}
 	g.Sums = make([]float32, o.floats)
-	g.Trunk.Hi, g.Proxies.Hi = o.floats, o.floats
+	g.Backbone.Hi, g.Proxies.Hi = o.floats, o.floats
 	if !o.summed && o.wire != "byte" {
 		return g, nil
 	}

@@ -34,7 +34,7 @@ func (r replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 
 func (r replica) Backward(_ engine.Tape, _ []float32, b engine.Backward) ([]float32, error) {
 	if b.Ready != nil {
-		b.Ready(r.Blocks.Trunk.Lo, r.Blocks.Trunk.Hi)
+		b.Ready(r.Blocks.Backbone.Lo, r.Blocks.Backbone.Hi)
 	}
 	return nil, nil
 }

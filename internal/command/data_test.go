@@ -119,5 +119,5 @@ func TestVerifyAndInfoShowNoHalvesOfAFolderWithoutSplits(t *testing.T) {
 	_, hint, _, err := execute(NewMetrix(), "data", "verify", "photos", "--out", "clean.csv")
 	require.NoError(t, err)
 	require.Contains(t, hint, "metrix train clean.csv\n")
-	says(t, append([]string{"train", "clean.csv", "--dry-run"}, tinyTrunk...)...)
+	says(t, append([]string{"train", "clean.csv", "--dry-run"}, tinyBackbone...)...)
 }

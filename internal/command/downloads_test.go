@@ -38,7 +38,7 @@ func TestZipAndEncodedPackWorkLikeTheirFolder(t *testing.T) {
 	says(t, "data", "pack", "photos.zip", "pack")
 	var want []any
 	for _, data := range []string{"photos", "photos.zip", "pack"} {
-		run := answers[trainReport](t, append([]string{"train", data, "--out", data + "-run"}, tinyTrunk...)...)
+		run := answers[trainReport](t, append([]string{"train", data, "--out", data + "-run"}, tinyBackbone...)...)
 		says(t, "embed", "photos-run", data, "--out", data+".npy")
 		s, err := vectors.Read(data + ".npy")
 		require.NoError(t, err)

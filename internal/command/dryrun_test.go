@@ -152,7 +152,7 @@ func TestDryRunCountsEveryImageOnce(t *testing.T) {
 	w := newWorkspace(t)
 	inFolder(t)
 	tiled(t, "photos/c%02d/%d.png", 0, 20, 0, 10)
-	search := says(t, append([]string{"train", "photos", "--dry-run"}, tinyTrunk...)...)
+	search := says(t, append([]string{"train", "photos", "--dry-run"}, tinyBackbone...)...)
 	require.Contains(t, search, "128 images of 16 classes for training and validation, 72 images of 20 classes for testing")
 	require.Contains(t, search, "72 queries in a gallery of 168")
 	require.NotContains(t, search, "in an epoch")

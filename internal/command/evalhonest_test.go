@@ -15,7 +15,7 @@ import (
 // searchedHead runs a head search on a tiny backbone.
 func searchedHead(t *testing.T, data, out string) string {
 	t.Helper()
-	return says(t, append([]string{"train", data, "--out", out, "--workers=1"}, tinyTrunk...)...)
+	return says(t, append([]string{"train", data, "--out", out, "--workers=1"}, tinyBackbone...)...)
 }
 
 func TestEvalScoresOnlyWhatTheModelWasNotFittedOn(t *testing.T) {

@@ -36,7 +36,7 @@ func TestEvalInAnIndexCountsWhatSearchAnswers(t *testing.T) {
 	inFolder(t)
 	tiled(t, "photos/c%02d/%d.png", 0, 12, 0, 8)
 	tiled(t, "new/c%02d/%d.png", 0, 14, 8, 12)
-	train := append([]string{"train", "photos", "--out", "run"}, tinyTrunk...)
+	train := append([]string{"train", "photos", "--out", "run"}, tinyBackbone...)
 	require.Regexp(t, "hold only for images like them.*metrix eval .* --index", says(t, train...))
 	says(t, "embed", "run", "photos", "--out", "index.npy")
 	require.Regexp(t, "gallery: .*each other.*--index", says(t, "eval", "run", "new"))

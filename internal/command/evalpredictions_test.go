@@ -28,7 +28,7 @@ func TestThePredictionsAreWhatSearchAnswers(t *testing.T) {
 	inFolder(t)
 	tiled(t, "photos/train/=%02d/%d.png", 0, 8, 0, 6)
 	tiled(t, "photos/test/=%02d/%d.png", 0, 8, 6, 8)
-	run := answers[trainReport](t, append([]string{"train", "photos", "--out", "run"}, tinyTrunk...)...)
+	run := answers[trainReport](t, append([]string{"train", "photos", "--out", "run"}, tinyBackbone...)...)
 	right := 0
 	for _, line := range linesOf(t, "run/predictions.csv") {
 		if line[1] == line[2] {

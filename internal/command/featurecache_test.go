@@ -34,7 +34,7 @@ func TestCommandsShareCachedFeatures(t *testing.T) {
 		return all
 	}
 	train := func(out string, more ...string) string {
-		return answers[trainReport](t, slices.Concat([]string{"train", "photos", "--out", out}, tinyTrunk, []string{"--set=engine.name=onednn", "--set=model.search=whitening"}, more)...).ParameterHash
+		return answers[trainReport](t, slices.Concat([]string{"train", "photos", "--out", out}, tinyBackbone, []string{"--set=engine.name=onednn", "--set=model.search=whitening"}, more)...).ParameterHash
 	}
 	metrix := func(args ...string) { // oneDNN chooses its instructions once in a process
 		output, err := program(t, "metrix", args...).CombinedOutput()
@@ -98,13 +98,13 @@ func TestElongatedImagesAreSqueezed(t *testing.T) {
 		{[]string{"wide", "--set=data.fit=crop"}, dataset.FitCrop, ""},
 	} {
 		out := fmt.Sprint("run", i)
-		require.Contains(t, says(t, slices.Concat([]string{"train", "--out", out}, c.args, tinyTrunk[:2], brief)...), c.says)
+		require.Contains(t, says(t, slices.Concat([]string{"train", "--out", out}, c.args, tinyBackbone[:2], brief)...), c.says)
 		r, err := rundir.ReadRecipe(out)
 		require.NoError(t, err)
 		require.Equal(t, c.fit, r.Data.Fit)
 		require.Equal(t, c.fit == dataset.FitSqueeze, r.Data.Resize == r.Data.Size)
 	}
-	says(t, slices.Concat([]string{"train", "wide", "--out", "run0", "--resume"}, tinyTrunk[:2], brief)...)
+	says(t, slices.Concat([]string{"train", "wide", "--out", "run0", "--resume"}, tinyBackbone[:2], brief)...)
 	says(t, append([]string{"train", "wide", "--from", "run0", "--out", "all", "--set=data.refit=no"}, brief...)...)
 	r, err := rundir.ReadRecipe("all")
 	require.NoError(t, err)

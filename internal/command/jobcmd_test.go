@@ -131,7 +131,7 @@ func TestAJobOnAPack(t *testing.T) {
 		require.Contains(t, text, want)
 	}
 
-	_, notes, _, err := execute(NewMetrix(), append([]string{"job", pack, "--out=s3://b/runs"}, tinyTrunk[:2]...)...)
+	_, notes, _, err := execute(NewMetrix(), append([]string{"job", pack, "--out=s3://b/runs"}, tinyBackbone[:2]...)...)
 	require.NoError(t, err)
 	require.Contains(t, notes, "centre-cropped")
 

@@ -49,7 +49,7 @@ func TestAHeadSearchOpensEachImageAtMostTwice(t *testing.T) {
 	files, err := filepath.Glob("photos/*/*.png")
 	require.NoError(t, err)
 	for _, command := range [][]string{{"train", "photos"}, {"train", "features", "--data=photos", "--set=data.filter=bicubic"}} {
-		opens := countOpens(t, files, func() { says(t, append(command, tinyTrunk...)...) })
+		opens := countOpens(t, files, func() { says(t, append(command, tinyBackbone...)...) })
 		require.Len(t, opens, 72)
 		for file, n := range opens {
 			require.LessOrEqual(t, n, 2, "%s in %s", file, command)

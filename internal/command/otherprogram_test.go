@@ -33,7 +33,7 @@ func TestInferenceNeedsNoLossSamplerOptimizerOrLayout(t *testing.T) {
 	tiled(t, "photos/train/c%02d/%d.png", 0, 6, 0, 5)
 	tiled(t, "photos/test/c%02d/%d.png", 0, 6, 5, 8)
 	images, files := patterned(t)
-	says(t, append([]string{"train", "photos", "--out", "known", "--set=eval.threshold=0.5"}, tinyTrunk...)...)
+	says(t, append([]string{"train", "photos", "--out", "known", "--set=eval.threshold=0.5"}, tinyBackbone...)...)
 	require.NoError(t, os.CopyFS("run", os.DirFS("known")))
 	asOfAnotherProgram(t, "run", "form: multi_similarity", "form: own_loss", "form: none", "form: own_term", "name: adamw", "name: own_optimizer",
 		`sampler: ""`, "sampler: own_sampler", `sampler: \"\"`, "sampler: own_sampler", "layout: auto", "layout: own_layout")

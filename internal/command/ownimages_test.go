@@ -60,8 +60,8 @@ func inFolder(t *testing.T) {
 }
 
 var (
-	brief     = []string{"--set=engine.name=gorgonia", "--set=train.steps=6"}
-	tinyTrunk = append([]string{"--set=model={arch: conv4, width: 8, head: residual, features: keep, search: auto}", "--set=data.size=16", "--set=data.resize=16"}, brief...)
+	brief        = []string{"--set=engine.name=gorgonia", "--set=train.steps=6"}
+	tinyBackbone = append([]string{"--set=model={arch: conv4, width: 8, head: residual, features: keep, search: auto}", "--set=data.size=16", "--set=data.resize=16"}, brief...)
 )
 
 func says(t *testing.T, args ...string) string {
@@ -81,7 +81,7 @@ func TestKnownClassesFromTrainingToAnAnswer(t *testing.T) {
 	inFolder(t)
 	tiled(t, "shop/data/train/all/c%02d/%d.png", 0, 12, 0, 8)
 	tiled(t, "shop/data/test/all/c%02d/%d.png", 0, 12, 8, 11)
-	text := says(t, append([]string{"train", "shop", "--out", "run"}, tinyTrunk...)...)
+	text := says(t, append([]string{"train", "shop", "--out", "run"}, tinyBackbone...)...)
 	require.Contains(t, text, "132 images of 12 classes (all/c00, all/c03, all/c06, all/c09, ...), layout nested")
 	require.Contains(t, text, "36 new images of 12 known classes, of the test split, in a gallery of 96")
 	require.Contains(t, text, "This is the final model, fitted on all 96 training images.")
@@ -120,7 +120,7 @@ func TestAFolderWithoutSplitsIsValidatedTestedAndRefitted(t *testing.T) {
 	testenv.Long(t)
 	inFolder(t)
 	tiled(t, "photos/%[2]d-of-%02[1]d.png", 0, 20, 0, 6)
-	train := append([]string{"train", "photos", "--pattern", `of-(\d+)`}, tinyTrunk...)
+	train := append([]string{"train", "photos", "--pattern", `of-(\d+)`}, tinyBackbone...)
 	first := answers[trainReport](t, append(train, "--out", "first")...)
 	require.Equal(t, 24, first.Final.New.Queries)
 	require.Positive(t, first.Final.Known.Queries)
@@ -129,7 +129,7 @@ func TestAFolderWithoutSplitsIsValidatedTestedAndRefitted(t *testing.T) {
 	require.Contains(t, answers[evalReport](t, "eval", "first", "photos", "--split", "all").Note, "was trained on 20 of these 20 classes", "it is read with the run's pattern")
 
 	says(t, "data", "pack", "photos", "pack", "--pattern", `of-(\d+)`, "--side", "0")
-	require.Equal(t, first.ParameterHash, answers[trainReport](t, append([]string{"train", "pack", "--out", "packed"}, tinyTrunk...)...).ParameterHash)
+	require.Equal(t, first.ParameterHash, answers[trainReport](t, append([]string{"train", "pack", "--out", "packed"}, tinyBackbone...)...).ParameterHash)
 
 	out, errs, _, err := execute(NewMetrix(), append([]string{"train", "photos", "--from", "first", "--out", "second", "--json", "--set=train.steps=1"}, brief[0])...)
 	require.NoError(t, err, errs)
@@ -210,7 +210,7 @@ func TestQueriesAndAGalleryNeedNoTrainingImages(t *testing.T) {
 func TestAuditComparesWithAllClassesOfAFolderWithoutSplits(t *testing.T) {
 	inFolder(t)
 	tiled(t, "photos/c%d/%d.png", 0, 6, 0, 10)
-	says(t, append([]string{"train", "photos", "--out", "run"}, tinyTrunk...)...)
+	says(t, append([]string{"train", "photos", "--out", "run"}, tinyBackbone...)...)
 	tiles(t, "photos/c0/stray.png", 5, 20)
 	worst := answers[audit.Report](t, "audit", "run", "photos", "--out", "audit").Suspects[0]
 	require.Equal(t, [2]string{"c0", "c5"}, [2]string{worst.Class, worst.Like})
@@ -235,6 +235,6 @@ func TestTheSmallestFoldersTrain(t *testing.T) {
 		if classes == 3 {
 			tiled(t, dir+"/c%d/%d.png", 0, classes, 1, 2)
 		}
-		require.Contains(t, says(t, append([]string{"train", dir}, tinyTrunk...)...), "pretrained")
+		require.Contains(t, says(t, append([]string{"train", dir}, tinyBackbone...)...), "pretrained")
 	}
 }

@@ -39,7 +39,7 @@ func TestAModelLacksTheThresholdThatItsTestRefutes(t *testing.T) {
 		tint(t, file)
 	}
 	for _, more := range [][]string{nil, {"--resume"}} {
-		run := answers[trainReport](t, slices.Concat([]string{"train", "photos", "--out", "run"}, tinyTrunk, more)...)
+		run := answers[trainReport](t, slices.Concat([]string{"train", "photos", "--out", "run"}, tinyBackbone, more)...)
 		require.NotNil(t, run.Tested.Refuted)
 		n, err := trained.Open(t.Context(), "run", nil)
 		require.NoError(t, err)

@@ -22,7 +22,7 @@ func TestAThresholdHasOneSource(t *testing.T) {
 			tiled(t, "new/c%02d/%d.png", 0, 14, 8, 12)
 			folder := filepath.Join(t.TempDir(), "run")
 			run := scheme + folder
-			train := append([]string{"train", "photos", "--out", run}, tinyTrunk...)
+			train := append([]string{"train", "photos", "--out", run}, tinyBackbone...)
 			resume := func(set ...string) []string { return append(append(train[:len(train):len(train)], "--resume"), set...) }
 			eval := []string{"eval", run, "new", "--index", "index.npy"}
 			// everywhere requires that all outputs have a threshold, which may be nil, from a source.

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// A folder of images is enough to train: first what follows the trunk, on kept features, then all layers from there.
+// A folder of images is enough to train: first what follows the backbone, on kept features, then all layers from there.
 func TestTrainOnAFolder(t *testing.T) {
 	trains(t)
 	w := newWorkspace(t)

@@ -78,7 +78,7 @@ func TestTutorialFromImagesToASearchPage(t *testing.T) {
 		tiled(t, "val/c%02d/%d.png", 0, 12, 11, 12)
 		tiles(t, "query.jpg", 3, 99)
 		tiles(t, "banana.jpg", 50, 0)
-	}, tinyTrunk...)
+	}, tinyBackbone...)
 	require.Regexp(t, `(?s)Test, on held-out images.*accuracy of the predicted class.*query.jpg.*c03/.*banana.jpg.*http://127.0.0.1.*tuned.npy.*accuracy of the predicted class`, output)
 }
 

@@ -128,7 +128,7 @@ func TestFineTuningThatDoesNotHelpDeliversTheEarlierModel(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inFolder(t)
 			write(t)
-			first := answers[trainReport](t, append([]string{"train", "photos", "--out", "first"}, tinyTrunk...)...)
+			first := answers[trainReport](t, append([]string{"train", "photos", "--out", "first"}, tinyBackbone...)...)
 			require.NotEqual(t, "pretrained", first.Final.Chosen().String())
 			second := answers[trainReport](t, "train", "photos", "--from", "first", "--out", "second", brief[0], "--set=train.steps=1", "--set=optimizer.lr=1e-9")
 			require.Zero(t, second.Best.Step)
@@ -154,7 +154,7 @@ func TestCopiesAcrossGivenSplitsAreCounted(t *testing.T) {
 	inFolder(t)
 	tiled(t, "photos/train/c%02d/%d.png", 0, 6, 0, 6)
 	tiled(t, "photos/test/c%02d/%d.png", 0, 6, 5, 7)
-	r := answers[trainReport](t, append([]string{"train", "photos", "--out", "run"}, tinyTrunk...)...)
+	r := answers[trainReport](t, append([]string{"train", "photos", "--out", "run"}, tinyBackbone...)...)
 	require.Equal(t, 6, r.Test.Queries)
 	require.Contains(t, r.Tested.Warnings[0], "6 of the 12 queries have an identical training file")
 }
@@ -170,7 +170,7 @@ func TestGroupsOfATableOrAPatternAreHeldOutTogether(t *testing.T) {
 	require.NoError(t, os.WriteFile("t.csv", []byte(table), 0o644))
 	says(t, "data", "pack", "t.csv", "pack", "--side", "0")
 	for i, data := range [][]string{{"t.csv"}, {"pack"}, {"photos", "--pattern", `^(?P<label>[^/]+)/(?P<group>v\d+)`}} {
-		r := answers[trainReport](t, slices.Concat([]string{"train", "--out", fmt.Sprint("run", i), "--set=train.eval_every_steps=0"}, data, tinyTrunk)...)
+		r := answers[trainReport](t, slices.Concat([]string{"train", "--out", fmt.Sprint("run", i), "--set=train.eval_every_steps=0"}, data, tinyBackbone)...)
 		require.Contains(t, r.Tested.Grouped[0], "96 images in 32 groups")
 		require.Less(t, r.Test.Recall[0].Value, 0.6)
 	}

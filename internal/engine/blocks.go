@@ -8,16 +8,16 @@ import (
 // Part is a part of a flat block.
 type Part = optim.Range
 
-// Layout is the order of the flat blocks. Blocks.Weights holds the parameters of the trunk, those of the
+// Layout is the order of the flat blocks. Blocks.Weights holds the parameters of the backbone, those of the
 // head, and the proxies. Blocks.Sums holds their gradients, then what forwards in the mode Train add up
 // (batch statistics and the number of forwards), then what the caller sums.
-type Layout struct{ Trunk, Head, Proxies, Statistics, Forwards, Extra Part }
+type Layout struct{ Backbone, Head, Proxies, Statistics, Forwards, Extra Part }
 
 // Params is the part of the network's parameters.
 func (l Layout) Params() Part { return Part{Hi: l.Head.Hi} }
 
-// Rest is all of Blocks.Sums behind the trunk.
-func (l Layout) Rest() Part { return Part{Lo: l.Trunk.Hi, Hi: l.Extra.Hi} }
+// Rest is all of Blocks.Sums behind the backbone.
+func (l Layout) Rest() Part { return Part{Lo: l.Backbone.Hi, Hi: l.Extra.Hi} }
 
 // Blocks are the flat blocks of a run in the memory of the host. The caller owns them and shares them with
 // one replica, which may have newer weights and optimizer state on a device: Replica.Fetch comes before
@@ -31,7 +31,7 @@ type Blocks struct {
 	Live    [2][]Part
 	Version uint64 // raised whenever Weights, Buffers or the optimizer's state have been written
 
-	// StillLive says that the trunk's running statistics also move in an update of the head alone. See Forward.StillLive.
+	// StillLive says that the backbone's running statistics also move in an update of the head alone. See Forward.StillLive.
 	StillLive bool
 
 	// Averages, if not empty, are the EMA of Weights, which a replica with Accelerators updates with them and Fetch brings:
@@ -50,8 +50,8 @@ type Blocks struct {
 
 // NewBlocks makes room for the weights and statistics of a network, and for so many floats of proxies.
 func NewBlocks(n *model.Network, proxies int) *Blocks {
-	_, trunk := n.StageRange(model.Trunk)
-	l := Layout{Trunk: Part{Hi: trunk}, Head: Part{Lo: trunk, Hi: n.NumParams()}}
+	_, backbone := n.StageRange(model.Backbone)
+	l := Layout{Backbone: Part{Hi: backbone}, Head: Part{Lo: backbone, Hi: n.NumParams()}}
 	l.Proxies = Part{Lo: l.Head.Hi, Hi: l.Head.Hi + proxies}
 	l.Statistics = Part{Lo: l.Proxies.Hi, Hi: l.Proxies.Hi + n.NumBuffers()}
 	l.Forwards = Part{Lo: l.Statistics.Hi, Hi: l.Statistics.Hi + 1}
@@ -70,11 +70,11 @@ func (b *Blocks) Train(o *optim.Optimizer, extra int) {
 	b.Optimizer = o
 	b.Extra.Hi = b.Extra.Lo + extra
 	b.Sums = inHugePages(make([]float32, b.Extra.Hi))
-	b.Exact = make([]int64, b.Extra.Hi-b.Trunk.Hi)
+	b.Exact = make([]int64, b.Extra.Hi-b.Backbone.Hi)
 }
 
 // ExactOf is the part of Exact that belongs to a part of Layout.Rest.
-func (b *Blocks) ExactOf(p Part) []int64 { return b.Exact[p.Lo-b.Trunk.Hi : p.Hi-b.Trunk.Hi] }
+func (b *Blocks) ExactOf(p Part) []int64 { return b.Exact[p.Lo-b.Backbone.Hi : p.Hi-b.Backbone.Hi] }
 
 // ProxyMoments are the parts of the optimizer's state that belong to Proxies.
 func (b *Blocks) ProxyMoments() (parts [][]float32) {

@@ -54,7 +54,7 @@ const (
 	F32 Precision = "f32"
 	// TF32 is single precision with factors that are rounded to 10 bits of mantissa; NVIDIA's GPUs alone have it.
 	TF32 Precision = "tf32"
-	// BF16 keeps the trunk's activations and the factors of products in bfloat16 and adds in single precision. It needs half
+	// BF16 keeps the backbone's activations and the factors of products in bfloat16 and adds in single precision. It needs half
 	// the memory for activations.
 	BF16 Precision = "bf16"
 )
@@ -137,13 +137,13 @@ const (
 	Both Stages = iota
 	// HeadOnly is from feature maps to embeddings.
 	HeadOnly
-	// TrunkOnly is from images to feature maps.
-	TrunkOnly
+	// BackboneOnly is from images to feature maps.
+	BackboneOnly
 )
 
 // List returns the stages in the order of a forward.
 func (s Stages) List() []model.Stage {
-	return [...][]model.Stage{Both: {model.Trunk, model.Head}, HeadOnly: {model.Head}, TrunkOnly: {model.Trunk}}[s]
+	return [...][]model.Stage{Both: {model.Backbone, model.Head}, HeadOnly: {model.Head}, BackboneOnly: {model.Backbone}}[s]
 }
 
 // Replica is one worker's copy of what is trained. One goroutine at a time uses it, but for Reduce.
@@ -154,7 +154,7 @@ func (s Stages) List() []model.Stage {
 //	Forward                 for each own shard, and for its mixes
 //	Compare
 //	Backward, with Whole    for each own shard, after those of its mixes
-//	Reduce                  for all parts of Blocks.Sums; of the trunk while the last Backward goes on
+//	Reduce                  for all parts of Blocks.Sums; of the backbone while the last Backward goes on
 //	Update
 //
 // Gradients of frozen parameters (model.Param) are not defined, and need no Reduce.
@@ -176,7 +176,7 @@ type Replica interface {
 	// be called by another goroutine while a Backward is in progress, for ranges that this has reported as
 	// ready, and then for the head, too.
 	Reduce(part Part, sum func(Summands) error) error
-	// Update moves the weights with learning rate lr, or with headOnly those behind the trunk alone, and
+	// Update moves the weights with learning rate lr, or with headOnly those behind the backbone alone, and
 	// takes the statistics of the step into the running ones. exact.ErrRange means that gradients are no
 	// longer finite.
 	Update(lr float64, headOnly bool) error
@@ -216,10 +216,10 @@ type Forward struct {
 	// Repeat says that the same rows have gone forward in this step: their statistics are not counted again.
 	// Those of a forward through the head alone never are.
 	Repeat bool
-	// Still says that the trunk is not trained in this step: its batch norms take their running statistics, and no
+	// Still says that the backbone is not trained in this step: its batch norms take their running statistics, and no
 	// Backward goes through it.
 	Still bool
-	// StillLive, with Still, leaves the trunk's batch norms in Mode. It must equal Blocks.StillLive.
+	// StillLive, with Still, leaves the backbone's batch norms in Mode. It must equal Blocks.StillLive.
 	StillLive bool
 	// Keep is what the branches that rows can go around are multiplied by, one value for each of
 	// model.Network.Drops and row, those of a branch side by side; nil for 1. Eval ignores it.
@@ -228,7 +228,7 @@ type Forward struct {
 
 // In returns the mode in which the call goes through a stage.
 func (f Forward) In(s model.Stage) Mode {
-	if f.Still && !f.StillLive && s == model.Trunk && f.Mode == Train {
+	if f.Still && !f.StillLive && s == model.Backbone && f.Mode == Train {
 		return Frozen
 	}
 	return f.Mode
@@ -250,7 +250,7 @@ type Backward struct {
 	// Whole says that the gradients of these stages, since the last Backward that said so, are a shard's:
 	// they are rounded once and added to the sums.
 	Whole bool
-	// Ready, for the last own shard, is called as soon as the gradients [lo, hi) of the trunk are complete
+	// Ready, for the last own shard, is called as soon as the gradients [lo, hi) of the backbone are complete
 	// sums over own shards, each exactly once; those of frozen parameters may be left out. It must not block.
 	Ready func(lo, hi int)
 	// DeviceOut, if not nil, is dOut in the memory of the Accelerator. DeviceMaps, if not nil, receives dMaps there instead of the host;

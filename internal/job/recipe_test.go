@@ -48,16 +48,16 @@ func TestAnOverrideThatDepartsFromTheEarlierRunGetsANote(t *testing.T) {
 	require.Contains(t, said, "data.width is 0 instead of 16")
 }
 
-func TestFromKeepsTheTrunkRateOfFineTuning(t *testing.T) {
+func TestFromKeepsTheBackboneRateOfFineTuning(t *testing.T) {
 	q := request(t)
 	q.File, q.From = allLayers, earlierRun(t, "model: {arch: vit_s14, pretrained: some/model}\ndata: {size: 28}")
 	for set, want := range map[string]float64{"seed=1": 0.01, "optimizer.lr=5e-4": 0.01} {
 		r, _ := resolved(t, q, set)
-		require.Equal(t, want, r.Optimizer.TrunkLRScale, set)
+		require.Equal(t, want, r.Optimizer.BackboneLRScale, set)
 	}
 	q.From = earlierRun(t, "model: {arch: conv4}")
 	r, _ := resolved(t, q)
-	require.Equal(t, 1.0, r.Optimizer.TrunkLRScale, "of a run from scratch")
+	require.Equal(t, 1.0, r.Optimizer.BackboneLRScale, "of a run from scratch")
 }
 
 func TestFromInheritsLabelsAndProtocolIndependently(t *testing.T) {
@@ -69,11 +69,11 @@ func TestFromInheritsLabelsAndProtocolIndependently(t *testing.T) {
 	require.Equal(t, recipe.ProtocolKnown, r.Data.Protocol)
 }
 
-func TestAHighRateOfAPretrainedTrunkGetsAWarning(t *testing.T) {
+func TestAHighRateOfAPretrainedBackboneGetsAWarning(t *testing.T) {
 	testenv.Long(t)
 	warning := func(r *recipe.Recipe, err error) []string {
 		require.NoError(t, err)
-		return newPreparation(Request{Recipe: r}).highTrunkRate()
+		return newPreparation(Request{Recipe: r}).highBackboneRate()
 	}
 	text := []byte("model: {arch: vit_s14, pretrained: some/model}\ndata: {size: 56}\noptimizer: {lr: 5e-4, trunk_lr_scale: 1}")
 	said := warning(recipe.Parse("r.yaml", text, nil))

@@ -296,7 +296,7 @@ func TestTheScaleOfWeightsCountsOnlyWhileItCanBeMeasured(t *testing.T) {
 	q := fromModel(t)
 	saveModel(t, "model", 4, 0.1, pretrainedRun...)
 	measured := begin(t, q)
-	require.Equal(t, 0.4, measured.Recipe.Optimizer.TrunkLRScale)
+	require.Equal(t, 0.4, measured.Recipe.Optimizer.BackboneLRScale)
 	chosen := begin(t, q, "optimizer.trunk_lr_scale=0.2")
 	require.Equal(t, "optimizer.trunk_lr_scale is 0.4 instead of 0.2", differenceOf(t, q, chosen))
 

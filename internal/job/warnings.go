@@ -43,7 +43,7 @@ func (p *preparation) planWarnings(ctx context.Context) {
 // warningsBesidePlan are those that need more than the recipe and the counts of the images.
 func (p *preparation) warningsBesidePlan(ctx context.Context) []event.Event {
 	r := p.Recipe
-	all := event.Warn("").Each(slices.Concat(p.highTrunkRate(), p.idlePatience())...)
+	all := event.Warn("").Each(slices.Concat(p.highBackboneRate(), p.idlePatience())...)
 	if p.Images != nil && p.Split.Guessed == 0 { // a catalogue has no batches
 		repeated := event.Advice("")
 		repeated.Remedy = "Lower batch.images."
@@ -62,10 +62,10 @@ func (j *Job) Spares(workers int) string {
 		shards, workers-shards, workers)
 }
 
-// highTrunkRate warns if Adam trains a pretrained trunk at ten times the default rate or more, before scaling to the batch size.
-func (p *preparation) highTrunkRate() []string {
+// highBackboneRate warns if Adam trains a pretrained backbone at ten times the default rate or more, before scaling to the batch size.
+func (p *preparation) highBackboneRate() []string {
 	r, o := p.Recipe, p.Recipe.Optimizer
-	if r.Model.Pretrained == "" || r.KeepsFeatures() || !trainsTrunk(r) || !strings.HasPrefix(o.Name, "adam") {
+	if r.Model.Pretrained == "" || r.KeepsFeatures() || !trainsBackbone(r) || !strings.HasPrefix(o.Name, "adam") {
 		return nil
 	}
 	const largeEps = 0.01 // It exceeds most gradients, so Adam's steps are far shorter than its rate, as in ProxyNCA++.
@@ -79,7 +79,7 @@ func (p *preparation) highTrunkRate() []string {
 	if err != nil {
 		return nil
 	}
-	rate, want := o.LR*o.TrunkLRScale, usual.Optimizer.LR*usual.Optimizer.TrunkLRScale
+	rate, want := o.LR*o.BackboneLRScale, usual.Optimizer.LR*usual.Optimizer.BackboneLRScale
 	if parent, _ := p.parentRun(r); rate < 9.99*want || parent != nil && parent.Recipe.Model.Pretrained == "" {
 		return nil
 	}
@@ -87,8 +87,8 @@ func (p *preparation) highTrunkRate() []string {
 		"--set optimizer.trunk_lr_scale=%.3g gives it the default of %.3g", rate, rate/want, want/o.LR, want)}
 }
 
-// trainsTrunk reports whether any weight matrix of the trunk is trained, not counting LoRA adapters.
-func trainsTrunk(r *recipe.Recipe) bool {
+// trainsBackbone reports whether any weight matrix of the backbone is trained, not counting LoRA adapters.
+func trainsBackbone(r *recipe.Recipe) bool {
 	network, err := r.NewNetwork()
 	rate, _ := r.NewRate() // of a valid recipe
 	return err == nil && r.Model.LoRA == 0 && slices.ContainsFunc(network.Params, func(p model.Param) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
-func TestTheDefaultTrunkRateComesFromTheWeightsInTheFile(t *testing.T) {
+func TestTheDefaultBackboneRateComesFromTheWeightsInTheFile(t *testing.T) {
 	constant := func(name string, value float32, shape ...int) checkpoint.Tensor {
 		return checkpoint.Tensor{Name: name, Shape: shape, Data: slices.Repeat([]float32{value}, 4)}
 	}
@@ -27,5 +27,5 @@ func TestTheDefaultTrunkRateComesFromTheWeightsInTheFile(t *testing.T) {
 
 	r, err := load(t, "finetune", []string{"model.pretrained=" + folder}, "")
 	require.NoError(t, err)
-	require.Equal(t, 0.6, r.Optimizer.TrunkLRScale)
+	require.Equal(t, 0.6, r.Optimizer.BackboneLRScale)
 }

@@ -15,7 +15,7 @@ type value struct {
 	shape    model.Shape
 	channels int  // in memory: shape.C, or more where an image is padded
 	bf16     bool // otherwise float32
-	image    bool // the trunk's input: it has no gradient
+	image    bool // the backbone's input: it has no gradient
 	keep     bool // read by a backward
 	buf      *buffer
 	gradient *buffer // while the backward is built
@@ -58,9 +58,9 @@ type graph struct {
 // precision throughout.
 func newGraph(l *layout, stage model.Stage, mode engine.Mode) (*graph, error) {
 	layers := l.model.Layers(stage)
-	g := &graph{layout: l, mode: mode, bf16: l.precision == engine.BF16 && (stage == model.Trunk || convolves(layers))}
+	g := &graph{layout: l, mode: mode, bf16: l.precision == engine.BF16 && (stage == model.Backbone || convolves(layers))}
 	g.in = g.value(l.model.StageInput(stage), g.bf16)
-	g.in.image = stage == model.Trunk
+	g.in.image = stage == model.Backbone
 	if c, ok := first(layers).(*model.Conv); ok && g.in.image {
 		g.in.channels = paddedChannels(c.In, g.bf16)
 	}

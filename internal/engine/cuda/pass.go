@@ -33,7 +33,7 @@ type passed struct {
 func (t *tape) Embeddings() []float32 { return t.out[model.Head] }
 
 // Maps implements engine.Tape.
-func (t *tape) Maps() []float32 { return t.out[model.Trunk] }
+func (t *tape) Maps() []float32 { return t.out[model.Backbone] }
 
 // Release implements engine.Tape.
 func (t *tape) Release() {
@@ -234,10 +234,10 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 	if err := t.device.wait(); err != nil {
 		return nil, err
 	}
-	if lo, hi := t.network.StageRange(model.Trunk); opt.Ready != nil && lo < hi {
+	if lo, hi := t.network.StageRange(model.Backbone); opt.Ready != nil && lo < hi {
 		opt.Ready(lo, hi)
 	}
-	if opt.Stages != engine.HeadOnly || t.stages[model.Trunk].program != nil && t.Maps() == nil {
+	if opt.Stages != engine.HeadOnly || t.stages[model.Backbone].program != nil && t.Maps() == nil {
 		return nil, nil
 	}
 	if size := t.n * t.network.Features.Size(); cap(t.dMaps) < size {

@@ -64,7 +64,7 @@ func forEachProgram(t *testing.T, do func(t *testing.T, p *program)) {
 	for _, m := range networks {
 		for _, precision := range []engine.Precision{engine.F32, engine.BF16} {
 			l := newLayout(m, precision)
-			for _, s := range []model.Stage{model.Trunk, model.Head} {
+			for _, s := range []model.Stage{model.Backbone, model.Head} {
 				for _, mode := range allModes {
 					t.Run(fmt.Sprintf("%s-%d/%v/%v/%d", m.Name, m.Input.W, precision, s, mode), func(t *testing.T) {
 						p, err := newProgram(l, key{stage: s, mode: mode, n: 3})
@@ -189,11 +189,11 @@ func TestSlabBuffersLieApart(t *testing.T) {
 func TestProgramsRefuseWhatTheyCannotCompute(t *testing.T) {
 	m, err := model.Build(model.Spec{Arch: "conv4", Side: 16, Dim: 4, Norm: "batch"})
 	require.NoError(t, err)
-	_, err = newProgram(newLayout(m, engine.F32), key{stage: model.Trunk, mode: engine.Train, n: 1 << 24})
+	_, err = newProgram(newLayout(m, engine.F32), key{stage: model.Backbone, mode: engine.Train, n: 1 << 24})
 	assert.ErrorContains(t, err, "too many for one call")
 	m, err = model.Assemble("one", model.Shape{C: 4, H: 1, W: 1}, []model.Layer{&model.BatchNorm{Name: "bn", Channels: 4}}, nil)
 	require.NoError(t, err)
-	_, err = newProgram(newLayout(m, engine.F32), key{stage: model.Trunk, mode: engine.Train, n: 1})
+	_, err = newProgram(newLayout(m, engine.F32), key{stage: model.Backbone, mode: engine.Train, n: 1})
 	assert.ErrorContains(t, err, "batch norm bn sees one value per channel")
 }
 
@@ -201,7 +201,7 @@ func TestProgramsRefuseWhatTheyCannotCompute(t *testing.T) {
 func TestCopiesOfWeightsLieApart(t *testing.T) {
 	for _, precision := range []engine.Precision{engine.F32, engine.BF16} {
 		l := newLayout(resnet50(t), precision)
-		for _, s := range []model.Stage{model.Trunk, model.Head} {
+		for _, s := range []model.Stage{model.Backbone, model.Head} {
 			_, err := newGraph(l, s, engine.Frozen)
 			require.NoError(t, err)
 		}

@@ -49,7 +49,7 @@ func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, e
 			_ = r.memory.Close() // the first error is told
 		}
 	}()
-	for _, s := range []model.Stage{model.Trunk, model.Head} {
+	for _, s := range []model.Stage{model.Backbone, model.Head} {
 		if _, err := newGraph(r.layout, s, engine.Frozen); err != nil { // makes every convolution known
 			return nil, err
 		}

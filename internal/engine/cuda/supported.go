@@ -9,7 +9,7 @@ import (
 // Computes reports whether the engine has all layers of a network: those of ResNets, but not those of vision transformers
 // or of poolings and heads made of the same.
 func Computes(n *model.Network) bool {
-	return !slices.ContainsFunc(slices.Concat(n.Trunk, n.Head), isUnknown)
+	return !slices.ContainsFunc(slices.Concat(n.Backbone, n.Head), isUnknown)
 }
 
 func isUnknown(l model.Layer) bool {

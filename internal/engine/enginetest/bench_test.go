@@ -67,12 +67,12 @@ func (b *bench) trained(part engine.Part) (n int) {
 }
 
 // last is the Backward of the last own shard. As in package step another goroutine reduces the gradients of
-// the trunk as soon as they are ready.
+// the backbone as soon as they are ready.
 func (b *bench) last(tape engine.Tape, dOut []float32, stages engine.Stages) error {
 	ready, reduced := make(chan engine.Part, len(b.network.Params)), make(chan error)
 	go func() {
 		var err error
-		missing := b.trained(b.Trunk)
+		missing := b.trained(b.Backbone)
 		for p := range ready {
 			missing -= b.trained(p)
 			err = errors.Join(err, b.reduce(p))
@@ -151,7 +151,7 @@ func (b *bench) backwardShard(t testing.TB, s shard, whole func(engine.Tape, []f
 	for i, v := range dMaps {
 		d[i] += v
 	}
-	require.NoError(t, whole(s.clean, d, engine.TrunkOnly))
+	require.NoError(t, whole(s.clean, d, engine.BackboneOnly))
 }
 
 // step takes own shards forward and backward, and reduces. It returns embeddings and feature maps.

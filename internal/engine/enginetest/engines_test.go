@@ -70,7 +70,7 @@ func TestOneDNNWithBatchedKernelsAndTokens(t *testing.T) {
 	e := onOneDNN(t, engine.F32)
 	m, err := model.Build(model.Spec{Arch: "vit_s14", Side: 28, Dim: 128, Width: 256})
 	require.NoError(t, err)
-	m, err = model.Assemble("few tokens", m.Input, slices.Concat(m.Trunk[:5], m.Trunk[len(m.Trunk)-1:]), m.Head)
+	m, err = model.Assemble("few tokens", m.Input, slices.Concat(m.Backbone[:5], m.Backbone[len(m.Backbone)-1:]), m.Head)
 	require.NoError(t, err)
 	m.BatchedKernels = true
 	networks := []*model.Network{m}
@@ -84,7 +84,7 @@ func TestOneDNNWithMatrixProducts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")
 	}
-	trunk := []model.Layer{
+	backbone := []model.Layer{
 		&model.Conv{Name: "stem", In: 3, Out: 128, Kernel: 1, Stride: 1},
 		&model.Conv{Name: "wide", In: 128, Out: 448, Kernel: 1, Stride: 1},
 		&model.BatchNorm{Name: "bn", Channels: 448},
@@ -92,7 +92,7 @@ func TestOneDNNWithMatrixProducts(t *testing.T) {
 		&model.Conv{Name: "deep", In: 448, Out: 128, Kernel: 1, Stride: 1, Bias: true},
 	}
 	head := []model.Layer{&model.AvgMaxPool{}, &model.Linear{Name: "embedding", In: 128, Out: 128, Bias: true}, &model.L2Norm{}}
-	m, err := model.Assemble("matrix products", model.Shape{C: 3, H: 7, W: 5}, trunk, head)
+	m, err := model.Assemble("matrix products", model.Shape{C: 3, H: 7, W: 5}, backbone, head)
 	require.NoError(t, err)
 	m.BatchedKernels = true
 	e, networks := onOneDNN(t, engine.F32), []*model.Network{m}
@@ -131,9 +131,9 @@ func wholeBlocks(t testing.TB) (networks []*model.Network) {
 		require.NoError(t, err)
 		switch s.Arch {
 		case "resnet18":
-			m, err = model.Assemble(s.Arch, m.Input, m.Trunk, []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
+			m, err = model.Assemble(s.Arch, m.Input, m.Backbone, []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
 		case "vit_s14", "clip_b32":
-			m, err = model.Assemble(s.Arch, m.Input, slices.Concat(m.Trunk[:6], m.Trunk[len(m.Trunk)-1:]), m.Head)
+			m, err = model.Assemble(s.Arch, m.Input, slices.Concat(m.Backbone[:6], m.Backbone[len(m.Backbone)-1:]), m.Head)
 		}
 		require.NoError(t, err)
 		networks = append(networks, m)

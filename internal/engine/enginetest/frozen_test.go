@@ -31,17 +31,17 @@ func testFrozen(t *testing.T, e engine.Engine, networks []*model.Network, tol to
 	t.Run("still and live", func(t *testing.T) { testStill(t, e, networks[0], true) })
 }
 
-// firstHalf tells the parameters of the trunk up to the layer in its middle.
+// firstHalf tells the parameters of the backbone up to the layer in its middle.
 func firstHalf(m *model.Network) func(p model.Param) bool {
 	layer := func(p model.Param) string { return p.Name[:max(0, strings.LastIndex(p.Name, "."))] }
-	_, trunk := m.StageRange(model.Trunk)
+	_, backbone := m.StageRange(model.Backbone)
 	last := ""
 	for _, p := range m.Params {
-		if p.Offset < trunk/2 {
+		if p.Offset < backbone/2 {
 			last = layer(p)
 		}
 	}
-	return func(p model.Param) bool { return p.Offset < trunk/2 || layer(p) == last }
+	return func(p model.Param) bool { return p.Offset < backbone/2 || layer(p) == last }
 }
 
 // testSameBits checks that the gradients of what is trained do not depend on whether others are computed, and that those
@@ -63,7 +63,7 @@ func testSameBits(t *testing.T, e engine.Engine, all, some *model.Network) {
 	}
 }
 
-// testStill checks a step that trains the head alone: the trunk gives the feature maps of the mode Frozen, and its
+// testStill checks a step that trains the head alone: the backbone gives the feature maps of the mode Frozen, and its
 // statistics stay frozen. If it is live, it gives those of the mode Train, and its statistics move. Its weights stay in both cases.
 func testStill(t *testing.T, e engine.Engine, m *model.Network, live bool) {
 	b := open(t, e, m)
@@ -87,11 +87,11 @@ func testStill(t *testing.T, e engine.Engine, m *model.Network, live bool) {
 		tape.Release()
 	}
 	require.NoError(t, b.reduce(b.Rest()))
-	before, trunk := slices.Clone(b.Buffers), slices.Clone(b.Trunk.Of(b.Weights))
+	before, backbone := slices.Clone(b.Buffers), slices.Clone(b.Backbone.Of(b.Weights))
 	require.NoError(t, b.Update(1e-2, true))
 	require.NoError(t, b.Fetch())
-	assert.Equal(t, trunk, b.Trunk.Of(b.Weights))
+	assert.Equal(t, backbone, b.Backbone.Of(b.Weights))
 	for _, p := range m.Buffers {
-		assert.Equal(t, p.Stage == model.Trunk && !live, slices.Equal(p.Slice(before), p.Slice(b.Buffers)), p.Name)
+		assert.Equal(t, p.Stage == model.Backbone && !live, slices.Equal(p.Slice(before), p.Slice(b.Buffers)), p.Name)
 	}
 }

@@ -16,7 +16,7 @@ import (
 func TestReferenceGradients(t *testing.T) {
 	testenv.Long(t)
 	for _, m := range append(networks(t)[:4], transformers(t)...) {
-		for _, s := range []model.Stage{model.Trunk, model.Head} {
+		for _, s := range []model.Stage{model.Backbone, model.Head} {
 			for name, mode := range map[string]engine.Mode{"train": engine.Train, "frozen": engine.Frozen} {
 				t.Run(fmt.Sprintf("%s/%v/%s", m.Name, s, name), func(t *testing.T) { checkGradients(t, m, s, mode) })
 			}

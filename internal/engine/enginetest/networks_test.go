@@ -63,15 +63,15 @@ func transformers(t testing.TB) []*model.Network {
 	} {
 		m, err := model.Build(s)
 		require.NoError(t, err)
-		trunk, head := m.Trunk, m.Head
+		backbone, head := m.Backbone, m.Head
 		if s.Arch == "convnext_tiny" {
-			trunk = slices.Concat(trunk[:2], trunk[4:8]) // a block of each of two stages, and what is between them
+			backbone = slices.Concat(backbone[:2], backbone[4:8]) // a block of each of two stages, and what is between them
 			head = []model.Layer{&model.PoolTokens{Mean: true}, &model.LayerNorm{Name: "head.norm", Channels: 48},
 				&model.Linear{Name: "embedding", In: 48, Out: 6, Bias: true}, &model.L2Norm{}}
 		} else {
-			trunk = slices.Concat(trunk[:5], trunk[len(trunk)-1:])
+			backbone = slices.Concat(backbone[:5], backbone[len(backbone)-1:])
 		}
-		m, err = model.Assemble(s.Arch, m.Input, trunk, head)
+		m, err = model.Assemble(s.Arch, m.Input, backbone, head)
 		require.NoError(t, err)
 		networks = append(networks, m)
 	}
@@ -83,9 +83,9 @@ func crowd(t testing.TB) *model.Network { return oneHead(t, 11, 11, 32) }
 
 // oneHead is attention between the pixels of an image, with so many channels.
 func oneHead(t testing.TB, height, width, channels int) *model.Network {
-	trunk := []model.Layer{&model.Linear{Name: "qkv", In: 3, Out: 3 * channels, Bias: true, Each: true}, &model.Attention{Name: "attention", Heads: 1}}
+	backbone := []model.Layer{&model.Linear{Name: "qkv", In: 3, Out: 3 * channels, Bias: true, Each: true}, &model.Attention{Name: "attention", Heads: 1}}
 	head := []model.Layer{&model.PoolTokens{Class: true, Mean: true}, &model.Linear{Name: "embedding", In: 2 * channels, Out: 5, Bias: true}, &model.L2Norm{}}
-	m, err := model.Assemble("crowd", model.Shape{C: 3, H: height, W: width}, trunk, head)
+	m, err := model.Assemble("crowd", model.Shape{C: 3, H: height, W: width}, backbone, head)
 	require.NoError(t, err)
 	return m
 }
@@ -93,7 +93,7 @@ func oneHead(t testing.TB, height, width, channels int) *model.Network {
 // windows is a network of windows of 3 x 3 pixels, which engines have special ways for: with every
 // padding, over pictures and channels that fill no tile and no vector.
 func windows(t testing.TB) *model.Network {
-	trunk := []model.Layer{
+	backbone := []model.Layer{
 		&model.Conv{Name: "outside", In: 5, Out: 20, Kernel: 3, Stride: 1, Pad: 2, Bias: true},
 		&model.GroupNorm{Name: "gn1", Channels: 20, Groups: 4},
 		&model.ReLU{},
@@ -107,7 +107,7 @@ func windows(t testing.TB) *model.Network {
 		&model.Conv{Name: "stride", In: 17, Out: 18, Kernel: 3, Stride: 2, Pad: 1, Bias: true},
 	}
 	head := []model.Layer{&model.AvgMaxPool{}, &model.Linear{Name: "embedding", In: 18, Out: 5, Bias: true}, &model.L2Norm{}}
-	m, err := model.Assemble("windows", model.Shape{C: 5, H: 13, W: 18}, trunk, head)
+	m, err := model.Assemble("windows", model.Shape{C: 5, H: 13, W: 18}, backbone, head)
 	require.NoError(t, err)
 	return m
 }
@@ -115,7 +115,7 @@ func windows(t testing.TB) *model.Network {
 // largeWeights is a network whose weights are much larger than its feature maps. It has Winograd's tiles that the map does not fill, a
 // stride, taps that see only padding, biases, and channels that fill no slab of onednn's batched kernels.
 func largeWeights(t testing.TB) *model.Network {
-	trunk := []model.Layer{
+	backbone := []model.Layer{
 		&model.Conv{Name: "stem", In: 3, Out: 192, Kernel: 1, Stride: 1},
 		&model.Conv{Name: "tiles", In: 192, Out: 192, Kernel: 3, Stride: 1, Pad: 1, Bias: true},
 		&model.BatchNorm{Name: "bn1", Channels: 192},
@@ -130,14 +130,14 @@ func largeWeights(t testing.TB) *model.Network {
 		}},
 	}
 	head := []model.Layer{&model.AvgMaxPool{}, &model.Linear{Name: "embedding", In: 256, Out: 128, Bias: true}, &model.L2Norm{}}
-	m, err := model.Assemble("large weights", model.Shape{C: 3, H: 7, W: 3}, trunk, head)
+	m, err := model.Assemble("large weights", model.Shape{C: 3, H: 7, W: 3}, backbone, head)
 	require.NoError(t, err)
 	return m
 }
 
 // pieces is a network of what the built architectures do not have.
 func pieces(t testing.TB) *model.Network {
-	trunk := []model.Layer{
+	backbone := []model.Layer{
 		&model.Conv{Name: "wide", In: 2, Out: 6, Kernel: 5, Stride: 3, Pad: 2, Bias: true},
 		&model.ReLU{},
 		&model.GroupNorm{Name: "gn", Channels: 6, Groups: 3},
@@ -162,7 +162,7 @@ func pieces(t testing.TB) *model.Network {
 		&model.Linear{Name: "embedding", In: 7, Out: 5, Bias: true},
 		&model.L2Norm{},
 	}
-	m, err := model.Assemble("pieces", model.Shape{C: 2, H: 19, W: 14}, trunk, head)
+	m, err := model.Assemble("pieces", model.Shape{C: 2, H: 19, W: 14}, backbone, head)
 	require.NoError(t, err)
 	return m
 }
@@ -173,7 +173,7 @@ func bottlenecks(t testing.TB) *model.Network {
 	m, err := model.Build(model.Spec{Arch: "resnet50", Side: 32, Dim: 5, Width: 8, Norm: "group"})
 	require.NoError(t, err)
 	const untilLayer2 = 4 + 2*3 // stem and the three blocks of layer1, each with its ReLU
-	m, err = model.Assemble("bottlenecks", m.Input, m.Trunk[:untilLayer2+2], model.EmbeddingHead(64, 5))
+	m, err = model.Assemble("bottlenecks", m.Input, m.Backbone[:untilLayer2+2], model.EmbeddingHead(64, 5))
 	require.NoError(t, err)
 	return m
 }
@@ -236,7 +236,7 @@ func smooth(t testing.TB) *model.Network {
 	conv := func(name string, in, out, kernel, stride int) model.Layer {
 		return &model.Conv{Name: name, In: in, Out: out, Kernel: kernel, Stride: stride, Pad: kernel / 2}
 	}
-	trunk := []model.Layer{
+	backbone := []model.Layer{
 		conv("stem", 3, 16, 3, 1),
 		&model.BatchNorm{Name: "bn", Channels: 16},
 		&model.Residual{Name: "block", Main: []model.Layer{
@@ -246,7 +246,7 @@ func smooth(t testing.TB) *model.Network {
 		conv("last", 32, 24, 1, 1),
 	}
 	head := []model.Layer{&model.Linear{Name: "embedding", In: 24 * 6 * 6, Out: 10, Bias: true}, &model.L2Norm{}}
-	m, err := model.Assemble("smooth", model.Shape{C: 3, H: 12, W: 12}, trunk, head)
+	m, err := model.Assemble("smooth", model.Shape{C: 3, H: 12, W: 12}, backbone, head)
 	require.NoError(t, err)
 	return m
 }

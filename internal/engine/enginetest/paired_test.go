@@ -15,7 +15,7 @@ import (
 // pairedLayers are backbones for onednn's kernels that multiply in bfloat16. They have no ReLU, whose decisions rounding would turn, so a
 // tight tolerance holds for their gradients. Their sizes leave short strips, panels and chains, and an odd number of pixels.
 func pairedLayers(t testing.TB) (networks []*model.Network) {
-	trunks := [][]model.Layer{{
+	backbones := [][]model.Layer{{
 		&model.Conv{Name: "stem", In: 3, Out: 128, Kernel: 1, Stride: 1},
 		&model.Conv{Name: "wide", In: 128, Out: 832, Kernel: 1, Stride: 1},
 		&model.BatchNorm{Name: "bn", Channels: 832},
@@ -29,7 +29,7 @@ func pairedLayers(t testing.TB) (networks []*model.Network) {
 	}}
 	for i, name := range []string{"matrix products", "taps"} {
 		head := []model.Layer{&model.Linear{Name: "embedding", In: 128 * []int{7 * 3, 3 * 1}[i], Out: 8, Bias: true}, &model.L2Norm{}}
-		m, err := model.Assemble(name, model.Shape{C: 3, H: 7, W: 3}, trunks[i], head)
+		m, err := model.Assemble(name, model.Shape{C: 3, H: 7, W: 3}, backbones[i], head)
 		require.NoError(t, err)
 		networks = append(networks, m)
 	}

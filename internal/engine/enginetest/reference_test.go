@@ -58,7 +58,7 @@ func (n *net) Backward(t host.Tape, dOut []float32, ready func(lo, hi int)) ([]f
 	e := t.(*tape).eval
 	dx, grads := e.backward(widen(dOut))
 	n.accumulate(e.stage, grads, ready)
-	if e.stage == model.Trunk {
+	if e.stage == model.Backbone {
 		return nil, nil
 	}
 	return narrow(dx), nil

@@ -23,7 +23,7 @@ import (
 type tolerance struct {
 	Output   float64 // of embeddings, feature maps and statistics
 	Gradient float64 // with respect to each parameter
-	// Deciding, if not 0, is Gradient for the networks of transformers' tests that have a trunk of ReLUs and maxima, whose
+	// Deciding, if not 0, is Gradient for the networks of transformers' tests that have a backbone of ReLUs and maxima, whose
 	// decisions a coarse precision turns.
 	Deciding float64
 	// ResNet, if not nil, is the tolerance of the ResNet with inner blocks among them, which rounds as much as a plain one.
@@ -104,7 +104,7 @@ func conformWithNonSquareImages(t *testing.T, e engine.Engine, tol tolerance) {
 		m, err := model.Build(s)
 		require.NoError(t, err)
 		if m.Tokens {
-			m, err = model.Assemble(s.Arch, m.Input, slices.Concat(m.Trunk[:4], m.Trunk[len(m.Trunk)-1:]), m.Head)
+			m, err = model.Assemble(s.Arch, m.Input, slices.Concat(m.Backbone[:4], m.Backbone[len(m.Backbone)-1:]), m.Head)
 			require.NoError(t, err)
 		}
 		t.Run("non-square/"+m.Name, func(t *testing.T) {
@@ -291,16 +291,16 @@ func conformInShort(t *testing.T, e engine.Engine) {
 	for shard := range 2 {
 		b := open(t, e, m)
 		b.step(t, shard, 1)
-		for _, p := range []engine.Part{b.Trunk, b.Head} {
+		for _, p := range []engine.Part{b.Backbone, b.Head} {
 			require.NoError(t, exact.AddRounded(want[p.Lo:p.Hi], p.Of(b.Sums), 2))
 		}
 	}
 	b := open(t, e, m, func(c *engine.Config) { c.Training.Short = true })
 	b.reduce = func(p engine.Part) error { // in parts that cut no block
-		if p.Lo < b.Trunk.Hi {
+		if p.Lo < b.Backbone.Hi {
 			return nil
 		}
-		return errors.Join(b.alone(b.Trunk), b.alone(p))
+		return errors.Join(b.alone(b.Backbone), b.alone(p))
 	}
 	b.step(t, 0, 2)
 	sums := make([]float32, len(want))
@@ -369,7 +369,7 @@ func expect(t *testing.T, b *bench, x *engine.Training, o *optim.Optimizer, weig
 		require.NoError(t, x.Constrain(weights))
 	}
 	for _, p := range b.network.Buffers {
-		if headOnly && p.Stage == model.Trunk {
+		if headOnly && p.Stage == model.Backbone {
 			continue // what is not trained stands still
 		}
 		for i := p.Offset; i < p.Offset+p.Size; i++ {

@@ -81,7 +81,7 @@ func (tr *Trainer) Step(t testing.TB, x []float32, lr float64) float64 {
 		_, err = tr.Backward(tape, grads[i*n*dim:][:n*dim], opt)
 		require.NoError(t, err)
 	}
-	for _, part := range []engine.Part{tr.Trunk, tr.Rest()} {
+	for _, part := range []engine.Part{tr.Backbone, tr.Rest()} {
 		var sum func(engine.Summands) error
 		if !tr.Alone {
 			sum = func(s engine.Summands) error { return s.Finish(make([]int64, part.Len()), 0) }

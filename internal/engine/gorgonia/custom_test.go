@@ -81,7 +81,7 @@ func TestCustomErrors(t *testing.T) {
 		l := newLibrary()
 		l.custom["l"] = build
 		net, _ := open(t, l, m)
-		_, err = net.Forward(model.Trunk, engine.Train, make([]float32, 12), 2)
+		_, err = net.Forward(model.Backbone, engine.Train, make([]float32, 12), 2)
 		assert.ErrorContains(t, err, want)
 	}
 }

@@ -15,7 +15,7 @@
 // Matrix products run in OpenBLAS if it is installed (Debian: libopenblas0-pthread), which is found
 // at run time, and otherwise in gonum's Go code, at about a third of the speed over all.
 //
-// A user's own Gorgonia graph can be the trunk, or any other layer: declare a model.External layer
+// A user's own Gorgonia graph can be the backbone, or any other layer: declare a model.External layer
 // and bring its graph with Register. What Gorgonia gets wrong, and how this package avoids it, is in
 // engine/gorgonia/README.md.
 package gorgonia

@@ -46,7 +46,7 @@ func (l *library) Description() string {
 func (l *library) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, l.open) }
 
 func (l *library) open(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
-	if err := errors.Join(l.known(m.Trunk), l.known(m.Head)); err != nil {
+	if err := errors.Join(l.known(m.Backbone), l.known(m.Head)); err != nil {
 		return nil, fmt.Errorf("gorgonia: opening %s: %w", m.Name, err)
 	}
 	threads = max(1, threads)

@@ -37,13 +37,13 @@ func step(t testing.TB, l *library, m *model.Network) *host.Memory {
 	const n = 3
 	net, mem := open(t, l, m)
 	r := random.Of(1, random.Test)
-	trunk, err := net.Forward(model.Trunk, engine.Train, noise(r, n*m.Input.Size()), n)
+	backbone, err := net.Forward(model.Backbone, engine.Train, noise(r, n*m.Input.Size()), n)
 	require.NoError(t, err)
-	head, err := net.Forward(model.Head, engine.Train, trunk.Out(), n)
+	head, err := net.Forward(model.Head, engine.Train, backbone.Out(), n)
 	require.NoError(t, err)
 	dMaps, err := net.Backward(head, noise(r, n*m.Dim), nil)
 	require.NoError(t, err)
-	_, err = net.Backward(trunk, dMaps, nil)
+	_, err = net.Backward(backbone, dMaps, nil)
 	require.NoError(t, err)
 	return mem
 }

@@ -50,7 +50,7 @@ func TestArenaIsReused(t *testing.T) {
 	}
 	for mode, share := range map[engine.Mode]float64{engine.Eval: 0.3, engine.Frozen: 0.8} {
 		net, _ := open(t, newLibrary(), m)
-		tape, err := net.Forward(model.Trunk, mode, x, n)
+		tape, err := net.Forward(model.Backbone, mode, x, n)
 		require.NoError(t, err)
 		if mode == engine.Eval {
 			tape.Release()
@@ -93,10 +93,10 @@ func TestKernelErrors(t *testing.T) {
 		[]model.Layer{&model.BatchNorm{Name: "bn", Channels: 3}}, []model.Layer{&model.L2Norm{}})
 	require.NoError(t, err)
 	net, _ := open(t, newLibrary(), m)
-	_, err = net.Forward(model.Trunk, engine.Train, make([]float32, 3), 1)
+	_, err = net.Forward(model.Backbone, engine.Train, make([]float32, 3), 1)
 	assert.ErrorContains(t, err, "live batch norm bn sees one value per channel")
 	assert.Zero(t, net.arena.held)
-	tape, err := net.Forward(model.Trunk, engine.Train, make([]float32, 6), 2)
+	tape, err := net.Forward(model.Backbone, engine.Train, make([]float32, 6), 2)
 	require.NoError(t, err)
 	tape.Release()
 }

@@ -132,14 +132,14 @@ func formulaStep(t *testing.T, m *model.Network, net *network, mode engine.Mode)
 	for i, u := range uniform(len(d), 2001) {
 		d[i] = float32(2 * u)
 	}
-	trunk, err := net.Forward(model.Trunk, mode, x, n)
+	backbone, err := net.Forward(model.Backbone, mode, x, n)
 	require.NoError(t, err)
-	head, err := net.Forward(model.Head, mode, trunk.Out(), n)
+	head, err := net.Forward(model.Head, mode, backbone.Out(), n)
 	require.NoError(t, err)
 	out := slices.Clone(head.Out())
 	dMaps, err := net.Backward(head, d, nil)
 	require.NoError(t, err)
-	_, err = net.Backward(trunk, dMaps, nil)
+	_, err = net.Backward(backbone, dMaps, nil)
 	require.NoError(t, err)
 	return out
 }

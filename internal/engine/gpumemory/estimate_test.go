@@ -27,7 +27,9 @@ func TestBytesForAWeight(t *testing.T) {
 		"several GPUs":                        {24, func(r *Run) { r.GPUs = 8 }},
 		"clipped":                             {24, func(r *Run) { r.Shards, r.ClipNorm = 2, true }},
 		"wire of a byte":                      {28, func(r *Run) { r.Shards, r.ThroughHost, r.ByteWire = 2, true, true }},
-		"frozen":                              {6, func(r *Run) { r.Network = r.Network.Freeze(func(p model.Param) bool { return p.Stage == model.Trunk }) }},
+		"frozen": {6, func(r *Run) {
+			r.Network = r.Network.Freeze(func(p model.Param) bool { return p.Stage == model.Backbone })
+		}},
 	} {
 		r := vitL(t, 28)
 		r.Rows = 4

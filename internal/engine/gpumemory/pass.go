@@ -42,9 +42,9 @@ type pass struct {
 
 func (r Run) pass() *pass {
 	p := &pass{network: r.Network, fusedAttention: r.FusedAttention && r.BF16}
-	for _, s := range []model.Stage{model.Trunk, model.Head} {
+	for _, s := range []model.Stage{model.Backbone, model.Head} {
 		p.width = floatBytes
-		if r.BF16 && s == model.Trunk {
+		if r.BF16 && s == model.Backbone {
 			p.width = bf16Bytes
 		}
 		x := &value{Shape: r.Network.StageInput(s), trained: s == model.Head}

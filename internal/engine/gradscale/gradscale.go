@@ -48,11 +48,11 @@ type Scale struct {
 // On reports whether gradients are scaled.
 func (s Scale) On() bool { return s.Limit > 0 }
 
-// Of returns the scale of a part of the weights, until the next update. Only a part within the trunk or within the head has one.
+// Of returns the scale of a part of the weights, until the next update. Only a part within the backbone or within the head has one.
 func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	stage := b.Head
-	if part.Lo < b.Trunk.Hi {
-		stage = b.Trunk
+	if part.Lo < b.Backbone.Hi {
+		stage = b.Backbone
 	}
 	if !t.Scaled || part.Hi > stage.Hi {
 		return Scale{}

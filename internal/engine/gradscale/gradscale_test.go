@@ -13,27 +13,27 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-const weights = 1003 // of the trunk
+const weights = 1003 // of the backbone
 
-// after returns a trunk, a head and proxies that have had so many updates, and how they train.
-func after(t *testing.T, shards int, trunk, head float32) (*engine.Blocks, *engine.Training) {
+// after returns a backbone, a head and proxies that have had so many updates, and how they train.
+func after(t *testing.T, shards int, backbone, head float32) (*engine.Blocks, *engine.Training) {
 	b := &engine.Blocks{Layout: engine.Layout{
-		Trunk: engine.Part{Hi: weights}, Head: engine.Part{Lo: weights, Hi: weights + 10}, Proxies: engine.Part{Lo: weights + 10, Hi: weights + 20},
+		Backbone: engine.Part{Hi: weights}, Head: engine.Part{Lo: weights, Hi: weights + 10}, Proxies: engine.Part{Lo: weights + 10, Hi: weights + 20},
 	}}
 	training := &engine.Training{Shards: shards, Short: true, Scaled: true, Optimizer: optim.DefaultConfig()}
-	for _, p := range []engine.Part{b.Trunk, b.Head, b.Proxies} {
+	for _, p := range []engine.Part{b.Backbone, b.Head, b.Proxies} {
 		training.Groups = append(training.Groups, optim.Group{Lo: p.Lo, Hi: p.Hi, LRScale: 1})
 	}
 	var err error
 	b.Optimizer, err = optim.New(training.Optimizer, b.Proxies.Hi, training.Groups)
 	require.NoError(t, err)
-	copy(b.Optimizer.State()[2].Data, []float32{trunk, head, head})
+	copy(b.Optimizer.State()[2].Data, []float32{backbone, head, head})
 	return b, training
 }
 
 func TestWhatIsScaled(t *testing.T) {
 	b, training := after(t, 4, warmUpdates-1, warmUpdates)
-	require.False(t, Of(b, training, b.Trunk).On(), "the trunk has only begun to train")
+	require.False(t, Of(b, training, b.Backbone).On(), "the trunk has only begun to train")
 	require.True(t, Of(b, training, b.Head).On())
 	require.False(t, Of(b, training, b.Proxies).On())
 	require.False(t, Of(b, training, engine.Part{Lo: b.Head.Lo, Hi: b.Proxies.Hi}).On())
@@ -47,7 +47,7 @@ func TestRoundingError(t *testing.T) {
 	for _, shards := range []int{1, 6, 32, 1024} {
 		for _, updates := range []float32{3, 100, 1e6} {
 			b, training := after(t, shards, updates, updates)
-			s, squares := Of(b, training, b.Trunk), Squares(b, b.Trunk)
+			s, squares := Of(b, training, b.Backbone), Squares(b, b.Backbone)
 			sizes, want := make([]float64, weights), make([]float32, weights)
 			for i := range want {
 				sizes[i] = math.Pow(10, -8*r.Float64())
@@ -68,7 +68,7 @@ func TestRoundingError(t *testing.T) {
 // Gradients far above the second moment saturate, and those out of range are still refused. The vector loops equal the plain ones.
 func TestExtremeGradients(t *testing.T) {
 	b, training := after(t, 4, 10, 10)
-	s := Of(b, training, b.Trunk)
+	s := Of(b, training, b.Backbone)
 	values := []float32{0, -1e-42, 1e-9, -1, 3e4, 1e30, float32(math.Inf(-1)), float32(math.NaN())}
 	for _, square := range []float32{0, 1e-42, 1e-12, 1e8} {
 		squares := slices.Repeat([]float32{square}, len(values))

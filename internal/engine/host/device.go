@@ -11,8 +11,8 @@ type DeviceSums struct {
 	// Alone says that the gradients of a worker without others stay on the device, because the host does not need them.
 	Alone bool
 
-	trunk []int64
-	home  [2]bool // by model.Stage: the host has the sums
+	backbone []int64
+	home     [2]bool // by model.Stage: the host has the sums
 }
 
 // Begin sets the sums of the host to zero.
@@ -32,7 +32,7 @@ func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Pa
 	if part.Lo >= part.Hi {
 		return nil
 	}
-	if part.Lo >= b.Trunk.Hi {
+	if part.Lo >= b.Backbone.Hi {
 		if part.Lo < b.Head.Hi {
 			if err := d.bring(model.Head, b.ExactOf(b.Head), bring); err != nil {
 				return err
@@ -40,13 +40,13 @@ func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Pa
 		}
 		return Reduce(b, t, part, b.ExactOf(part), nil, sum)
 	}
-	if d.trunk == nil {
-		d.trunk = bulk.Make[int64](b.Trunk.Len())
+	if d.backbone == nil {
+		d.backbone = bulk.Make[int64](b.Backbone.Len())
 	}
-	if err := d.bring(model.Trunk, d.trunk, bring); err != nil {
+	if err := d.bring(model.Backbone, d.backbone, bring); err != nil {
 		return err
 	}
-	return Reduce(b, t, part, d.trunk[part.Lo:part.Hi], nil, sum)
+	return Reduce(b, t, part, d.backbone[part.Lo:part.Hi], nil, sum)
 }
 
 func (d *DeviceSums) bring(s model.Stage, dst []int64, bring func(model.Stage, []int64) error) error {

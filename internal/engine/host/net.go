@@ -24,7 +24,7 @@ type Memory struct {
 
 // Net is an opened network. It is used from one goroutine at a time.
 type Net interface {
-	// Forward runs one stage over n rows of x. Trunk rows are images, C x H x W floats each; head
+	// Forward runs one stage over n rows of x. Backbone rows are images, C x H x W floats each; head
 	// rows are features (model.Network.Features). x is only read, and only during the call.
 	//
 	// The replica has checked the arguments of Forward and Backward.
@@ -34,7 +34,7 @@ type Net interface {
 	// they were at the forward.
 	//
 	// Of a head's tape it returns the gradient with respect to the feature maps, valid until the next call on
-	// the Net; images have none, so of a trunk's it returns nil.
+	// the Net; images have none, so of a backbone's it returns nil.
 	//
 	// ready, if not nil, is called as soon as the range [lo, hi) of Grads has received this backward's whole
 	// contribution, each parameter of the stage exactly once. Frozen ones may be left out. It must not block.

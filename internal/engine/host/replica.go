@@ -29,8 +29,8 @@ func Open(c engine.Config, open func(network *model.Network, mem *Memory, thread
 }
 
 // replica is a network on the host with its loss, sums and optimizer. Blocks.Sums holds the gradients of
-// one shard until they are a whole summand; the latest shard's of the trunk stay there until the workers'
-// sums take their place, so that a worker with one shard needs no integers of the trunk.
+// one shard until they are a whole summand; the latest shard's of the backbone stay there until the workers'
+// sums take their place, so that a worker with one shard needs no integers of the backbone.
 type replica struct {
 	net      Net
 	mem      *Memory
@@ -43,10 +43,10 @@ type replica struct {
 	pooling *mixpool.Pooling
 	rest    Net // the head after its pooling; opened on first use
 
-	own    int     // shards of this worker
-	trunk  []int64 // exact sums of the trunk's gradients; empty if own is 1
-	whole  [2]bool // by stage: the gradients in Blocks.Sums have been summed
-	pixels []float32
+	own      int     // shards of this worker
+	backbone []int64 // exact sums of the backbone's gradients; empty if own is 1
+	whole    [2]bool // by stage: the gradients in Blocks.Sums have been summed
+	pixels   []float32
 }
 
 // Begin implements engine.Replica.
@@ -54,12 +54,12 @@ func (r *replica) Begin(own int) error {
 	r.own = own
 	need := 0
 	if own > 1 {
-		need = r.blocks.Trunk.Len()
+		need = r.blocks.Backbone.Len()
 	}
-	if len(r.trunk) != need {
-		r.trunk = bulk.Make[int64](need)
+	if len(r.backbone) != need {
+		r.backbone = bulk.Make[int64](need)
 	}
-	clearAll(r.trunk, r.threads)
+	clearAll(r.backbone, r.threads)
 	clearAll(r.blocks.Exact, r.threads)
 	r.whole = [2]bool{true, true}
 	return nil
@@ -67,27 +67,27 @@ func (r *replica) Begin(own int) error {
 
 // tape is a forward through one or both stages. A stage that has gone backward, or was left out, is nil.
 type tape struct {
-	of          *replica
-	net         Net
-	mode        engine.Mode
-	trunk, head Tape
+	of             *replica
+	net            Net
+	mode           engine.Mode
+	backbone, head Tape
 }
 
 // Embeddings implements engine.Tape.
 func (t *tape) Embeddings() []float32 { return t.head.Out() }
 
 // Maps implements engine.Tape.
-func (t *tape) Maps() []float32 { return t.trunk.Out() }
+func (t *tape) Maps() []float32 { return t.backbone.Out() }
 
 // Release implements engine.Tape.
 func (t *tape) Release() {
-	if t.trunk != nil {
-		t.trunk.Release()
+	if t.backbone != nil {
+		t.backbone.Release()
 	}
 	if t.head != nil {
 		t.head.Release()
 	}
-	t.trunk, t.head = nil, nil
+	t.backbone, t.head = nil, nil
 }
 
 // Forward implements engine.Replica.
@@ -105,18 +105,18 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		if opt.Mode == engine.Train {
 			clear(r.blocks.Statistics.Of(r.blocks.Sums))
 		}
-		if t.trunk, err = net.Forward(model.Trunk, opt.In(model.Trunk), rows, n); err != nil {
+		if t.backbone, err = net.Forward(model.Backbone, opt.In(model.Backbone), rows, n); err != nil {
 			return nil, err
 		}
-		rows = t.trunk.Out()
+		rows = t.backbone.Out()
 	}
 	if t.head, err = net.Forward(model.Head, opt.Mode, rows, n); err != nil {
 		t.Release()
 		return nil, err
 	}
-	if opt.Still && !opt.Maps && t.trunk != nil {
-		t.trunk.Release()
-		t.trunk = nil
+	if opt.Still && !opt.Maps && t.backbone != nil {
+		t.backbone.Release()
+		t.backbone = nil
 	}
 	if opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat {
 		err = CountForward(r.blocks, r.training)
@@ -162,7 +162,7 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	if !ok || own.of != r || own.mode == engine.Eval {
 		return nil, errors.New("backward: the tape belongs to another replica, or to a forward in the mode Eval")
 	}
-	if opt.Stages != engine.TrunkOnly {
+	if opt.Stages != engine.BackboneOnly {
 		if dOut, err = r.backward(own.net, model.Head, &own.head, dOut, nil); err != nil {
 			return nil, err
 		}
@@ -170,10 +170,10 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 			return dOut, err
 		}
 	}
-	if _, err := r.backward(own.net, model.Trunk, &own.trunk, dOut, opt.Ready); err != nil {
+	if _, err := r.backward(own.net, model.Backbone, &own.backbone, dOut, opt.Ready); err != nil {
 		return nil, err
 	}
-	return nil, r.endShard(model.Trunk, opt)
+	return nil, r.endShard(model.Backbone, opt)
 }
 
 // backward takes a tape through its stage and consumes it.
@@ -199,7 +199,7 @@ func (r *replica) beginShard(s model.Stage) {
 	}
 }
 
-// endShard adds the gradients of a whole shard to the sums, but for those of the trunk that Reduce takes
+// endShard adds the gradients of a whole shard to the sums, but for those of the backbone that Reduce takes
 // from where they are.
 func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
 	if !opt.Whole {
@@ -211,7 +211,7 @@ func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
 	case s == model.Head:
 		return r.addShard(b.ExactOf(b.Head), b.Head)
 	case opt.Ready == nil:
-		return r.addShard(r.trunk, b.Trunk)
+		return r.addShard(r.backbone, b.Backbone)
 	}
 	return nil
 }
@@ -228,12 +228,12 @@ func (r *replica) addShard(sums []int64, part engine.Part) error {
 // Reduce implements engine.Replica.
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	b := r.blocks
-	if part.Lo >= b.Trunk.Hi {
+	if part.Lo >= b.Backbone.Hi {
 		return Reduce(b, r.training, part, b.ExactOf(part), nil, sum)
 	}
 	var acc []int64
 	if r.own > 1 {
-		acc = r.trunk[part.Lo:part.Hi]
+		acc = r.backbone[part.Lo:part.Hi]
 	}
 	scaleShard(b, r.training, part)
 	return Reduce(b, r.training, part, acc, part.Of(b.Sums), sum)

@@ -23,7 +23,7 @@ func scaleShard(b *engine.Blocks, t *engine.Training, part engine.Part) bool {
 
 // unscale turns the scaled sums of an update into gradients, and clips them by value as Reduce has clipped the others.
 func unscale(b *engine.Blocks, t *engine.Training, active engine.Part) {
-	for _, stage := range []engine.Part{b.Trunk, b.Head} {
+	for _, stage := range []engine.Part{b.Backbone, b.Head} {
 		s := gradscale.Of(b, t, stage)
 		if !s.On() || stage.Lo < active.Lo {
 			continue

@@ -100,7 +100,7 @@ const momentum = 0.1
 // TakeStatistics takes the statistics of a step into the running ones.
 func TakeStatistics(b *engine.Blocks) { TakeTrained(b, false) }
 
-// TakeTrained is TakeStatistics of a step that may have trained the head alone: those of the trunk stay frozen then,
+// TakeTrained is TakeStatistics of a step that may have trained the head alone: those of the backbone stay frozen then,
 // unless Blocks.StillLive is set.
 func TakeTrained(b *engine.Blocks, headOnly bool) {
 	forwards, sums := b.Sums[b.Forwards.Lo], b.Statistics.Of(b.Sums)
@@ -108,7 +108,7 @@ func TakeTrained(b *engine.Blocks, headOnly bool) {
 		return
 	}
 	for stage, live := range b.Live {
-		if headOnly && !b.StillLive && model.Stage(stage) == model.Trunk {
+		if headOnly && !b.StillLive && model.Stage(stage) == model.Backbone {
 			continue
 		}
 		for _, p := range live {

@@ -15,7 +15,7 @@ func Check(m *model.Network) error {
 	if m == nil {
 		return errors.New("the network is nil; make one with model.Build")
 	}
-	return errors.Join(check(m.Trunk), check(m.Head))
+	return errors.Join(check(m.Backbone), check(m.Head))
 }
 
 func check(layers []model.Layer) error {

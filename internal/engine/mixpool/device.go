@@ -5,7 +5,7 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// Device is an engine.Accelerator that fuses all of such a step between the trunk's forward and backward pass: head, mixup and loss.
+// Device is an engine.Accelerator that fuses all of such a step between the backbone's forward and backward pass: head, mixup and loss.
 // A mix counts only for the class of its first image. So each shard mixes the images of some whole classes, and mixes never leave their
 // device. If the rows of a class are not adjacent, it takes them from the partners, which must then be the whole batch.
 // It must fuse all that Place says.
@@ -13,7 +13,7 @@ type Device interface {
 	// FusesLoss reports whether it has programs for a comparison without mixed images or feature maps.
 	FusesLoss(c engine.Comparison) bool
 	// Fuse starts the work, and adds the gradients of head and proxies to the sums of the step. It returns those with respect to s.Maps. finish
-	// returns the loss of each own shard, and completes the batch statistics of forward passes through the trunk alone; call it once the
+	// returns the loss of each own shard, and completes the batch statistics of forward passes through the backbone alone; call it once the
 	// backward pass is queued.
 	Fuse(s Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error)
 }

@@ -25,7 +25,7 @@ const lanes = 16
 
 // Pooling is the global pooling with which the head of a network begins.
 type Pooling struct {
-	// Rest is the network after the pooling: it has no trunk, takes pooled features, and has the whole network's parameter layout.
+	// Rest is the network after the pooling: it has no backbone, takes pooled features, and has the whole network's parameter layout.
 	Rest *model.Network
 
 	in     model.Shape
@@ -57,7 +57,7 @@ func Of(n *model.Network) *Pooling {
 		return nil
 	}
 	rest := *n
-	rest.Trunk, rest.Head, rest.Features = nil, head, p.linear.Output(p.in)
+	rest.Backbone, rest.Head, rest.Features = nil, head, p.linear.Output(p.in)
 	rest.Input, p.Rest = rest.Features, &rest
 	return p
 }

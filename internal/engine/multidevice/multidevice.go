@@ -55,7 +55,7 @@ func (e several) Open(c engine.Config) (engine.Replica, error) {
 	if c.Training == nil || c.Network == nil || c.Blocks == nil || c.Blocks.Optimizer == nil || len(e.devices) == 1 {
 		return e.Engine.Open(c)
 	}
-	r := &replica{blocks: c.Blocks, trunk: c.Blocks.Trunk, seen: c.Blocks.Version - 1}
+	r := &replica{blocks: c.Blocks, backbone: c.Blocks.Backbone, seen: c.Blocks.Version - 1}
 	for _, device := range e.devices {
 		m, err := r.newMember(c)
 		if err == nil {
@@ -114,14 +114,14 @@ func (r *replica) join() error {
 
 // replica implements engine.Several.
 type replica struct {
-	members []*member
-	blocks  *engine.Blocks
-	trunk   engine.Part
+	members  []*member
+	blocks   *engine.Blocks
+	backbone engine.Part
 
 	mu    sync.Mutex
 	seen  uint64              // Version of blocks that all members have
 	busy  int                 // devices that have shards of the step
-	ready map[engine.Part]int // how many of them have completed gradients of the trunk
+	ready map[engine.Part]int // how many of them have completed gradients of the backbone
 
 	launched map[engine.Part]chan struct{} // closed when the sum of a part is launched
 	apart    bool                          // a device has stopped waiting for that in this step
@@ -235,7 +235,7 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	return dMaps, errors.Join(err, failed)
 }
 
-// complete hears that a device has completed a part of the trunk's gradients. They are ready when all devices have.
+// complete hears that a device has completed a part of the backbone's gradients. They are ready when all devices have.
 func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -325,7 +325,7 @@ func (r *replica) NestsReduce() bool { return NestsReduce(r.members[0].Replica) 
 
 // Receiver is a replica that takes the sums over all workers before its update. engine.Replica does not ask for that.
 type Receiver interface {
-	// Deliver says that Blocks.Sums is final from a weight of the trunk on, in a step that trains the trunk. It is called after the last
+	// Deliver says that Blocks.Sums is final from a weight of the backbone on, in a step that trains the backbone. It is called after the last
 	// Backward has returned, for lower and lower weights, while Reduce goes on for the others.
 	Deliver(from int) error
 }

@@ -28,9 +28,9 @@ func TestBatchedKernelsAgreeWithTheOthers(t *testing.T) {
 		t.Run(spec.Arch, func(t *testing.T) {
 			m, err := model.Build(spec)
 			require.NoError(t, err)
-			want := trunkGradient(t, e, m)
+			want := backboneGradient(t, e, m)
 			m.BatchedKernels = true
-			got := trunkGradient(t, e, m)
+			got := backboneGradient(t, e, m)
 			var difference, size float64
 			for i, w := range want {
 				difference += float64((got[i] - w) * (got[i] - w))
@@ -47,9 +47,9 @@ func TestBatchedKernelsAgreeWithTheOthers(t *testing.T) {
 	}
 }
 
-func trunkGradient(t *testing.T, e engine.Engine, m *model.Network) []float32 {
+func backboneGradient(t *testing.T, e engine.Engine, m *model.Network) []float32 {
 	const rows = 8
 	tr := enginetest.NewTrainer(t, e, m, rows, 2, metrix.Mix{})
 	tr.Step(t, noise(rows*m.Input.Size()), 1e-3)
-	return tr.Trunk.Of(tr.Sums)
+	return tr.Backbone.Of(tr.Sums)
 }

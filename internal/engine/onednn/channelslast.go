@@ -15,7 +15,7 @@ func (e *opener) ChannelsLast() engine.Engine {
 
 // takesLast says whether the convolutions of a graph try channels last. With oneDNN 2, weight gradients in bfloat16 are many times slower so.
 func (net *network) takesLast(stage model.Stage, mode engine.Mode) bool {
-	return net.last && stage == model.Trunk && (mode == engine.Eval || !net.bf16 || net.lib.major() >= 3)
+	return net.last && stage == model.Backbone && (mode == engine.Eval || !net.bf16 || net.lib.major() >= 3)
 }
 
 // lastConvolution returns a convolution with channels last, or nil if oneDNN has no fast kernel for a direction that the graph needs.

@@ -57,7 +57,7 @@ func TestChannelsLastIsKeptAndFused(t *testing.T) {
 			require.Equal(t, c.reorders, ops["reorderOp"], ops)
 			require.Zero(t, ops["joinOp"]+ops["reluOp"]+ops["geluOp"]+ops["norm"], ops)
 
-			training, err := net.newGraph(model.Trunk, engine.Frozen, false)
+			training, err := net.newGraph(model.Backbone, engine.Frozen, false)
 			require.NoError(t, err)
 			for _, conv := range training.convs[1:] { // oneDNN may lack the weight gradient of the first
 				require.EqualValues(t, 1, conv.base.last, conv.name)
@@ -81,8 +81,8 @@ func TestFusedSumKeepsAnInputThatIsStillNeeded(t *testing.T) {
 	onAVX2(t, func(blocked, last engine.Engine) {
 		product := func(name string) model.Layer { return &model.Conv{Name: name, In: 16, Out: 16, Kernel: 1, Stride: 1} }
 		inner := &model.Residual{Name: "inner", Main: []model.Layer{product("a"), product("b")}}
-		trunk := []model.Layer{product("stem"), &model.Residual{Name: "outer", Main: []model.Layer{inner, &model.Residual{Name: "direct", Main: []model.Layer{product("c")}}}}}
-		m, err := model.Assemble("nested", model.Shape{C: 16, H: 5, W: 5}, trunk, []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
+		backbone := []model.Layer{product("stem"), &model.Residual{Name: "outer", Main: []model.Layer{inner, &model.Residual{Name: "direct", Main: []model.Layer{product("c")}}}}}
+		m, err := model.Assemble("nested", model.Shape{C: 16, H: 5, W: 5}, backbone, []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
 		require.NoError(t, err)
 		x := noise(m.Input.Size())
 		require.InDeltaSlice(t, features(t, opened(t, blocked, m, 1), x), features(t, opened(t, last, m, 1), x), 1e-4)
@@ -107,8 +107,8 @@ func TestProbeSeesRounding(t *testing.T) {
 func TestTrainingInBF16TakesChannelsLastWithOneDNN3(t *testing.T) {
 	for version, want := range map[string]bool{"2.6.3": false, "3.2.0": true} {
 		net := &network{lib: &library{version: version}, last: true, bf16: true}
-		require.Equal(t, want, net.takesLast(model.Trunk, engine.Train))
-		require.True(t, net.takesLast(model.Trunk, engine.Eval))
+		require.Equal(t, want, net.takesLast(model.Backbone, engine.Train))
+		require.True(t, net.takesLast(model.Backbone, engine.Eval))
 	}
 }
 

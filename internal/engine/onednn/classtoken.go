@@ -13,7 +13,7 @@ func shorten(m *model.Network) [][]model.Layer {
 	if !ok || pool.Mean {
 		return nil
 	}
-	for i, l := range slices.Backward(m.Trunk) {
+	for i, l := range slices.Backward(m.Backbone) {
 		block, ok := l.(*model.Residual)
 		if !ok {
 			continue
@@ -25,9 +25,9 @@ func shorten(m *model.Network) [][]model.Layer {
 		last := *block
 		last.Main = slices.Insert(slices.Clone(block.Main), at+1, model.Layer(pool))
 		last.Shortcut = append(slices.Clone(block.Shortcut), pool)
-		trunk := slices.Clone(m.Trunk)
-		trunk[i] = &last
-		return [][]model.Layer{model.Trunk: trunk, model.Head: m.Head[1:]}
+		backbone := slices.Clone(m.Backbone)
+		backbone[i] = &last
+		return [][]model.Layer{model.Backbone: backbone, model.Head: m.Head[1:]}
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func TestShortenedNetwork(t *testing.T) {
 		embeddings = slices.Clone(tape.Embeddings())
 		_, err = tr.Backward(tape, dOut, engine.Backward{Whole: true, Ready: func(_, _ int) {}})
 		require.NoError(t, err)
-		return embeddings, slices.Clone(tr.Trunk.Of(tr.Sums))
+		return embeddings, slices.Clone(tr.Backbone.Of(tr.Sums))
 	}
 	embeddings, gradients := pass(true)
 	short, shortGradients := pass(false)

@@ -12,13 +12,13 @@ import (
 // gradients where there is no AVX2. They computed all tokens where one is needed: with AVX2 that has the same bits. In
 // emulated bf16, they took a wrong kernel of oneDNN for five tokens.
 func (e *opener) Corrections(m *model.Network) (names []string) {
-	if e.lib.block != 16 && (e.lib.isa != "avx2" || anyLayer(m.Trunk, m.Input, small) || anyLayer(m.Head, m.Features, small)) {
+	if e.lib.block != 16 && (e.lib.isa != "avx2" || anyLayer(m.Backbone, m.Input, small) || anyLayer(m.Head, m.Features, small)) {
 		names = append(names, "small maps without oneDNN's reference")
 	}
 	if e.lib.isa != "avx2" && shorten(m) != nil {
 		names = append(names, "class token alone")
 	}
-	if e.precision == engine.BF16 && e.lib.bf16 == 1 && anyLayer(m.Trunk, m.Input, fivePixels) {
+	if e.precision == engine.BF16 && e.lib.bf16 == 1 && anyLayer(m.Backbone, m.Input, fivePixels) {
 		names = append(names, "five tokens in emulated bf16")
 	}
 	return names

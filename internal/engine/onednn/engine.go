@@ -68,7 +68,7 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 	for range e.shared - threads {
 		net.spare = append(net.spare, &worker{wrapper: wrapper})
 	}
-	for _, s := range []model.Stage{model.Trunk, model.Head} { // makes every convolution once
+	for _, s := range []model.Stage{model.Backbone, model.Head} { // makes every convolution once
 		if _, err := net.newGraph(s, engine.Frozen, false); err != nil {
 			net.Close()
 			return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)

@@ -72,7 +72,7 @@ func TestFrozenLayersTakeNoBackward(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, opened.Close()) }()
 	const rows = 16
-	tape, err := opened.Forward(model.Trunk, engine.Train, noise(rows*m.Input.Size()), rows)
+	tape, err := opened.Forward(model.Backbone, engine.Train, noise(rows*m.Input.Size()), rows)
 	require.NoError(t, err)
 	_, err = opened.Backward(tape, noise(rows*m.Features.Size()), nil)
 	require.NoError(t, err)

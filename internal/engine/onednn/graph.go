@@ -66,7 +66,7 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*
 		}
 	}
 	g.in = g.value(in)
-	g.in.still = stage == model.Trunk
+	g.in.still = stage == model.Backbone
 	load := &importOp{x: g.in, from: in}
 	if c, ok := first(layers).(*model.Conv); ok && g.in.still && c.In <= fewChannels {
 		g.image = g.in

@@ -19,7 +19,7 @@ const (
 // spanRows is the most rows in a span of a section.
 func (b *builder) spanRows(s *section) int {
 	roundsByRows := func(c *convolution) bool { return !b.treatsRowsApart(c, s.direction) }
-	if b.workers <= 2 || b.g.stage != model.Trunk || slices.ContainsFunc(s.convs, roundsByRows) {
+	if b.workers <= 2 || b.g.stage != model.Backbone || slices.ContainsFunc(s.convs, roundsByRows) {
 		return s.want
 	}
 	image := b.g.net.model.Input

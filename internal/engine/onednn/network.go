@@ -57,7 +57,7 @@ func (net *network) bufferSum(ref model.Ref) []float32 {
 
 // precision indexes library.kernels: 1 where activations of a stage are bfloat16. The head, whose
 // work is small, always computes in single precision.
-func (net *network) precision(s model.Stage) int { return count(net.bf16 && s == model.Trunk) }
+func (net *network) precision(s model.Stage) int { return count(net.bf16 && s == model.Backbone) }
 
 // layer returns the convolution of a layer, made without primitives at the first call.
 func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base geometry) *convolution {

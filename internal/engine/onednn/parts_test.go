@@ -27,7 +27,7 @@ func opened(t testing.TB, e engine.Engine, m *model.Network, threads int) *netwo
 
 // features is the output of the backbone for some images.
 func features(t testing.TB, net *network, x []float32) []float32 {
-	tape, err := net.Forward(model.Trunk, engine.Eval, x, len(x)/net.model.Input.Size())
+	tape, err := net.Forward(model.Backbone, engine.Eval, x, len(x)/net.model.Input.Size())
 	require.NoError(t, err)
 	defer tape.Release()
 	return tape.Out()
@@ -35,7 +35,7 @@ func features(t testing.TB, net *network, x []float32) []float32 {
 
 // evalProgram is the program of features for so many rows.
 func evalProgram(t testing.TB, net *network, rows int) *program {
-	p, err := net.newProgram(key{model.Trunk, engine.Eval, rows, false})
+	p, err := net.newProgram(key{model.Backbone, engine.Eval, rows, false})
 	require.NoError(t, err)
 	return p
 }
@@ -45,7 +45,7 @@ func beginning(t testing.TB, spec model.Spec, layers int) *model.Network {
 	spec.Dim = 8
 	m, err := model.Build(spec)
 	require.NoError(t, err)
-	m, err = model.Assemble(spec.Arch, m.Input, m.Trunk[:layers], []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
+	m, err = model.Assemble(spec.Arch, m.Input, m.Backbone[:layers], []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
 	require.NoError(t, err)
 	return m
 }

@@ -53,7 +53,7 @@ func TestPointwiseHasTheBitsOfOneDNN(t *testing.T) {
 func stepAndEmbed(t *testing.T, e engine.Engine, m *model.Network, rows, threads int) map[string][]float32 {
 	tr, x := enginetest.NewTrainer(t, e, m, rows, threads, metrix.Mix{}), noise(rows*m.Input.Size())
 	tr.Step(t, x, 1e-3)
-	require.NotZero(t, slices.Max(tr.Trunk.Of(tr.Sums)))
+	require.NotZero(t, slices.Max(tr.Backbone.Of(tr.Sums)))
 	tape, err := tr.Forward(engine.Input{Floats: x}, rows, engine.Forward{Mode: engine.Eval})
 	require.NoError(t, err)
 	values := map[string][]float32{"embeddings": tr.Rows, "embeddings of an evaluation": slices.Clone(tape.Embeddings())}

@@ -82,7 +82,7 @@ func plan(t *testing.T, lib *library, m *model.Network, bf16 bool) {
 		lib: lib, model: m, mem: &host.Memory{}, bf16: bf16, memory: lower.NewPool(hugePage, lib.take, lib.give),
 		programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{}, workers: []*worker{{}},
 	}
-	for _, stage := range []model.Stage{model.Trunk, model.Head} {
+	for _, stage := range []model.Stage{model.Backbone, model.Head} {
 		_, err := net.newProgram(key{stage, engine.Eval, 20, false})
 		require.NoError(t, err)
 		p, err := net.newProgram(key{stage, engine.Train, 20, false})

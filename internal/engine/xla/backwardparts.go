@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// leg is a program of the backward pass through a stage. That through a trunk is cut into several, so that gradients can leave
+// leg is a program of the backward pass through a stage. That through a backbone is cut into several, so that gradients can leave
 // the device while it computes the next ones. Where it is cut depends on the network alone, because the bits do.
 type leg struct {
 	program
@@ -52,7 +52,7 @@ func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) 
 	for _, earlier := range slices.Backward(all) {
 		last := &cut[len(cut)-1]
 		first := earlier.part.Hi <= lastLeg && last.part.Hi > lastLeg
-		if s == model.Trunk && (first || last.part.Len() >= leastLeg) {
+		if s == model.Backbone && (first || last.part.Len() >= leastLeg) {
 			cut = append(cut, earlier)
 			continue
 		}

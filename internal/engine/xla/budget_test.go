@@ -248,14 +248,14 @@ func TestNVIDIABudgetsOfAllRecipes(t *testing.T) {
 	require.Equal(t, 12, table, "recipes of the paper's table for SOP")
 }
 
-// The forward and the backward pass of a trunk, for 128 images of 224 x 224 pixels in bf16.
-func TestNVIDIABudgetsOfTrunks(t *testing.T) {
+// The forward and the backward pass of a backbone, for 128 images of 224 x 224 pixels in bf16.
+func TestNVIDIABudgetsOfBackbones(t *testing.T) {
 	card := newTarget(t)
 	for arch, most := range map[string]cost{"resnet50": {kernels: 900, bytes: 48e9}, "vit_s16": {kernels: 900, bytes: 50e9}} {
 		t.Run(arch, func(t *testing.T) {
 			m, err := model.Build(model.Spec{Arch: arch, Side: 224, Dim: 512})
 			require.NoError(t, err)
-			s, err := newStage(m, engine.BF16, key{stage: model.Trunk, mode: engine.Train, rows: 128}, m.NumParams())
+			s, err := newStage(m, engine.BF16, key{stage: model.Backbone, mode: engine.Train, rows: 128}, m.NumParams())
 			require.NoError(t, err)
 			requireWithin(t, most, card.costOfStage(t, s))
 		})

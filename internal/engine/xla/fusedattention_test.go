@@ -31,7 +31,7 @@ func BenchmarkFusedAttention(b *testing.B) {
 			gradients := func() []float32 {
 				tr = enginetest.NewTrainer(b, d, m, batch, 2, metrix.Mix{})
 				tr.Step(b, x, 1e-5)
-				return append([]float32{}, tr.Trunk.Of(tr.Sums)...)
+				return append([]float32{}, tr.Backbone.Of(tr.Sums)...)
 			}
 			first, second := gradients(), gradients()
 			if plain == nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 )
 
-// A fused step queues all that lies between the trunk's forward and backward pass: with feature mixup of all negatives (fusedhead.go), or
+// A fused step queues all that lies between the backbone's forward and backward pass: with feature mixup of all negatives (fusedhead.go), or
 // without mixup before the embeddings (fusedloss.go). Embeddings are gathered and their gradients summed exactly: among the devices for a
 // worker without others or with a link to them (linkstep.go), and otherwise through the host.
 

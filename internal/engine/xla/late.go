@@ -25,12 +25,12 @@ type late struct {
 	largest, rates handle
 }
 
-// countLater starts the download of the statistics of a forward pass through the trunk.
+// countLater starts the download of the statistics of a forward pass through the backbone.
 func (t *tape) countLater(still bool) error {
 	if t.passes == len(t.statistics) {
 		t.statistics = append(t.statistics, make([]float32, t.blocks.Statistics.Len()))
 	}
-	p, values := t.stages[model.Trunk], t.statistics[t.passes]
+	p, values := t.stages[model.Backbone], t.statistics[t.passes]
 	t.passes++
 	clear(values)
 	if p.counted == nil {
@@ -38,7 +38,7 @@ func (t *tape) countLater(still bool) error {
 	}
 	if still { // the stage is released at once
 		t.copying = append(t.copying, p.counted)
-		t.stages[model.Trunk].counted = nil
+		t.stages[model.Backbone].counted = nil
 	}
 	return travel(&t.figures, t.client, p.statistics.Of(values), p.counted)
 }

@@ -59,7 +59,7 @@ func TestGradientsLeaveDuringTheWayBack(t *testing.T) {
 				require.NoError(t, err)
 			}
 			require.Len(t, home, 2)
-			require.Equal(t, tr.Trunk, engine.Part{Lo: home[1].Lo, Hi: home[0].Hi})
+			require.Equal(t, tr.Backbone, engine.Part{Lo: home[1].Lo, Hi: home[0].Hi})
 			require.Greater(t, before[1], before[0])
 		})
 	}

@@ -39,11 +39,11 @@ type passed struct {
 func (t *tape) Embeddings() []float32 { return t.out[model.Head] }
 
 // Maps implements engine.Tape.
-func (t *tape) Maps() []float32 { return t.out[model.Trunk] }
+func (t *tape) Maps() []float32 { return t.out[model.Backbone] }
 
 // Release implements engine.Tape.
 func (t *tape) Release() {
-	t.release(model.Trunk)
+	t.release(model.Backbone)
 	t.release(model.Head)
 }
 
@@ -131,7 +131,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 		}
 		t.free(temporary)
 		values, temporary = results[0], results[0]
-		if s == model.Trunk && opt.DeviceMaps != nil {
+		if s == model.Backbone && opt.DeviceMaps != nil {
 			*opt.DeviceMaps, temporary = t.maps(values), nil
 		}
 		if p.statistics.Len() > 0 {
@@ -149,11 +149,11 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	}
 	if opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat {
 		err = t.count()
-	} else if opt.Mode == engine.Train && opt.Stages == engine.TrunkOnly && !opt.Repeat {
+	} else if opt.Mode == engine.Train && opt.Stages == engine.BackboneOnly && !opt.Repeat {
 		err = t.countLater(opt.Still)
 	}
 	if opt.Still {
-		t.release(model.Trunk)
+		t.release(model.Backbone)
 	}
 	return err
 }
@@ -290,7 +290,7 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 		if err := t.sum(leg.part, results[0], opt.Whole && !atOnce); err != nil {
 			return d, err
 		}
-		if s == model.Trunk && opt.Ready != nil && !atOnce {
+		if s == model.Backbone && opt.Ready != nil && !atOnce {
 			opt.Ready(leg.part.Lo, leg.part.Hi)
 		}
 	}
@@ -313,5 +313,5 @@ const savedPerGradient = 16
 // others wait for the first legs, or the gradients would take much memory until then. The bits are the same.
 func (t *tape) sumsAtOnce(s *stage, opt engine.Backward) bool {
 	awaited := opt.Ready != nil && (t.several() || t.wanted || t.link != nil)
-	return opt.Whole && t.own > 1 && len(s.legs) > 1 && !awaited && s.saved >= savedPerGradient*t.blocks.Trunk.Len()
+	return opt.Whole && t.own > 1 && len(s.legs) > 1 && !awaited && s.saved >= savedPerGradient*t.blocks.Backbone.Len()
 }

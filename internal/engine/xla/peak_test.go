@@ -93,7 +93,7 @@ func TestTheEstimateKnowsWhatTheProgramsSave(t *testing.T) {
 		m := networkOf(t, settings)
 		run := gpumemory.Run{Network: m, BF16: true, Batch: gpumemory.Batch{Rows: 8}}
 		var saved int64
-		for _, stage := range []model.Stage{model.Trunk, model.Head} {
+		for _, stage := range []model.Stage{model.Backbone, model.Head} {
 			s, err := newStage(m, engine.BF16, key{stage: stage, mode: engine.Frozen, rows: run.Rows}, m.NumParams())
 			require.NoError(t, err)
 			for _, x := range newIdleProgram(s.forward.text.Value()).results[1:] {

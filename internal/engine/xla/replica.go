@@ -48,7 +48,7 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 	if err := replicacheck.Config(c); err != nil {
 		return nil, err
 	}
-	for _, s := range []model.Stage{model.Trunk, model.Head} { // refuses unknown layers
+	for _, s := range []model.Stage{model.Backbone, model.Head} { // refuses unknown layers
 		if _, err := newStage(c.Network, d.precision, key{stage: s, mode: engine.Eval, rows: 1}, len(c.Blocks.Weights)); err != nil {
 			return nil, fmt.Errorf("xla: opening %s: %w", c.Network.Name, err)
 		}

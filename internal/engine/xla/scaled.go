@@ -51,7 +51,7 @@ func (r *replica) unscaleGiven(active engine.Part) error {
 	given := v.argument("f32", trainedIn(t, active).size(), r.given)
 	var stages []tensor
 	at := 0
-	for _, stage := range []engine.Part{b.Trunk, b.Head, b.Proxies} {
+	for _, stage := range []engine.Part{b.Backbone, b.Head, b.Proxies} {
 		n := trainedIn(t, stage).size()
 		if stage.Lo < active.Lo || n == 0 {
 			continue

@@ -75,8 +75,8 @@ func TestBudgetOfThePapersStep(t *testing.T) {
 func TestSummingAllLegsAtOnceKeepsTheBits(t *testing.T) {
 	const rows, shards, width = 2, 2, 600 // each layer is a leg
 	d := available(t, engine.F32).(*device)
-	trunk := []model.Layer{&model.Linear{Name: "a", In: width, Out: width, Each: true}, &model.Linear{Name: "b", In: width, Out: width, Each: true}}
-	m, err := model.Assemble("two", model.Shape{C: width, H: 1, W: 1}, trunk, model.EmbeddingHead(width, 8))
+	backbone := []model.Layer{&model.Linear{Name: "a", In: width, Out: width, Each: true}, &model.Linear{Name: "b", In: width, Out: width, Each: true}}
+	m, err := model.Assemble("two", model.Shape{C: width, H: 1, W: 1}, backbone, model.EmbeddingHead(width, 8))
 	require.NoError(t, err)
 	tr := enginetest.NewTrainer(t, d, m, rows, 1, metrix.Mix{})
 	train := func(saved int) (sums []int64, programs int) {
@@ -84,7 +84,7 @@ func TestSummingAllLegsAtOnceKeepsTheBits(t *testing.T) {
 		for i := range shards {
 			x, err := tr.Forward(engine.Input{Floats: ramp(i + rows*width)[i:]}, rows, engine.Forward{Shard: i})
 			require.NoError(t, err)
-			x.(*tape).stages[model.Trunk].saved = saved
+			x.(*tape).stages[model.Backbone].saved = saved
 			_, err = tr.Backward(x, ramp(rows*m.Dim), engine.Backward{Whole: true})
 			require.NoError(t, err)
 		}

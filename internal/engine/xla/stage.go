@@ -101,12 +101,12 @@ func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage,
 }
 
 func newLowering(m *model.Network, p engine.Precision, k key, weights int) *lowering {
-	l := &lowering{network: m, weights: weights, mode: k.mode, fused: k.fused, kind: "f32", still: k.stage == model.Trunk, gradients: map[model.Ref]tensor{}, statistics: map[model.Ref]tensor{}}
+	l := &lowering{network: m, weights: weights, mode: k.mode, fused: k.fused, kind: "f32", still: k.stage == model.Backbone, gradients: map[model.Ref]tensor{}, statistics: map[model.Ref]tensor{}}
 	l.precision = "DEFAULT"
 	if p == engine.F32 {
 		l.precision = "HIGHEST"
 	}
-	if p == engine.BF16 && k.stage == model.Trunk {
+	if p == engine.BF16 && k.stage == model.Backbone {
 		l.kind = "bf16"
 	}
 	l.begin()

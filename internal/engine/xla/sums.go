@@ -19,13 +19,13 @@ type gradients struct {
 	blocks   *engine.Blocks
 	training *engine.Training // nil for a replica that only embeds
 
-	mu     sync.Mutex // Reduce may be called while a Backward goes on
-	sums   []sum
-	own    int     // shards of the step
-	asked  bool    // the host wants the gradients of the step
-	wanted bool    // it wanted those of the step before
-	alone  bool    // it does not need them
-	trunk  []int64 // sums of the trunk that are at home
+	mu       sync.Mutex // Reduce may be called while a Backward goes on
+	sums     []sum
+	own      int     // shards of the step
+	asked    bool    // the host wants the gradients of the step
+	wanted   bool    // it wanted those of the step before
+	alone    bool    // it does not need them
+	backbone []int64 // sums of the backbone that are at home
 
 	proxiesAtHome    bool // the sums of their gradients have been written to Blocks.Exact in this step
 	staleProxies     bool // Blocks.Exact still has those of an earlier step
@@ -90,7 +90,7 @@ func (x *sum) summand(floats, short bool) summand {
 
 // sumsOf are the sums of a network that have trained weights, in the order in which they are complete.
 func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights int) (sums []sum, err error) {
-	for _, s := range []model.Stage{model.Head, model.Trunk} {
+	for _, s := range []model.Stage{model.Head, model.Backbone} {
 		programs, err := newStage(m, p, key{stage: s, mode: engine.Frozen, rows: 1}, weights)
 		if err != nil {
 			return nil, err
@@ -220,7 +220,7 @@ func (r *replica) endShard(all ...*sum) error {
 			return err
 		}
 	}
-	if collective := g.joined && g.own == 1 && g.link == nil; !collective && (!g.single() || part.Lo >= g.blocks.Trunk.Hi) { // which converts it
+	if collective := g.joined && g.own == 1 && g.link == nil; !collective && (!g.single() || part.Lo >= g.blocks.Backbone.Hi) { // which converts it
 		if err := g.settleAll(all, g.rounds(part)); err != nil {
 			return err
 		}
@@ -245,7 +245,7 @@ func (g *gradients) sumOf(part engine.Part) *sum {
 	return nil
 }
 
-// single reports whether the gradients of one shard are all that this worker adds to a sum. Those of the trunk then go home
+// single reports whether the gradients of one shard are all that this worker adds to a sum. Those of the backbone then go home
 // as they are.
 func (g *gradients) single() bool { return g.own == 1 && !g.several() && g.link == nil }
 

@@ -37,12 +37,12 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 		g.clearStaleProxies()
 	}
 	switch {
-	case part.Lo >= b.Trunk.Hi:
+	case part.Lo >= b.Backbone.Hi:
 		return host.Reduce(b, t, part, b.ExactOf(part), nil, sum)
 	case g.single():
 		return g.reduceFloats(part, sum)
 	}
-	return host.Reduce(b, t, part, g.trunk[part.Lo:part.Hi], nil, sum)
+	return host.Reduce(b, t, part, g.backbone[part.Lo:part.Hi], nil, sum)
 }
 
 // reduceFloats is Reduce of a single shard's floats. The device has rounded them, so the host must not: its blocks begin elsewhere
@@ -156,15 +156,15 @@ func (g *gradients) carry(to []int64, all []*sum) error {
 
 // roomFor is where the sums of a part lie at home.
 func (g *gradients) roomFor(part engine.Part) []int64 {
-	if part.Lo >= g.blocks.Trunk.Hi {
+	if part.Lo >= g.blocks.Backbone.Hi {
 		g.proxiesAtHome = g.proxiesAtHome || part == g.blocks.Proxies
 		return g.blocks.ExactOf(part)
 	}
-	if g.trunk == nil {
-		g.trunk = make([]int64, g.blocks.Trunk.Len())
-		keepLocked(g, "trunk", g.trunk)
+	if g.backbone == nil {
+		g.backbone = make([]int64, g.blocks.Backbone.Len())
+		keepLocked(g, "trunk", g.backbone)
 	}
-	return g.trunk[part.Lo:part.Hi]
+	return g.backbone[part.Lo:part.Hi]
 }
 
 // travel starts the copy of a buffer of a sum.

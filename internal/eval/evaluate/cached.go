@@ -86,9 +86,9 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 
 // cachedFeatures fills dst with the features of the images from number first on.
 func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int, from Source) error {
-	trunk := *e
-	trunk.Features = true
-	width := trunk.Width()
+	backbone := *e
+	backbone.Features = true
+	width := backbone.Width()
 	sums, found := make([]string, len(dst)/width), make([]bool, len(dst)/width)
 	images := numbers(first, first+len(sums))
 	defer from.PrefetchSums.announce(images)()
@@ -109,7 +109,7 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 	}
 	rows, unchanged := make([]float32, len(missing)*width), make([]bool, len(missing))
 	defer from.Prefetch.announce(pick(images, missing))()
-	if err := trunk.embedEach(ctx, rows, len(missing), e.takesBytes(from), func(ctx context.Context, pixels engine.Input, k int) error {
+	if err := backbone.embedEach(ctx, rows, len(missing), e.takesBytes(from), func(ctx context.Context, pixels engine.Input, k int) error {
 		return from.load(ctx, pixels, first+missing[k])
 	}); err != nil {
 		return err

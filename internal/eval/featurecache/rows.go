@@ -22,7 +22,7 @@ import (
 type Rows struct {
 	folder, dir string
 	width       int
-	wider       *Rows // of the same trunk with inner blocks, whose rows begin with these; may be nil
+	wider       *Rows // of the same backbone with inner blocks, whose rows begin with these; may be nil
 
 	mu      sync.Mutex
 	index   map[key]place // nil before the folder is read
@@ -76,7 +76,7 @@ func (c *Rows) exists() bool {
 	return err == nil || c.wider.exists()
 }
 
-// OpenRows returns the cache of a recipe's trunk in a folder. It is nil if the recipe has no cached features, or if the engine's bits for an
+// OpenRows returns the cache of a recipe's backbone in a folder. It is nil if the recipe has no cached features, or if the engine's bits for an
 // image can depend on the rest of its batch.
 func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Blocks, e engine.Engine) *Rows {
 	if folder == "" || !r.KeepsFeatures() || !BatchInvariant(e) {
@@ -88,7 +88,7 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 		maker := name(revision, weights.Sum(nil), m.Arch, m.Pool, fmt.Sprint(m.Registers, features), Preprocessing(r.Data.Transform()), e.Description())
 		return &Rows{folder: folder, dir: filepath.Join(folder, maker), width: features.Size()}
 	}
-	weights.Write(dtype.Bytes(b.Trunk.Of(b.Weights)))
+	weights.Write(dtype.Bytes(b.Backbone.Of(b.Weights)))
 	weights.Write(dtype.Bytes(b.Buffers))
 	rows := open(n.Features)
 	if r.Model.InnerBlocks == "yes" || e.Name() != "onednn" { // xla may fuse the layers of another network otherwise

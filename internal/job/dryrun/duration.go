@@ -40,7 +40,7 @@ const probeFlops = 150e9
 
 // ProbeRows returns how many rows a pass should have whose time stands for the run's. A short run gets a short probe.
 func (d *Plan) ProbeRows(r *recipe.Recipe, n *model.Network) int {
-	image := 3 * 2 * multiplications(n.Trunk, n.Input)
+	image := 3 * 2 * multiplications(n.Backbone, n.Input)
 	images, most := float64(d.Steps)*float64(d.Batch.Rows), d.Batch.Rows/d.Batch.Shards
 	if r.KeepsFeatures() {
 		images, most = float64(d.Data.featured())/3, 32
@@ -91,7 +91,7 @@ func (d *Plan) stepSeconds(r *recipe.Recipe, n *model.Network, s Speed) float64 
 
 // Unmeasured is a time for the plan's runs on a typical core. It is only good for comparing plans, but the same on every machine.
 func (d *Plan) Unmeasured(r *recipe.Recipe, n *model.Network, l Loading) float64 {
-	forward := 2 * multiplications(n.Trunk, n.Input) / hostFlops
+	forward := 2 * multiplications(n.Backbone, n.Input) / hostFlops
 	image := l.seconds(r)
 	t := d.OnCPU(r, n, Speed{Pace: pace.Pace{Trained: 3 * forward, Embedded: forward}, Cores: 1, Decoded: image, Loaded: image})
 	return t.Seconds + t.RefitSeconds

@@ -54,7 +54,7 @@ func pairsForGPUs(r *recipe.Recipe, queries, gallery int, kind galleryKind) int6
 // launches if they are slower.
 func (p *placed) embedding(c card, images int64) (whole, busy float64) {
 	n, gpus := p.network, float64(p.at.allGPUs())
-	forward := 2 * multiplications(n.Trunk, n.Input) / c.flops
+	forward := 2 * multiplications(n.Backbone, n.Input) / c.flops
 	launch := blockSeconds * float64(len(n.Params)) / evaluate.BlockRows
 	upload := float64(n.Input.Size()) / throughput.Bus
 	each := max((upload+max(forward, launch))/gpus, (launch+p.loading.seconds(&p.recipe))/p.allCores())

@@ -41,7 +41,7 @@ func h100Flops(r *recipe.Recipe) float64 {
 // imageSeconds is a GPU's time for an image and its mixes. The backward pass has two products for each of the forward pass.
 func imageSeconds(r *recipe.Recipe, n *model.Network, flops float64) float64 {
 	images, _ := mixes(r)
-	return 3 * 2 * multiplications(n.Trunk, n.Input) * float64(1+images) / flops
+	return 3 * 2 * multiplications(n.Backbone, n.Input) * float64(1+images) / flops
 }
 
 // shardSeconds is the host's time to launch all passes of a shard.

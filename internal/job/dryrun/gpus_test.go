@@ -14,7 +14,7 @@ func TestAdviceForGPUs(t *testing.T) {
 	require.NoError(t, err)
 	network, err := r.NewNetwork()
 	require.NoError(t, err)
-	require.InEpsilon(t, 4.09e9, multiplications(network.Trunk, network.Input), 0.01, "as torchvision counts them")
+	require.InEpsilon(t, 4.09e9, multiplications(network.Backbone, network.Input), 0.01, "as torchvision counts them")
 
 	small := *r
 	small.Batch.Images = 4

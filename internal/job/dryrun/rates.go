@@ -12,7 +12,7 @@ import (
 // Rates are the peak learning rates of a run, after scaling to its batch size.
 type Rates struct {
 	Head        float64 `json:"head"`
-	Trunk       float64 `json:"trunk"` // before any layer-wise decay; 0 with cached features
+	Backbone    float64 `json:"trunk"` // before any layer-wise decay; 0 with cached features
 	Proxies     float64 `json:"proxies,omitempty"`
 	WarmupSteps int64   `json:"warmup_steps"`
 	Scaling     string  `json:"scaling,omitempty"` // for people
@@ -26,7 +26,7 @@ func (d *Plan) rates(r *recipe.Recipe) Rates {
 	rates := Rates{Head: r.NewSchedule().Base, WarmupSteps: r.NewSchedule().Warmup(d.PerEpoch)}
 	rates.drops = d.drops(r.NewSchedule())
 	if !r.KeepsFeatures() {
-		rates.Trunk = rates.Head * o.TrunkLRScale
+		rates.Backbone = rates.Head * o.BackboneLRScale
 	}
 	if d.Proxies > 0 {
 		rates.Proxies = rates.Head * o.ProxyLRScale
@@ -95,8 +95,8 @@ func followers(r *recipe.Recipe) (text string) {
 func (d *Plan) Schedule() string {
 	r := d.Rates
 	text := fmt.Sprintf("learning rate %.3g for the head", r.Head)
-	if r.Trunk > 0 {
-		text += fmt.Sprintf(", %.3g for the trunk", r.Trunk)
+	if r.Backbone > 0 {
+		text += fmt.Sprintf(", %.3g for the trunk", r.Backbone)
 	}
 	if r.Proxies > 0 {
 		text += fmt.Sprintf(", %.3g for the proxies", r.Proxies)

@@ -26,7 +26,7 @@ func TestThePlanStatesTheScaledRates(t *testing.T) {
 	require.Equal(t, "learning rate 0.0024 for the head, 0.0006 for the trunk (auto scaling of 0.0006 from a batch of 100 to 4000); "+
 		"1400 steps, 100 of them warm-up; the rate drops at steps 280, 560, 840 and 1120; betas 0.8 and 0.96077; negatives in 40 groups; one lambda per class", d.Schedule())
 	d, _ = planOnSOP(t, "sop/metrix_vit_s16_32gpu")
-	require.InEpsilon(t, 4e-5, d.Rates.Trunk, 1e-3)
+	require.InEpsilon(t, 4e-5, d.Rates.Backbone, 1e-3)
 }
 
 func TestTheRemedyForTooFewStepsEndsTheWarning(t *testing.T) {

@@ -28,7 +28,7 @@ func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 	n = withFrozen(r, n)
 	mixup := d.mixup(r)
 	images, maps := mixes(r)
-	trainsTrunk := slices.ContainsFunc(n.Params, func(p model.Param) bool { return p.Stage == model.Trunk && !p.Frozen })
+	trainsBackbone := slices.ContainsFunc(n.Params, func(p model.Param) bool { return p.Stage == model.Backbone && !p.Frozen })
 	liveHead := r.Model.BatchNorm != "frozen" && slices.ContainsFunc(n.Buffers, func(p model.Param) bool { return p.Stage == model.Head && !p.Frozen })
 	switch {
 	case r.Engine.Name == "cuda":
@@ -39,7 +39,7 @@ func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 		return ""
 	case images > 0, maps > 0, mixup.OnHost():
 		return "a step with this mixup is not fused"
-	case !trainsTrunk, liveHead, r.MixupSetup(d.Data.Train.Classes).LossOnHost() != "":
+	case !trainsBackbone, liveHead, r.MixupSetup(d.Data.Train.Classes).LossOnHost() != "":
 		return "a step with this model and loss is not fused"
 	}
 	return ""

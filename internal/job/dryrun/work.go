@@ -47,7 +47,7 @@ func legs(n *model.Network) (all []throughput.Leg) {
 		leg.Compute += (b.multiplications/whole.multiplications + b.activations/whole.activations) / 2
 		leg.Launch += float64(end-b.first) / float64(len(n.Params))
 		for _, p := range n.Params[b.first:end] {
-			if p.Stage == model.Trunk && !p.Frozen {
+			if p.Stage == model.Backbone && !p.Frozen {
 				leg.Gradients += float64(p.Size)
 			}
 		}
@@ -71,9 +71,9 @@ type block struct {
 // blocksOf returns the blocks of a backbone, and their sum. The first block also has the parameters before its first product.
 func blocksOf(n *model.Network) (blocks []block, whole block) {
 	in := n.Input
-	for i, l := range n.Trunk {
+	for i, l := range n.Backbone {
 		weight, has := firstWeight(l)
-		b := block{int(weight), multiplications(n.Trunk[i:i+1], in), float64(in.Size() + l.Output(in).Size())}
+		b := block{int(weight), multiplications(n.Backbone[i:i+1], in), float64(in.Size() + l.Output(in).Size())}
 		in = l.Output(in)
 		if !has {
 			continue

@@ -24,7 +24,7 @@ func TestLegsCoverTheBackbone(t *testing.T) {
 			compute += leg.Compute
 			launch += leg.Launch
 		}
-		lo, hi := n.StageRange(model.Trunk)
+		lo, hi := n.StageRange(model.Backbone)
 		require.InEpsilon(t, hi-lo, gradients, 1e-9, arch)
 		require.InDelta(t, 1, compute, 1e-9, arch)
 		require.InDelta(t, 1, launch, 1e-9, arch)

@@ -113,7 +113,7 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 	suffix := "224"
 	t.firstConv, t.classifier, t.fixedSize = "patch_embed.proj", "head", true
 	t.args = map[string]any{
-		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": r.Width, "depth": depth, "num_heads": heads(slices.Concat(n.Trunk, n.Head)),
+		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": r.Width, "depth": depth, "num_heads": heads(slices.Concat(n.Backbone, n.Head)),
 		"reg_tokens": r.Registers, "fc_norm": false,
 	}
 	own := "token"

@@ -103,7 +103,7 @@ func (n *Network) Describe(ctx context.Context) (*facts.Model[recipe.Recipe], er
 			n.note("no file says which activation this CLIP has; unless model.arch is set, guessing QuickGELU, as OpenAI's has (%s, not open%[1]s)", spec.Arch)
 		}
 	}
-	maps.Copy(m.Settings, n.trunkSettings())
+	maps.Copy(m.Settings, n.backboneSettings())
 	if arch, known := model.Find(n.spec.Arch); known && arch.Patch == 0 && arch.Pool == nil { // as timm and transformers pool
 		m.OwnPool = "mean"
 	}
@@ -124,8 +124,8 @@ func (n *Network) gap(refusal error, help string, keys ...string) facts.Gap {
 	}
 }
 
-// trunkSettings are the keys of model that the configuration gives.
-func (n *Network) trunkSettings() map[string]string {
+// backboneSettings are the keys of model that the configuration gives.
+func (n *Network) backboneSettings() map[string]string {
 	spec := n.spec
 	if spec.Arch == "" {
 		return nil

@@ -110,9 +110,9 @@ func TestApplyToOtherDimensionsOrCut(t *testing.T) {
 		require.NoError(t, err, arch)
 		assert.True(t, report.Kept)
 		assert.Equal(t, []string{"proxies"}, report.Ignored)
-		trunk := len(got) - 24*m.Params[len(m.Params)-2].Shape[1] - 24
-		assert.Equal(t, want[:trunk], got[:trunk])
-		assert.Equal(t, start[trunk:], got[trunk:])
+		backbone := len(got) - 24*m.Params[len(m.Params)-2].Shape[1] - 24
+		assert.Equal(t, want[:backbone], got[:backbone])
+		assert.Equal(t, start[backbone:], got[backbone:])
 
 		wider := to
 		wider.Width = 16

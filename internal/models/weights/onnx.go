@@ -23,7 +23,7 @@ const (
 func writeONNX(w io.Writer, m Model) error {
 	g := &graph{network: m.Network, params: m.Params, buffers: m.Buffers, have: map[string]bool{}, last: map[string]bool{}}
 	v := value{name: inputName, shape: m.Network.Input}
-	for _, s := range []model.Stage{model.Trunk, model.Head} {
+	for _, s := range []model.Stage{model.Backbone, model.Head} {
 		var err error
 		if v, err = g.layers(m.Network.Layers(s), v); err != nil {
 			return err

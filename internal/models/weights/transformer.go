@@ -176,7 +176,7 @@ func resizePositions(t checkpoint.Tensor, shape []int, class bool, grid model.Sh
 // patchGrid is the shape of what a vision transformer makes its tokens of.
 func patchGrid(network *model.Network) model.Shape {
 	shape := network.Input
-	for _, l := range slices.Concat(network.Trunk, network.Head) {
+	for _, l := range slices.Concat(network.Backbone, network.Head) {
 		if _, ok := l.(*model.Tokens); ok {
 			break
 		}

@@ -23,9 +23,9 @@ var innerShrinkages = []float64{0.7, 0.3, 0.05}
 // subspaceImages is the most images that decide the principal subspace.
 const subspaceImages = 8192
 
-// InnerWidths returns Search.Inner for a network. Each mean is the padded shortcut of the last layer of its trunk, or of that layer's main branch.
+// InnerWidths returns Search.Inner for a network. Each mean is the padded shortcut of the last layer of its backbone, or of that layer's main branch.
 func InnerWidths(n *model.Network) (widths []int) {
-	layers := n.Trunk
+	layers := n.Backbone
 	for len(layers) > 0 {
 		block, isBlock := layers[len(layers)-1].(*model.Residual)
 		if !isBlock || len(block.Shortcut) == 0 {

@@ -22,7 +22,7 @@ import (
 // the principal axes of its embeddings of the training images (PCA). The embeddings are not centred, so the projection keeps their dot
 // products as well as any can, and it commutes with the L2 norm.
 
-// FullSize returns a recipe with the residual head that has as many dimensions as the trunk has features.
+// FullSize returns a recipe with the residual head that has as many dimensions as the backbone has features.
 func FullSize(r *recipe.Recipe) *recipe.Recipe {
 	full, m := *r, r.Model
 	spec := model.Spec{Arch: m.Arch, Side: r.Data.Size, ImageWidth: r.Data.Width, Norm: m.Norm, Width: m.Width, Registers: m.Registers, Pool: m.Pool, InnerBlocks: m.InnerBlocks == "yes"}

@@ -55,7 +55,7 @@ func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Repli
 	dim := network.Dim
 	rows := evaluate.RowsOf(split, dim)
 	distinct := evaluate.Every(split)
-	if t.trunk == nil && featurecache.BatchInvariant(t.Engine) {
+	if t.backbone == nil && featurecache.BatchInvariant(t.Engine) {
 		distinct = evaluate.DistinctOf(split)
 	}
 	parts := g.dealImages(len(distinct.Images))
@@ -63,10 +63,10 @@ func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Repli
 	own := distinct.Images[lo:hi]
 	e := evaluate.Embedder{Replica: replica, Network: network, Transform: t.Batches.Transform, Threads: t.Threads, Pixels: &t.pixels}
 	var err error
-	if t.trunk == nil {
+	if t.backbone == nil {
 		err = e.EmbedShare(ctx, rows.X[lo*dim:hi*dim], split, own)
 	} else {
-		err = t.trunk.embed(ctx, &e, rows.X[lo*dim:hi*dim], split, lo, hi)
+		err = t.backbone.embed(ctx, &e, rows.X[lo*dim:hi*dim], split, lo, hi)
 	}
 	if err != nil {
 		return rows, fmt.Errorf("evaluation: %w", err)

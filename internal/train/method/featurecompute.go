@@ -21,7 +21,7 @@ import (
 )
 
 // computeAll deals the blocks of a split to the workers, and gathers their features.
-func (t *frozenTrunk) computeAll(ctx context.Context, g *Group, split *dataset.Split, k *featureRows) (err error) {
+func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *dataset.Split, k *featureRows) (err error) {
 	ctx = t.cfg.Monitor.WithProgress(ctx)
 	progress.Enter(ctx, progress.FeatureExtraction)
 	if k.blocks == nil {
@@ -67,7 +67,7 @@ func (k *featureRows) put(images []int, rows []float32) {
 }
 
 // compute makes the features of some blocks of a split: those that neither this worker nor its disk has.
-func (t *frozenTrunk) compute(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
+func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
 	e := evaluate.Embedder{Network: x.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
 	defer func() {
 		if e.Replica != nil {
@@ -119,8 +119,8 @@ func (t *frozenTrunk) compute(ctx context.Context, x extractor, split *dataset.S
 }
 
 // computeByImage is compute with the cache that embed, eval and audit share, on all devices of the worker. Several blocks go through the
-// trunk in one call, so that a GPU computes one while the next is decoded.
-func (t *frozenTrunk) computeByImage(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) error {
+// backbone in one call, so that a GPU computes one while the next is decoded.
+func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) error {
 	images := len(slices.Concat(k.blocks[p.Lo:p.Hi]...))
 	cached := progress.BeginShare(ctx, "images with cached features", images)
 	devices := multidevice.Devices(t.cfg.Engine)
@@ -197,7 +197,7 @@ func (k *featureRows) sumsOf(images []int) []string {
 }
 
 // open opens a replica that gives features: frozen, as one that trains does.
-func (t *frozenTrunk) open(x extractor, frozen bool) (engine.Replica, error) {
+func (t *frozenBackbone) open(x extractor, frozen bool) (engine.Replica, error) {
 	c := engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads}
 	if frozen {
 		x.blocks.Train(nil, 0)
@@ -242,7 +242,7 @@ func sumsOf(ctx context.Context, split *dataset.Split, images []int, threads int
 }
 
 // store is the one of this network; nil if nothing is to be kept.
-func (t *frozenTrunk) store(x extractor, frozen bool) *featurecache.Store {
+func (t *frozenBackbone) store(x extractor, frozen bool) *featurecache.Store {
 	if t.cfg.Cache.Folder == "" {
 		return nil
 	}
@@ -250,9 +250,9 @@ func (t *frozenTrunk) store(x extractor, frozen bool) *featurecache.Store {
 }
 
 // maker lists all that decides the features of an image.
-func (t *frozenTrunk) maker(x extractor, frozen bool) []any {
+func (t *frozenBackbone) maker(x extractor, frozen bool) []any {
 	sum := sha256.New()
-	for _, block := range [][]float32{x.blocks.Trunk.Of(x.blocks.Weights), x.blocks.Buffers} {
+	for _, block := range [][]float32{x.blocks.Backbone.Of(x.blocks.Weights), x.blocks.Buffers} {
 		sum.Write(dtype.Bytes(block))
 	}
 	fmt.Fprintln(sum, frozen && len(t.blocks.Buffers) > 0) // otherwise there is nothing to freeze

@@ -13,9 +13,9 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// frozenTrunk has the cached features of a run with model.features cached. The steps train a head whose inputs are these features. Each
+// frozenBackbone has the cached features of a run with model.features cached. The steps train a head whose inputs are these features. Each
 // rank computes those of a part of the images, and all ranks have all. Checkpoints have the whole network.
-type frozenTrunk struct {
+type frozenBackbone struct {
 	cfg        *Config
 	network    *model.Network // the whole
 	blocks     *engine.Blocks // its weights and statistics; those of the head are copied from the steps when they are asked for
@@ -35,7 +35,7 @@ type featureRows struct {
 	saved  *featurecache.Saved // while they are computed
 }
 
-func newFrozenTrunk(cfg *Config) (*frozenTrunk, error) {
+func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 	n, err := cfg.Recipe.NewNetwork()
 	if err != nil {
 		return nil, err
@@ -48,12 +48,12 @@ func newFrozenTrunk(cfg *Config) (*frozenTrunk, error) {
 	if cfg.Plan != nil && cfg.Plan.Featured != nil {
 		pool = pool.Select(cfg.Plan.Featured)
 	}
-	return &frozenTrunk{cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), pool: pool, unlabelled: split.Unlabelled(cfg.Data), images: map[*dataset.Split]*featureRows{}}, nil
+	return &frozenBackbone{cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), pool: pool, unlabelled: split.Unlabelled(cfg.Data), images: map[*dataset.Split]*featureRows{}}, nil
 }
 
 // weights are those that no step trains.
-func (t *frozenTrunk) weights() [][]float32 {
-	blocks := [][]float32{t.blocks.Trunk.Of(t.blocks.Weights), t.blocks.Buffers}
+func (t *frozenBackbone) weights() [][]float32 {
+	blocks := [][]float32{t.blocks.Backbone.Of(t.blocks.Weights), t.blocks.Buffers}
 	if t.inner != nil {
 		blocks = append(blocks, t.inner.head)
 	}
@@ -62,24 +62,24 @@ func (t *frozenTrunk) weights() [][]float32 {
 
 // GatherFeatures gives all ranks the features of the training and the evaluation images, if features are cached.
 func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
-	if t.trunk == nil {
+	if t.backbone == nil {
 		return nil
 	}
 	if t.Plan != nil && (t.Plan.Guessed > 0 || t.Plan.Featured != nil) { // no step is taken
-		return t.trunk.gatherPool(ctx, g)
+		return t.backbone.gatherPool(ctx, g)
 	}
 	for _, split := range []*dataset.Split{t.Data.Test, t.Data.Train} {
-		if err := t.trunk.prepare(ctx, g, split, split == t.Data.Train); err != nil {
+		if err := t.backbone.prepare(ctx, g, split, split == t.Data.Train); err != nil {
 			return err
 		}
 	}
-	t.Batches.Features = t.trunk.images[t.Data.Train].rows
+	t.Batches.Features = t.backbone.images[t.Data.Train].rows
 	t.Batches.Width = t.Network.Input.Size()
 	return nil
 }
 
 // gatherPool gives all ranks the features of the pool, and of a catalogue's unlabelled images.
-func (t *frozenTrunk) gatherPool(ctx context.Context, g *Group) error {
+func (t *frozenBackbone) gatherPool(ctx context.Context, g *Group) error {
 	for _, images := range []*dataset.Split{t.pool, t.unlabelled} {
 		if images == nil {
 			continue
@@ -93,28 +93,28 @@ func (t *frozenTrunk) gatherPool(ctx context.Context, g *Group) error {
 
 // UnlabelledFeatures returns the cached features of a catalogue's unlabelled images, after GatherFeatures; nil for other data.
 func (t *Training) UnlabelledFeatures() []float32 {
-	if t.trunk.unlabelled == nil {
+	if t.backbone.unlabelled == nil {
 		return nil
 	}
-	return t.trunk.images[t.trunk.unlabelled].rows
+	return t.backbone.images[t.backbone.unlabelled].rows
 }
 
 // GatherFeaturesOf readies a selection of the images for Embed, if features are cached.
 func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *dataset.Split) error {
-	if t.trunk == nil {
+	if t.backbone == nil {
 		return nil
 	}
-	return t.trunk.prepare(ctx, g, split, false)
+	return t.backbone.prepare(ctx, g, split, false)
 }
 
 // Extractor is the network that computes the cached features, with inner blocks if the run may use them.
-func (t *Training) Extractor() *model.Network { return t.trunk.extracting() }
+func (t *Training) Extractor() *model.Network { return t.backbone.extracting() }
 
 // PoolFeatures returns the cached features of the pool, by Plan.FeatureRow, after GatherFeatures.
-func (t *Training) PoolFeatures() []float32 { return t.trunk.images[t.trunk.pool].rows }
+func (t *Training) PoolFeatures() []float32 { return t.backbone.images[t.backbone.pool].rows }
 
 // prepare gives all workers the features of a split.
-func (t *frozenTrunk) prepare(ctx context.Context, g *Group, split *dataset.Split, training bool) error {
+func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split, training bool) error {
 	from := t.pool
 	if !training { // the test split comes first, and has brought the pool
 		if err := t.gather(ctx, g, from); err != nil {
@@ -128,7 +128,7 @@ func (t *frozenTrunk) prepare(ctx context.Context, g *Group, split *dataset.Spli
 }
 
 // fromPool returns the features of a split. In training, another image of its class takes the place of a broken one.
-func (t *frozenTrunk) fromPool(split *dataset.Split, training bool) (rows []float32) {
+func (t *frozenBackbone) fromPool(split *dataset.Split, training bool) (rows []float32) {
 	width, pool := t.network.Features.Size(), t.images[t.pool].rows
 	stride := t.width()
 	whole := map[int][]float32{} // of each class
@@ -148,7 +148,7 @@ func (t *frozenTrunk) fromPool(split *dataset.Split, training bool) (rows []floa
 
 // gather gives all workers the features of all images of a split. What one of them has is sent to those who join; what none
 // has is computed by all, each a part.
-func (t *frozenTrunk) gather(ctx context.Context, g *Group, split *dataset.Split) error {
+func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
 	width, k := t.width(), t.images[split]
 	if k == nil {
 		k = &featureRows{rows: make([]float32, len(split.Images)*width)}
@@ -167,7 +167,7 @@ func (t *frozenTrunk) gather(ctx context.Context, g *Group, split *dataset.Split
 }
 
 // embed writes the embeddings of images [lo, hi) of a split to dst, from their cached features.
-func (t *frozenTrunk) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
+func (t *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
 	width := e.Network.Input.Size()
 	features := t.images[split].rows[lo*width : hi*width]
 	err := e.EmbedEach(ctx, dst, hi-lo, func(_ context.Context, row []float32, i int) error {

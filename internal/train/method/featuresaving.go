@@ -12,7 +12,7 @@ const leastSaved = 512
 
 // resumeExtraction takes the features that earlier workers have saved in the output folder, and sets k.saved for those that follow.
 // Saving is only a precaution, so its errors end nothing.
-func (t *frozenTrunk) resumeExtraction(ctx context.Context, g *Group, x extractor, split *dataset.Split, k *featureRows) {
+func (t *frozenBackbone) resumeExtraction(ctx context.Context, g *Group, x extractor, split *dataset.Split, k *featureRows) {
 	k.saved = nil
 	if t.cfg.Cache.InOutput == "" || len(k.sums) < leastSaved {
 		return
@@ -35,13 +35,13 @@ func (t *frozenTrunk) resumeExtraction(ctx context.Context, g *Group, x extracto
 }
 
 // finishBlock takes the features of a block.
-func (t *frozenTrunk) finishBlock(ctx context.Context, k *featureRows, block int, rows []float32) {
+func (t *frozenBackbone) finishBlock(ctx context.Context, k *featureRows, block int, rows []float32) {
 	k.put(k.blocks[block], rows)
 	k.done[block] = true
 	t.warnIfUnsaved(k.saved.Add(ctx, block, rows))
 }
 
-func (t *frozenTrunk) warnIfUnsaved(err error) {
+func (t *frozenBackbone) warnIfUnsaved(err error) {
 	if err != nil {
 		t.cfg.Log.Warn("features cannot be saved in the output folder, so a preemption would lose them", "error", err)
 	}
@@ -49,7 +49,7 @@ func (t *frozenTrunk) warnIfUnsaved(err error) {
 
 // DeleteSavedFeatures deletes the features that the output folder keeps until the run has its result.
 func (t *Training) DeleteSavedFeatures(ctx context.Context) {
-	if t.trunk == nil || t.Cache.InOutput == "" {
+	if t.backbone == nil || t.Cache.InOutput == "" {
 		return
 	}
 	if err := featurecache.DeleteSaved(ctx, t.Cache.InOutput); err != nil {

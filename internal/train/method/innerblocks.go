@@ -38,15 +38,15 @@ func newInnerOption(r *recipe.Recipe) (*innerOption, error) {
 
 func (o *innerOption) isChosen() bool { return o != nil && !evaluate.IsZero(o.head) }
 
-// fill returns the weights of the network: the trunk of the plain one, whose final norm a transformer's inner blocks get too, and the head.
+// fill returns the weights of the network: the backbone of the plain one, whose final norm a transformer's inner blocks get too, and the head.
 func (o *innerOption) fill(plain *engine.Blocks) *engine.Blocks {
 	if o.blocks == nil {
 		o.blocks = engine.NewBlocks(o.network, 0)
 	}
 	weights := o.blocks.Weights
-	shared := copy(weights, plain.Trunk.Of(plain.Weights))
+	shared := copy(weights, plain.Backbone.Of(plain.Weights))
 	for _, p := range o.network.Params {
-		if p.Offset < shared || p.Stage != model.Trunk {
+		if p.Offset < shared || p.Stage != model.Backbone {
 			continue
 		}
 		final := "norm" + p.Name[strings.LastIndex(p.Name, "."):]
@@ -65,7 +65,7 @@ type extractor struct {
 	blocks  *engine.Blocks
 }
 
-func (t *frozenTrunk) extractor() extractor {
+func (t *frozenBackbone) extractor() extractor {
 	if t.inner == nil {
 		return extractor{t.cfg.Recipe, t.network, t.blocks}
 	}
@@ -73,7 +73,7 @@ func (t *frozenTrunk) extractor() extractor {
 }
 
 // extracting is the network of the extractor.
-func (t *frozenTrunk) extracting() *model.Network {
+func (t *frozenBackbone) extracting() *model.Network {
 	if t.inner == nil {
 		return t.network
 	}
@@ -81,10 +81,10 @@ func (t *frozenTrunk) extracting() *model.Network {
 }
 
 // width is the number of features that are computed for an image.
-func (t *frozenTrunk) width() int { return t.extracting().Features.Size() }
+func (t *frozenBackbone) width() int { return t.extracting().Features.Size() }
 
 // ChoseInnerBlocks reports whether the model has inner blocks that its recipe leaves to the search.
-func (t *Training) ChoseInnerBlocks() bool { return t.trunk != nil && t.trunk.inner.isChosen() }
+func (t *Training) ChoseInnerBlocks() bool { return t.backbone != nil && t.backbone.inner.isChosen() }
 
 // SetHead gives the model the parameters of a head on cached features. Their number tells whether it takes the inner blocks.
 func (t *Training) SetHead(params []float32) error {
@@ -93,7 +93,7 @@ func (t *Training) SetHead(params []float32) error {
 		return err
 	}
 	if len(params) > len(now.Params) {
-		copy(t.trunk.inner.head, params)
+		copy(t.backbone.inner.head, params)
 		clear(now.Params) // as in a worker that has loaded the checkpoint
 	} else {
 		copy(now.Params, params)
@@ -105,7 +105,7 @@ func (t *Training) SetHead(params []float32) error {
 // RestoreInnerBlocks makes Whole the model of a checkpoint of the run, given its tensors, if that has chosen inner blocks. The model has
 // just been initialized.
 func (t *Training) RestoreInnerBlocks(stored []checkpoint.Tensor) {
-	if t.trunk == nil || t.trunk.inner == nil {
+	if t.backbone == nil || t.backbone.inner == nil {
 		return
 	}
 	var head []float32
@@ -114,7 +114,7 @@ func (t *Training) RestoreInnerBlocks(stored []checkpoint.Tensor) {
 			head = append(head, tensor.Data...)
 		}
 	}
-	k := t.trunk
+	k := t.backbone
 	if len(head) != len(k.inner.head) {
 		return
 	}

@@ -71,9 +71,9 @@ type Training struct {
 	// FromEarlierHead is set by whoever loads the initial model, if its head lacks the refit of its run.
 	FromEarlierHead bool
 
-	trunk  *frozenTrunk // nil unless features are cached
-	pixels []float32    // of the images that are embedded at a time
-	ranker ranking.Ranker
+	backbone *frozenBackbone // nil unless features are cached
+	pixels   []float32       // of the images that are embedded at a time
+	ranker   ranking.Ranker
 }
 
 // NewTraining builds what a recipe trains. adjust, which may be nil, changes the configuration of its steps. The caller calls
@@ -101,7 +101,7 @@ func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error)
 	t.Network = c.Network
 	t.Loss = c.Loss
 	if r.KeepsFeatures() {
-		if t.trunk, err = newFrozenTrunk(&t.Config); err != nil {
+		if t.backbone, err = newFrozenBackbone(&t.Config); err != nil {
 			return nil, err
 		}
 	}
@@ -124,7 +124,7 @@ func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error)
 
 // Initialize gives the model its random weights, unless the initial model's will replace them, and resets the optimizer.
 func (t *Training) Initialize() error {
-	if k := t.trunk; k != nil {
+	if k := t.backbone; k != nil {
 		trained.Undrawn(t.Recipe, k.network).Init(k.blocks.Weights, k.blocks.Buffers, t.Recipe.Seed)
 		if k.inner != nil {
 			clear(k.inner.head)
@@ -142,33 +142,33 @@ func (t *Training) Initialize() error {
 
 // Whole is the network that a checkpoint has, with what the steps train as it is now. After writing to it, call Written first.
 func (t *Training) Whole(now step.State) weights.Model {
-	if t.trunk == nil {
+	if t.backbone == nil {
 		return weights.Model{Network: t.Network, Params: now.Params, Buffers: now.Buffers}
 	}
-	b := t.trunk.blocks
+	b := t.backbone.blocks
 	copy(b.Head.Of(b.Weights), now.Params)
-	if inner := t.trunk.inner; inner.isChosen() {
+	if inner := t.backbone.inner; inner.isChosen() {
 		b = inner.fill(b)
 		return weights.Model{Network: inner.network, Params: b.Weights, Buffers: b.Buffers}
 	}
-	return weights.Model{Network: t.trunk.network, Params: b.Weights, Buffers: b.Buffers}
+	return weights.Model{Network: t.backbone.network, Params: b.Weights, Buffers: b.Buffers}
 }
 
 // Written takes over what was written to the whole network, or to the rest of the state.
 func (t *Training) Written(now step.State) {
-	if t.trunk != nil {
-		b := t.trunk.blocks
+	if t.backbone != nil {
+		b := t.backbone.blocks
 		copy(now.Params, b.Head.Of(b.Weights))
 	}
 	t.Steps.Written()
 }
 
-// Blocks returns views of all that the ranks must have alike: the state of the steps, and a frozen trunk.
+// Blocks returns views of all that the ranks must have alike: the state of the steps, and a frozen backbone.
 func (t *Training) Blocks(now step.State) [][]float32 {
-	if t.trunk == nil {
+	if t.backbone == nil {
 		return now.Blocks()
 	}
-	return append(now.Blocks(), t.trunk.weights()...)
+	return append(now.Blocks(), t.backbone.weights()...)
 }
 
 // IsEvaluated reports whether a recipe asks for an evaluation after a step: before the first, after the last, and at its interval.

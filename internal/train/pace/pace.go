@@ -163,5 +163,5 @@ func (x *prober) train(rows int) error {
 
 // update ends the step.
 func (x *prober) update() error {
-	return errors.Join(x.replica.Reduce(x.blocks.Trunk, nil), x.replica.Reduce(x.blocks.Rest(), nil), x.replica.Update(1e-6, false))
+	return errors.Join(x.replica.Reduce(x.blocks.Backbone, nil), x.replica.Reduce(x.blocks.Rest(), nil), x.replica.Update(1e-6, false))
 }

@@ -74,14 +74,14 @@ func (l layoutOf) requireMaterialised(t *testing.T, c Config) {
 // wideMaps gives conv4 feature maps of several positions, and more channels than fit in one block.
 func wideMaps(c *Config) {
 	whole, _ := model.Build(model.Spec{Arch: "conv4", Side: testSide, Dim: 6, Width: 24, Cut: "conv2"})
-	c.Network, _ = model.Assemble("conv2", whole.Input, whole.Trunk, model.EmbeddingHead(whole.Features.C, 6))
+	c.Network, _ = model.Assemble("conv2", whole.Input, whole.Backbone, model.EmbeddingHead(whole.Features.C, 6))
 }
 
 func wideMapsWithMaxPooling(c *Config) {
 	whole, _ := model.Build(model.Spec{Arch: "conv4", Side: testSide, Dim: 6, Width: 24, Cut: "conv2"})
 	channels := whole.Features.C
 	head := []model.Layer{&model.GlobalMaxPool{}, &model.LayerNorm{Name: "norm", Channels: channels, Plain: true}}
-	c.Network, _ = model.Assemble("conv2", whole.Input, whole.Trunk, append(head, model.EmbeddingHead(channels, 6)[1:]...))
+	c.Network, _ = model.Assemble("conv2", whole.Input, whole.Backbone, append(head, model.EmbeddingHead(channels, 6)[1:]...))
 }
 
 func TestAllNegativesEqualMaterialisedMixesForEveryLoss(t *testing.T) {

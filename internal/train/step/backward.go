@@ -18,15 +18,15 @@ type meanwhile struct {
 }
 
 // backward propagates the gradients of own shards' embeddings, clean and mixed. While only the head is
-// trained the trunk is left out. The trunk's gradients are summed over all workers as the last backward
-// completes them. The functions of w are called in between, unless the trunk is left out.
+// trained the backbone is left out. The backbone's gradients are summed over all workers as the last backward
+// completes them. The functions of w are called in between, unless the backbone is left out.
 func (s *step) backward(ctx context.Context, w meanwhile) error {
 	for _, stage := range s.path.heads {
 		if err := stage(ctx); err != nil {
 			return within("backward", err)
 		}
 	}
-	propagate := s.backwardTrunk
+	propagate := s.backwardBackbone
 	if s.path.mapGradient == nil {
 		propagate = s.backwardShard
 	} else if s.headOnly {
@@ -142,8 +142,8 @@ func (s *step) headAgain(i int) (engine.Tape, error) {
 	return s.replica.Forward(maps, n, engine.Forward{Shard: i, Stages: engine.HeadOnly, Mode: s.mode, Repeat: true, Keep: s.keepShard(i)})
 }
 
-// backwardTrunk propagates the gradient with respect to the feature maps of own shard i.
-func (s *step) backwardTrunk(i int, ready func(lo, hi int)) error {
+// backwardBackbone propagates the gradient with respect to the feature maps of own shard i.
+func (s *step) backwardBackbone(i int, ready func(lo, hi int)) error {
 	d, err := s.path.mapGradient(i)
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func (s *step) backwardTrunk(i int, ready func(lo, hi int)) error {
 		return err
 	}
 	defer t.Release()
-	_, err = s.replica.Backward(t, d.Floats, engine.Backward{Stages: engine.TrunkOnly, Whole: true, Ready: ready, DeviceOut: d.Device})
+	_, err = s.replica.Backward(t, d.Floats, engine.Backward{Stages: engine.BackboneOnly, Whole: true, Ready: ready, DeviceOut: d.Device})
 	return err
 }
 

@@ -20,17 +20,17 @@ func (r *reduction) earlyBuckets() (buckets []engine.Part) {
 	if r.sumsAtOnce() || r.fabric != nil {
 		return nil
 	}
-	var trunk []engine.Part
-	for _, p := range slices.Backward(trainedRanges(r.trained, r.blocks.Trunk.Hi)) {
-		trunk = append(trunk, bucketsOf(p)...)
+	var backbone []engine.Part
+	for _, p := range slices.Backward(trainedRanges(r.trained, r.blocks.Backbone.Hi)) {
+		backbone = append(backbone, bucketsOf(p)...)
 	}
-	switch last := len(trunk) - 1; {
+	switch last := len(backbone) - 1; {
 	case r.sumsAllEarly(): // the host counts the figures once it has launched the pass, while an accelerator is still in the first layers
-		return slices.Concat(r.behindTrunk(r.blocks.Head.Lo), trunk[:last], []engine.Part{r.figures(), trunk[last]})
+		return slices.Concat(r.behindBackbone(r.blocks.Head.Lo), backbone[:last], []engine.Part{r.figures(), backbone[last]})
 	case r.sumsHeadEarly():
-		return slices.Insert(trunk, 0, r.blocks.Head)
+		return slices.Insert(backbone, 0, r.blocks.Head)
 	}
-	return trunk
+	return backbone
 }
 
 // sumsAllEarly reports whether the buckets leave nothing to sum after the backward pass.
@@ -38,13 +38,13 @@ func (r *reduction) sumsAllEarly() bool {
 	return r.throughHosts() && !r.headOnly && !r.sumsAtOnce() && multidevice.NestsReduce(r.replica)
 }
 
-// sumsHeadEarly reports whether the gradients of the head are summed before those of the trunk, and not with all else: if they
+// sumsHeadEarly reports whether the gradients of the head are summed before those of the backbone, and not with all else: if they
 // are many.
 func (r *reduction) sumsHeadEarly() bool {
 	return !r.headOnly && len(r.trained) > 0 && r.blocks.Head.Len() > fewFloats
 }
 
-// trainedRanges covers the trained parts of a trunk of n weights with whole blocks of exact.AddRounded. Frozen weights between two
+// trainedRanges covers the trained parts of a backbone of n weights with whole blocks of exact.AddRounded. Frozen weights between two
 // parts are left out if they are many, as those between LoRA's adapters are.
 func trainedRanges(trained []engine.Part, n int) (ranges []engine.Part) {
 	for _, p := range trained {

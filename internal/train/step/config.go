@@ -21,7 +21,7 @@ type Config struct {
 	Threads int  // >= 1
 	Frozen  bool // batch norm keeps its running statistics
 
-	// HeadOnlyLive keeps the trunk's batch norms live in the schedule's head-only epochs, unless Frozen is set.
+	// HeadOnlyLive keeps the backbone's batch norms live in the schedule's head-only epochs, unless Frozen is set.
 	HeadOnlyLive bool
 
 	Rows          int    // of the global batch

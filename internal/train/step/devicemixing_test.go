@@ -57,7 +57,7 @@ type cluster struct {
 // counts is what the workers of a cluster have done.
 type counts struct{ forwards, loads, downloads, fused atomic.Int64 }
 
-// countingForwards counts the forward passes through the trunk.
+// countingForwards counts the forward passes through the backbone.
 type countingForwards struct {
 	engine.Replica
 	*counts

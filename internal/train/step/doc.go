@@ -20,7 +20,7 @@
 //	mix         mix images or feature maps, if the step does, and embed the results
 //	compare     evaluate the loss of own anchors against all rows; its gradients are exact sums
 //	scatter     give each worker the complete gradient with respect to its own rows
-//	backward    run the backward pass of own shards; the ring sums the trunk's gradients during the last one
+//	backward    run the backward pass of own shards; the ring sums the backbone's gradients during the last one
 //	reduce      sum the other gradients over all workers
 //	update      change the weights
 //

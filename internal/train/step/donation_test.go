@@ -151,7 +151,7 @@ func abandonAtEachCall(t *testing.T, w lone) {
 	t.Fatal("the step has no end")
 }
 
-// amplifying wraps a replica, and gives its trunk a gradient of 1e20, which is beyond the range of exact sums.
+// amplifying wraps a replica, and gives its backbone a gradient of 1e20, which is beyond the range of exact sums.
 type amplifying struct {
 	engine.Replica
 	maps int // floats of a shard's feature maps
@@ -163,7 +163,7 @@ func (a amplifying) Backward(t engine.Tape, dOut []float32, opt engine.Backward)
 	if _, err := a.Replica.Backward(t, dOut, engine.Backward{Stages: engine.HeadOnly, Whole: true}); err != nil {
 		return nil, err
 	}
-	opt.Stages = engine.TrunkOnly
+	opt.Stages = engine.BackboneOnly
 	return a.Replica.Backward(t, slices.Repeat([]float32{1e20}, a.maps), opt)
 }
 

@@ -17,7 +17,7 @@ var (
 func (t *Trainer) PathOf(place *Place, b *Batch) (level string, fused, onDevice bool) {
 	s := t.newStep(place, b)
 	defer s.release()
-	return s.mix.Level, s.path.stages == engine.TrunkOnly, s.path.deviceMaps
+	return s.mix.Level, s.path.stages == engine.BackboneOnly, s.path.deviceMaps
 }
 
 // MixOf is what the step of a batch draws for mixup.

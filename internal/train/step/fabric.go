@@ -43,7 +43,7 @@ func (s *step) whyNoWorkerJoins() string {
 		return "the engine is not xla"
 	case s.settings.Short:
 		return "train.wire is not exact"
-	case s.path.stages == engine.TrunkOnly:
+	case s.path.stages == engine.BackboneOnly:
 		return ""
 	case s.mixed != nil:
 		return "a step with this mixup of images or feature maps is not fused"
@@ -55,7 +55,7 @@ func (s *step) whyNoWorkerJoins() string {
 
 // whyThisWorkerCannotJoin is empty if its devices have the memory for a fused step, and for the sums of all gradients.
 func (s *step) whyThisWorkerCannotJoin() string {
-	if s.path.stages != engine.TrunkOnly {
+	if s.path.stages != engine.BackboneOnly {
 		return "the step is not fused, since it needs the gradient cache"
 	}
 	run, limit := s.memoryOf(s.place, s.batch)
@@ -116,7 +116,7 @@ func (o *overlap) sumOverFabric() error {
 // takeSums has the replica treat the sums of all workers as its own gradients.
 func (r *reduction) takeSums() (err error) {
 	if !r.headOnly {
-		for _, part := range trainedRanges(r.trained, r.blocks.Trunk.Hi) {
+		for _, part := range trainedRanges(r.trained, r.blocks.Backbone.Hi) {
 			err = cmp.Or(err, r.replica.Reduce(part, nil))
 		}
 	}

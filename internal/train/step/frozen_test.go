@@ -52,9 +52,9 @@ func (r counted) Backward(t engine.Tape, dOut []float32, opt engine.Backward) ([
 	return r.Replica.Backward(t, dOut, opt)
 }
 
-// A trunk that is not trained goes forward once and never backward, with and without the gradient cache. Its weights and
+// A backbone that is not trained goes forward once and never backward, with and without the gradient cache. Its weights and
 // statistics keep their bits.
-func TestATrunkThatIsNotTrained(t *testing.T) {
+func TestABackboneThatIsNotTrained(t *testing.T) {
 	for name, edit := range map[string]func(c *Config){
 		"frozen":           frozen("1", "2", "3", "4"),
 		"head-only epochs": func(c *Config) { frozen()(c); c.Schedule.HeadOnlyEpochs = 1 },
@@ -66,16 +66,16 @@ func TestATrunkThatIsNotTrained(t *testing.T) {
 					seen := counting{c.Engine, map[engine.Stages]int{}, map[engine.Stages]int{}}
 					c.Engine, c.GradientCache, c.Scratch = seen, cached, t.TempDir()
 					tr, place := open(t, c), places(t, testShards)[0]
-					trunk := slices.Clone(tr.blocks.Trunk.Of(tr.blocks.Weights))
-					rest, buffers := slices.Clone(tr.blocks.Weights[len(trunk):]), slices.Clone(tr.blocks.Buffers)
+					backbone := slices.Clone(tr.blocks.Backbone.Of(tr.blocks.Weights))
+					rest, buffers := slices.Clone(tr.blocks.Weights[len(backbone):]), slices.Clone(tr.blocks.Buffers)
 					for i := range 2 {
 						_, err := tr.Step(t.Context(), place, batch(place, 0))
 						require.NoError(t, err)
 						require.Equal(t, (i+1)*testShards, seen.forward[engine.Both])
 					}
-					require.Zero(t, seen.backward[engine.Both]+seen.backward[engine.TrunkOnly])
-					require.Equal(t, trunk, tr.blocks.Trunk.Of(tr.blocks.Weights))
-					require.NotEqual(t, rest, tr.blocks.Weights[len(trunk):])
+					require.Zero(t, seen.backward[engine.Both]+seen.backward[engine.BackboneOnly])
+					require.Equal(t, backbone, tr.blocks.Backbone.Of(tr.blocks.Weights))
+					require.NotEqual(t, rest, tr.blocks.Weights[len(backbone):])
 					require.Equal(t, buffers, tr.blocks.Buffers)
 				})
 			}

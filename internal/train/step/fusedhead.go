@@ -84,7 +84,7 @@ func (s *step) fusesLoss() bool { return s.onDevice && !s.cache && s.lossIsFusab
 
 // lossIsFusable is fusesLoss for accelerators with enough memory. It is the same on all workers.
 func (s *step) lossIsFusable() bool {
-	liveHead := s.mode == engine.Train && len(s.blocks.Live[model.Head]) > 0 // its statistics are counted with those of the trunk
+	liveHead := s.mode == engine.Train && len(s.blocks.Live[model.Head]) > 0 // its statistics are counted with those of the backbone
 	if len(s.trained) == 0 || liveHead {
 		return false
 	}

@@ -73,7 +73,7 @@ func TestFrozenWeightsOnXLA(t *testing.T) {
 	everyOther := func(c *Config) {
 		c.Average, c.Schedule.HeadOnlyEpochs = 0.9, 0.2
 		c.Rate = func(p model.Param) float64 {
-			if p.Stage == model.Trunk && len(p.Shape) > 1 {
+			if p.Stage == model.Backbone && len(p.Shape) > 1 {
 				return 0
 			}
 			return 1

@@ -15,7 +15,7 @@ func liveHeadOnly(c *Config) {
 	c.Schedule.HeadOnlyEpochs, c.PerEpoch, c.HeadOnlyLive = 1, 2, true
 }
 
-// Such a step has the loss and the statistics of one that trains everything, and leaves the trunk's weights alone.
+// Such a step has the loss and the statistics of one that trains everything, and leaves the backbone's weights alone.
 func TestAHeadOnlyStepWithLiveBatchNorm(t *testing.T) {
 	for _, level := range []string{metrix.LevelNone, metrix.LevelInput, metrix.LevelFeature} {
 		for _, cached := range []bool{false, true} {
@@ -31,7 +31,7 @@ func TestAHeadOnlyStepWithLiveBatchNorm(t *testing.T) {
 			require.Equal(t, want, got, level)
 			require.Equal(t, all.blocks.Buffers, tr.blocks.Buffers, level)
 			require.NotEqual(t, untrained.blocks.Buffers, tr.blocks.Buffers, level)
-			require.Equal(t, tr.blocks.Trunk.Of(untrained.blocks.Weights), tr.blocks.Trunk.Of(tr.blocks.Weights), level)
+			require.Equal(t, tr.blocks.Backbone.Of(untrained.blocks.Weights), tr.blocks.Backbone.Of(tr.blocks.Weights), level)
 		}
 	}
 }

@@ -15,9 +15,9 @@ type path struct {
 	deviceMaps bool          // it leaves feature maps on the accelerators
 	// loss computes the gradient with which the backward pass begins. finish follows the launch of that pass.
 	loss       func(context.Context) (finish func() error, err error)
-	mix, heads []stage // embed the mixes; propagate gradients through the heads, before any trunk
+	mix, heads []stage // embed the mixes; propagate gradients through the heads, before any backbone
 	// Of an own shard: its mixed images or feature maps, and the gradient with respect to its feature maps. Without the
-	// latter, one backward pass goes through head and trunk.
+	// latter, one backward pass goes through head and backbone.
 	input, mapGradient func(i int) (engine.Input, error)
 }
 
@@ -28,7 +28,7 @@ func (s *step) choosePath() {
 	s.path = path{loss: s.lossGradient, deviceMaps: s.onDevice}
 	if !s.mixes(metrix.LevelInput) && !s.mixes(metrix.LevelFeature) {
 		if s.fusesLoss() {
-			s.path = path{stages: engine.TrunkOnly, deviceMaps: true, loss: s.fuseLoss, mapGradient: s.fusedMapGradient}
+			s.path = path{stages: engine.BackboneOnly, deviceMaps: true, loss: s.fuseLoss, mapGradient: s.fusedMapGradient}
 		}
 		return
 	}
@@ -36,7 +36,7 @@ func (s *step) choosePath() {
 	p, m, all := &s.path, s.mixed, s.mixes(metrix.LevelFeature) && s.mix.Hardest == 0
 	switch {
 	case all && s.fuses():
-		*p = path{stages: engine.TrunkOnly, deviceMaps: true, loss: m.fuseMixup, mapGradient: m.fusedMapGradient}
+		*p = path{stages: engine.BackboneOnly, deviceMaps: true, loss: m.fuseMixup, mapGradient: m.fusedMapGradient}
 	case all:
 		s.onDevice, p.deviceMaps = false, false
 		p.mix = []stage{m.pairAll, m.gatherPacked, m.embedAll, m.gatherMixes}

@@ -64,7 +64,7 @@ func between(rows []int32, lo, hi int) []int32 {
 func (s *step) fetchesImages() bool { return s.mixes(metrix.LevelInput) && s.cfg.Mix.FetchImages }
 
 // keepsMaps reports whether feature maps of own rows are stored: to be mixed, or because the gradient cache needs them
-// again while the trunk, whose work is the same, is not trained.
+// again while the backbone, whose work is the same, is not trained.
 func (s *step) keepsMaps() bool {
 	return s.mixes(metrix.LevelFeature) || s.headOnly && s.cache && !s.fetchesImages()
 }

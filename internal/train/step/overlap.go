@@ -43,7 +43,7 @@ func (r *reduction) startOverlap(ctx context.Context) *overlap {
 		o.summed = append(o.summed, make(chan struct{}))
 	}
 	o.missing = make([]int, len(o.buckets))
-	o.count(r.blocks.Trunk, 1)
+	o.count(r.blocks.Backbone, 1)
 	ctx, o.cancel = context.WithCancelCause(ctx)
 	go func() {
 		defer close(o.done)
@@ -79,7 +79,7 @@ func (o *overlap) finish(failed error, w meanwhile) error {
 	return cmp.Or(failed, within("backward", o.err))
 }
 
-// deliver gives the replica the sums of the trunk as they arrive, but for the last bucket, which the update takes. It calls computed when
+// deliver gives the replica the sums of the backbone as they arrive, but for the last bucket, which the update takes. It calls computed when
 // the backward pass is over.
 func (o *overlap) deliver(computed func()) error {
 	receiver, ok := o.replica.(multidevice.Receiver)
@@ -93,7 +93,7 @@ func (o *overlap) deliver(computed func()) error {
 		if !closedBy(o.summed[i], o.done) { // sum has failed, or the ring reports no buckets
 			return nil
 		}
-		if part.Lo >= o.blocks.Trunk.Hi {
+		if part.Lo >= o.blocks.Backbone.Hi {
 			continue
 		}
 		if err := receiver.Deliver(part.Lo); err != nil {
@@ -192,7 +192,7 @@ func (o *overlap) await(ctx context.Context, i int) error {
 	return nil
 }
 
-// count adds each to o.missing for every trained weight of a range of the trunk.
+// count adds each to o.missing for every trained weight of a range of the backbone.
 func (o *overlap) count(p engine.Part, each int) {
 	for _, t := range o.trained {
 		lo, hi := max(p.Lo, t.Lo), min(p.Hi, t.Hi)

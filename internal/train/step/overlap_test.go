@@ -62,7 +62,7 @@ func (x overlapping) train(t *testing.T, c Config) (state []float32) {
 	return state
 }
 
-// threeBuckets makes a trunk whose trained layers lie so far apart that each is a bucket, and a piece of the sums that return to a device.
+// threeBuckets makes a backbone whose trained layers lie so far apart that each is a bucket, and a piece of the sums that return to a device.
 func threeBuckets(c *Config) {
 	const wide = 19001
 	frozenPair := func(name string) []model.Layer {
@@ -115,13 +115,13 @@ func TestSumsReturnToXLAInPieces(t *testing.T) {
 }
 
 func TestNothingIsSummedAfterTheLastBucket(t *testing.T) {
-	layout := engine.Layout{Trunk: engine.Part{Hi: bucketFloats}}
-	layout.Head = engine.Part{Lo: layout.Trunk.Hi, Hi: layout.Trunk.Hi + 10}
+	layout := engine.Layout{Backbone: engine.Part{Hi: bucketFloats}}
+	layout.Head = engine.Part{Lo: layout.Backbone.Hi, Hi: layout.Backbone.Hi + 10}
 	layout.Proxies = engine.Part{Lo: layout.Head.Hi, Hi: layout.Head.Hi + 20}
 	layout.Extra = engine.Part{Lo: layout.Proxies.Hi, Hi: layout.Proxies.Hi + 3}
 	r := reduction{
 		replica: open(t, testConfig(t, metrix.LevelNone)).replica, place: &Place{World: 2}, training: new(engine.Training),
-		blocks: &engine.Blocks{Layout: layout, Sums: make([]float32, layout.Extra.Hi)}, trained: []engine.Part{layout.Trunk},
+		blocks: &engine.Blocks{Layout: layout, Sums: make([]float32, layout.Extra.Hi)}, trained: []engine.Part{layout.Backbone},
 	}
 	upper, first := engine.Part{Lo: lastFloats, Hi: bucketFloats}, engine.Part{Hi: lastFloats}
 	require.Equal(t, []engine.Part{{Lo: layout.Head.Lo, Hi: layout.Proxies.Hi}, upper, layout.Extra, first}, r.earlyBuckets())
@@ -148,12 +148,12 @@ func TestAllWorkersOnXLASeeBrokenEmbeddings(t *testing.T) {
 }
 
 func TestABucketWaitsForItsLastWeight(t *testing.T) {
-	trunk := engine.Part{Hi: 10}
+	backbone := engine.Part{Hi: 10}
 	for lo, want := range map[int]error{0: nil, 1: errBackwardFailed} {
-		r := &reduction{blocks: &engine.Blocks{Layout: engine.Layout{Trunk: trunk}}, trained: []engine.Part{trunk}}
-		o := &overlap{reduction: r, ready: make(chan engine.Part, 1), buckets: []engine.Part{trunk}, missing: []int{0}}
-		o.count(trunk, 1)
-		o.announce(lo, trunk.Hi)
+		r := &reduction{blocks: &engine.Blocks{Layout: engine.Layout{Backbone: backbone}}, trained: []engine.Part{backbone}}
+		o := &overlap{reduction: r, ready: make(chan engine.Part, 1), buckets: []engine.Part{backbone}, missing: []int{0}}
+		o.count(backbone, 1)
+		o.announce(lo, backbone.Hi)
 		close(o.ready)
 		require.Equal(t, want, o.await(t.Context(), 0), "announced from weight %d", lo)
 	}
@@ -204,15 +204,15 @@ func TestSumsAreDeliveredUnlessTheBackwardPassHasFailed(t *testing.T) {
 	closed := make(chan struct{})
 	close(closed)
 	nothing := func() error { return nil }
-	trunk := engine.Part{Hi: 2 * bucketFloats}
+	backbone := engine.Part{Hi: 2 * bucketFloats}
 	for failed, want := range map[error][]int{nil: {bucketFloats}, errStuck: nil} {
 		var from []int
 		r := &reduction{
 			replica: receiving{from: &from}, place: &Place{World: 2}, training: new(engine.Training),
-			blocks: &engine.Blocks{Layout: engine.Layout{Trunk: trunk}, Sums: make([]float32, trunk.Hi)}, trained: []engine.Part{trunk},
+			blocks: &engine.Blocks{Layout: engine.Layout{Backbone: backbone}, Sums: make([]float32, backbone.Hi)}, trained: []engine.Part{backbone},
 		}
 		o := &overlap{
-			reduction: r, buckets: []engine.Part{{Lo: bucketFloats, Hi: trunk.Hi}, {Hi: bucketFloats}}, summed: []chan struct{}{closed, closed},
+			reduction: r, buckets: []engine.Part{{Lo: bucketFloats, Hi: backbone.Hi}, {Hi: bucketFloats}}, summed: []chan struct{}{closed, closed},
 			ready: make(chan engine.Part), counted: make(chan struct{}), computed: closed, done: closed, cancel: func(error) {},
 		}
 		require.Equal(t, failed, o.finish(failed, meanwhile{count: nothing, prepare: nothing, computed: func() {}}))

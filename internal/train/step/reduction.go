@@ -18,7 +18,7 @@ type reduction struct {
 	blocks   *engine.Blocks
 	place    *Place
 	at       run.Step
-	trained  []engine.Part // of the trunk's weights
+	trained  []engine.Part // of the backbone's weights
 	params   int           // tensors of the network
 	headOnly bool
 	training *engine.Training
@@ -42,7 +42,7 @@ func (r *reduction) reduceRest(ctx context.Context) error {
 	if !r.training.Short {
 		return r.reduce(ctx, rest, allreduce.Float32)
 	}
-	for _, part := range append(r.behindTrunk(rest.Lo), r.figures()) {
+	for _, part := range append(r.behindBackbone(rest.Lo), r.figures()) {
 		if err := r.reduce(ctx, part, r.wire(part)); err != nil {
 			return err
 		}
@@ -50,8 +50,8 @@ func (r *reduction) reduceRest(ctx context.Context) error {
 	return nil
 }
 
-// behindTrunk cuts the gradients of the head and the proxies, from one of them on, into parts that have one wire each.
-func (r *reduction) behindTrunk(lo int) []engine.Part {
+// behindBackbone cuts the gradients of the head and the proxies, from one of them on, into parts that have one wire each.
+func (r *reduction) behindBackbone(lo int) []engine.Part {
 	b := r.blocks
 	parts := []engine.Part{{Lo: lo, Hi: b.Proxies.Hi}}
 	if r.training.Scaled {

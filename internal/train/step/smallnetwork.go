@@ -10,7 +10,7 @@ import (
 // fewFloats is how many sums travel faster at once than a part of them while others are computed.
 const fewFloats = 1 << 17
 
-// sumsAtOnce reports whether the trunk's gradients wait for all else that a step sums, because the network is small:
+// sumsAtOnce reports whether the backbone's gradients wait for all else that a step sums, because the network is small:
 // workers then wait for each other once.
 func (r *reduction) sumsAtOnce() bool {
 	return r.place.World > 1 && !r.headOnly && !r.training.Short && len(r.trained) > 0 && len(r.blocks.Sums) <= fewFloats
@@ -18,9 +18,9 @@ func (r *reduction) sumsAtOnce() bool {
 
 // reduceAll sums all of Blocks.Sums.
 func (r *reduction) reduceAll(ctx context.Context) error {
-	return r.replica.Reduce(r.blocks.Trunk, func(trunk engine.Summands) error {
+	return r.replica.Reduce(r.blocks.Backbone, func(backbone engine.Summands) error {
 		return r.replica.Reduce(r.blocks.Rest(), func(rest engine.Summands) error {
-			own := joined{trunk, rest, r.blocks.Trunk.Hi}
+			own := joined{backbone, rest, r.blocks.Backbone.Hi}
 			return r.place.sumGradients(ctx, r.at, own, r.blocks.Sums, allreduce.Float32)
 		})
 	})

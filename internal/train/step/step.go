@@ -86,7 +86,7 @@ type step struct {
 	place      *Place
 	batch      *Batch
 	mix        metrix.Mix
-	headOnly   bool           // the trunk is left as it is, and goes forward only
+	headOnly   bool           // the backbone is left as it is, and goes forward only
 	early      int            // see earlyShards
 	clean      []engine.Tape  // by own shard; released already if they are recomputed
 	mixed      *mixing        // nil unless images or feature maps are mixed
@@ -284,7 +284,7 @@ func (s *step) embed(ctx context.Context) error {
 			return err
 		}
 		opt := s.cleanForward(i)
-		if s.path.deviceMaps && (s.keepsMaps() || s.path.stages == engine.TrunkOnly) {
+		if s.path.deviceMaps && (s.keepsMaps() || s.path.stages == engine.BackboneOnly) {
 			opt.DeviceMaps = &s.maps[i]
 		}
 		s.clean[i], err = s.replica.Forward(images[i], n, opt)

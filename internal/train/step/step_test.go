@@ -23,7 +23,7 @@ import (
 )
 
 // The gradient of a whole step, all parts together, against differences of the loss along random
-// directions of the trunk, the head and the proxies: at every level mixed examples give gradients to
+// directions of the backbone, the head and the proxies: at every level mixed examples give gradients to
 // both partners.
 func TestStepGradientAgainstDifferences(t *testing.T) {
 	proxies := func(c *Config) { c.Loss, _ = metrix.NewForm("proxy_anchor", nil) }
@@ -58,7 +58,7 @@ func TestStepGradientAgainstDifferences(t *testing.T) {
 			loss()
 			grad := append([]float32(nil), b.Sums[:len(b.Weights)]...)
 			at := append([]float32(nil), b.Weights...)
-			for where, p := range map[string]engine.Part{"trunk": b.Trunk, "head": b.Head, "proxies": b.Proxies} {
+			for where, p := range map[string]engine.Part{"trunk": b.Backbone, "head": b.Head, "proxies": b.Proxies} {
 				if p.Len() == 0 {
 					continue
 				}
@@ -152,7 +152,7 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 		}
 	}
 	t.Run("a large head", func(t *testing.T) {
-		check(t, testConfig(t, metrix.LevelEmbed, func(c *Config) { // is summed before the trunk
+		check(t, testConfig(t, metrix.LevelEmbed, func(c *Config) { // is summed before the backbone
 			c.Network, _ = model.Build(model.Spec{Arch: "conv4", Side: testSide, Dim: 5000, Width: 8})
 		}))
 	})

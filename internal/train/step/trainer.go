@@ -35,7 +35,7 @@ type Trainer struct {
 	semi    *semiSupervised // nil without unlabelled rows
 	sampled *sampledProxies // nil unless proxies are sampled
 	stores  stores
-	trained []engine.Part // of the trunk's weights
+	trained []engine.Part // of the backbone's weights
 	average averages
 
 	devices    []engine.Accelerator // of the replica, if it has any
@@ -93,7 +93,7 @@ func New(cfg Config) (*Trainer, error) {
 	t.blocks = t.newBlocks()
 	t.blocks.StillLive = cfg.HeadOnlyLive
 	training.Groups, t.settings = t.groups(), training
-	t.trained = optim.Trained(training.Groups, t.blocks.Trunk)
+	t.trained = optim.Trained(training.Groups, t.blocks.Backbone)
 	o, err := optim.New(cfg.Optimizer, len(t.blocks.Weights), training.Groups)
 	if err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (t *Trainer) training() (*engine.Training, error) {
 // groups cuts the weights where stage, decay or rate changes. Proxies are the last group.
 func (t *Trainer) groups() []optim.Group {
 	var out []optim.Group
-	stage := model.Trunk
+	stage := model.Backbone
 	for _, p := range t.cfg.Network.Params {
 		decay := 0.0
 		if p.Decay {
@@ -209,7 +209,7 @@ func startsOrthonormal(n *model.Network) bool {
 }
 
 // retract makes the weights of the embedding layer orthonormal. A vision transformer starts so: with at least as many
-// dimensions as its tokens have, embeddings are as similar as what a pretrained trunk gives out.
+// dimensions as its tokens have, embeddings are as similar as what a pretrained backbone gives out.
 func (t *Trainer) retract(weights []float32) error {
 	for _, p := range t.cfg.Network.Params {
 		if p.Name == "embedding.weight" && p.Start != model.Zero { // a correction of the features begins as nothing

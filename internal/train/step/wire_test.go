@@ -50,7 +50,7 @@ func trainApart(t *testing.T, c Config, steps run.Step, counts ...int) (state []
 
 func scaled(c *Config) { c.Scaled = true }
 
-// wide makes a trunk of a little more than so many weights, and a head that is summed early. On the engine xla, its backward pass has
+// wide makes a backbone of a little more than so many weights, and a head that is summed early. On the engine xla, its backward pass has
 // several programs, whose gradients do not begin with a block of exact.AddRounded. Linear layers take the least work for a weight.
 func wide(weights int) func(*Config) {
 	return func(c *Config) {
@@ -176,7 +176,7 @@ func TestBucketsLeaveFrozenWeightsOut(t *testing.T) {
 	const million = 1 << 20
 	r := reduction{
 		place: &Place{World: 2}, training: new(engine.Training),
-		blocks:  &engine.Blocks{Layout: engine.Layout{Trunk: engine.Part{Hi: 3*million + 100}}, Sums: make([]float32, fewFloats+1)},
+		blocks:  &engine.Blocks{Layout: engine.Layout{Backbone: engine.Part{Hi: 3*million + 100}}, Sums: make([]float32, fewFloats+1)},
 		trained: []engine.Part{{Lo: 300, Hi: 400}, {Lo: 1000, Hi: 1100}, {Lo: 2*million - 10, Hi: 3*million + 90}},
 	}
 	want := []engine.Part{{Lo: 2 * million, Hi: 3*million + 100}, {Lo: 2*million - 256, Hi: 2 * million}, {Lo: 256, Hi: 1280}}

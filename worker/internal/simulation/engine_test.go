@@ -89,7 +89,7 @@ func (n toyNet) Backward(of host.Tape, dOut []float32, ready func(lo, hi int)) (
 	for i := lo; i < hi; i++ {
 		n.mem.Grads[i] += dOut[i%len(dOut)]
 	}
-	if t.stage == model.Trunk {
+	if t.stage == model.Backbone {
 		err = n.compute(n.shard * 2 / 3)
 	} else {
 		dMaps = make([]float32, t.rows*n.network.Features.Size())

@@ -22,7 +22,7 @@ func reference(t *testing.T, layers []model.Layer, shape model.Shape, mode engin
 	t.Helper()
 	m, err := model.Assemble("layers", shape, layers, []model.Layer{&model.AvgMaxPool{}})
 	require.NoError(t, err)
-	m.Trunk, m.Head, m.Features = nil, layers, shape // where the gradient with respect to the input is given
+	m.Backbone, m.Head, m.Features = nil, layers, shape // where the gradient with respect to the input is given
 	for _, views := range [][]model.Param{m.Params, m.Buffers} {
 		for i := range views {
 			views[i].Stage = model.Head

@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// otherModel is a network beside the one that is trained: the initial model, or the trunk with a head of the full size.
+// otherModel is a network beside the one that is trained: the initial model, or the backbone with a head of the full size.
 type otherModel struct {
 	recipe  *recipe.Recipe
 	network *model.Network

@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/train/method"
 )
 
-// A residual head with fewer dimensions than the trunk has features (headsearch.IsShort) is a PCA projection. It begins as zeros, and
+// A residual head with fewer dimensions than the backbone has features (headsearch.IsShort) is a PCA projection. It begins as zeros, and
 // like the whitening is fitted in the first step. The evaluation of step 0 fits one for itself.
 
 // trainingSample is the training images on which heads are fitted in closed form.
@@ -26,7 +26,7 @@ func (f *fineTuning) trainingSample(ctx context.Context, g *method.Group) (*data
 	return f.sampled, f.GatherFeaturesOf(ctx, g, f.sampled)
 }
 
-// fitProjection returns the parameters of the projection for the current trunk. Before the first step it projects the head of the initial
+// fitProjection returns the parameters of the projection for the current backbone. Before the first step it projects the head of the initial
 // model. whiten asks for within-class whitening, unless that head is a trained one.
 func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial, whiten bool) ([]float32, error) {
 	ctx = f.Monitor.WithProgress(ctx)

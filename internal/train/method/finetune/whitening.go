@@ -51,8 +51,8 @@ func (f *fineTuning) fitInitialHead(ctx context.Context, g *method.Group, whiten
 	return f.fitWhitening(ctx, g)
 }
 
-// withFinalWhitening calls update, and in the last step replaces the trained head by the whitening of the trained trunk. That is fitted
-// before the update, which cannot be undone if a worker fails. At the end of a cosine schedule, the update hardly changes the trunk.
+// withFinalWhitening calls update, and in the last step replaces the trained head by the whitening of the trained backbone. That is fitted
+// before the update, which cannot be undone if a worker fails. At the end of a cosine schedule, the update hardly changes the backbone.
 func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, update func() error) error {
 	_, last := f.Recipe.Whitening()
 	if g.Step+1 != f.Total || !last {
@@ -60,7 +60,7 @@ func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, up
 	}
 	var whitened []float32
 	err := f.Steps.Averaged(g.Step, func() (err error) {
-		whitened, err = f.whitenTrunk(ctx, g)
+		whitened, err = f.whitenBackbone(ctx, g)
 		return err
 	})
 	if err != nil {
@@ -73,8 +73,8 @@ func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, up
 	return f.Steps.Averaged(g.Step+1, func() error { return f.setHead(whitened) })
 }
 
-// whitenTrunk is fitWhitening of the trunk's features. It leaves the head as it was.
-func (f *fineTuning) whitenTrunk(ctx context.Context, g *method.Group) ([]float32, error) {
+// whitenBackbone is fitWhitening of the backbone's features. It leaves the head as it was.
+func (f *fineTuning) whitenBackbone(ctx context.Context, g *method.Group) ([]float32, error) {
 	if headsearch.IsShort(f.Recipe) {
 		return f.fitProjection(ctx, g, false, true)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheTrunkRateFollowsTheScaleOfItsWeights(t *testing.T) {
+func TestTheBackboneRateFollowsTheScaleOfItsWeights(t *testing.T) {
 	const tunedByFile = "\noptimizer: {lr: 1e-3, trunk_lr_scale: 1}"
 	for _, c := range []struct {
 		scale float64
@@ -30,6 +30,6 @@ func TestTheTrunkRateFollowsTheScaleOfItsWeights(t *testing.T) {
 			return Completion{WeightScale: func(Model) float64 { return c.scale }}, nil
 		}, "r.yaml", []byte("model: {arch: resnet18, pretrained: any}"+c.text), c.set)
 		require.NoError(t, err)
-		require.InEpsilon(t, c.want, r.NewSchedule().Base*r.Optimizer.TrunkLRScale, 1e-3, "%+v", c)
+		require.InEpsilon(t, c.want, r.NewSchedule().Base*r.Optimizer.BackboneLRScale, 1e-3, "%+v", c)
 	}
 }
