@@ -181,7 +181,7 @@ func TestONNXRuntime(t *testing.T) {
 		{Arch: "dinov3_s16", Side: 64, Dim: 128, Width: 192, Registers: 4},
 		{Arch: "convnext_tiny", Side: 96, Dim: 128, Width: 48},
 	}
-	args := []string{filepath.Join("..", "bench", "peers", "onnx_check.py")}
+	args := []string{filepath.Join("..", "..", "..", "bench", "peers", "onnx_check.py")}
 	var metadata []map[string]string
 	for _, spec := range specs {
 		m := varied(t, spec)

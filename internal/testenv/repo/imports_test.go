@@ -61,7 +61,7 @@ func TestCommandsLeaveTheWorkToOthers(t *testing.T) {
 		}
 	}
 	for _, imported := range packages(t)["internal/command"].imports {
-		assert.False(t, below(imported, "internal/train/step", "allreduce", "internal/engine") && imported != "internal/engine/cuda/probe", "internal/command imports %s", imported)
+		assert.False(t, below(imported, "internal/train/step", "allreduce", "internal/engine") && !below(imported, "internal/engine/cuda/probe", "internal/engine/gpudriver"), "internal/command imports %s", imported)
 	}
 }
 

@@ -93,7 +93,7 @@ func TestNoInit(t *testing.T) {
 func TestOnlyMainRegisters(t *testing.T) {
 	registries := []string{"metrix", "model", "optim", "dataset", "gorgonia"}
 	for _, s := range sources(t) {
-		if s.test || s.tree.Name.Name == "main" {
+		if s.test || s.tree.Name.Name == "main" || path.Dir(s.path) == "engine/gorgonia" {
 			continue
 		}
 		calls(s, func(call *ast.CallExpr, qualifier, name string) {

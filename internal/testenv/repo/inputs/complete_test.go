@@ -53,7 +53,7 @@ func TestEveryPublicFunctionThatReturnsAnErrorHasATrial(t *testing.T) {
 
 // publicFiles lists the sources of the public packages.
 func publicFiles(t *testing.T) (all []string) {
-	for _, folder := range []string{"*", "engine/*", "coordinator/api"} {
+	for _, folder := range []string{"*", "coordinator/api", "internal/engine", "internal/engine/cuda", "internal/engine/gorgonia", "internal/engine/onednn", "internal/engine/xla", "internal/engine/lower", "internal/engine/host", "internal/semi", "internal/train/step", "internal/models/weights", "internal/storage/checkpoint"} {
 		files, err := filepath.Glob("../../../../" + folder + "/*.go")
 		require.NoError(t, err)
 		all = append(all, files...)
@@ -106,7 +106,7 @@ func TestZeroValuesThatWorkAreAccepted(t *testing.T) {
 
 func TestPaperMixIsThatOfThePapersRecipes(t *testing.T) {
 	for _, level := range []string{metrix.LevelInput, metrix.LevelFeature, metrix.LevelEmbed} {
-		r, err := recipe.Load("../../../recipes/sop/multi_similarity_metrix_" + level + ".yaml")
+		r, err := recipe.Load("../../../../recipes/sop/multi_similarity_metrix_" + level + ".yaml")
 		require.NoError(t, err)
 		assert.Equal(t, r.Mix.Config().At(level), metrix.PaperMix(level).At(level))
 		assert.Equal(t, r.Mix.Config().At(level), metrix.PaperMix(metrix.LevelRandom).At(level))
