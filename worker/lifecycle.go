@@ -69,10 +69,10 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 func loggedLoss(v engine.Value, terms int) Loss {
 	l := Loss{Clean: v.Clean, Mixed: v.Mixed, Mined: v.Mined, Total: v.Total()}
 	if terms > 0 {
-		l.Second = &v.Second
+		l.Second = &v.Terms[0]
 	}
 	if terms > 1 {
-		l.Third = &v.Third
+		l.Third = &v.Terms[1]
 	}
 	return l
 }

@@ -110,11 +110,11 @@ func (l Supervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, 
 // Value is a part of the loss. All its parts have been multiplied by their weights.
 type Value struct {
 	Clean, Mixed, Mined float64
-	Second, Third       float64 // the further terms of a sum of losses
+	Terms               [MostTerms]float64 // the further terms of a LossSum
 }
 
 // Total is the sum of the parts.
-func (v Value) Total() float64 { return v.Clean + v.Mixed + v.Mined + v.Second + v.Third }
+func (v Value) Total() float64 { return v.Clean + v.Mixed + v.Mined + v.Terms[0] + v.Terms[1] }
 
 // Mode says how batch norm behaves; networks without it compute the same in all of them.
 type Mode uint8

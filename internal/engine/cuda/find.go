@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/internal/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/engine/gpudriver"
 	"github.com/metrixml/metrix/internal/engine/lower"
-	"github.com/metrixml/metrix/internal/replicacheck"
 )
 
 // Built says whether this program was built for cards, with the tag gpu.
@@ -63,7 +62,7 @@ func (e *Engine) Close() error {
 
 // Open implements engine.Engine.
 func (e *Engine) Open(c engine.Config) (engine.Replica, error) {
-	if err := replicacheck.Config(c); err != nil {
+	if err := c.Check(); err != nil {
 		return nil, err
 	}
 	err := lower.Check(c.Network)

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/losssum"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/metrix"
@@ -154,13 +153,13 @@ func testLosses(t *testing.T, e engine.Engine, m *model.Network, all bool) {
 // testSums holds a weighted sum to its terms on the host, which have options that lossForms lacks.
 func testSums(t *testing.T, e engine.Engine, m *model.Network) {
 	const shards = 2
-	term := func(name string, params map[string]float64, weight float64) losssum.Term {
+	term := func(name string, params map[string]float64, weight float64) engine.LossTerm {
 		f, err := metrix.NewForm(name, params)
 		require.NoError(t, err)
-		return losssum.Term{Supervised: lossOf(t, f, 1), Weight: weight}
+		return engine.LossTerm{Supervised: lossOf(t, f, 1), Weight: weight}
 	}
 	recall := term("recall_at_k", map[string]float64{"count_query": 1, "temperature": 0.1}, 0.5)
-	sum := &losssum.Sum{First: recall.Supervised, Weight: recall.Weight, Terms: []losssum.Term{
+	sum := &engine.LossSum{First: recall.Supervised, Weight: recall.Weight, Terms: []engine.LossTerm{
 		term("triplet", map[string]float64{"hard": 1, "margin": 0.3}, 2), term("sup_ap", map[string]float64{"rho": 10, "temperature": 0.1}, 0.25),
 	}}
 	b := open(t, e, m, func(c *engine.Config) { c.Training.Shards, c.Training.Loss = shards, sum })
@@ -236,8 +235,8 @@ func compareLoss(t *testing.T, b *bench, l engine.Loss, batch metrix.Batch, mix 
 		require.NoError(t, err)
 		assert.InDelta(t, v.Clean, got.Clean, most*max(1, v.Clean), "shard %d", first+i)
 		assert.InDelta(t, v.Mixed, got.Mixed, most*max(1, v.Mixed), "shard %d", first+i)
-		assert.InDelta(t, v.Second, got.Second, most*max(1, v.Second), "shard %d", first+i)
-		assert.InDelta(t, v.Third, got.Third, most*max(1, v.Third), "shard %d", first+i)
+		assert.InDelta(t, v.Terms[0], got.Terms[0], most*max(1, v.Terms[0]), "shard %d", first+i)
+		assert.InDelta(t, v.Terms[1], got.Terms[1], most*max(1, v.Terms[1]), "shard %d", first+i)
 	}
 	floats := func(sums []int64) []float32 {
 		x := make([]float32, len(sums))

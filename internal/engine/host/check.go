@@ -5,13 +5,12 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/replicacheck"
 	"github.com/metrixml/metrix/model"
 )
 
 // checkOpen refuses the arguments of Open with which a replica would panic.
 func checkOpen(c engine.Config, open func(*model.Network, *Memory, int) (Net, error)) error {
-	if err := replicacheck.Config(c); err != nil {
+	if err := c.Check(); err != nil {
 		return err
 	}
 	switch {
@@ -20,12 +19,12 @@ func checkOpen(c engine.Config, open func(*model.Network, *Memory, int) (Net, er
 	case c.Training == nil:
 		return nil
 	}
-	return replicacheck.Training(c.Blocks, c.Training)
+	return c.Blocks.CheckStep(c.Training)
 }
 
 // checkPart does the same for Reduce.
 func checkPart(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32) error {
-	if err := replicacheck.Training(b, t); err != nil {
+	if err := b.CheckStep(t); err != nil {
 		return err
 	}
 	switch {

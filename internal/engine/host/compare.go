@@ -7,10 +7,8 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/losssum"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/replicacheck"
 	"github.com/metrixml/metrix/metrix"
 )
 
@@ -19,7 +17,7 @@ type Share func(grad metrix.Gradient, shard int) (engine.Value, error)
 
 // Compare does what engine.Replica says, with share or, if that is nil, with the loss of the host.
 func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Share) ([]engine.Value, error) {
-	if err := replicacheck.Training(b, t); err != nil {
+	if err := b.CheckStep(t); err != nil {
 		return nil, err
 	}
 	if share == nil && t.Loss == nil {
@@ -28,7 +26,7 @@ func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Sh
 	if share == nil && t.Shards < 1 {
 		return nil, fmt.Errorf("engine: Training.Shards is %d, but a batch has at least one shard", t.Shards)
 	}
-	x := &comparison{Comparison: c, training: t, ctx: cmp.Or(c.Context, context.Background()), share: share, sum: losssum.Of(t.Loss)}
+	x := &comparison{Comparison: c, training: t, ctx: cmp.Or(c.Context, context.Background()), share: share, sum: engine.AsSum(t.Loss)}
 	grad := metrix.Gradient{Embeddings: make([]float32, len(c.Rows)), Proxies: b.Proxies.Of(b.Sums)}
 	if c.Mixed != nil {
 		grad.Mixed = make([]float32, len(c.Mixed))
@@ -62,7 +60,7 @@ type comparison struct {
 	training *engine.Training
 	ctx      context.Context
 	share    Share
-	sum      *losssum.Sum                                                 // nil unless the loss is supervised
+	sum      *engine.LossSum                                              // nil unless the loss is supervised
 	prepared func(grad metrix.Gradient, lo, hi int) (metrix.Value, error) // once for all shards
 }
 

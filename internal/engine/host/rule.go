@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/replicacheck"
 	"github.com/metrixml/metrix/optim"
 )
 
@@ -29,7 +28,7 @@ func steps(b *engine.Blocks) []float32 {
 // NextMoves counts an update of a part of the weights. It returns how its groups move, which are those of
 // Training.Groups from the one numbered first on. A group that does not move has the zero Move.
 func NextMoves(b *engine.Blocks, t *engine.Training, lr float64, active engine.Part) (first int, moves []optim.Move, err error) {
-	if err := replicacheck.Optimizer(b, t); err != nil {
+	if err := b.CheckUpdate(t); err != nil {
 		return 0, nil, err
 	}
 	first, last, err := optim.Active(t.Groups, active)

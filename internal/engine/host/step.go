@@ -8,7 +8,6 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gradscale"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/replicacheck"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
 )
@@ -17,7 +16,7 @@ import (
 
 // CountForward adds the statistics of a Train forward, which Blocks.Sums holds, to the exact sums.
 func CountForward(b *engine.Blocks, t *engine.Training) error {
-	if err := replicacheck.Training(b, t); err != nil {
+	if err := b.CheckStep(t); err != nil {
 		return err
 	}
 	one, err := exact.Of(1, t.Shards)
@@ -53,7 +52,7 @@ func Active(b *engine.Blocks, headOnly bool) engine.Part {
 
 // ClipNorm scales the gradients of what is trained of a part down to the norm that a run allows. The others do not count.
 func ClipNorm(b *engine.Blocks, t *engine.Training, active engine.Part) error {
-	if err := replicacheck.Training(b, t); err != nil {
+	if err := b.CheckStep(t); err != nil {
 		return err
 	}
 	if t.ClipNorm == 0 {
@@ -73,7 +72,7 @@ func ClipNorm(b *engine.Blocks, t *engine.Training, active engine.Part) error {
 
 // Update does what engine.Replica says with the weights in Blocks.
 func Update(b *engine.Blocks, t *engine.Training, lr float64, headOnly bool) error {
-	if err := replicacheck.Optimizer(b, t); err != nil {
+	if err := b.CheckUpdate(t); err != nil {
 		return err
 	}
 	active := Active(b, headOnly)

@@ -9,7 +9,6 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
-	"github.com/metrixml/metrix/internal/losssum"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/metrix"
@@ -24,7 +23,7 @@ type loss struct {
 	weight float64
 	term   int // 0 for the first term of the sum
 
-	sum     *losssum.Sum // of the first term alone, as is further
+	sum     *engine.LossSum // of the first term alone, as is further
 	further []*loss
 }
 
@@ -33,7 +32,7 @@ func newLoss(t *engine.Training) *loss {
 	if t == nil {
 		return nil
 	}
-	sum := losssum.Of(t.Loss)
+	sum := engine.AsSum(t.Loss)
 	if sum == nil {
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
-	"github.com/metrixml/metrix/internal/losssum"
 	"github.com/metrixml/metrix/metrix"
 )
 
@@ -56,7 +55,7 @@ func (x *comparison) dealFurther() {
 
 // ofTerm is the name in x.sent of a vector that differs between the terms.
 func (x *comparison) ofTerm(name string) string {
-	return [1 + losssum.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
+	return [1 + engine.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
 }
 
 // countFurther is count for the further terms that need it.
@@ -78,7 +77,7 @@ func countFurther(own []*comparison) error {
 
 // shareFurther is share of the further terms. It returns their values by term, with nil for the first and for those that add nothing.
 func (x *comparison) shareFurther(shard int) (values []handle, err error) {
-	values = make([]handle, 1+losssum.MostTerms)
+	values = make([]handle, 1+engine.MostTerms)
 	for _, term := range x.further {
 		values[term.loss.term], err = term.share(shard)
 		if err != nil {
@@ -98,12 +97,12 @@ func (x *comparison) shareAll(shard int) ([]handle, error) {
 }
 
 // shardValue is the clean and the mixed loss of each term of a shard, as programs return them.
-type shardValue [1 + losssum.MostTerms][2]float64
+type shardValue [1 + engine.MostTerms][2]float64
 
 func (s shardValue) joined() engine.Value {
 	v := engine.Value{Clean: s[0][0], Mixed: s[0][1]}
 	for i, term := range s[1:] {
-		*losssum.Part(&v, i) = term[0]
+		v.Terms[i] = term[0]
 	}
 	return v
 }
@@ -126,7 +125,7 @@ func (r *replica) LossOnHost() string {
 		return ""
 	}
 	var forms []metrix.Form
-	sum := losssum.Of(r.training.Loss)
+	sum := engine.AsSum(r.training.Loss)
 	if sum != nil {
 		forms = append(forms, sum.First.Form())
 		for _, term := range sum.Terms {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
-	"github.com/metrixml/metrix/internal/replicacheck"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -45,7 +44,7 @@ type replica struct {
 
 // Open implements engine.Engine.
 func (d *device) Open(c engine.Config) (engine.Replica, error) {
-	if err := replicacheck.Config(c); err != nil {
+	if err := c.Check(); err != nil {
 		return nil, err
 	}
 	for _, s := range []model.Stage{model.Backbone, model.Head} { // refuses unknown layers

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/losssum"
 	"github.com/metrixml/metrix/internal/semi"
 	"github.com/metrixml/metrix/metrix"
 )
@@ -13,14 +12,14 @@ import (
 // newLoss sets t.sum, and returns it for the engine. A single loss of weight 1 is an engine.Supervised, which any engine can recognise.
 func (t *Trainer) newLoss() (engine.Loss, error) {
 	cfg := &t.cfg
-	if len(cfg.Terms) > losssum.MostTerms {
-		return nil, fmt.Errorf("the loss has %d further terms; it can have %d", len(cfg.Terms), losssum.MostTerms)
+	if len(cfg.Terms) > engine.MostTerms {
+		return nil, fmt.Errorf("the loss has %d further terms; it can have %d", len(cfg.Terms), engine.MostTerms)
 	}
 	first, err := metrix.New(cfg.Loss, cfg.Threads)
 	if err != nil {
 		return nil, err
 	}
-	t.sum = &losssum.Sum{First: engine.Supervised{Loss: first}, Weight: cmp.Or(cfg.LossWeight, 1)}
+	t.sum = &engine.LossSum{First: engine.Supervised{Loss: first}, Weight: cmp.Or(cfg.LossWeight, 1)}
 	for _, term := range cfg.Terms {
 		if term.Form.UsesProxies() {
 			return nil, fmt.Errorf("the loss %s has proxies, which only the first loss of a sum can have", term.Form.Name)
@@ -29,7 +28,7 @@ func (t *Trainer) newLoss() (engine.Loss, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.sum.Terms = append(t.sum.Terms, losssum.Term{Supervised: engine.Supervised{Loss: loss}, Weight: term.Weight, BatchOnly: term.BatchOnly, Waits: term.Waits})
+		t.sum.Terms = append(t.sum.Terms, engine.LossTerm{Supervised: engine.Supervised{Loss: loss}, Weight: term.Weight, BatchOnly: term.BatchOnly, Waits: term.Waits})
 	}
 	if t.sum.Weight == 1 && len(t.sum.Terms) == 0 {
 		return t.sum.First, nil

@@ -256,8 +256,8 @@ func requireClose(t *testing.T, want, got trained) {
 	for i, loss := range want.losses {
 		require.InDelta(t, loss.Clean, got.losses[i].Clean, 0.005*math.Abs(loss.Clean)+1e-5, "clean loss of step %d", i)
 		require.InDelta(t, loss.Mixed, got.losses[i].Mixed, 0.005*math.Abs(loss.Mixed)+1e-5, "mixed loss of step %d", i)
-		require.InDelta(t, loss.Second, got.losses[i].Second, 0.005*math.Abs(loss.Second)+1e-5, "second term of step %d", i)
-		require.InDelta(t, loss.Third, got.losses[i].Third, 0.005*math.Abs(loss.Third)+1e-5, "third term of step %d", i)
+		require.InDelta(t, loss.Terms[0], got.losses[i].Terms[0], 0.005*math.Abs(loss.Terms[0])+1e-5, "second term of step %d", i)
+		require.InDelta(t, loss.Terms[1], got.losses[i].Terms[1], 0.005*math.Abs(loss.Terms[1])+1e-5, "third term of step %d", i)
 	}
 	var difference, norm float64
 	for i, x := range want.moved {

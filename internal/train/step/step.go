@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/losssum"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/metrix"
@@ -213,7 +212,7 @@ func (s *step) outcome() (Outcome, error) {
 	sums := s.blocks.Extra.Of(s.blocks.Sums)
 	v := engine.Value{Clean: float64(sums[extraClean]), Mixed: float64(sums[extraMixed]), Mined: float64(sums[extraMined])}
 	for i := range s.sum.Terms {
-		*losssum.Part(&v, i) = float64(sums[extras+i])
+		v.Terms[i] = float64(sums[extras+i])
 	}
 	if total := v.Total(); math.IsNaN(total) || math.IsInf(total, 0) {
 		return Outcome{}, ErrDiverged
@@ -345,7 +344,7 @@ func (s *step) addLoss(values []engine.Value, err error) error {
 	for _, v := range values {
 		err = errors.Join(err, s.add(extraClean, v.Clean), s.add(extraMixed, v.Mixed), s.add(extraMined, v.Mined))
 		for i := range s.sum.Terms {
-			err = errors.Join(err, s.add(extras+i, *losssum.Part(&v, i)))
+			err = errors.Join(err, s.add(extras+i, v.Terms[i]))
 		}
 	}
 	return err

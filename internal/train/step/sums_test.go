@@ -45,8 +45,8 @@ func TestASumHasTheWeightedValuesAndUpdatesOfItsTerms(t *testing.T) {
 	sum := train(t, r, e, 3)
 	got := sum.losses[0]
 	require.InEpsilonSlice(t, []float64{0.01 * a.losses[0].Clean, 0.01 * a.losses[0].Mixed, 2 * b.losses[0].Clean, 0.5 * c.losses[0].Clean},
-		[]float64{got.Clean, got.Mixed, got.Second, got.Third}, 1e-5)
-	require.Equal(t, got.Clean+got.Mixed+got.Second+got.Third, got.Total())
+		[]float64{got.Clean, got.Mixed, got.Terms[0], got.Terms[1]}, 1e-5)
+	require.Equal(t, got.Clean+got.Mixed+got.Terms[0]+got.Terms[1], got.Total())
 	want := make([]float32, len(sum.moved))
 	for i := range want {
 		want[i] = 0.01*a.moved[i] + 2*b.moved[i] + 0.5*c.moved[i]
@@ -59,7 +59,7 @@ func TestEachTermUsesTheMemoryAsItIsTold(t *testing.T) {
 	second := func(set string) (values []float64) {
 		r := mustResolve(t, "optimizer.lr=1e-12 loss.form=contrastive loss.second.form=supcon", set)
 		for _, loss := range train(t, r, gorgonia.New(), 3).losses {
-			values = append(values, loss.Second)
+			values = append(values, loss.Terms[0])
 		}
 		return values
 	}
@@ -93,7 +93,7 @@ func TestSumsStayOnXLAAndKeepTheirBitsOnAnyWorkers(t *testing.T) {
 			reason := engine.Accelerators(w.Replica())[0].(interface{ LossOnHost() string }).LossOnHost()
 			require.Equal(t, r.Loss.Second.Params["swap"] != 0, reason != "", "on the host: %q", reason)
 			want, got := train(t, r, cpu, 3), train(t, r, one, 3)
-			require.NotZero(t, got.losses[2].Second)
+			require.NotZero(t, got.losses[2].Terms[0])
 			requireClose(t, want, got)
 			require.True(t, slices.Equal(want.state, train(t, r, cpu, 1, 1, 1).state), "three workers on the CPU")
 			require.True(t, slices.Equal(got.state, train(t, r, two, 1, 2).state), "two workers with two devices each")

@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/engine/multidevice"
-	"github.com/metrixml/metrix/internal/losssum"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
@@ -31,7 +30,7 @@ type Trainer struct {
 	replica engine.Replica
 	blocks  *engine.Blocks
 	memory  *memory
-	sum     *losssum.Sum    // the supervised loss
+	sum     *engine.LossSum // the supervised loss
 	semi    *semiSupervised // nil without unlabelled rows
 	sampled *sampledProxies // nil unless proxies are sampled
 	stores  stores

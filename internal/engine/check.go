@@ -1,15 +1,12 @@
-// Package replicacheck refuses the arguments with which an engine would panic.
-package replicacheck
+package engine
 
 import (
 	"errors"
 	"fmt"
-
-	"github.com/metrixml/metrix/internal/engine"
 )
 
-// Config checks what every replica needs: a network, and room for its weights.
-func Config(c engine.Config) error {
+// Check refuses a Config that lacks what every replica needs: a network, and room for its weights.
+func (c Config) Check() error {
 	n, b := c.Network, c.Blocks
 	switch {
 	case n == nil:
@@ -23,8 +20,8 @@ func Config(c engine.Config) error {
 	return nil
 }
 
-// Training checks that there is room for the sums of a step.
-func Training(b *engine.Blocks, t *engine.Training) error {
+// CheckStep refuses blocks that have no room for the sums of a training step. b may be nil.
+func (b *Blocks) CheckStep(t *Training) error {
 	switch {
 	case b == nil:
 		return errors.New("engine: the Blocks are nil; make them with engine.NewBlocks")
@@ -36,10 +33,10 @@ func Training(b *engine.Blocks, t *engine.Training) error {
 	return nil
 }
 
-// Optimizer is Training for an update.
-func Optimizer(b *engine.Blocks, t *engine.Training) error {
+// CheckUpdate is CheckStep, and also refuses blocks without an optimizer.
+func (b *Blocks) CheckUpdate(t *Training) error {
 	if b != nil && b.Optimizer == nil {
 		return errors.New("engine: the Blocks have no optimizer; give one to Blocks.Train")
 	}
-	return Training(b, t)
+	return b.CheckStep(t)
 }

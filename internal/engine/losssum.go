@@ -1,30 +1,25 @@
-// Package losssum is a weighted sum of losses.
-//
-// Proxies and mixup belong to the first term. The further terms compare the clean embeddings with each other, and with the cross-batch
-// memory. All terms of a shard are evaluated before the exact sum over shards, so the bits do not depend on the workers.
-package losssum
+package engine
 
 import (
 	"context"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/metrix"
 )
 
-// MostTerms is how many terms can follow the first.
+// MostTerms is how many terms of a LossSum can follow the first.
 const MostTerms = 2
 
-// Term is a loss without proxies that follows the first.
-type Term struct {
-	engine.Supervised
+// LossTerm is a loss without proxies that follows the first term of a LossSum.
+type LossTerm struct {
+	Supervised
 	Weight    float64
 	BatchOnly bool // it ignores the memory
 	Waits     bool // it adds nothing before the memory is used
 }
 
 // Batch returns what the term sees of a batch.
-func (t Term) Batch(b metrix.Batch) metrix.Batch {
+func (t LossTerm) Batch(b metrix.Batch) metrix.Batch {
 	b.Proxies = nil
 	if t.BatchOnly {
 		b.Memory, b.MemoryLabels = nil, nil
@@ -32,41 +27,44 @@ func (t Term) Batch(b metrix.Batch) metrix.Batch {
 	return b
 }
 
-// Sum implements engine.Loss. One goroutine at a time evaluates it.
-type Sum struct {
-	First  engine.Supervised
-	Weight float64 // of First
-	Terms  []Term  // at most MostTerms
+// LossSum is a Loss that is a weighted sum of losses. One goroutine at a time evaluates it.
+//
+// Proxies and mixup belong to the first term. The further terms compare the clean embeddings with each other, and with the cross-batch
+// memory. All terms of a shard are evaluated before the exact sum over shards, so the bits do not depend on the workers.
+type LossSum struct {
+	First  Supervised
+	Weight float64    // the weight of First
+	Terms  []LossTerm // the further terms, at most MostTerms
 	// BeforeMemory says that the step in progress is one of those before the memory is used.
 	BeforeMemory bool
 
-	ofTerm []float32 // gradient of one term
+	termGradient []float32 // room for the gradient of one further term
 }
 
-// Of returns a supervised loss as a sum, and nil for any other loss.
-func Of(l engine.Loss) *Sum {
+// AsSum returns a supervised loss as a sum, and nil for any other loss.
+func AsSum(l Loss) *LossSum {
 	switch l := l.(type) {
-	case *Sum:
+	case *LossSum:
 		return l
-	case engine.Supervised:
-		return &Sum{First: l, Weight: 1}
+	case Supervised:
+		return &LossSum{First: l, Weight: 1}
 	}
 	return nil
 }
 
 // Counts reports whether a further term is part of the step in progress.
-func (s *Sum) Counts(term int) bool { return !s.Terms[term].Waits || !s.BeforeMemory }
+func (s *LossSum) Counts(term int) bool { return !s.Terms[term].Waits || !s.BeforeMemory }
 
 // FirstBatch returns what the first term sees of a batch. If its candidates are proxies, the memory is there for the further terms.
-func (s *Sum) FirstBatch(b metrix.Batch) metrix.Batch {
+func (s *LossSum) FirstBatch(b metrix.Batch) metrix.Batch {
 	if len(s.Terms) > 0 && s.First.Form().Candidates == metrix.Proxy {
 		b.Memory, b.MemoryLabels = nil, nil
 	}
 	return b
 }
 
-// Share implements engine.Loss.
-func (s *Sum) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard, shards int) (engine.Value, error) {
+// Share implements Loss.
+func (s *LossSum) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard, shards int) (Value, error) {
 	own := metrix.Gradient{Embeddings: zerosLike(grad.Embeddings), Proxies: zerosLike(grad.Proxies), Mixed: zerosLike(grad.Mixed)}
 	v, err := s.First.Share(own, s.FirstBatch(b), mix, shard, shards)
 	if err != nil {
@@ -80,7 +78,7 @@ func (s *Sum) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard,
 }
 
 // Complete turns a shard's share of the first term, which is v and all that is in grad, into its share of the sum.
-func (s *Sum) Complete(ctx context.Context, grad metrix.Gradient, v engine.Value, b metrix.Batch, shard, shards int) (engine.Value, error) {
+func (s *LossSum) Complete(ctx context.Context, grad metrix.Gradient, v Value, b metrix.Batch, shard, shards int) (Value, error) {
 	if s.Weight != 1 {
 		v.Clean *= s.Weight
 		v.Mixed *= s.Weight
@@ -98,20 +96,17 @@ func (s *Sum) Complete(ctx context.Context, grad metrix.Gradient, v engine.Value
 		if err != nil {
 			return v, err
 		}
-		s.ofTerm = slices.Grow(s.ofTerm[:0], len(grad.Embeddings))[:len(grad.Embeddings)]
-		clear(s.ofTerm)
-		value, err := evaluate(metrix.Gradient{Embeddings: s.ofTerm}, b.Size()*shard/shards, b.Size()*(shard+1)/shards)
+		s.termGradient = slices.Grow(s.termGradient[:0], len(grad.Embeddings))[:len(grad.Embeddings)]
+		clear(s.termGradient)
+		value, err := evaluate(metrix.Gradient{Embeddings: s.termGradient}, b.Size()*shard/shards, b.Size()*(shard+1)/shards)
 		if err != nil {
 			return v, err
 		}
-		addScaled(grad.Embeddings, s.ofTerm, float32(t.Weight))
-		*Part(&v, i) = t.Weight * value.Clean
+		addScaled(grad.Embeddings, s.termGradient, float32(t.Weight))
+		v.Terms[i] = t.Weight * value.Clean
 	}
 	return v, nil
 }
-
-// Part returns where a value has a further term.
-func Part(v *engine.Value, term int) *float64 { return [MostTerms]*float64{&v.Second, &v.Third}[term] }
 
 func zerosLike(x []float32) []float32 {
 	if x == nil {
