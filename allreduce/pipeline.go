@@ -4,16 +4,24 @@ import (
 	"context"
 	"sync"
 
-	"github.com/metrixml/metrix/internal/summed"
 	"github.com/metrixml/metrix/run"
 )
 
-// Bucket is a part of a vector that is summed as a whole. Its fields are the arguments of AllReduce.
+// Bucket is a part of a vector that is summed as a whole. Its first four fields are the arguments of AllReduce.
 type Bucket struct {
 	Summands Integers
 	Sums     []float32
 	Parts    []int
 	Wire     Wire
+
+	// Summed, if not nil, is called as soon as Sums has the sums of all ranks. It must not block, and may run on any goroutine.
+	Summed func()
+}
+
+func (b Bucket) reportSummed() {
+	if b.Summed != nil {
+		b.Summed()
+	}
 }
 
 // AllReduceBuckets is AllReduce of each bucket, as it arrives, until the channel is closed. All ranks give the same buckets in the
@@ -30,10 +38,10 @@ type Bucket struct {
 // Hence no circle of ranks can wait for itself.
 func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string, buckets <-chan Bucket) error {
 	if !r.pipelines() {
-		return eachBucket(ctx, buckets, func(i int, b Bucket) error {
+		return eachBucket(ctx, buckets, func(b Bucket) error {
 			err := r.AllReduce(ctx, step, phase, b.Summands, b.Sums, b.Parts, b.Wire)
 			if err == nil {
-				summed.Report(ctx, i)
+				b.reportSummed()
 			}
 			return err
 		})
@@ -42,7 +50,7 @@ func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string
 	c.pipelined = true
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		p := &pipeline{tasks: newTasks(ctx)}
-		p.fail(eachBucket(p.ctx, buckets, func(i int, b Bucket) error { return p.add(i, r.newFlight(step, phase, b)) }))
+		p.fail(eachBucket(p.ctx, buckets, func(b Bucket) error { return p.add(r.newFlight(step, phase, b), b.reportSummed) }))
 		return p.wait()
 	})
 }
@@ -50,14 +58,14 @@ func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string
 func (r *Ring) pipelines() bool { return r.cfg.World > 1 && useAllToAll(r.cfg) }
 
 // eachBucket calls do for the buckets of a channel, until that is closed.
-func eachBucket(ctx context.Context, buckets <-chan Bucket, do func(int, Bucket) error) error {
-	for i := 0; ; i++ {
+func eachBucket(ctx context.Context, buckets <-chan Bucket, do func(Bucket) error) error {
+	for {
 		select {
 		case b, open := <-buckets:
 			if !open {
 				return nil
 			}
-			if err := do(i, b); err != nil {
+			if err := do(b); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -79,8 +87,8 @@ type pipeline struct {
 	landing []chan struct{}       // one for each bucket, closed when it is through all
 }
 
-// add starts the stages of a bucket, each of which first waits for that of the bucket before.
-func (p *pipeline) add(number int, f *flight) error {
+// add starts the stages of a bucket, each of which first waits for that of the bucket before. It has summed called after the last stage.
+func (p *pipeline) add(f *flight, summed func()) error {
 	if f.summands.invalid != nil {
 		return f.summands.invalid
 	}
@@ -120,7 +128,7 @@ func (p *pipeline) add(number int, f *flight) error {
 		for _, chunk := range f.own {
 			f.pool.keep(chunk.packed)
 		}
-		summed.Report(ctx, number)
+		summed()
 		close(landed)
 		return nil
 	})

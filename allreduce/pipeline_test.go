@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/summed"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -218,9 +217,14 @@ func TestTheCallerHearsOfEachSummedBucket(t *testing.T) {
 	for name, layout := range map[string]func(*Config){"pipelined": apart, "along the ring": func(*Config) {}} {
 		const buckets = 3
 		heard := make(chan int, 2*buckets)
-		ctx := summed.Watch(t.Context(), func(bucket int) { heard <- bucket })
-		_, errs := sumBuckets(ctx, rings(t, 2, openMemory, layout), slices.Repeat([][]int{{50, 50}}, buckets)...)
-		requireNone(t, errs)
+		requireNone(t, together(rings(t, 2, openMemory, layout), func(rank int, r *Ring) error {
+			own := make([]Bucket, buckets)
+			for k := range own {
+				own[k] = bucketOf(rank, k, []int{50, 50})
+				own[k].Summed = func() { heard <- k }
+			}
+			return r.AllReduceBuckets(t.Context(), 12, "gradients", queueOf(own...))
+		}))
 		close(heard)
 		ranks := map[int]int{}
 		for bucket := range heard {

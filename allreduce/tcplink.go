@@ -9,8 +9,6 @@ import (
 	"net"
 	"runtime"
 	"sync/atomic"
-
-	"github.com/metrixml/metrix/internal/stripes"
 )
 
 // link is the connections between two ranks on different machines. The first carries frames as they are, but a long payload is cut into
@@ -33,7 +31,7 @@ func (l *Links) connections(world int) int {
 	case l.stripes > 0:
 		return l.stripes
 	}
-	return stripes.PerPeer(world, runtime.GOMAXPROCS(0))
+	return ConnectionsPerPeer(world, runtime.GOMAXPROCS(0))
 }
 
 // eachStripe calls do for the stripes of a payload, at the same time. An error breaks the link, which ends the other calls.

@@ -3,7 +3,7 @@ package throughput
 import (
 	"math"
 
-	"github.com/metrixml/metrix/internal/stripes"
+	"github.com/metrixml/metrix/allreduce"
 )
 
 // The network, as measured.
@@ -163,7 +163,7 @@ func (s step) world() int { return s.Nodes * s.Workers }
 
 // stripes is the number of connections to a peer. A worker opens them by all of its cores, whatever these do.
 func (s step) stripes() int {
-	return stripes.PerPeer(s.world(), int(math.Round(s.Cluster.Cores+s.OtherCores))/s.Workers)
+	return allreduce.ConnectionsPerPeer(s.world(), int(math.Round(s.Cluster.Cores+s.OtherCores))/s.Workers)
 }
 
 // latency is what the last chunk of an all-reduce adds: one core packs it, and another sums it, between its two messages.

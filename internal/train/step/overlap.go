@@ -9,7 +9,6 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/multidevice"
-	"github.com/metrixml/metrix/internal/summed"
 )
 
 // overlap sums gradients over all workers while the backward pass of this worker's last shard
@@ -144,8 +143,7 @@ func (o *overlap) sum(ctx context.Context) error {
 // these calls are nested, and all return when the ring is done.
 func (o *overlap) sumInPipeline(ctx context.Context, ring bucketReducer, computed func()) error {
 	queue, result := make(chan allreduce.Bucket, len(o.buckets)), make(chan error, 1)
-	watched := summed.Watch(ctx, func(i int) { close(o.summed[i]) })
-	go func() { result <- ring.AllReduceBuckets(watched, o.at, gradientsPhase, queue) }()
+	go func() { result <- ring.AllReduceBuckets(ctx, o.at, gradientsPhase, queue) }()
 	wait := sync.OnceValue(func() error { return <-result })
 	var enqueue func(i int) error
 	enqueue = func(i int) error {
@@ -158,7 +156,10 @@ func (o *overlap) sumInPipeline(ctx context.Context, ring bucketReducer, compute
 		err := o.await(ctx, i)
 		if err == nil {
 			err = o.replica.Reduce(part, func(own engine.Summands) error {
-				queue <- allreduce.Bucket{Summands: own, Sums: part.Of(o.blocks.Sums), Parts: o.place.evenParts(part.Len()), Wire: o.wire(part)}
+				queue <- allreduce.Bucket{
+					Summands: own, Sums: part.Of(o.blocks.Sums), Parts: o.place.evenParts(part.Len()), Wire: o.wire(part),
+					Summed: func() { close(o.summed[i]) },
+				}
 				return enqueue(i + 1)
 			})
 		}

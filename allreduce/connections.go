@@ -1,5 +1,4 @@
-// Package stripes says how many TCP connections workers on different machines open to each other. The ring and its cost model share it.
-package stripes
+package allreduce
 
 // One TCP stream, and the core that serves it, carry only a part of what a fast network does. Four workers fill one with four
 // connections to each of their three peers.
@@ -9,9 +8,9 @@ const (
 	manyWorkers = 8 // more than these have enough peers with fewer connections to each
 )
 
-// PerPeer is how many connections a worker with so many cores opens to each other one of a world. It has at least as many in all as
-// one of four workers has. A connection gains nothing without a core that writes it and one that reads.
-func PerPeer(world, cores int) int {
+// ConnectionsPerPeer is how many TCP connections a worker with so many cores opens to each peer on another machine. In total, it has
+// at least as many as one of four workers has. A connection gains nothing without a core that writes it and one that reads it.
+func ConnectionsPerPeer(world, cores int) int {
 	pairs := max(1, cores/2)
 	usual := min(amongFour, pairs)
 	peers := max(1, world-1)
