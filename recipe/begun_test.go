@@ -5,13 +5,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 func resume(t *testing.T, begun *Recipe, path string, set ...string) *Recipe {
 	t.Helper()
-	r, _, _, err := Resolve(path, set, facts.All[Recipe]{Begun: begun})
+	r, _, _, err := Resolve(path, set, Facts{Begun: begun})
 	require.NoError(t, err)
 	return r
 }
@@ -34,7 +32,7 @@ func TestAResumeDoesNotScaleAStatedValueThatTheRunHasToo(t *testing.T) {
 }
 
 func TestAResolvedRecipeWithItsOwnKeysYieldsTheOthersToTheRun(t *testing.T) {
-	submitted, origins, _, err := Resolve("finetune", []string{"optimizer.lr=0.002", "workers=2"}, facts.All[Recipe]{})
+	submitted, origins, _, err := Resolve("finetune", []string{"optimizer.lr=0.002", "workers=2"}, Facts{})
 	require.NoError(t, err)
 	path := filepath.Join(writeRecipes(t, map[string]string{"pod.yaml": string(submitted.Canonical()) + OwnKeys(origins)}), "pod.yaml")
 	require.Equal(t, submitted.Canonical(), resume(t, nil, path).Canonical())

@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 func TestUprightImagesAreSqueezedSooner(t *testing.T) {
@@ -13,7 +11,7 @@ func TestUprightImagesAreSqueezedSooner(t *testing.T) {
 		aspect float64
 		fit    string
 	}{{2.0 / 3, "squeeze"}, {3.0 / 4, "crop"}, {1.5, "crop"}, {16.0 / 9, "squeeze"}} {
-		known := facts.All[Recipe]{AspectRatios: func(*Recipe) []float64 { return []float64{c.aspect} }}
+		known := Facts{AspectRatios: func(*Recipe) []float64 { return []float64{c.aspect} }}
 		r, _, _, err := Resolve("features", nil, known)
 		require.NoError(t, err)
 		require.Equal(t, c.fit, r.Data.Fit, c)

@@ -9,13 +9,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // onGPUsWith are the facts of a run on GPUs, whose training classes have these sizes.
-func onGPUsWith(t *testing.T, sizes []int) facts.All[Recipe] {
+func onGPUsWith(t *testing.T, sizes []int) Facts {
 	known := world{aspect: 1, gpus: true}.facts(t)
 	known.ClassSizes = func(*Recipe) ([]int, error) { return sizes, nil }
 	return known

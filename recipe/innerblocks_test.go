@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 func TestWhichSearchesTryInnerBlocks(t *testing.T) {
@@ -13,7 +11,7 @@ func TestWhichSearchesTryInnerBlocks(t *testing.T) {
 		{"vit_s14", "seed=1", "auto"}, {"resnet50", "seed=1", "auto"}, {"convnext_tiny", "seed=1", "no"},
 		{"conv4", "seed=1", "no"}, {"resnet50", "engine.name=cuda", "no"}, {"resnet50", "model.search=none", "no"},
 	} {
-		r, _, _, err := Resolve("features", []string{"model.arch=" + c.arch, c.other}, facts.All[Recipe]{})
+		r, _, _, err := Resolve("features", []string{"model.arch=" + c.arch, c.other}, Facts{})
 		require.NoError(t, err, c)
 		require.Equal(t, c.want, r.Model.InnerBlocks, c)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/testenv"
 )
@@ -46,16 +45,16 @@ func worlds() []world {
 }
 
 // facts answers the resolver for a world. A model's name is one of two finished runs, or else a ResNet if it says so, or else a ViT.
-func (w world) facts(t *testing.T) facts.All[Recipe] {
+func (w world) facts(t *testing.T) Facts {
 	runs := map[string]*Recipe{
 		"runs/tuned":   parse(t, `{model: {arch: resnet18, pretrained: a/resnet, pool: mean}, data: {size: 64, resize: 64, fit: squeeze, label: kind, protocol: known, augment: {flip: 0}}}`),
 		"runs/scratch": parse(t, `{model: {arch: conv4, dim: 24, width: 16}, data: {size: 32, width: 16, pattern: "(.)"}}`),
 	}
-	return facts.All[Recipe]{
+	return Facts{
 		From: w.from,
-		Model: func(name string) (*facts.Model[Recipe], error) {
+		Model: func(name string) (*ModelFacts, error) {
 			name = strings.TrimSuffix(name, "@1")
-			m := &facts.Model[Recipe]{Name: name + "@1", Hash: func() (string, error) { return "hash_of_" + filepath.Base(name), nil }}
+			m := &ModelFacts{Name: name + "@1", Hash: func() (string, error) { return "hash_of_" + filepath.Base(name), nil }}
 			switch {
 			case runs[name] != nil:
 				m.Recipe, m.Checkpoint = runs[name], true
@@ -75,8 +74,8 @@ func (w world) facts(t *testing.T) facts.All[Recipe] {
 		Settled:     func(name string) bool { return strings.HasSuffix(name, "@1") },
 		WeightScale: func(*Recipe) float64 { return 0.1 },
 		Parent:      func(*Recipe) (*Recipe, error) { return runs[w.from], nil },
-		Images: func(*Recipe) (facts.Images, error) {
-			return facts.Images{Path: "photos", Readable: true, JPEG: true, Pack: w.pack}, nil
+		Images: func(*Recipe) (ImageFacts, error) {
+			return ImageFacts{Path: "photos", Readable: true, JPEG: true, Pack: w.pack}, nil
 		},
 		AspectRatios: func(*Recipe) []float64 { return []float64{w.aspect} },
 		ClassSizes: func(r *Recipe) ([]int, error) {
@@ -324,7 +323,7 @@ func TestAResumedRunTakesAnOverrideOrRefusesItByName(t *testing.T) {
 				require.Contains(t, hindrances, key+" is ", "%v, %s=%s", c, key, value)
 				continue
 			}
-			asked := newResolution(facts.All[Recipe]{})
+			asked := newResolution(Facts{})
 			asked.assign(key, value, "test")
 			told := s.notes()[key] != ""
 			require.True(t, told || s.value(key) == asked.value(key) || key == "loss.params" || key == "model.pretrained" || key == "model.parent", "%v, %s=%s is ignored", c, key, value)

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 func TestSumsThatCannotWorkAreRefused(t *testing.T) {
@@ -58,7 +56,7 @@ func TestNotesAboutSums(t *testing.T) {
 		"loss.second.memory=wait": "loss.second.memory is wait, and memory.size is 0",
 		"memory.start=empty":      "memory.start has no effect, since memory.size is 0",
 	} {
-		_, origins, _, err := Resolve(file, []string{set}, facts.All[Recipe]{})
+		_, origins, _, err := Resolve(file, []string{set}, Facts{})
 		require.NoError(t, err)
 		var notes string
 		for _, o := range origins {

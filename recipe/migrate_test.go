@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 // storedWithout is the text of a recipe as a release has stored it that lacked some keys or sections.
@@ -51,7 +49,7 @@ func TestARepeatedRecipeIsANewRunWithItsStoredKeys(t *testing.T) {
 		storedIn(11, Default(), "loss.group_classes"):      true,
 		storedWithout(Default(), "eval.prediction"):        false,
 	} {
-		r, _, notes, err := Resolve(fileWith(t, text), nil, facts.All[Recipe]{})
+		r, _, notes, err := Resolve(fileWith(t, text), nil, Facts{})
 		require.NoError(t, err)
 		require.Empty(t, r.Changes(parse(t, text)))
 		require.False(t, r.HasOlderRules())
@@ -69,7 +67,7 @@ func TestOnlyAStoredRunHasAnEarlierVersionOrProtocol(t *testing.T) {
 		{"demo", "data.protocol=legacy", "use halves"},
 	} {
 		for _, begun := range []*Recipe{nil, Default()} {
-			_, _, _, err := Resolve(c.path, []string{c.set}, facts.All[Recipe]{Begun: begun})
+			_, _, _, err := Resolve(c.path, []string{c.set}, Facts{Begun: begun})
 			require.ErrorContains(t, err, c.remedy, c.set)
 		}
 	}
@@ -78,7 +76,7 @@ func TestOnlyAStoredRunHasAnEarlierVersionOrProtocol(t *testing.T) {
 }
 
 func TestTheFrozenVersionPinsNothing(t *testing.T) {
-	r, _, notes, err := Resolve(fileWith(t, "version: 12"), nil, facts.All[Recipe]{})
+	r, _, notes, err := Resolve(fileWith(t, "version: 12"), nil, Facts{})
 	require.NoError(t, err)
 	require.Equal(t, Default(), r)
 	require.Len(t, notes, 1)
@@ -112,7 +110,7 @@ func TestACommandIsComparedWithTheScheduleThatItsBuiltInRecipeHad(t *testing.T) 
 	r, err := Load(name, "schedule.name=step", "schedule.every_epochs=25")
 	require.NoError(t, err)
 	run := parse(t, storedIn(9, r))
-	asked, _, _, err := Resolve(name, nil, facts.All[Recipe]{Earlier: run})
+	asked, _, _, err := Resolve(name, nil, Facts{Earlier: run})
 	require.NoError(t, err)
 	require.Empty(t, asked.Changes(run))
 }
@@ -122,7 +120,7 @@ func TestACommandIsComparedWithTheDefaultsThatItsRunLacks(t *testing.T) {
 	require.NoError(t, err)
 	differing := func(text string) (keys []string) {
 		run := parse(t, text)
-		r, _, _, err := Resolve("finetune", []string{"mix.level=none"}, facts.All[Recipe]{Earlier: run})
+		r, _, _, err := Resolve("finetune", []string{"mix.level=none"}, Facts{Earlier: run})
 		require.NoError(t, err)
 		for _, change := range r.Changes(run) {
 			keys = append(keys, strings.Fields(change)[0])

@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 func TestScalingGroupsTheNegativesByTheClassesOfTheBaseBatch(t *testing.T) {
@@ -55,7 +53,7 @@ func TestScalingGroupsTheNegativesByTheClassesOfTheBaseBatch(t *testing.T) {
 		if strings.HasSuffix(path, ".yaml") {
 			path = filepath.Join(dir, path)
 		}
-		r, _, _, err := Resolve(path, strings.Fields(c.set), facts.All[Recipe]{})
+		r, _, _, err := Resolve(path, strings.Fields(c.set), Facts{})
 		require.NoError(t, err, c)
 		require.Equal(t, c.want, r.Loss.GroupClasses, c)
 		require.Equal(t, c.want, r.form().GroupClasses, c)
@@ -65,7 +63,7 @@ func TestScalingGroupsTheNegativesByTheClassesOfTheBaseBatch(t *testing.T) {
 
 func TestStatedGroupsAreIgnoredByOtherLossesAndRefusedWithAMemory(t *testing.T) {
 	resolve := func(set string) (*Recipe, []Origin, error) {
-		r, origins, _, err := Resolve("sop/multi_similarity_baseline", strings.Fields("loss.group_classes=5 "+set), facts.All[Recipe]{})
+		r, origins, _, err := Resolve("sop/multi_similarity_baseline", strings.Fields("loss.group_classes=5 "+set), Facts{})
 		return r, origins, err
 	}
 	r, origins, err := resolve("loss.form=lifted_structure")

@@ -7,18 +7,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 // onProcessor are the facts of a run on a CPU with or without avx512_bf16.
-func onProcessor(t *testing.T, bf16 bool) facts.All[Recipe] {
+func onProcessor(t *testing.T, bf16 bool) Facts {
 	known := world{classes: 40, images: 20, aspect: 1}.facts(t)
 	known.FastBF16 = func(*Recipe) bool { return bf16 }
 	return known
 }
 
-func resolvedOn(t *testing.T, known facts.All[Recipe], file string, set ...string) *Recipe {
+func resolvedOn(t *testing.T, known Facts, file string, set ...string) *Recipe {
 	t.Helper()
 	r, _, _, err := Resolve(file, set, known)
 	require.NoError(t, err, set)

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 func TestEarlierRunsKeepTheNearestImage(t *testing.T) {
@@ -19,10 +17,10 @@ func TestEarlierRunsKeepTheNearestImage(t *testing.T) {
 	require.Equal(t, "nearest", earlier.Eval.Prediction)
 	require.Equal(t, now.Hash(), earlier.Hash())
 
-	resumed, _, _, err := Resolve("demo", nil, facts.All[Recipe]{Begun: earlier})
+	resumed, _, _, err := Resolve("demo", nil, Facts{Begun: earlier})
 	require.NoError(t, err)
 	require.Equal(t, "nearest", resumed.Eval.Prediction)
-	resumed, _, _, err = Resolve("demo", []string{"eval.prediction=blend"}, facts.All[Recipe]{Begun: earlier})
+	resumed, _, _, err = Resolve("demo", []string{"eval.prediction=blend"}, Facts{Begun: earlier})
 	require.NoError(t, err)
 	require.Equal(t, "blend", resumed.Eval.Prediction)
 	require.Empty(t, resumed.Hindrances(earlier))
@@ -31,8 +29,8 @@ func TestEarlierRunsKeepTheNearestImage(t *testing.T) {
 
 func TestFromInheritsThePredictionRule(t *testing.T) {
 	parent := parse(t, "eval: {prediction: blend}")
-	known := facts.All[Recipe]{From: "runs/a", Model: func(name string) (*facts.Model[Recipe], error) {
-		return &facts.Model[Recipe]{Name: name, Recipe: parent, Checkpoint: true, Hash: func() (string, error) { return "hash", nil }}, nil
+	known := Facts{From: "runs/a", Model: func(name string) (*ModelFacts, error) {
+		return &ModelFacts{Name: name, Recipe: parent, Checkpoint: true, Hash: func() (string, error) { return "hash", nil }}, nil
 	}}
 	for setting, rule := range map[string]string{"seed=1": "blend", "eval.prediction=nearest": "nearest"} {
 		r, _, _, err := Resolve("demo", []string{setting}, known)

@@ -1,10 +1,6 @@
 package recipe
 
-import (
-	"reflect"
-
-	"github.com/metrixml/metrix/internal/facts"
-)
+import "reflect"
 
 // Recipe is one training run. Make one with Parse, Load or Default; check a changed one with
 // Validate.
@@ -32,7 +28,7 @@ type Recipe struct {
 
 // Default returns the recipe that one with a single key stands for, beside that key.
 func Default() *Recipe {
-	s := newResolution(facts.All[Recipe]{})
+	s := newResolution(Facts{})
 	s.decide()
 	return s.Recipe
 }

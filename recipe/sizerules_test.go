@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/recipes"
 )
 
@@ -73,7 +72,7 @@ func TestOnlyTheRecipesForOwnImagesFollowTheDataset(t *testing.T) {
 
 func TestImagesThatCannotBeCountedGetANote(t *testing.T) {
 	known := world{}.facts(t)
-	known.Images = func(*Recipe) (facts.Images, error) { return facts.Images{Path: "/volume/photos"}, nil }
+	known.Images = func(*Recipe) (ImageFacts, error) { return ImageFacts{Path: "/volume/photos"}, nil }
 	notes := func(name string) map[string]string {
 		files, err := load(name)
 		require.NoError(t, err)

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/engine/mixpool"
-	"github.com/metrixml/metrix/internal/facts"
 )
 
 const (
@@ -90,7 +89,7 @@ func TestSpreadClassesWithAllNegativesOfAShardAreSaidToMixOnTheHost(t *testing.T
 
 func TestARunThatFrozeBatchNormForGPUsResumesWhereNoneAreSeen(t *testing.T) {
 	set := []string{"batch.classes=400"}
-	onGPUs := facts.All[Recipe]{GPU: func(*Recipe) (bool, bool) { return true, false }}
+	onGPUs := Facts{GPU: func(*Recipe) (bool, bool) { return true, false }}
 	begun, _, _, err := Resolve(featureRow, set, onGPUs)
 	require.NoError(t, err)
 	require.Equal(t, "frozen", begun.Model.BatchNorm)

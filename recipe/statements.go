@@ -134,7 +134,7 @@ func (s *resolution) isOfBuiltIn(key string) bool {
 	return s.stated(key) && s.statements[key].layer <= s.builtIn.layer
 }
 
-// tellChosen calls facts.All.Chosen. A run's recipe.yaml states every key, which is no choice of the user.
+// tellChosen calls Facts.Chosen. A run's recipe.yaml states every key, which is no choice of the user.
 func (in input) tellChosen() {
 	if in.facts.Chosen == nil {
 		return

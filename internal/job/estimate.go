@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/train/loader"
 	"github.com/metrixml/metrix/recipe"
@@ -132,7 +131,7 @@ func (j *Job) TimedLoading(ctx context.Context) dryrun.Loading {
 
 // likelyFacts are those of the place where a planned run would train. It has GPUs, and images that are not at hand are JPEG files.
 // The workers' images have libjpeg-turbo.
-func (p *preparation) likelyFacts(known facts.All[recipe.Recipe]) facts.All[recipe.Recipe] {
+func (p *preparation) likelyFacts(known recipe.Facts) recipe.Facts {
 	if gpus, _ := p.Target(p.Recipe); !gpus {
 		known.GPU = func(*recipe.Recipe) (gpus, bf16 bool) { return true, true }
 	}
@@ -143,7 +142,7 @@ func (p *preparation) likelyFacts(known facts.All[recipe.Recipe]) facts.All[reci
 		known.Turbo = func() bool { return true }
 	}
 	images := known.Images
-	known.Images = func(r *recipe.Recipe) (facts.Images, error) {
+	known.Images = func(r *recipe.Recipe) (recipe.ImageFacts, error) {
 		found, err := images(r)
 		generated := found.Path == "" && r.Data.Synth.Classes > 0
 		found.JPEG = found.JPEG || !found.Readable && !generated

@@ -7,7 +7,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -72,7 +71,7 @@ func (j *Job) smallestCard() gpumemory.Card {
 
 // toFit continues the remedy for idle GPUs, if its shards are too large for workers with so many GPUs each. It also returns all
 // overrides of the remedy, or nil if that does not fit.
-func (j *Job) toFit(fit facts.GPUFit, each int) (caveat string, all []string) {
+func (j *Job) toFit(fit recipe.GPUFit, each int) (caveat string, all []string) {
 	if fit.Set == nil || j.Needs == nil {
 		return "", nil
 	}
@@ -97,14 +96,14 @@ func (j *Job) toFit(fit facts.GPUFit, each int) (caveat string, all []string) {
 }
 
 // fit knows only the number of GPUs if the recipe was resolved elsewhere, or cannot be resolved again.
-func (j *Job) fit(count func(workers int) int) facts.GPUFit {
+func (j *Job) fit(count func(workers int) int) recipe.GPUFit {
 	if j.fitGPUs != nil {
 		fit, err := j.fitGPUs(count)
 		if err == nil {
 			return fit
 		}
 	}
-	return facts.GPUFit{GPUs: count(j.Recipe.Workers)}
+	return recipe.GPUFit{GPUs: count(j.Recipe.Workers)}
 }
 
 // unaskedGPUs advises on the GPUs of this machine that so many workers have not asked for.

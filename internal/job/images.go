@@ -17,7 +17,6 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -84,7 +83,7 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	if mayResume || p.Begun != nil || p.Purpose == Submit {
 		return nil
 	}
-	ofImages := facts.All[recipe.Recipe]{Images: p.facts(ctx).Images}
+	ofImages := recipe.Facts{Images: p.facts(ctx).Images}
 	if r, _, _, err := recipe.Resolve(p.File, p.settings(), ofImages); err == nil { // useless images are refused before a model is fetched
 		if _, _, err := p.Datasets.Open(ctx, split.Source{Data: path, Estimated: true}, r); err != nil && ctx.Err() == nil {
 			return withoutTraining(p.Datasets.WithListings(ctx), err, path)

@@ -18,7 +18,6 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/earlier"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -43,8 +42,8 @@ type Job struct {
 	// Earlier is about the run that is resumed, if that had already finished.
 	Earlier Earlier
 
-	fitGPUs     func(count func(workers int) int) (facts.GPUFit, error) // recipe.FitGPUs; nil if the request had a Recipe
-	resolveWith func(set ...string) (*recipe.Recipe, error)             // further overrides; nil as well
+	fitGPUs     func(count func(workers int) int) (recipe.GPUFit, error) // recipe.FitGPUs; nil if the request had a Recipe
+	resolveWith func(set ...string) (*recipe.Recipe, error)              // further overrides; nil as well
 
 	measured *measured       // nil unless WithoutImages has made the job
 	loaded   *dryrun.Loading // nil until TimedLoading has measured it

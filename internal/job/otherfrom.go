@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/models/hub"
@@ -201,7 +200,7 @@ func (m *initialModel) haveOneNetwork(a, b string) bool {
 }
 
 // isOtherRun reports whether a checkpoint with other weights is provably not of the run's parent. original is nil if that is gone.
-func (m *initialModel) isOtherRun(name string, found, original *facts.Model[recipe.Recipe]) bool {
+func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFacts) bool {
 	own := m.begun.Model.Pretrained
 	parent := m.parent
 	if parent == nil && original != nil {

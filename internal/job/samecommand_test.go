@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
@@ -87,7 +86,7 @@ func TestEveryFactIsVariedOrKnown(t *testing.T) {
 		"Model": "otherModels", "WeightScale": "otherModels", "Turbo": "otherMachines", "GPU": "otherMachines",
 		"FastBF16": "otherMachines", "Images": "checkReadable", "AspectRatios": "isUnknown",
 	}
-	for field := range reflect.TypeFor[facts.All[recipe.Recipe]]().Fields() {
+	for field := range reflect.TypeFor[recipe.Facts]().Fields() {
 		require.Contains(t, handled, field.Name)
 	}
 }
@@ -158,7 +157,7 @@ func TestOnlyAnInvalidScenarioIsLeftOut(t *testing.T) {
 			}
 			return []string{"seed is 2 instead of 1"}, nil
 		}
-		scenarios := []scenario{{}, {facts: facts.All[recipe.Recipe]{From: "valid"}}}
+		scenarios := []scenario{{}, {facts: recipe.Facts{From: "valid"}}}
 		return differenceInAll(ctx, slices.Values(scenarios), hindrances, func(string) bool { return false })
 	}
 	invalid := errors.New("bf16 needs a GPU")

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/models/pretrained"
 	"github.com/metrixml/metrix/internal/models/trained"
@@ -27,9 +26,9 @@ type initialModel struct {
 	begun  *recipe.Recipe
 	parent *split.Parent // nil if the run has not recorded one
 
-	found   *facts.Model[recipe.Recipe] // nil until describe has recognised the model
-	exact   bool                        // found has the weights from which the run began
-	missing bool                        // no files are left, so found is made of the run's recipe
+	found   *recipe.ModelFacts // nil until describe has recognised the model
+	exact   bool               // found has the weights from which the run began
+	missing bool               // no files are left, so found is made of the run's recipe
 }
 
 // otherModel is the error of a command that names another initial model than the run's.
@@ -37,8 +36,8 @@ type otherModel struct{ text string }
 
 func (e otherModel) Error() string { return e.text }
 
-// describe is facts.All.Model.
-func (m *initialModel) describe(name string) (_ *facts.Model[recipe.Recipe], err error) {
+// describe is recipe.Facts.Model.
+func (m *initialModel) describe(name string) (_ *recipe.ModelFacts, err error) {
 	own := m.begun.Model.Pretrained
 	switch {
 	case m.found != nil:
@@ -55,7 +54,7 @@ func (m *initialModel) describe(name string) (_ *facts.Model[recipe.Recipe], err
 }
 
 // describeAsTrainedFromScratch is describe if a model that is gone had no pretrained backbone, which gives a run other defaults.
-func (m *initialModel) describeAsTrainedFromScratch(name string) (*facts.Model[recipe.Recipe], error) {
+func (m *initialModel) describeAsTrainedFromScratch(name string) (*recipe.ModelFacts, error) {
 	found, err := m.describe(name)
 	if err != nil || !m.missing {
 		return found, err
@@ -89,7 +88,7 @@ func (m *initialModel) findInPlace(name string) error {
 		return err
 	case now == nil:
 		m.missing = true
-		return m.accept(&facts.Model[recipe.Recipe]{Name: own, Recipe: m.begun, Checkpoint: true}, false)
+		return m.accept(&recipe.ModelFacts{Name: own, Recipe: m.begun, Checkpoint: true}, false)
 	case !recognised && isEarlierStep(now.Name, own):
 		return replaced
 	}
@@ -222,7 +221,7 @@ func (m *initialModel) staysInPlace() (bool, error) {
 }
 
 // open describes a model, or returns nil if it cannot be read. Only a bucket that fails is an error, since it may have the model.
-func (m *initialModel) open(name string) (*facts.Model[recipe.Recipe], error) {
+func (m *initialModel) open(name string) (*recipe.ModelFacts, error) {
 	if onHub(name) && name != m.begun.Model.Pretrained { // its newest commit would say no more
 		return nil, nil
 	}
@@ -237,7 +236,7 @@ func (m *initialModel) open(name string) (*facts.Model[recipe.Recipe], error) {
 }
 
 // hasWeights reports whether a model has the hash of the run's initial one. Runs of the first releases have none.
-func (m *initialModel) hasWeights(model *facts.Model[recipe.Recipe]) bool {
+func (m *initialModel) hasWeights(model *recipe.ModelFacts) bool {
 	if m.begun.Model.Parent == "" {
 		return true
 	}
@@ -246,7 +245,7 @@ func (m *initialModel) hasWeights(model *facts.Model[recipe.Recipe]) bool {
 }
 
 // accept takes a description for that of the run's initial model, whose hash it gets.
-func (m *initialModel) accept(model *facts.Model[recipe.Recipe], exact bool) error {
+func (m *initialModel) accept(model *recipe.ModelFacts, exact bool) error {
 	m.found = new(*model)
 	m.found.Hash = func() (string, error) { return m.begun.Model.Parent, nil }
 	m.exact = exact

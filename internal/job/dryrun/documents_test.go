@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -143,7 +142,7 @@ func planCommand(t *testing.T, page, line string, gpus int) (*Plan, *recipe.Reci
 		"Stanford_Online_Products": {Classes: 11318, Images: 59551},
 	}[folder]
 	require.True(t, isKnown, "the size of the dataset %s", folder)
-	r, _, _, err := recipe.Resolve(name, set, facts.All[recipe.Recipe]{
+	r, _, _, err := recipe.Resolve(name, set, recipe.Facts{
 		ClassSizes: func(*recipe.Recipe) ([]int, error) {
 			return slices.Repeat([]int{size.Images / size.Classes}, size.Classes), nil
 		},

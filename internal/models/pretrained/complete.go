@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
@@ -69,11 +68,11 @@ func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 
 // Describe returns what the network's files say: what it is, and the pixels that it was trained with. The weights of a model with gaps
 // are fetched only when their hash is asked for.
-func (n *Network) Describe(ctx context.Context) (*facts.Model[recipe.Recipe], error) {
+func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 	if err := n.look(ctx); err != nil {
 		return nil, err
 	}
-	m := &facts.Model[recipe.Recipe]{Name: n.Name, Recipe: n.Exported(), Settings: map[string]string{}}
+	m := &recipe.ModelFacts{Name: n.Name, Recipe: n.Exported(), Settings: map[string]string{}}
 	m.Hash = func() (string, error) {
 		err := n.fetch(ctx)
 		return n.SHA256, err
@@ -96,7 +95,7 @@ func (n *Network) Describe(ctx context.Context) (*facts.Model[recipe.Recipe], er
 		}
 		spec, err := n.recognise(ctx)
 		if err != nil {
-			m.Gaps = append(m.Gaps, facts.Gap{Keys: []string{"model.arch"}, Err: err})
+			m.Gaps = append(m.Gaps, recipe.ModelGap{Keys: []string{"model.arch"}, Err: err})
 		}
 		n.spec = spec
 		if isCLIP(spec.Arch) {
@@ -116,8 +115,8 @@ func (n *Network) Describe(ctx context.Context) (*facts.Model[recipe.Recipe], er
 }
 
 // gap is a part of the configuration that is refused, unless a recipe sets some keys in its place.
-func (n *Network) gap(refusal error, help string, keys ...string) facts.Gap {
-	return facts.Gap{
+func (n *Network) gap(refusal error, help string, keys ...string) recipe.ModelGap {
+	return recipe.ModelGap{
 		Keys: keys,
 		Err:  fmt.Errorf("%s: %w (%s)", n.Name, refusal, help),
 		Note: fmt.Sprintf("%s: %v. The recipe's own settings are used", n.Name, refusal),
@@ -144,7 +143,7 @@ func (n *Network) backboneSettings() map[string]string {
 	return settings
 }
 
-// guessPixels implements facts.Model.Guess.
+// guessPixels implements recipe.ModelFacts.Guess.
 func (n *Network) guessPixels(arch string) (settings map[string]string, whose string) {
 	p, whose := guess(arch, n.side)
 	settings = p.settings()

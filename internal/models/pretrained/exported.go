@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
@@ -153,7 +152,7 @@ func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 			keys = append(keys, key.Path)
 		}
 	}
-	settings := begun.Settings(slices.DeleteFunc(keys, func(key string) bool { return facts.RoleOf(key) != facts.Embedding })...)
+	settings := begun.Settings(slices.DeleteFunc(keys, func(key string) bool { return recipe.RoleOf(key) != recipe.RoleEmbedding })...)
 	if n.export.Arithmetic { // Cached features take other kernels, and features may be rounded at the cut.
 		settings = append(settings, begun.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -20,12 +19,12 @@ func Compare(r, initial *recipe.Recipe) (d Difference) {
 	for _, row := range recipe.Differences(initial, r) {
 		key := row[0]
 		text := fmt.Sprintf("%s is %s instead of %s", key, row[2], row[1])
-		switch role := facts.RoleOf(key); {
+		switch role := recipe.RoleOf(key); {
 		case key == "model.head" && canHold(r.Model.Head, initial.Model.Head):
 		case key == "model.inner_blocks" && r.Model.InnerBlocks == "auto":
-		case role == facts.Embedding:
+		case role == recipe.RoleEmbedding:
 			d.Embedding = append(d.Embedding, text)
-		case role == facts.Training && !r.KeepsFeatures() && !initial.KeepsFeatures():
+		case role == recipe.RoleTraining && !r.KeepsFeatures() && !initial.KeepsFeatures():
 			d.Training = append(d.Training, text)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/models/pretrained"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -17,7 +16,7 @@ import (
 
 // Describe returns what the rules of a recipe may know about a model. Its name has the commit or the step, so that every
 // worker, now or later, finds the same weights. progress may be nil.
-func Describe(ctx context.Context, name string, progress hub.Progress) (*facts.Model[recipe.Recipe], error) {
+func Describe(ctx context.Context, name string, progress hub.Progress) (*recipe.ModelFacts, error) {
 	n, err := find(ctx, name, progress)
 	if err != nil {
 		return nil, err
@@ -32,7 +31,7 @@ func Describe(ctx context.Context, name string, progress hub.Progress) (*facts.M
 		name = n.Path
 	}
 	hash := sync.OnceValues(func() (string, error) { return checkpoint.Hash(n.Path) })
-	return &facts.Model[recipe.Recipe]{Name: name, Hash: hash, Recipe: n.Recipe, Checkpoint: true}, nil
+	return &recipe.ModelFacts{Name: name, Hash: hash, Recipe: n.Recipe, Checkpoint: true}, nil
 }
 
 // FindParent returns the run that --from or model.pretrained names, as it was tested: before its refit. It is nil if that is no run.

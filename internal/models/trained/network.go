@@ -21,7 +21,7 @@ import (
 )
 
 // Network describes a model, whether it is a checkpoint, an export or a published one. Recipe has its architecture, its head and its
-// preprocessing (facts.RoleOf), Threshold its threshold, and ClassesOf(Manifest) what it was trained on. The recipe of a published
+// preprocessing (recipe.RoleOf), Threshold its threshold, and ClassesOf(Manifest) what it was trained on. The recipe of a published
 // network adds no head: its features are the embedding.
 type Network struct {
 	Path     string // of the checkpoint on this machine, or the name of the published network with its commit

@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/facts"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -22,7 +21,7 @@ func TestTheFirstPodsProcessorDecidesThePrecision(t *testing.T) {
 		return runs[0]
 	}
 	inPod := func(p Planned, bf16 bool) *recipe.Recipe {
-		known := facts.All[recipe.Recipe]{FastBF16: func(*recipe.Recipe) bool { return bf16 }}
+		known := recipe.Facts{FastBF16: func(*recipe.Recipe) bool { return bf16 }}
 		r, _, _, err := recipe.Resolve(file(t, p.Recipe+p.OwnKeys), nil, known)
 		require.NoError(t, err)
 		return r
