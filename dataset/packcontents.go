@@ -14,7 +14,6 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 )
 
 // packContents is what the index of a pack says: the rows of a set, and where each is stored.
@@ -80,7 +79,7 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 	c.set = &set
 	x := c.header()
 	rows := set.rows()
-	var summary piecewise.Summary
+	var summary RowSummary
 	var copies packfile.CopyCounter
 	for _, k := range set.byLine() {
 		packfile.Summarize(&summary, packfile.Image(rows[k].image()), rows[k].cells())

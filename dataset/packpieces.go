@@ -4,30 +4,28 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
 // leastRecordRows is the size from which a pack of packfile.EncodedVersion also gets packfile.RecordsFile and packfile.PiecesFile, which earlier releases ignore.
 const leastRecordRows = 2048
 
-// piecewisePack implements piecewise.Pack.
-type piecewisePack struct {
+// PackPieces is a pack whose pieces are ranges of rows, in the order in which their images are stored.
+type PackPieces struct {
 	*packIndex
 	dir            string
 	pieces, images packFile
 	imageBytes     int64
-	summary        piecewise.Summary
+	summary        RowSummary
 }
 
 // openPieces returns nil for a pack without packfile.PiecesFile.
-func (x *packIndex) openPieces(dir string) (io.Closer, error) {
+func (x *packIndex) openPieces(dir string) (Pieces, error) {
 	if len(x.Pieces) < 2 || x.Datasets != nil && x.Rules == 0 { // Those have an image with two roles twice.
 		return nil, nil
 	}
@@ -42,7 +40,7 @@ func (x *packIndex) openPieces(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("dataset: open pack %s: %w", dir, err), images.Close())
 	}
-	p := &piecewisePack{packIndex: x, dir: dir, pieces: pieces, images: images, imageBytes: imageBytes}
+	p := &PackPieces{packIndex: x, dir: dir, pieces: pieces, images: images, imageBytes: imageBytes}
 	err = p.damaged(errors.New("it is not that of " + packfile.AboutFile))
 	if x.Pieces[0] > 0 && slices.IsSorted(x.Pieces) && x.Pieces[p.Len()] == size {
 		err = p.decode(0, x.Pieces[0], p.decodeSummary)
@@ -53,17 +51,17 @@ func (x *packIndex) openPieces(dir string) (io.Closer, error) {
 	return p, nil
 }
 
-func (p *piecewisePack) Len() int                   { return len(p.Pieces) - 1 }
-func (p *piecewisePack) Digest() string             { return fmt.Sprint(p.PiecesSum, p.Layout, p.Halved) }
-func (p *piecewisePack) Summary() piecewise.Summary { return p.summary }
-func (p *piecewisePack) Close() error               { return errors.Join(p.pieces.Close(), p.images.Close()) }
+func (p *PackPieces) Len() int            { return len(p.Pieces) - 1 }
+func (p *PackPieces) Digest() string      { return fmt.Sprint(p.PiecesSum, p.Layout, p.Halved) }
+func (p *PackPieces) Summary() RowSummary { return p.summary }
+func (p *PackPieces) Close() error        { return errors.Join(p.pieces.Close(), p.images.Close()) }
 
-func (p *piecewisePack) damaged(why error) error {
+func (p *PackPieces) damaged(why error) error {
 	return fmt.Errorf("dataset: %s is damaged: %w; copy the pack again, or pack the files again", p.pieces.Name(), why)
 }
 
 // decode reads one stream of packfile.PiecesFile.
-func (p *piecewisePack) decode(start, end int64, decode func(*record.Reader)) error {
+func (p *PackPieces) decode(start, end int64, decode func(*record.Reader)) error {
 	data := make([]byte, end-start)
 	if _, err := p.pieces.ReadAt(data, start); err != nil {
 		return fmt.Errorf("dataset: %w", err)
@@ -76,19 +74,20 @@ func (p *piecewisePack) decode(start, end int64, decode func(*record.Reader)) er
 	return nil
 }
 
-func (p *piecewisePack) decodeSummary(r *record.Reader) {
-	p.summary = piecewise.Summary{Rows: r.UpTo(packfile.MaxImages), Ordered: r.Bool(), Boxes: r.Bool(), Restricted: r.Bool(), Longest: map[string]string{}}
+func (p *PackPieces) decodeSummary(r *record.Reader) {
+	p.summary = RowSummary{Rows: r.UpTo(packfile.MaxImages), Ordered: r.Bool(), Boxes: r.Bool(), Restricted: r.Bool(), Longest: map[string]string{}}
 	for _, name := range r.Texts() {
 		p.summary.Longest[name] = r.Text()
 	}
 }
 
-func (p *piecewisePack) Read(piece int) (set *Set, places []int, err error) {
+// Read returns a piece as the test split of a set, which must not be closed, and the index of each row in the whole dataset.
+func (p *PackPieces) Read(piece int) (set *Set, places []int, err error) {
 	err = p.decode(p.Pieces[piece], p.Pieces[piece+1], func(r *record.Reader) { set, places = p.decodePiece(r) })
 	return set, places, err
 }
 
-func (p *piecewisePack) decodePiece(r *record.Reader) (*Set, []int) {
+func (p *PackPieces) decodePiece(r *record.Reader) (*Set, []int) {
 	images := newPack(p.images)
 	empty := Split{Root: p.dir, origin: p.source(images), decoder: decoder{delivery: p.delivery()}}
 	s := empty

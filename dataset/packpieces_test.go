@@ -12,11 +12,11 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
-func piecesOf(t *testing.T, dir string) *piecewisePack {
-	pieces, err := Reading{}.Piecewise(t.Context(), dir)
+func piecesOf(t *testing.T, dir string) *PackPieces {
+	pieces, err := Reading{}.OpenPieces(t.Context(), dir)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, pieces.Close()) })
-	return pieces.(*piecewisePack)
+	return pieces.(*PackPieces)
 }
 
 func requirePiecesHaveAllRows(t *testing.T, dir string) {
@@ -81,7 +81,7 @@ func TestSamplesWithoutLabelsKeepTheirKeysAndCaptions(t *testing.T) {
 func FuzzPackPieces(f *testing.F) {
 	f.Add([]byte("\x02\x00\x00\x00\x00" + "\x02\x00\x02p\x02a\x00\x00\x00\x00\x00\x00\x02\x02\x06\x00" + strings.Repeat("s", 32) + "\x00\x00"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		p, r := &piecewisePack{packIndex: &packIndex{Header: packfile.Header{Version: packfile.RecordsVersion}}, imageBytes: 3}, stream(t, data)
+		p, r := &PackPieces{packIndex: &packIndex{Header: packfile.Header{Version: packfile.RecordsVersion}}, imageBytes: 3}, stream(t, data)
 		p.decodeSummary(r)
 		set, places := p.decodePiece(r)
 		for i := 0; i < len(places) && r.OK(); i++ {

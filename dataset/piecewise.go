@@ -15,9 +15,22 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// Piecewise is OpenImages for the tasks of metrix embed, which each read only their pieces of a pack or of shards. Its result is of use only
-// within this module. It is nil for a dataset that must be opened as a whole, or about which OpenImages has more to say.
-func (r Reading) Piecewise(ctx context.Context, path string) (io.Closer, error) {
+// Pieces is a dataset that tasks read piece by piece, so that neither a task's memory nor its reads grow with the whole.
+// It is a *PackPieces or a *ShardPieces.
+type Pieces interface {
+	// Len is the number of pieces.
+	Len() int
+	// Digest changes with the images and their rows.
+	Digest() string
+	io.Closer
+}
+
+// RowSummary is what holds for all rows of some Pieces.
+type RowSummary = packfile.Summary
+
+// OpenPieces is OpenImages for the tasks of metrix embed, which each read only their pieces of a pack or of shards.
+// It returns nil for a dataset that must be opened as a whole, or about which OpenImages has more to say.
+func (r Reading) OpenPieces(ctx context.Context, path string) (Pieces, error) {
 	if !slices.Contains(Layouts(), cmp.Or(r.Layout, LayoutAuto)) {
 		return nil, nil
 	}
@@ -38,7 +51,7 @@ func (r Reading) Piecewise(ctx context.Context, path string) (io.Closer, error) 
 	if folder == nil {
 		return nil, err
 	}
-	return scannedShards{folder, r}, nil
+	return &ShardPieces{folder, r}, nil
 }
 
 // maxHeaderBytes is the size above which packfile.AboutFile lists the images itself.

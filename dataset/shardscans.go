@@ -19,26 +19,41 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/parts"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 )
 
-// scannedShards implements piecewise.Shards. A scan has the form of a part of a pack, with the visitor's bytes in place of
-// the images.
-type scannedShards struct {
+// ShardPieces are tar or Parquet files. Their labels and splits follow only from all of them. So each is scanned first, and then one task
+// opens the dataset from the scans. A scan has the form of a part of a pack, with the visitor's bytes in place of the images.
+type ShardPieces struct {
 	*packfile.ShardFolder
 	reading Reading
 }
 
+// Scanned is the dataset of some scans. Its images have their hashes or their faults, and cannot be read.
+type Scanned struct {
+	Written []int64    // Written has the number of bytes that the visitor has written at the start of each scan.
+	Set     *Set       // Set has the layout and the notes. It has the rows only if Read is nil.
+	Summary RowSummary // Summary is set with Read.
+	// Read returns the rows from first up to end, as the test split of a set.
+	Read func(first, end int) (*Set, error)
+}
+
+// A ScanVisitor is given some images of a shard, as the test split of a set without labels. It returns why some are unusable, by their indices.
+type ScanVisitor func(images *Set, out io.Writer) (faults map[int]error, err error)
+
+// ErrWhole says that shards must be opened as a whole, because their pixels depend on their rows: on bounding boxes, or on the layout.
+var ErrWhole = errors.New("the shards must be opened as a whole")
+
 // scannedImages is the number of images that a visitor gets at a time, which keeps several GPUs busy.
 const scannedImages = 4096
 
-func (s scannedShards) Len() int { return len(s.Shards) }
+func (s *ShardPieces) Len() int { return len(s.Shards) }
 
-func (s scannedShards) Digest() string {
+func (s *ShardPieces) Digest() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, s.Shards, s.Notes, s.Others)))
 }
 
-func (s scannedShards) Scan(ctx context.Context, shard int, f *os.File, visit piecewise.Visitor[*Set]) error {
+// Scan reads a shard once. It writes what visit makes of its images, then a listing, and its parsed rows.
+func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit ScanVisitor) error {
 	return packfile.WritePart(f, func(file io.Writer) (*packfile.PartIndex, error) {
 		written := &packfile.CountingWriter{}
 		out := io.MultiWriter(file, written)
@@ -62,7 +77,7 @@ func (s scannedShards) Scan(ctx context.Context, shard int, f *os.File, visit pi
 			return nil, err
 		}
 		if table := x.Listing.Table(); table != nil && s.Reader.DecidesPixels(table) {
-			return nil, piecewise.ErrWhole
+			return nil, ErrWhole
 		}
 		x.Bytes = written.Bytes
 		s.Sort(shard, x)
@@ -70,7 +85,8 @@ func (s scannedShards) Scan(ctx context.Context, shard int, f *os.File, visit pi
 	})
 }
 
-func (s scannedShards) Open(ctx context.Context, folder *parts.Folder, scans *parts.Manifest) (out piecewise.Scanned[*Set], err error) {
+// Open returns the dataset of all scans.
+func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *parts.Manifest) (out Scanned, err error) {
 	finished := packfile.FinishedParts{Folder: folder, Names: scans.Parts}
 	m, err := s.Prepare(ctx, finished, true)
 	if err != nil {
@@ -85,7 +101,7 @@ func (s scannedShards) Open(ctx context.Context, folder *parts.Folder, scans *pa
 		return out, s.Explain(err)
 	}
 	if lines.Summary.Boxes {
-		return out, piecewise.ErrWhole
+		return out, ErrWhole
 	}
 	out.Written = m.PartBytes()
 	out.Summary = lines.Summary
@@ -94,8 +110,8 @@ func (s scannedShards) Open(ctx context.Context, folder *parts.Folder, scans *pa
 	return out, err
 }
 
-// readLines is piecewise.Scanned.Read.
-func (s scannedShards) readLines(ctx context.Context, lines *packfile.Lines, first, end int) (*Set, error) {
+// readLines is Scanned.Read.
+func (s *ShardPieces) readLines(ctx context.Context, lines *packfile.Lines, first, end int) (*Set, error) {
 	root := filepath.Join(listing.Absolute(lines.Root), lines.Folder)
 	held := &heldFiles{faults: map[int]error{}}
 	test := &Split{Root: root, origin: held}
@@ -119,7 +135,7 @@ func (s scannedShards) readLines(ctx context.Context, lines *packfile.Lines, fir
 }
 
 // withAddresses lets a set name its folder as the user does.
-func (s scannedShards) withAddresses(set *Set) *Set {
+func (s *ShardPieces) withAddresses(set *Set) *Set {
 	for _, split := range set.splits() {
 		split.Root = s.Told(split.Root)
 	}
@@ -131,7 +147,7 @@ func (s scannedShards) withAddresses(set *Set) *Set {
 }
 
 // openWhole opens shards whose rows follow only from all listings together.
-func (s scannedShards) openWhole(ctx context.Context, finished packfile.FinishedParts) (set *Set, written []int64, err error) {
+func (s *ShardPieces) openWhole(ctx context.Context, finished packfile.FinishedParts) (set *Set, written []int64, err error) {
 	scans, written, err := finished.ReadAll(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -143,7 +159,7 @@ func (s scannedShards) openWhole(ctx context.Context, finished packfile.Finished
 	defer set.tree.Close()
 	auto := Delivery{ExifRotation: RotationAuto}
 	if auto.of(set.Layout) != auto.of(LayoutTable) || slices.ContainsFunc(set.rows(), func(r imageRef) bool { return !r.image().Box.Empty() }) {
-		return nil, nil, piecewise.ErrWhole
+		return nil, nil, ErrWhole
 	}
 	for _, split := range set.splits() {
 		split.origin = sumsOf(split, scans)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/parts"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 )
 
 // indexedRows describes the rows of a set as an index of embeddings has them, and says whether one has a camera.
@@ -36,14 +35,14 @@ func indexedRows(set *Set) (lines []string, restricted bool) {
 
 // scansLikeTheReference reports whether the scans of some shards give their rows in ranges, and requires that these are the rows of OpenImages.
 func scansLikeTheReference(t *testing.T, source string) (inRanges bool) {
-	pieces, _ := Reading{}.Piecewise(t.Context(), source)
-	shards, found := pieces.(scannedShards)
+	pieces, _ := Reading{}.OpenPieces(t.Context(), source)
+	shards, found := pieces.(*ShardPieces)
 	if !found {
 		return false
 	}
 	defer shards.Close()
 	var got []string
-	var scanned piecewise.Scanned[*Set]
+	var scanned Scanned
 	job := parts.Job{Address: t.TempDir(), ID: "scans", Parts: shards.Len(), Ext: ".scan"}
 	job.Write = func(ctx context.Context, shard int, f *os.File) error {
 		return shards.Scan(ctx, shard, f, func(*Set, io.Writer) (map[int]error, error) { return nil, nil })
@@ -65,7 +64,7 @@ func scansLikeTheReference(t *testing.T, source string) (inRanges bool) {
 		return false
 	}
 	defer whole.Close()
-	if errors.Is(err, piecewise.ErrWhole) || err == nil && scanned.Read == nil {
+	if errors.Is(err, ErrWhole) || err == nil && scanned.Read == nil {
 		return false
 	}
 	require.NoError(t, err, source)

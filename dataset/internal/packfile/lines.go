@@ -10,15 +10,14 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/roles"
 	"github.com/metrixml/metrix/dataset/internal/rows"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
 // Lines has the rows of all runs in the order of their shards, which is that of an index of embeddings. It holds one run at a time.
 type Lines struct {
 	*Merging
-	Summary piecewise.Summary // Summary also counts the unusable rows.
-	Folder  string            // Folder is where the paths begin, below Root.
+	Summary Summary // Summary also counts the unusable rows.
+	Folder  string  // Folder is where the paths begin, below Root.
 
 	cameras cameraSet
 	held    *sortedRun // held is the run of heldAt, sorted by line.
@@ -34,7 +33,7 @@ type Line struct {
 
 // Lines goes through the runs once, for the summary and the notes.
 func (m *Merging) Lines(ctx context.Context) (*Lines, error) {
-	l := &Lines{Merging: m, Summary: piecewise.Summary{Rows: m.CountRows(), Ordered: true}, cameras: cameraSet{}}
+	l := &Lines{Merging: m, Summary: Summary{Rows: m.CountRows(), Ordered: true}, cameras: cameraSet{}}
 	byClass := &record.Spill[*sortedRow]{Encode: encodeSorted, Decode: decodeSorted, Compare: compareRows}
 	defer byClass.Close()
 	similar := newTextSpill(strings.Compare)

@@ -12,7 +12,6 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
@@ -21,7 +20,7 @@ type merger struct {
 	*Merging
 	header  Header
 	headers headerList
-	usable  piecewise.Summary
+	usable  Summary
 	copies  CopyCounter
 
 	byClass, byOffset *record.Spill[*sortedRow]

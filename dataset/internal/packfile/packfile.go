@@ -20,7 +20,6 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 )
 
 // A pack is a folder. ImagesFile has all images, those for training first, with nothing between them, and AboutFile is a JSON object
@@ -137,7 +136,7 @@ func (x *Header) WriteColumns(put PutFile, rows iter.Seq[Row]) error {
 }
 
 // WriteRecords writes RecordsFile and PiecesFile.
-func (x *Header) WriteRecords(put PutFile, splits [3]SplitRows, summary piecewise.Summary, byOffset iter.Seq[Row]) error {
+func (x *Header) WriteRecords(put PutFile, splits [3]SplitRows, summary Summary, byOffset iter.Seq[Row]) error {
 	err := put(RecordsFile, func(out io.Writer) error { return EncodeRecords(out, splits) })
 	if err != nil {
 		return err

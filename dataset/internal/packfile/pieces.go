@@ -11,15 +11,23 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/rows"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
 // PiecesFile repeats the rows of a pack in the order of their images, so that a task can read some without holding all. It has record
 // streams with nothing between them, whose ends are Header.Pieces:
 //
-//	the piecewise.Summary
+//	the Summary
 //	for each piece: the number of its rows; the place, path, label, part, box and stored image of each; their cells, as in ColumnsFile
+
+// Summary is what holds for all rows of a pack.
+type Summary struct {
+	Rows       int
+	Ordered    bool              // The rows have the order of a table or of shards.
+	Boxes      bool              // Some have a bounding box.
+	Restricted bool              // Some have a camera or an episode.
+	Longest    map[string]string // Longest has the longest value of each column.
+}
 
 // RowsPerPart gives about 64 parts, so that many tasks have work, of which none is tiny or takes long.
 func RowsPerPart(rows int) int { return min(max((rows+63)/64, 64), MostRowsPerPart) }
@@ -35,7 +43,7 @@ func (c *CountingWriter) Write(p []byte) (int, error) {
 }
 
 // encodePieces writes PiecesFile, and describes it in the index.
-func (x *Header) encodePieces(file io.Writer, summary piecewise.Summary, byOffset iter.Seq[Row]) error {
+func (x *Header) encodePieces(file io.Writer, summary Summary, byOffset iter.Seq[Row]) error {
 	sum, written := sha256.New(), &CountingWriter{}
 	out := io.MultiWriter(file, sum, written)
 	if err := encodeSummary(out, summary); err != nil {
@@ -78,7 +86,7 @@ func encodePiece(out io.Writer, rows []Row) error {
 	return w.Close()
 }
 
-func encodeSummary(out io.Writer, s piecewise.Summary) error {
+func encodeSummary(out io.Writer, s Summary) error {
 	w := record.NewWriter(out)
 	w.Int(s.Rows)
 	w.Bool(s.Ordered)
@@ -93,7 +101,7 @@ func encodeSummary(out io.Writer, s piecewise.Summary) error {
 }
 
 // Summarize adds a row to a summary. cells may be nil.
-func Summarize(s *piecewise.Summary, im Image, cells *rows.Cells) {
+func Summarize(s *Summary, im Image, cells *rows.Cells) {
 	s.Rows++
 	s.Boxes = s.Boxes || !im.Box.Empty()
 	s.Restricted = s.Restricted || im.Camera > 0 || im.Episode > 0
@@ -107,7 +115,7 @@ func Summarize(s *piecewise.Summary, im Image, cells *rows.Cells) {
 	}
 }
 
-func keepLongest(s *piecewise.Summary, column, value string) {
+func keepLongest(s *Summary, column, value string) {
 	if s.Longest == nil {
 		s.Longest = map[string]string{}
 	}

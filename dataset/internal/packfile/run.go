@@ -16,7 +16,6 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/dataset/internal/schema"
 	"github.com/metrixml/metrix/internal/storage/archive"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
@@ -32,7 +31,7 @@ type runAbout struct {
 	Shard   *layouts.Summary
 	Bytes   int64      // Bytes are those of the part's images.
 	Headers [][]string // Headers has the names of the rows' cells.
-	Usable  piecewise.Summary
+	Usable  Summary
 }
 
 // sortedRow is a row in an external sort. In a run, its numbers are those within its shard.

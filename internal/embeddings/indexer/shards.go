@@ -14,7 +14,6 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/parts"
-	"github.com/metrixml/metrix/internal/storage/piecewise"
 )
 
 // Shards are embedded as they are read, before anybody knows their labels. The scan of each, with its vectors and rows, is a part in the folder
@@ -27,7 +26,7 @@ type scans struct {
 	bytes  []int64 // bytes are those of the vectors in each.
 }
 
-func (w *indexing) writeShards(ctx context.Context, shards piecewise.Shards[*dataset.Set]) (err error) {
+func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces) (err error) {
 	u, t := w.update, w.target
 	job := &parts.Job{
 		Address: t.Scans(), ID: w.pieces.vectorsID(w.encoder), Parts: shards.Len(), Ext: ".scan",
@@ -42,7 +41,7 @@ func (w *indexing) writeShards(ctx context.Context, shards piecewise.Shards[*dat
 		err = w.writeWhole(ctx)
 	default:
 		err = w.scanAndJoin(ctx, shards, job)
-		if err == nil || !strings.HasSuffix(err.Error(), piecewise.ErrWhole.Error()) { // The error of another task arrives as text.
+		if err == nil || !strings.HasSuffix(err.Error(), dataset.ErrWhole.Error()) { // The error of another task arrives as text.
 			return err
 		}
 		w.faint = map[string]faintImages{}
@@ -55,7 +54,7 @@ func (w *indexing) writeShards(ctx context.Context, shards piecewise.Shards[*dat
 }
 
 // scanAndJoin embeds the images of this task's shards, except those whose vectors an update keeps. It returns when the index is complete.
-func (w *indexing) scanAndJoin(ctx context.Context, shards piecewise.Shards[*dataset.Set], job *parts.Job) (err error) {
+func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces, job *parts.Job) (err error) {
 	w.partial, err = w.target.Scratch(w.encoder.Maker, w.encoder.Dim)
 	if err != nil {
 		return usererror.Mark(err)
@@ -98,7 +97,7 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards piecewise.Shards[*dat
 	return nil
 }
 
-// embedScanned is a piecewise.Visitor that writes the vectors of the images that are not kept.
+// embedScanned is a dataset.ScanVisitor that writes the vectors of the images that are not kept.
 func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, kept map[vectors.Key]bool, out io.Writer) (map[int]error, error) {
 	if err := w.takePiece(images); err != nil {
 		return nil, err
@@ -130,7 +129,7 @@ func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, kept m
 }
 
 // joinScans writes the index.
-func (w *indexing) joinScans(ctx context.Context, shards piecewise.Shards[*dataset.Set], s *scans) error {
+func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s *scans) error {
 	scanned, err := shards.Open(ctx, s.folder, s.Manifest)
 	if err != nil {
 		return usererror.Mark(err)
@@ -139,7 +138,7 @@ func (w *indexing) joinScans(ctx context.Context, shards piecewise.Shards[*datas
 	source := w.pieces.source
 	source.Set = scanned.Set
 	if u := w.update; u.hasOld() && !u.Rereads && u.Old.Reading != nil && inPaths(u.Old.Reading.Found) && u.Old.Reading.Found != source.Layout {
-		return piecewise.ErrWhole // See ReopenSource.
+		return dataset.ErrWhole // See ReopenSource.
 	}
 	if text := source.LeftOut(); text != "" {
 		w.show.Line("%s", text)
@@ -160,7 +159,7 @@ func (w *indexing) joinScans(ctx context.Context, shards piecewise.Shards[*datas
 }
 
 // joinRanges writes the parts that write would, and holds the rows of only one at a time.
-func (w *indexing) joinRanges(ctx context.Context, scanned piecewise.Scanned[*dataset.Set]) error {
+func (w *indexing) joinRanges(ctx context.Context, scanned dataset.Scanned) error {
 	total := scanned.Summary.Rows
 	size := partRows(total)
 	return w.writePieces(ctx, w.table.Plan, (total+size-1)/size, scanned.Summary, func(part int) (places []int, err error) {
