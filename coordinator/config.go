@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/quorum"
 )
 
 // Config says how a node runs. ID and NATS must be given; zero values of the rest are those of a single
@@ -55,7 +54,7 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.Group = cmp.Or(c.Group, "default")
 	c.Lease = cmp.Or(c.Lease, 1200*time.Millisecond)
-	c.Heartbeat = cmp.Or(c.Heartbeat, quorum.ElectionTimeout/quorum.HeartbeatsPerElection)
+	c.Heartbeat = cmp.Or(c.Heartbeat, api.ElectionTimeout/api.HeartbeatsPerElection)
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}
@@ -63,7 +62,7 @@ func (c Config) withDefaults() Config {
 }
 
 // electionTimeout is the least time that a candidate waits for votes.
-func (c Config) electionTimeout() time.Duration { return quorum.HeartbeatsPerElection * c.Heartbeat }
+func (c Config) electionTimeout() time.Duration { return api.HeartbeatsPerElection * c.Heartbeat }
 
 // Validate reports the first thing that cannot work, whatever the connection.
 func (c Config) Validate() error {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/machine/diskwatch"
-	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 
@@ -32,7 +32,7 @@ func (c *cluster) warnings() string {
 	if err != nil {
 		return err.Error()
 	}
-	return strings.Join(quorum.Warnings(status.Nodes), "\n")
+	return strings.Join(api.NodeWarnings(status.Nodes), "\n")
 }
 
 // failover kills the leader, starts it again once there is a new one, and returns how long there was none.
@@ -120,7 +120,7 @@ func TestATooSlowDiskIsNamedWithTheSettingThatHelps(t *testing.T) {
 		for id := range c.nodes {
 			c.crash(id)
 		}
-		c.heartbeat = timeout / quorum.HeartbeatsPerElection
+		c.heartbeat = timeout / api.HeartbeatsPerElection
 		c.startAll()
 		c.grown(3)
 		require.NoError(t, c.client().Create(c.ctx(), demo()))

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/quorum"
+	"github.com/metrixml/metrix/coordinator/api"
 )
 
 // A killed node shows in the status and the metrics until it returns, whichever node leads.
@@ -21,7 +21,7 @@ func TestAKilledNodeIsUnreachableUntilItReturns(t *testing.T) {
 			require.EventuallyWithT(t, func(try *assert.CollectT) {
 				s, err := client.Status(c.ctx())
 				require.NoError(try, err)
-				assert.Equal(try, lost, quorum.Unreachable(s.Nodes))
+				assert.Equal(try, lost, api.UnreachableNodes(s.Nodes))
 				assert.Equal(try, &tolerance, s.FailureTolerance)
 				got := collect(t, reader)
 				assert.EqualValues(try, len(lost), got["metrix.coordinator.unreachable"])

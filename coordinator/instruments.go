@@ -11,7 +11,6 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -63,8 +62,8 @@ func (n *Node) observe() (metric.Registration, error) {
 		if n.Leading() {
 			leading = 1
 			nodes := n.consensus.nodes(raft.ServerID(n.cfg.ID))
-			o.ObserveInt64(unreachable, int64(len(quorum.Unreachable(nodes))))
-			o.ObserveInt64(tolerance, int64(quorum.Tolerance(nodes)))
+			o.ObserveInt64(unreachable, int64(len(api.UnreachableNodes(nodes))))
+			o.ObserveInt64(tolerance, int64(api.FailureTolerance(nodes)))
 		}
 		o.ObserveInt64(leads, leading)
 		o.ObserveInt64(term, int64(n.consensus.raft.CurrentTerm()))

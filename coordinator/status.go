@@ -6,7 +6,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/quorum"
 )
 
 // roomForMetrics is how many bytes of metrics a status may carry, so that it fits a message.
@@ -25,7 +24,7 @@ func (s *service) status() api.Status {
 		status.Nodes[i].Fault = s.membership.faultOf(n.ID)
 	}
 	if status.Leader == s.cfg.ID {
-		status.FailureTolerance = new(quorum.Tolerance(status.Nodes))
+		status.FailureTolerance = new(api.FailureTolerance(status.Nodes))
 	}
 	now := time.Now()
 	room := roomForMetrics

@@ -16,7 +16,6 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
-	"github.com/metrixml/metrix/internal/quorum"
 )
 
 // admissionTime is how long a coordinator that has been started may take to join its group.
@@ -97,6 +96,6 @@ func printNodes(out, notes io.Writer, nodes []api.Node) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(notes, quorum.Summary(nodes))
+	_, err := fmt.Fprintln(notes, api.QuorumSummary(nodes))
 	return err
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/stage"
@@ -72,9 +71,9 @@ folder OUT. It warns of a coordinator that is unreachable or has a slow disk, an
 func printStatus(out io.Writer, s api.Status) error {
 	fmt.Fprintf(out, "group %s: leader %s, term %d, %d node(s)\n", s.Group, s.Leader, s.Term, len(s.Nodes))
 	if len(s.Nodes) > 1 {
-		fmt.Fprintln(out, quorum.Summary(s.Nodes))
+		fmt.Fprintln(out, api.QuorumSummary(s.Nodes))
 	}
-	for _, text := range quorum.Warnings(s.Nodes) {
+	for _, text := range api.NodeWarnings(s.Nodes) {
 		fmt.Fprintln(out, "Warning:", text)
 	}
 	if len(s.Runs) == 0 {

@@ -9,7 +9,6 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/message/console"
 	"github.com/metrixml/metrix/internal/message/usertext"
-	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/results/stage"
 )
 
@@ -25,9 +24,9 @@ func (p *printer) status(s api.Status) {
 		p.runStatus(&r)
 	}
 	if len(s.Nodes) > 1 {
-		p.field("group", quorum.Summary(s.Nodes))
+		p.field("group", api.QuorumSummary(s.Nodes))
 	}
-	for _, text := range quorum.Warnings(s.Nodes) {
+	for _, text := range api.NodeWarnings(s.Nodes) {
 		p.console.Paragraph(console.Warning, "warning", usertext.Sentence(text))
 	}
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
-	"github.com/metrixml/metrix/internal/quorum"
 	"github.com/metrixml/metrix/internal/results/watch"
 )
 
@@ -63,7 +62,7 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 	f.StringVar(&o.dataDir, "data-dir", "", "folder for the log and snapshots of this node alone (default coordinators/ID)")
 	f.StringVar(&o.http, "http", "", "address for the dashboard, and for /healthz, /readyz and /metrics (default: none)")
 	f.StringVar(&o.token, "token", "", "password with which other users and machines may open the dashboard")
-	f.DurationVar(&electionTimeout, "election-timeout", quorum.ElectionTimeout, "time for the votes of an election; raise it on all nodes if they report slow disks")
+	f.DurationVar(&electionTimeout, "election-timeout", api.ElectionTimeout, "time for the votes of an election; raise it on all nodes if they report slow disks")
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Common flags", Flags: "id peers raft-addr nats data-dir"},
 		cli.FlagGroup{Title: "Security", Flags: "tls insecure token"})
@@ -90,7 +89,7 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 		}
 		cfg := coordinator.Config{
 			ID: o.id, RaftAddr: o.raftAddr, Peers: peers, Group: o.group, DataDir: o.dataDir,
-			TLS: certs.With(credentials.Coordinator), Insecure: insecure, Heartbeat: electionTimeout / quorum.HeartbeatsPerElection,
+			TLS: certs.With(credentials.Coordinator), Insecure: insecure, Heartbeat: electionTimeout / api.HeartbeatsPerElection,
 		}
 		if err := cfg.Validate(); err != nil {
 			return cli.Usage(err)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/message/usertext"
-	"github.com/metrixml/metrix/internal/quorum"
 )
 
 // Board remembers a bounded part of what the runs of coordinators have published, and serves the live page of them. It is safe for
@@ -156,7 +155,7 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 	}
 	p := &Page{Title: "Runs", Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings), Continuation: b.continuation}
 	for _, group := range b.groups {
-		for _, text := range quorum.Warnings(known[group].Nodes) {
+		for _, text := range api.NodeWarnings(known[group].Nodes) {
 			p.Warnings = append(p.Warnings, usertext.Sentence(text))
 		}
 	}
