@@ -9,7 +9,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
@@ -40,7 +39,7 @@ func (l Library) Train(ctx context.Context) (*scoring.Result, error) {
 	}
 	stoppable, cancel := context.WithCancel(ctx) // whose Done is never nil
 	defer cancel()
-	if err := o.train(context.WithoutCancel(ctx), stoppable.Done(), nil, &printer{out: cmp.Or(l.Log, io.Discard), notes: new(event.Notes)}); err != nil {
+	if err := o.train(context.WithoutCancel(ctx), stoppable.Done(), nil, &printer{out: cmp.Or(l.Log, io.Discard), notes: new(rundir.Notes)}); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	return rundir.FetchResult(context.WithoutCancel(ctx), l.Out)

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
 // printer writes messages and progress: to standard output, or to standard error where that is kept for
@@ -26,10 +27,10 @@ type printer struct {
 	console *console.Console // nil unless out is a terminal, where progress is drawn in place
 	program string           // the name of a program that extends metrix, or empty
 
-	brief  bool         // the terminal gets only warnings and events with a topic
-	tagged bool         // lines end with their codes, for metrix job
-	notes  *event.Notes // for the report; may be nil
-	told   sync.Map     // the texts that a brief printer has shown
+	brief  bool          // the terminal gets only warnings and events with a topic
+	tagged bool          // lines end with their codes, for metrix job
+	notes  *rundir.Notes // for the report; may be nil
+	told   sync.Map      // the texts that a brief printer has shown
 
 	inSweep bool // a brief printer gives each run one line
 	noLive  bool // there is no live line, because several runs share the terminal

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
-	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -57,7 +56,7 @@ func TestAStandaloneRunEndsAsALocalOne(t *testing.T) {
 				}
 				require.Equal(t, contentsOf(t, rundir.RecipeFile(local)), contentsOf(t, rundir.RecipeFile(out)))
 				require.Contains(t, contentsOf(t, rundir.ReportFile(out)), fewSteps)
-				require.Subset(t, event.Load(local), event.Load(out))
+				require.Subset(t, rundir.ReadNotes(local), rundir.ReadNotes(out))
 				info, err := os.Stat(rundir.ReportFile(out))
 				require.NoError(t, err)
 				return info
@@ -70,7 +69,7 @@ func TestAStandaloneRunEndsAsALocalOne(t *testing.T) {
 			// So does the folder look if the writer of the result is killed, and an earlier stop has left a report.
 			require.NoError(t, os.WriteFile(rundir.ReportFile(out), []byte("not finished"), 0o644))
 			require.NoError(t, os.Remove(rundir.RecipeFile(out)))
-			require.NoError(t, os.Remove(filepath.Join(out, event.FileName)))
+			require.NoError(t, os.Remove(filepath.Join(out, rundir.NotesName)))
 			requireConcluded(standaloneLogs(t, c, 1, flags...))
 		})
 	}

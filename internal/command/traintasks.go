@@ -139,7 +139,7 @@ func (o *trainOptions) printers(cmd *cobra.Command) (say, aside *printer) {
 	say = newPrinter(cmd, o.json)
 	say.tagged = o.inPod
 	say.briefly(o.verbose || o.Explain || o.inPod || o.dryRun && o.json)
-	say.notes = new(event.Notes)
+	say.notes = new(rundir.Notes)
 	if say.console != nil {
 		return say, say
 	}

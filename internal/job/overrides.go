@@ -128,7 +128,7 @@ func (j *Job) deliverEval(ctx context.Context, own Run, wasCalibrated bool) erro
 	if n == nil || isCalibrated(n.ThresholdSource()) {
 		return err
 	}
-	notes := slices.DeleteFunc(event.Load(own.Out), func(e event.Event) bool { return e.Code != event.Calibrated })
+	notes := slices.DeleteFunc(rundir.ReadNotes(own.Out), func(e event.Event) bool { return e.Code != event.Calibrated })
 	if !wasCalibrated && (len(notes) == 0 || j.Recipe.Eval.Threshold != 0) {
 		return nil
 	}

@@ -106,7 +106,7 @@ func (p *Process) writeFiles(ctx context.Context, stored *rundir.Mirror, folders
 	if err != nil {
 		return err
 	}
-	return stored.PushFiles(ctx, rundir.RecipeFile(out), filepath.Join(out, event.FileName), page)
+	return stored.PushFiles(ctx, rundir.RecipeFile(out), filepath.Join(out, rundir.NotesName), page)
 }
 
 // writeRecipe writes the recipe of a run that an engine has trained, unless the folder has it.
@@ -147,7 +147,7 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 		return "", err
 	}
 	defer func() { err = errors.Join(err, stored.Discard(ctx)) }()
-	files := []string{filepath.Join(out, event.FileName)}
+	files := []string{filepath.Join(out, rundir.NotesName)}
 	if newest > 0 { // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
 		if err := writeRecipe(out, *q.Recipe, engine); err != nil {
 			return "", err

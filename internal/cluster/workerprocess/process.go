@@ -34,6 +34,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/progress/counters"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/worker"
 )
@@ -71,10 +72,10 @@ type Process struct {
 	datasets *split.Opener
 	images   string // the dataset, if File stands for one or Data names it
 
-	notes       *event.Notes // that a standalone worker has told
-	refits      bool         // it trains the refit, which has no warnings of its own
-	wroteResult bool         // of the stage that it has trained
-	leftLast    bool         // no other worker had the output folder when this one stopped or failed
+	notes       *rundir.Notes // that a standalone worker has told
+	refits      bool          // it trains the refit, which has no warnings of its own
+	wroteResult bool          // of the stage that it has trained
+	leftLast    bool          // no other worker had the output folder when this one stopped or failed
 }
 
 // Work takes part in the run until that is over, or a signal comes.
@@ -152,7 +153,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	defer cancel()
 	p.datasets = &split.Opener{Listed: p.Out}
 	defer p.datasets.Close()
-	p.notes = new(event.Notes)
+	p.notes = new(rundir.Notes)
 	if err := p.resolve(waiting); waiting.Err() != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {

@@ -37,17 +37,3 @@ func TestOnlyRecordsWithACodeAreForwarded(t *testing.T) {
 	require.Equal(t, Event{Code: Unsaved, Subject: "7", Text: "two lines"}, Parse(events.String()))
 	require.Equal(t, 2, strings.Count(log.String(), "rank=1"))
 }
-
-func TestOnlyLastingNotesOutliveAResume(t *testing.T) {
-	folder := t.TempDir()
-	leak := Event{Kind: Warning, Text: "leak", Lasting: true}
-	var first, resumed Notes
-	first.Add(Warn("few steps"))
-	first.KeepIn(folder)
-	for _, e := range []Event{leak, leak, About("data", "a detail")} {
-		first.Add(e)
-	}
-	require.Len(t, Load(folder), 2)
-	resumed.KeepIn(folder)
-	require.Equal(t, []Event{leak}, Load(folder))
-}

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -80,7 +79,7 @@ func (m *Mirror) Pull(ctx context.Context) error {
 		switch name := path.Base(file); {
 		case slices.Contains(telling, name):
 			err = errors.Join(err, m.Get(ctx, file, local))
-		case name == event.FileName:
+		case name == NotesName:
 			if _, missing := os.Stat(local); missing != nil { // this process adds to its copy
 				err = errors.Join(err, m.Get(ctx, file, local))
 			}
@@ -176,7 +175,7 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	m := &Mirror{Folder: f, local: f.Copies()}
-	for _, name := range append([]string{event.FileName}, telling...) { // which may be gone
+	for _, name := range append([]string{NotesName}, telling...) { // which may be gone
 		if err := os.RemoveAll(filepath.Join(m.local, name)); err != nil {
 			return "", err
 		}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -78,7 +77,7 @@ func (u *Undo) find(patterns ...string) map[string]int64 {
 
 // replaceable are the files that a command writes itself. The coordinator has its log, and a folder for each snapshot.
 func (u *Undo) replaceable() map[string]int64 {
-	patterns := []string{recipeName, splitName, resultName, event.FileName}
+	patterns := []string{recipeName, splitName, resultName, NotesName}
 	if u.stored == nil { // a mirror does not fetch these
 		patterns = append(patterns, reportName, coordinatorName+"/*", coordinatorName+"/*/*/*")
 	}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -65,7 +65,7 @@ func New(from Source) *Run {
 	s.ScoresOf, s.Scores = from.scores()
 	s.SelectedOnTest = from.Result.SelectedOnTest(r)
 	s.Threshold, s.ThresholdSource = from.threshold(), from.Result.ThresholdSource
-	s.addNotes(event.Load(from.Folder))
+	s.addNotes(rundir.ReadNotes(from.Folder))
 	if final := from.Result.Final; final != nil {
 		s.Candidates = final.Candidates
 	}

@@ -53,7 +53,7 @@ func TestWarningsOfAllSourcesAreListedOnce(t *testing.T) {
 	require.Equal(t, []Warning{{Text: "Few classes."}}, New(from).Warnings, "as an earlier release stored them")
 
 	from.Result.Tested.Advice = []Warning{warn("few", "Few classes.", "Add some.")}
-	notes := new(event.Notes)
+	notes := new(rundir.Notes)
 	notes.KeepIn(from.Folder)
 	notes.Add(event.Warn("few classes"))
 	notes.Add(event.Warn("train.steps is low; set train.steps=100"))

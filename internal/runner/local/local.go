@@ -30,7 +30,7 @@ type Runner struct {
 	Volatile  bool            // see launch.Options
 	InProcess bool            // one worker trains in this process, which is not the metrix command
 	Board     *watch.Board
-	Notes     *event.Notes           // are kept in the output folder; may be nil
+	Notes     *rundir.Notes          // are kept in the output folder; may be nil
 	Named     func(out string) error // is told the output folder that an unnamed run has taken; may be nil
 	Recorded  func(address string)   // is told the output folder once that holds the run; may be nil
 	Assembled func(gpus int)         // is told how many GPUs the tasks of Cluster take; may be nil

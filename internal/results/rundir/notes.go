@@ -1,4 +1,4 @@
-package event
+package rundir
 
 import (
 	"encoding/json"
@@ -7,20 +7,21 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// FileName is the file of an output folder that has the run's warnings and remarks.
-const FileName = "notes.json"
+// NotesName is the file of an output folder that has the run's warnings and remarks.
+const NotesName = "notes.json"
 
 // mostNotes bounds that file for a run whose workers fail again and again.
 const mostNotes = 200
 
-// Load returns the warnings and remarks of the run in a folder. A run whose file is missing or damaged has none.
-func Load(folder string) []Event {
-	var all []Event
-	text, err := os.ReadFile(filepath.Join(folder, FileName))
+// ReadNotes returns the warnings and remarks of the run in a folder. A run whose file is missing or damaged has none.
+func ReadNotes(folder string) []event.Event {
+	var all []event.Event
+	text, err := os.ReadFile(filepath.Join(folder, NotesName))
 	if err != nil || json.Unmarshal(text, &all) != nil {
 		return nil
 	}
@@ -31,12 +32,12 @@ func Load(folder string) []Event {
 type Notes struct {
 	mu     sync.Mutex
 	folder string // empty until the run has one
-	all    []Event
+	all    []event.Event
 }
 
 // Add keeps an event, unless it is a detail or a repetition.
-func (n *Notes) Add(e Event) {
-	if n == nil || e.Kind == Detail {
+func (n *Notes) Add(e event.Event) {
+	if n == nil || e.Kind == event.Detail {
 		return
 	}
 	n.mu.Lock()
@@ -46,20 +47,20 @@ func (n *Notes) Add(e Event) {
 }
 
 // Warnings returns those so far.
-func (n *Notes) Warnings() []Event {
+func (n *Notes) Warnings() []event.Event {
 	if n == nil {
 		return nil
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(n.all), func(e Event) bool { return e.Kind != Warning })
+	return slices.DeleteFunc(slices.Clone(n.all), func(e event.Event) bool { return e.Kind != event.Warning })
 }
 
 // Has reports whether a sentence is that of an event so far.
 func (n *Notes) Has(sentence string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.ContainsFunc(n.all, func(e Event) bool { return usertext.Sentence(e.Text) == sentence })
+	return slices.ContainsFunc(n.all, func(e event.Event) bool { return usertext.Sentence(e.Text) == sentence })
 }
 
 // KeepIn saves the notes in an output folder from now on. Of those that are there, the lasting ones stay.
@@ -70,7 +71,7 @@ func (n *Notes) KeepIn(folder string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.folder = folder
-	earlier := Load(folder)
+	earlier := ReadNotes(folder)
 	for _, e := range earlier {
 		if e.Lasting {
 			n.add(e)
@@ -81,8 +82,8 @@ func (n *Notes) KeepIn(folder string) {
 	}
 }
 
-func (n *Notes) add(e Event) {
-	repeats := func(other Event) bool { return other.Text == e.Text }
+func (n *Notes) add(e event.Event) {
+	repeats := func(other event.Event) bool { return other.Text == e.Text }
 	if len(n.all) < mostNotes && !slices.ContainsFunc(n.all, repeats) {
 		n.all = append(n.all, e)
 	}
@@ -91,6 +92,6 @@ func (n *Notes) add(e Event) {
 func (n *Notes) save() {
 	text, err := json.MarshalIndent(n.all, "", "  ")
 	if err == nil && n.folder != "" {
-		_ = disk.WriteFile(filepath.Join(n.folder, FileName), text) // the workers report a folder that cannot be written, and train on
+		_ = disk.WriteFile(filepath.Join(n.folder, NotesName), text) // the workers report a folder that cannot be written, and train on
 	}
 }
