@@ -6,6 +6,7 @@ import (
 	"github.com/metrixml/metrix/internal/eval/analysis"
 	phase "github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/train/method"
 	"github.com/metrixml/metrix/retrieval"
 	"github.com/metrixml/metrix/run"
@@ -13,7 +14,7 @@ import (
 
 // isAnalysed reports whether an evaluation is the one to analyse so far: that of the best model, or the last if this worker has not scored all
 // queries for the best.
-func (t *trainer) isAnalysed(e *Evaluation) bool {
+func (t *trainer) isAnalysed(e *scoring.Evaluation) bool {
 	if e.Metrics.Queries == 0 { // a catalogue without test images
 		return false
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -152,7 +153,7 @@ func (c *crew) hire(frames int32) *hand {
 		}
 		return m, nil
 	}
-	cfg.OnStep = func(s run.Step, _ Loss) {
+	cfg.OnStep = func(s run.Step, _ scoring.Loss) {
 		select {
 		case c.reached <- arrival{w, s}:
 			<-c.goOn
@@ -240,8 +241,8 @@ func (c *crew) note(a arrival) {
 }
 
 // bare is a record without what differs between two runs that are the same.
-func bare(records []StepRecord) []StepRecord {
-	var out []StepRecord
+func bare(records []scoring.StepRecord) []scoring.StepRecord {
+	var out []scoring.StepRecord
 	for _, r := range records {
 		r.ImagesPerSecond, r.Generation, r.Workers, r.SentBytes, r.SentFrames, r.Reason = 0, 0, 0, 0, 0, ""
 		if r.Evaluation != nil {
@@ -350,7 +351,7 @@ func requireSameFate(t *testing.T, seed, carrier int, r *recipe.Recipe, eng engi
 	require.Equal(t, bare(want), bare(got))
 	requireSameRun(t, want, got, wantResult, gotResult)
 	require.Equal(t, wantResult.Best.Step, gotResult.Best.Step)
-	for _, folder := range []func(string) string{CheckpointDir, rundir.Best} {
+	for _, folder := range []func(string) string{rundir.Checkpoints, rundir.Best} {
 		wantStep, wantNetwork := stored(t, folder(quiet))
 		step, network := stored(t, folder(c.out))
 		require.Equal(t, wantStep, step)

@@ -23,6 +23,8 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/natsd"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -181,7 +183,7 @@ func (c *cluster) config(id run.ID, name string, r *recipe.Recipe, out string) C
 
 // outcome is what one worker of a test returned.
 type outcome struct {
-	result *Result
+	result *scoring.Result
 	err    error
 }
 
@@ -196,23 +198,23 @@ func start(ctx context.Context, cfg Config) <-chan outcome {
 }
 
 // trainWith runs a recipe with w workers and returns its step log and rank 0's result.
-func trainWith(t *testing.T, r *recipe.Recipe, w int) ([]StepRecord, *Result) {
+func trainWith(t *testing.T, r *recipe.Recipe, w int) ([]scoring.StepRecord, *scoring.Result) {
 	t.Helper()
 	return trainOn(t, gorgonia.New(), 1, r, w)
 }
 
 // trainOn is trainWith on an engine, with so many threads a worker.
-func trainOn(t *testing.T, eng engine.Engine, threads int, r *recipe.Recipe, w int) ([]StepRecord, *Result) {
+func trainOn(t *testing.T, eng engine.Engine, threads int, r *recipe.Recipe, w int) ([]scoring.StepRecord, *scoring.Result) {
 	t.Helper()
 	return written(t, trainInto(t, eng, threads, r, w))
 }
 
 // written reads the step log and the result of an output folder.
-func written(t *testing.T, out string) ([]StepRecord, *Result) {
+func written(t *testing.T, out string) ([]scoring.StepRecord, *scoring.Result) {
 	t.Helper()
-	records, err := ReadJournal(out)
+	records, err := rundir.ReadJournal(out)
 	require.NoError(t, err)
-	result, err := ReadResult(out)
+	result, err := rundir.ReadResult(out)
 	require.NoError(t, err)
 	return records, result
 }
@@ -241,7 +243,7 @@ func trainSet(t *testing.T, set *dataset.Set, eng engine.Engine, threads int, r 
 	return out
 }
 
-func stepsOf(records []StepRecord) (steps []run.Step) {
+func stepsOf(records []scoring.StepRecord) (steps []run.Step) {
 	for _, r := range records {
 		steps = append(steps, r.Step)
 	}

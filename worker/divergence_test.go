@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -54,7 +55,7 @@ func TestAFlippedBitIsFoundAndUndone(t *testing.T) {
 					cfg.Engine = faulty{cfg.Engine}
 				}
 				if i == 0 && workers == 3 {
-					cfg.OnStep = func(s run.Step, _ Loss) {
+					cfg.OnStep = func(s run.Step, _ scoring.Loss) {
 						if s == 12 { // the step after which w1 knows
 							waitFor(t, c, func(s api.RunStatus) bool {
 								return slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool {

@@ -18,10 +18,10 @@ import (
 // evaluate embeds the test split and scores it, each worker a contiguous part: no image is padded
 // or counted twice, and what is averaged at the end is the same list of per-query results on every
 // rank, whatever the number of workers. Rank 0 also returns the neighbours of sample queries.
-func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, queries *scoring.Queries, sample *history.Neighbours, err error) {
+func (t *trainer) evaluate(ctx context.Context, g *generation) (e *scoring.Evaluation, queries *scoring.Queries, sample *history.Neighbours, err error) {
 	begin := time.Now()
 	ctx = phase.With(ctx, t.showPhases())
-	e, err = t.method.Evaluate(ctx, t.group(g), func(test method.Embedded) (*Evaluation, error) {
+	e, err = t.method.Evaluate(ctx, t.group(g), func(test method.Embedded) (*scoring.Evaluation, error) {
 		e, results, err := t.scoreSplit(ctx, g, test.Split, test.Rows, test.Known)
 		if err != nil {
 			return nil, err
@@ -45,7 +45,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *Evaluation, q
 
 // addEvaluatedQueries adds the per-query scores of an evaluation. They outlast the next one if they are the test scores of the
 // initial or the best model, since comparisons pair these.
-func (s *state) addEvaluatedQueries(q *scoring.Queries, e *Evaluation, best bool) error {
+func (s *state) addEvaluatedQueries(q *scoring.Queries, e *scoring.Evaluation, best bool) error {
 	err := s.addQueries(rundir.EvaluatedQueries, q)
 	switch {
 	case err != nil || e.Images != scoring.OnTest:
@@ -88,10 +88,10 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 
 // scoreSplit scores the run's sample of the queries, and all of them if this is its last evaluation. There is a result for
 // every query; those that were left out are not valid.
-func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.Split, rows retrieval.Rows, known int) (*Evaluation, []retrieval.Result, error) {
+func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.Split, rows retrieval.Rows, known int) (*scoring.Evaluation, []retrieval.Result, error) {
 	queries, gallery := evaluate.Queries(split, rows)
 	r, all := t.cfg.Recipe, queries.Len()
-	var sampled *Evaluation
+	var sampled *scoring.Evaluation
 	if n := r.Eval.SampledQueries(all); n < all {
 		chosen := evaluate.SampleQueries(r.Seed, all, n)
 		sample := queries.Select(chosen)
@@ -119,7 +119,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 }
 
 // endsWith reports whether an evaluation is the last: that of the last step, or the one that exhausts the patience.
-func (t *trainer) endsWith(e *Evaluation) bool {
+func (t *trainer) endsWith(e *scoring.Evaluation) bool {
 	after := t.state
 	after.best.Offer(t.cfg.Recipe, e)
 	after.evaluated = true

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 
@@ -16,7 +17,7 @@ func TestEvaluationsBeforeTheLastTakeASampleOfTheQueries(t *testing.T) {
 	_, exact := trainWith(t, parse(t, set...), 1)
 	_, one := trainWith(t, parse(t, append(set, "eval.queries=11")...), 1)
 	_, three := trainWith(t, parse(t, append(set, "eval.queries=11")...), 3)
-	for _, got := range []*Result{one, three} {
+	for _, got := range []*scoring.Result{one, three} {
 		require.Equal(t, exact.Steps, got.Steps)
 		require.Equal(t, exact.Final.Metrics, got.Final.Metrics)
 		require.Equal(t, 11, got.Untrained.Metrics.Queries)

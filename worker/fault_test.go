@@ -17,6 +17,8 @@ import (
 	"github.com/metrixml/metrix/coordinator"
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
@@ -27,12 +29,12 @@ import (
 var quiet sync.Map
 
 type quietRun struct {
-	steps  []StepRecord
-	result *Result
+	steps  []scoring.StepRecord
+	result *scoring.Result
 }
 
 // undisturbed is the run of one worker that all others must equal. Tests of one recipe share it.
-func undisturbed(t *testing.T, r *recipe.Recipe) ([]StepRecord, *Result) {
+func undisturbed(t *testing.T, r *recipe.Recipe) ([]scoring.StepRecord, *scoring.Result) {
 	t.Helper()
 	text := string(r.Canonical())
 	stored, _ := quiet.Load(text)
@@ -45,8 +47,8 @@ func undisturbed(t *testing.T, r *recipe.Recipe) ([]StepRecord, *Result) {
 }
 
 // at returns an OnStep that calls f once, after the given step.
-func at(step run.Step, f func()) func(run.Step, Loss) {
-	return func(s run.Step, _ Loss) {
+func at(step run.Step, f func()) func(run.Step, scoring.Loss) {
+	return func(s run.Step, _ scoring.Loss) {
 		if s == step {
 			f()
 		}
@@ -71,7 +73,7 @@ func TestNoStepBeginsAfterAStop(t *testing.T) {
 		id, stop, last := run.ID(fmt.Sprint("run", i)), make(chan struct{}), run.Step(0)
 		c.create(id, r, 1)
 		cfg := c.config(id, "w0", r, t.TempDir())
-		cfg.Stop, cfg.OnStep = stop, func(s run.Step, _ Loss) {
+		cfg.Stop, cfg.OnStep = stop, func(s run.Step, _ scoring.Loss) {
 			if last = s; s == 5 {
 				close(stop)
 			}
@@ -135,7 +137,7 @@ func joinARun(t *testing.T, r *recipe.Recipe) {
 	await(t, reached, a)
 	b := start(context.Background(), second)
 	requireUndisturbed(t, r, out, a, b)
-	records, err := ReadJournal(out)
+	records, err := rundir.ReadJournal(out)
 	require.NoError(t, err)
 	require.Equal(t, 1, records[1].Workers)
 	require.Equal(t, 2, records[len(records)-1].Workers)
@@ -160,7 +162,7 @@ func TestTheCoordinatorForgetsTheRun(t *testing.T) {
 	c, out := newCluster(t, 1, patient), t.TempDir()
 	c.create("run", r, 2)
 	restarts := c.config("run", "w0", r, out)
-	restarts.OnStep = func(s run.Step, _ Loss) {
+	restarts.OnStep = func(s run.Step, _ scoring.Loss) {
 		if s == 5 || s == 20 {
 			c.loseLeader()
 			c.add(coordinator.Config{ID: "c0", Lease: patient})
@@ -198,7 +200,7 @@ func resumeAfterAStop(t *testing.T, r *recipe.Recipe) {
 		require.ErrorIs(t, o.err, ErrStopped)
 		require.False(t, o.result.Finished)
 	}
-	path, _, err := checkpoint.Find(CheckpointDir(out))
+	path, _, err := checkpoint.Find(rundir.Checkpoints(out))
 	require.NoError(t, err)
 	m, err := checkpoint.Verify(path)
 	require.NoError(t, err)
@@ -258,7 +260,7 @@ func TestAStopEndsAnEvaluation(t *testing.T) {
 		trained = trained || mode == engine.Train
 	}}
 	require.ErrorIs(t, (<-start(context.Background(), cfg)).err, ErrStopped)
-	records, err := ReadJournal(out)
+	records, err := rundir.ReadJournal(out)
 	require.NoError(t, err)
 	require.EqualValues(t, 10, records[len(records)-1].Step)
 	require.Nil(t, records[len(records)-1].Evaluation)

@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/xla"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 )
@@ -71,7 +72,7 @@ func TestFusedStepsSurviveFaults(t *testing.T) {
 		ctx, lose := context.WithCancel(t.Context())
 		defer lose()
 		steps := 0
-		second.OnStep = func(run.Step, Loss) {
+		second.OnStep = func(run.Step, scoring.Loss) {
 			if steps++; steps == 3 {
 				lose()
 			}

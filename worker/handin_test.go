@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
@@ -83,7 +84,7 @@ func TestAStoppedWorkerWaitsWhileItsUploadProgresses(t *testing.T) {
 			defer cfg.folder.Close()
 			tr.out.notes = unheardNotes(t)
 			tr.step = 1
-			require.NoError(t, tr.addLine(StepRecord{Step: 1, Reason: strings.Repeat("long", 2000)}))
+			require.NoError(t, tr.addLine(scoring.StepRecord{Step: 1, Reason: strings.Repeat("long", 2000)}))
 			tr.standing = writer
 			began := time.Now()
 			err = tr.handIn(t.Context())

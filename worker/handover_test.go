@@ -14,6 +14,8 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/internal/train/step"
 	"github.com/metrixml/metrix/run"
@@ -130,7 +132,7 @@ func TestScalingUpLosesNoStep(t *testing.T) {
 	first := c.config("run", "w0", r, out)
 	first.Connect = dieAfter(math.MaxInt32, nil, first.Connect)
 	var done []run.Step
-	first.OnStep = func(s run.Step, _ Loss) {
+	first.OnStep = func(s run.Step, _ scoring.Loss) {
 		done = append(done, s)
 		if len(others) < 14 {
 			join(s)
@@ -144,7 +146,7 @@ func TestScalingUpLosesNoStep(t *testing.T) {
 	require.Len(t, done, 24)
 	require.EqualValues(t, 24, done[23])
 	requireUndisturbed(t, r, out)
-	records, err := ReadJournal(out)
+	records, err := rundir.ReadJournal(out)
 	require.NoError(t, err)
 	require.Equal(t, 8, records[len(records)-1].Workers)
 }

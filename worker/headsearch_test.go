@@ -54,7 +54,7 @@ func lit(t *testing.T) *dataset.Set {
 	return set
 }
 
-func requireSameSearch(t *testing.T, want, got *Result) {
+func requireSameSearch(t *testing.T, want, got *scoring.Result) {
 	t.Helper()
 	require.Equal(t, want.ParameterHash, got.ParameterHash)
 	got.Final.Seconds = want.Final.Seconds

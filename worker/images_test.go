@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/train/method"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -110,7 +111,7 @@ func TestContinuingWithOtherPictures(t *testing.T) {
 		first, second := c.config("run", "a", r, out), c.config("run", "b", r, out)
 		first.Data, second.Data = set, copyImages(t, set)
 		used := make([]bool, len(set.Train.Images))
-		first.Stop, first.OnStep = stop, func(done run.Step, _ Loss) { // it may do another step before it stops
+		first.Stop, first.OnStep = stop, func(done run.Step, _ scoring.Loss) { // it may do another step before it stops
 			for _, it := range batches.Batch(done - 1) {
 				used[it.Image] = true
 			}

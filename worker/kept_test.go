@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -32,7 +33,7 @@ func TestTrainingGoesOnDuringUploadsToAnObjectStore(t *testing.T) {
 	defer store.Close()
 	cfg := c.config("run", "w0", r, t.TempDir())
 	cfg.Kept = store
-	cfg.OnStep = func(s run.Step, _ Loss) {
+	cfg.OnStep = func(s run.Step, _ scoring.Loss) {
 		if s == 10 {
 			once.Do(func() { close(reached) })
 		}

@@ -91,7 +91,7 @@ func TestKeysThatEndDuringARun(t *testing.T) {
 	begin := func(ctx context.Context, name string, at func(run.Step)) <-chan outcome {
 		cfg := c.config("run", name, r, t.TempDir())
 		cfg.Kept = open()
-		cfg.OnStep = func(s run.Step, _ Loss) { at(s) }
+		cfg.OnStep = func(s run.Step, _ scoring.Loss) { at(s) }
 		// The plan with a new member is held back for a while, in which the first worker could do all steps.
 		if connect, once := cfg.Connect, sync.OnceFunc(func() { close(joined) }); name == "w1" {
 			cfg.Connect = func(rc allreduce.Config) (allreduce.Transport, error) {

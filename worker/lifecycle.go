@@ -66,8 +66,8 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 }
 
 // loggedLoss is a step's loss with a value for each further term of the recipe's sum, even if that is 0.
-func loggedLoss(v engine.Value, terms int) Loss {
-	l := Loss{Clean: v.Clean, Mixed: v.Mixed, Mined: v.Mined, Total: v.Total()}
+func loggedLoss(v engine.Value, terms int) scoring.Loss {
+	l := scoring.Loss{Clean: v.Clean, Mixed: v.Mixed, Mined: v.Mined, Total: v.Total()}
 	if terms > 0 {
 		l.Second = &v.Terms[0]
 	}
@@ -135,8 +135,8 @@ func (t *trainer) tell(doing string) {
 }
 
 // record is a line of the step log, of a step or of an evaluation.
-func (t *trainer) record(g *generation, out *step.Outcome, e *Evaluation) StepRecord {
-	rec := StepRecord{
+func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation) scoring.StepRecord {
+	rec := scoring.StepRecord{
 		Step: t.step, Epoch: t.sampler.Epoch(max(t.step-1, 0)), Generation: uint64(g.number), Workers: g.World,
 		Reason: g.reason, Evaluation: e,
 	}
@@ -177,8 +177,8 @@ func (f *figures) noteWaits(s allreduce.Stats) {
 }
 
 // result tells how far this worker came.
-func (t *trainer) result() *Result {
-	r := &Result{
+func (t *trainer) result() *scoring.Result {
+	r := &scoring.Result{
 		Run: t.cfg.Run, Steps: t.step, World: t.world, Finished: t.finished, FinalLoss: t.lastLoss,
 		TrainSeconds: round3(t.trainTime.Seconds()), PhaseSeconds: t.phases.seconds(), WaitSeconds: t.waits,
 		LossFile: t.cfg.folder.Address(rundir.JournalFile(t.cfg.Out)), ParameterHash: t.parameterHash(),
@@ -195,7 +195,7 @@ func (t *trainer) result() *Result {
 		best = t.cfg.folder.Address(rundir.Best(t.cfg.Out))
 	}
 	records := t.wholeLog().Notable()
-	scoring.TakeEvaluations(r, best, records, func(e *Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
+	scoring.TakeEvaluations(r, best, records, func(e *scoring.Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
 	for _, rec := range records { // a run that resumed after its last step has computed no loss
 		if rec.Step == t.step && rec.Loss != nil {
 			r.FinalLoss = *rec.Loss
@@ -211,13 +211,13 @@ func (t *trainer) result() *Result {
 }
 
 // storedBest is the evaluation of the best model as its checkpoint has it, or nil.
-func (t *trainer) storedBest() *Evaluation {
+func (t *trainer) storedBest() *scoring.Evaluation {
 	path, err := t.cfg.folder.FindBest(int64(t.best.BestAt))
 	if err != nil {
 		return nil
 	}
 	m, err := checkpoint.Verify(path)
-	e := &Evaluation{Step: t.best.BestAt, Threshold: trained.ThresholdOf(m), Prediction: t.cfg.Recipe.Eval.Prediction}
+	e := &scoring.Evaluation{Step: t.best.BestAt, Threshold: trained.ThresholdOf(m), Prediction: t.cfg.Recipe.Eval.Prediction}
 	if err != nil || json.Unmarshal(m.Metrics, &e.Metrics) != nil {
 		return nil
 	}

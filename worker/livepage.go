@@ -31,7 +31,7 @@ type shown struct {
 }
 
 func newShown(t *trainer) shown {
-	evaluated := scoring.Result{Final: &Evaluation{Images: t.training.Evaluated}}
+	evaluated := scoring.Result{Final: &scoring.Evaluation{Images: t.training.Evaluated}}
 	return shown{
 		cfg: t.cfg, total: t.times.total, best: &t.best,
 		selectsOnTest: evaluated.SelectedOnTest(t.cfg.Recipe), refits: split.HasStage(split.RefitStage, t.cfg.Recipe, t.training.Plan),
@@ -51,7 +51,7 @@ func (t *trainer) recallCourse() {
 }
 
 // show adds a record to what people see.
-func (t *trainer) show(g *generation, rec StepRecord, sample *history.Neighbours) {
+func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Neighbours) {
 	rundir.AddTo(&t.shown.course, &rec)
 	if g.Rank != 0 {
 		return
@@ -108,7 +108,7 @@ func (t *trainer) sample(ctx context.Context, split *dataset.Split, test retriev
 }
 
 // events are those of a record for TensorBoard.
-func events(rec *StepRecord, sample *history.Neighbours) (b []byte) {
+func events(rec *scoring.StepRecord, sample *history.Neighbours) (b []byte) {
 	step := int64(rec.Step)
 	if l := rec.Loss; l != nil {
 		b = tfevents.Scalars(step, tfevents.Scalar{Tag: "loss/total", Value: l.Total}, tfevents.Scalar{Tag: "loss/clean", Value: l.Clean},
@@ -142,7 +142,7 @@ func scoreEvents(step int64, images string, m retrieval.Metrics) []byte {
 }
 
 // showTest adds the scores of the test stage to TensorBoard, unless the evaluations were of the test images already.
-func (t *trainer) showTest(scores *Evaluation) {
+func (t *trainer) showTest(scores *scoring.Evaluation) {
 	if scores != nil && t.training.Evaluated == scoring.OnValidation {
 		t.out.addEvents(scoreEvents(int64(scores.Step), scoring.OnTest, scores.Metrics))
 	}

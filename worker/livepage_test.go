@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/train/method"
 )
 
@@ -61,14 +62,14 @@ func TestWhatPeopleSee(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, &history.Kept{Step: int64(result.Best.Step), SelectedOnTest: result.SelectedOnTest(r)}, last.Kept)
 	require.Contains(t, last.Changes[1].Reason, "w1 joined")
-	written, err := CourseOf(out)
+	written, err := rundir.ReadHistory(out)
 	require.NoError(t, err)
 	last.Points[11].ImagesPerSecond = written.Points[11].ImagesPerSecond // the log keeps the first timing of a repeated step
 	require.Equal(t, last.Points, written.Points)
 	require.Equal(t, last.Changes, written.Changes)
 
 	require.Len(t, pictures, 3)
-	n, err := ReadNeighbours(out)
+	n, err := rundir.ReadNeighbours(out)
 	require.NoError(t, err)
 	require.Equal(t, pictures[20], *n)
 	img, err := jpeg.Decode(bytes.NewReader(n.Sheet))
@@ -85,10 +86,10 @@ func TestWhatPeopleSee(t *testing.T) {
 func TestTensorBoardNamesScoresAfterTheirImages(t *testing.T) {
 	tr := &trainer{}
 	tr.training = &method.Training{Evaluated: "validation"}
-	written := string(events(&StepRecord{Evaluation: &Evaluation{Images: tr.training.Evaluated}}, nil))
+	written := string(events(&scoring.StepRecord{Evaluation: &scoring.Evaluation{Images: tr.training.Evaluated}}, nil))
 	require.Contains(t, written, "validation/map_at_r")
 	require.NotContains(t, written, "test/")
-	tr.showTest(&Evaluation{})
+	tr.showTest(&scoring.Evaluation{})
 	require.Contains(t, string(tr.out.events), "test/map_at_r")
 }
 
@@ -114,7 +115,7 @@ print(json.dumps({"loss": [[e.step, e.value] for e in a.Scalars("loss/total")], 
 		Images [][3]int
 	}
 	require.NoError(t, json.Unmarshal(text, &read))
-	records, err := ReadJournal(out)
+	records, err := rundir.ReadJournal(out)
 	require.NoError(t, err)
 	require.Len(t, read.Loss, 20)
 	for i, want := range losses(records) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/optim"
 )
@@ -34,7 +35,7 @@ func TestCheckpointsWithAndWithoutFrozenMoments(t *testing.T) {
 	for _, whole := range want.Optimizer.State() {
 		files[optimizerFile] = append(files[optimizerFile], flatTensor(whole.Name, whole.Data))
 	}
-	_, err = checkpoint.Save(CheckpointDir(earlier), m, files, 1)
+	_, err = checkpoint.Save(rundir.Checkpoints(earlier), m, files, 1)
 	require.NoError(t, err)
 	for _, out := range []string{tr.cfg.Out, earlier} {
 		resumed := newTestTrainer(t, out, frozenLayers)
@@ -54,7 +55,7 @@ func TestACheckpointWithoutTheStateOfClippingIsRestored(t *testing.T) {
 	require.NoError(t, err)
 	files[optimizerFile] = slices.DeleteFunc(files[optimizerFile], func(t checkpoint.Tensor) bool { return t.Name == clippingName })
 	earlier := t.TempDir()
-	_, err = checkpoint.Save(CheckpointDir(earlier), m, files, 1)
+	_, err = checkpoint.Save(rundir.Checkpoints(earlier), m, files, 1)
 	require.NoError(t, err)
 
 	resumed := newTestTrainer(t, earlier, set...)

@@ -20,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 	"github.com/metrixml/metrix/internal/engine/gpulink"
 	"github.com/metrixml/metrix/internal/machine/idletime"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -79,7 +80,7 @@ func TestOneOfSeveralConnectionsBreaksInMidStep(t *testing.T) {
 			}
 			return conn, err
 		})
-		workers[0].OnStep = func(step run.Step, _ Loss) { armed.Store(step >= 4) }
+		workers[0].OnStep = func(step run.Step, _ scoring.Loss) { armed.Store(step >= 4) }
 		requireUndisturbed(t, r, out, start(t.Context(), workers[0]), start(t.Context(), workers[1]))
 		require.True(t, broke.Load(), wire)
 		require.GreaterOrEqual(t, dialled.Load(), int32(4), wire)

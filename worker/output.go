@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -34,7 +35,7 @@ type output struct {
 type outputViewer interface {
 	faultChanged()
 	beginWriting(what string, total int) (add func(n int))
-	result() *Result
+	result() *scoring.Result
 }
 
 func (o *output) addEvents(events []byte) {

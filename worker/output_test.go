@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/run"
 )
@@ -52,7 +53,7 @@ func TestAFolderThatCannotBeWritten(t *testing.T) {
 	defer leave()
 	first, second := c.config("run", "w0", r, out), c.config("run", "w1", r, out)
 	first.patience, second.patience = patience{writes: time.Hour}, patience{writes: time.Hour} // so that w0 is there at step 12
-	first.OnStep = func(s run.Step, _ Loss) {
+	first.OnStep = func(s run.Step, _ scoring.Loss) {
 		switch s {
 		case 3: // a file in its place: not even root can write there
 			assert.NoError(t, os.Rename(out, out+".away"))
@@ -74,7 +75,7 @@ func TestAFolderThatCannotBeWritten(t *testing.T) {
 	got, gotResult := written(t, out)
 	require.Equal(t, bare(want), bare(got))
 	requireSameRun(t, want, got, wantResult, gotResult)
-	step, _ := stored(t, CheckpointDir(out))
+	step, _ := stored(t, rundir.Checkpoints(out))
 	require.EqualValues(t, 20, step)
 	step, _ = stored(t, rundir.Best(out))
 	require.EqualValues(t, wantResult.Best.Step, step)
@@ -115,7 +116,7 @@ func TestAFolderThatRank0CannotWrite(t *testing.T) {
 	require.NoError(t, (<-b).err)
 	got, gotResult := written(t, out)
 	requireSameRun(t, want, got, wantResult, gotResult)
-	step, _ := stored(t, CheckpointDir(out))
+	step, _ := stored(t, rundir.Checkpoints(out))
 	require.EqualValues(t, 20, step)
 	step, _ = stored(t, rundir.Best(out))
 	require.EqualValues(t, wantResult.Best.Step, step)
@@ -131,7 +132,7 @@ func TestAFullDiskWithoutACoordinator(t *testing.T) {
 	for _, name := range []string{"w0", "w1"} {
 		cfg := c.config("run", name, r, out)
 		cfg.patience = patience{writes: time.Nanosecond, word: time.Millisecond, result: time.Millisecond}
-		cfg.OnStep = func(s run.Step, _ Loss) {
+		cfg.OnStep = func(s run.Step, _ scoring.Loss) {
 			switch {
 			case name == "w0" && s == 3:
 				assert.NoError(t, c.nodes[0].Close())

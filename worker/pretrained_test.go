@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/models/trained"
 )
 
 // Weights that one machine cannot read are its own trouble. Weights that do not fit the network end the run for all.
@@ -19,7 +20,7 @@ func TestWeightsThatCannotBeTaken(t *testing.T) {
 		c := newCluster(t, 1, patient)
 		c.create("run", r, 1)
 		_, err := Run(context.Background(), c.config("run", "w0", r, t.TempDir()))
-		require.ErrorIs(t, err, ErrPretrained)
+		require.ErrorIs(t, err, trained.ErrPretrained)
 		s, err := c.client.Status(context.Background())
 		require.NoError(t, err)
 		require.Equal(t, phase, s.Runs[0].Phase, path)

@@ -15,14 +15,14 @@ func TestProductsAreHandedOver(t *testing.T) {
 	t.Parallel()
 	holder := newTestTrainer(t, t.TempDir())
 	holder.step = 2
-	best := &Evaluation{Step: 2}
-	require.NoError(t, holder.addLine(StepRecord{Step: 2, Evaluation: best}))
+	best := &scoring.Evaluation{Step: 2}
+	require.NoError(t, holder.addLine(scoring.StepRecord{Step: 2, Evaluation: best}))
 	require.NoError(t, holder.holdBest(best))
 	holder.best = scoring.Selection{Best: 0.5, BestAt: 2}
 	holder.addFile(rundir.File{Name: rundir.TestedQueries, Text: []byte("{}")})
 	for holder.step < 1000 {
 		holder.step++
-		require.NoError(t, holder.addLine(StepRecord{Step: holder.step, Loss: &Loss{}}))
+		require.NoError(t, holder.addLine(scoring.StepRecord{Step: holder.step, Loss: &scoring.Loss{}}))
 	}
 	holder.logged = 900
 	newcomer := newTestTrainer(t, t.TempDir())
@@ -37,11 +37,11 @@ func TestALongRunKeepsItsUnstoredLines(t *testing.T) {
 	t.Parallel()
 	var s state
 	for s.step = trimEvery; s.step <= 2*keptSteps; s.step += trimEvery {
-		require.NoError(t, s.addLine(StepRecord{Step: s.step}))
+		require.NoError(t, s.addLine(scoring.StepRecord{Step: s.step}))
 	}
 	require.True(t, s.lines.Has(trimEvery, false))
 	s.logged = s.step
-	require.NoError(t, s.addLine(StepRecord{Step: s.step}))
+	require.NoError(t, s.addLine(scoring.StepRecord{Step: s.step}))
 	require.Len(t, s.lines, keptSteps/trimEvery+1)
 }
 

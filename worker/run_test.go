@@ -8,11 +8,12 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/onednn"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // losses are the global losses by step.
-func losses(records []StepRecord) []float64 {
+func losses(records []scoring.StepRecord) []float64 {
 	var out []float64
 	for _, r := range records {
 		if r.Loss != nil {
@@ -23,7 +24,7 @@ func losses(records []StepRecord) []float64 {
 }
 
 // requireSameRun compares two runs bit by bit: every loss, every evaluation, every parameter.
-func requireSameRun(t *testing.T, want, got []StepRecord, wantResult, gotResult *Result) {
+func requireSameRun(t *testing.T, want, got []scoring.StepRecord, wantResult, gotResult *scoring.Result) {
 	t.Helper()
 	require.Equal(t, losses(want), losses(got), "losses by step")
 	require.Equal(t, wantResult.ParameterHash, gotResult.ParameterHash, "parameters")

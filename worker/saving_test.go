@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/run"
 )
@@ -18,7 +20,7 @@ import (
 // A checkpoint has the state of its own step, although the next steps have changed that while it was written.
 func TestACheckpointIsWrittenFromACopy(t *testing.T) {
 	t.Parallel()
-	train := func(steps int) (out string, result *Result) {
+	train := func(steps int) (out string, result *scoring.Result) {
 		r := parse(t, "train.checkpoint_every_steps=4", "train.keep=9", "schedule.name=constant", "optimizer.ema_decay=0.9", fmt.Sprint("train.steps=", steps))
 		c, out := newCluster(t, 1, patient), filepath.Join(t.TempDir(), "out")
 		c.create("run", r, 1)
@@ -31,7 +33,7 @@ func TestACheckpointIsWrittenFromACopy(t *testing.T) {
 	_, short := train(8)
 	want, err := checkpoint.Verify(short.Checkpoint)
 	require.NoError(t, err)
-	got, err := checkpoint.Verify(filepath.Join(CheckpointDir(long), filepath.Base(short.Checkpoint)))
+	got, err := checkpoint.Verify(filepath.Join(rundir.Checkpoints(long), filepath.Base(short.Checkpoint)))
 	require.NoError(t, err)
 	for _, name := range []string{"model.safetensors", "optimizer.safetensors"} {
 		require.NotZero(t, want.Files[name].Bytes)
@@ -47,9 +49,9 @@ func TestACheckpointThatFailsInTheBackground(t *testing.T) {
 	c, out := newCluster(t, 1, patient), filepath.Join(t.TempDir(), "out")
 	c.create("run", r, 1)
 	cfg := c.config("run", "w0", r, out)
-	cfg.OnStep = func(s run.Step, _ Loss) {
+	cfg.OnStep = func(s run.Step, _ scoring.Loss) {
 		if s == 1 { // a file in its place: not even root can write there
-			assert.NoError(t, os.WriteFile(CheckpointDir(out), nil, 0o644))
+			assert.NoError(t, os.WriteFile(rundir.Checkpoints(out), nil, 0o644))
 		}
 	}
 	done := start(context.Background(), cfg)
@@ -57,10 +59,10 @@ func TestACheckpointThatFailsInTheBackground(t *testing.T) {
 		assert.Nil(t, s.Checkpoint)
 		return s.Step == 20 && len(s.Members) == 1 && s.Members[0].Progress.Fault != ""
 	})
-	require.NoError(t, os.Remove(CheckpointDir(out)))
+	require.NoError(t, os.Remove(rundir.Checkpoints(out)))
 	require.NoError(t, (<-done).err)
 	got, gotResult := written(t, out)
 	requireSameRun(t, want, got, wantResult, gotResult)
-	step, _ := stored(t, CheckpointDir(out))
+	step, _ := stored(t, rundir.Checkpoints(out))
 	require.EqualValues(t, 20, step)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/train/step"
 )
@@ -50,7 +51,7 @@ func (s *state) defersBest() bool {
 }
 
 // holdBest holds the network at hand as that of the best evaluation. All ranks do until it is written: whoever is rank 0 by then has it.
-func (s *state) holdBest(e *Evaluation) error {
+func (s *state) holdBest(e *scoring.Evaluation) error {
 	now, err := s.steps.State()
 	if err != nil {
 		return err
@@ -89,7 +90,7 @@ func (s *state) noteSums() {
 
 // checkpointOf returns views of the whole state.
 func (s *state) checkpointOf(now step.State) (*rundir.Contents, error) {
-	var e *Evaluation
+	var e *scoring.Evaluation
 	if s.lines.Has(s.step, true) {
 		e = s.lines[len(s.lines)-1:].Records()[0].Evaluation
 	}

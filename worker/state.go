@@ -38,9 +38,9 @@ type state struct {
 	step      run.Step // updates done
 	restored  bool     // the state comes from the output folder, or is the first; no step was done since
 	evaluated bool     // rank 0 has evaluated this step
-	lastLoss  Loss
-	last      StepRecord        // of the last step
-	best      scoring.Selection // every rank knows it, as any may have to save the next one
+	lastLoss  scoring.Loss
+	last      scoring.StepRecord // of the last step
+	best      scoring.Selection  // every rank knows it, as any may have to save the next one
 	products
 
 	standIn        *snapshot // is saved as the best model of step 0, in place of the state at hand; nil for most runs
@@ -65,7 +65,7 @@ func (s *state) forget() {
 	s.step = 0
 	s.evaluated = false
 	s.restored = true
-	s.last = StepRecord{}
+	s.last = scoring.StepRecord{}
 	s.best = scoring.Selection{Best: -1}
 	s.products = products{}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/models/hub"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -55,7 +56,7 @@ func store(t *testing.T, tr *trainer, step run.Step) string {
 	tr.step = step
 	m, err := tr.manifest(nil)
 	require.NoError(t, err)
-	path, err := checkpoint.Save(CheckpointDir(tr.cfg.Out), m, map[string][]checkpoint.Tensor{rundir.ModelFile: tr.modelTensors(stateOf(t, tr)), optimizerFile: tr.optimizerTensors(stateOf(t, tr))}, 1)
+	path, err := checkpoint.Save(rundir.Checkpoints(tr.cfg.Out), m, map[string][]checkpoint.Tensor{rundir.ModelFile: tr.modelTensors(stateOf(t, tr)), optimizerFile: tr.optimizerTensors(stateOf(t, tr))}, 1)
 	require.NoError(t, err)
 	return path
 }
@@ -79,7 +80,7 @@ func TestAShorterRunDoesNotGoOn(t *testing.T) {
 	c, r := newCluster(t, 1, patient), parse(t, "train.steps=3")
 	c.create("short", r, 1)
 	require.ErrorContains(t, (<-start(context.Background(), c.config("short", "w0", r, out))).err, "choose another output folder or a longer run")
-	records, err := ReadJournal(out)
+	records, err := rundir.ReadJournal(out)
 	require.NoError(t, err)
 	require.EqualValues(t, 4, records[len(records)-1].Step)
 }
@@ -96,7 +97,7 @@ func TestStartsFromAnotherRunsNetwork(t *testing.T) {
 	require.NoError(t, weights.Export(file, weights.Safetensors, net, false))
 	want := stateOf(t, from).Params
 	backbone, _ := from.network.StageRange(model.Head)
-	for _, path := range []string{CheckpointDir(out), saved, file} {
+	for _, path := range []string{rundir.Checkpoints(out), saved, file} {
 		same := newTestTrainer(t, t.TempDir(), "seed=9", "model.pretrained="+path)
 		require.Equal(t, want, stateOf(t, same).Params, path)
 		plain := newTestTrainer(t, t.TempDir(), "seed=9", "model.dim=20")
@@ -106,7 +107,7 @@ func TestStartsFromAnotherRunsNetwork(t *testing.T) {
 		require.Equal(t, start[backbone:], got[backbone:], path)
 
 		_, err := newTrainer(t.Context(), trainerConfig(t, t.TempDir(), "model.width=16", "model.pretrained="+path))
-		require.ErrorIs(t, err, ErrPretrained)
+		require.ErrorIs(t, err, trained.ErrPretrained)
 		require.ErrorContains(t, err, path+": weights: they do not fit the model conv4")
 	}
 }

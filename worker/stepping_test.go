@@ -9,6 +9,8 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 
@@ -17,7 +19,7 @@ func TestTheTestStageSurvivesAWorker(t *testing.T) {
 	testenv.Long(t) // make chaos runs it with the race detector
 	t.Parallel()
 	r, dir := parse(t, "data.protocol=both", "train.steps=3", "train.eval_every_steps=1", "optimizer.lr=1e-3", "optimizer.average=0.5"), lit(t).Root
-	var want *Result
+	var want *scoring.Result
 	for frames, died := int32(math.MaxInt32), true; died; frames += stride(19) {
 		c, out := newCluster(t, 1, patient), t.TempDir()
 		c.create("run", r, 2)
@@ -33,7 +35,7 @@ func TestTheTestStageSurvivesAWorker(t *testing.T) {
 		require.NoError(t, (<-second).err)
 		died = (<-first).err != nil
 		die()
-		got, err := ReadResult(out)
+		got, err := rundir.ReadResult(out)
 		require.NoError(t, err)
 		if want == nil {
 			require.Less(t, got.Best.Step, got.Steps, "or no model would be loaded")

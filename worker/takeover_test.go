@@ -49,7 +49,7 @@ func (h onEvaluated) Handle(_ context.Context, r slog.Record) error {
 // cutLog takes the last n lines, which are of step, off a step log.
 func cutLog(t *testing.T, out string, step run.Step, n int) {
 	t.Helper()
-	records, err := ReadJournal(out)
+	records, err := rundir.ReadJournal(out)
 	require.NoError(t, err)
 	require.Equal(t, step, records[len(records)-1].Step)
 	text, err := os.ReadFile(rundir.JournalFile(out))
@@ -137,12 +137,12 @@ func TestARankBehindTakesTheRecordOver(t *testing.T) {
 	behind.step, behind.evaluated = 4, true
 	ahead.step, ahead.best.Best, ahead.best.BestAt = 5, 0.75, 3
 	stateOf(t, ahead).Params[0]++
-	ahead.last = StepRecord{Step: 5, Generation: 2, Workers: 3, LearningRate: 1e-3, MixPairs: "positive-negative", Loss: &Loss{Clean: 0.1, Mixed: 0.2, Total: 0.3}}
+	ahead.last = scoring.StepRecord{Step: 5, Generation: 2, Workers: 3, LearningRate: 1e-3, MixPairs: "positive-negative", Loss: &scoring.Loss{Clean: 0.1, Mixed: 0.2, Total: 0.3}}
 	meetAll(t, behind, ahead)
 	require.EqualValues(t, 5, behind.step)
 	require.Equal(t, stateOf(t, ahead).Params, stateOf(t, behind).Params)
 	require.Equal(t, ahead.last, behind.last)
-	require.Equal(t, Loss{Clean: 0.1, Mixed: 0.2, Total: 0.3}, behind.lastLoss)
+	require.Equal(t, scoring.Loss{Clean: 0.1, Mixed: 0.2, Total: 0.3}, behind.lastLoss)
 	require.Equal(t, 0.75, behind.best.Best)
 	require.EqualValues(t, 3, behind.best.BestAt)
 	require.False(t, behind.evaluated, "of another step")
@@ -158,7 +158,7 @@ func TestTheBestIsTheFirstOfEquals(t *testing.T) {
 		best   bool
 	}{{5, 0.5, true}, {10, 0.4, false}, {15, 0.5, false}, {20, 0.6, true}, {20, 0.6, true}, {25, 0.6, false}} {
 		tr.step = c.step
-		require.Equal(t, c.best, tr.best.Offer(tr.cfg.Recipe, &Evaluation{Step: c.step, Images: scoring.OnValidation, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: c.recall}}}}), "step %d", c.step)
+		require.Equal(t, c.best, tr.best.Offer(tr.cfg.Recipe, &scoring.Evaluation{Step: c.step, Images: scoring.OnValidation, Metrics: retrieval.Metrics{Recall: []retrieval.RecallAt{{K: 1, Value: c.recall}}}}), "step %d", c.step)
 	}
 	require.EqualValues(t, 20, tr.best.BestAt)
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -24,7 +26,7 @@ func whiteningRecipe(t *testing.T, set ...string) *recipe.Recipe {
 func TestFineTuningBeginsWithWhitening(t *testing.T) {
 	t.Parallel()
 	set := lit(t)
-	train := func(workers int, settings ...string) (string, *Result) {
+	train := func(workers int, settings ...string) (string, *scoring.Result) {
 		out := trainSet(t, set, gorgonia.New(), 1, whiteningRecipe(t, settings...), workers)
 		_, result := written(t, out)
 		return out, result
@@ -36,7 +38,7 @@ func TestFineTuningBeginsWithWhitening(t *testing.T) {
 	_, shared := train(3)
 	require.Equal(t, whitened.ParameterHash, shared.ParameterHash)
 
-	from := "model.pretrained=" + CheckpointDir(out)
+	from := "model.pretrained=" + rundir.Checkpoints(out)
 	_, kept := train(1, from, "model.search=none")
 	_, again := train(1, from)
 	require.Equal(t, kept.ParameterHash, again.ParameterHash, "a trained head is kept")
@@ -50,8 +52,8 @@ func TestFineTuningEndsWithWhitening(t *testing.T) {
 	set := lit(t)
 	for _, average := range []string{"optimizer.average=0", "optimizer.average=0.5"} {
 		// The earlier run's head is not zero, so the first step keeps it, and it is far from whitening.
-		from := "model.pretrained=" + CheckpointDir(trainSet(t, set, gorgonia.New(), 1, whiteningRecipe(t, "model.search=none"), 1))
-		train := func(workers int, settings ...string) *Result {
+		from := "model.pretrained=" + rundir.Checkpoints(trainSet(t, set, gorgonia.New(), 1, whiteningRecipe(t, "model.search=none"), 1))
+		train := func(workers int, settings ...string) *scoring.Result {
 			_, result := written(t, trainSet(t, set, gorgonia.New(), 1, whiteningRecipe(t, slices.Concat(whitensTwice, []string{from, average}, settings)...), workers))
 			return result
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/natsd"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/worker"
@@ -225,7 +226,7 @@ func (b *bench) start(i int) {
 			}
 			return allreduce.Direct(t, rc, links), nil
 		},
-		OnStep: func(run.Step, worker.Loss) {
+		OnStep: func(run.Step, scoring.Loss) {
 			select {
 			case b.steps <- time.Now():
 			default: // nobody reads just now

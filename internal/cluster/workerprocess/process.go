@@ -33,8 +33,10 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/progress/counters"
 	"github.com/metrixml/metrix/internal/models/hub"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/worker"
 )
@@ -260,7 +262,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	defer unwatch()
 	boundGPUCheck(cfg.Engine, p.Timeout, waiting.Done())
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
-	result, err := untilGPUFails(cfg.Engine, func() (*worker.Result, error) { return worker.Run(ctx, *cfg) })
+	result, err := untilGPUFails(cfg.Engine, func() (*scoring.Result, error) { return worker.Run(ctx, *cfg) })
 	isRefused := errors.Is(err, worker.ErrOtherRecipe) || errors.Is(err, api.ErrUnfit) || runspec.OtherHardware(err) != ""
 	isEarly = err != nil && !isRefused && !p.supervised()
 	if result == nil && err != nil && cfg.NCCL { // the worker was abandoned, perhaps within a sum
@@ -277,7 +279,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 		return cli.ErrInterrupted
 	case runspec.OtherHardware(err) != "":
 		return p.misplaced(ctx, client, log, err)
-	case errors.Is(err, worker.ErrPretrained), errors.Is(err, worker.ErrOtherRecipe), errors.Is(err, api.ErrUnfit):
+	case errors.Is(err, trained.ErrPretrained), errors.Is(err, worker.ErrOtherRecipe), errors.Is(err, api.ErrUnfit):
 		return cli.Usage(err)
 	}
 	return p.refused(ctx, client, err)

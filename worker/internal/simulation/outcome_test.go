@@ -9,15 +9,15 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
-	"github.com/metrixml/metrix/worker"
 )
 
 // outcome lists what all runs of a recipe must have in common: the step log, the scores, the weights and the stored models.
 func (c *cluster) outcome() (facts []string) {
 	add := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
 	out := c.output()
-	records, err := worker.ReadJournal(out)
+	records, err := rundir.ReadJournal(out)
 	require.NoError(c.t, err)
 	add("steps.jsonl ends at %d", c.logged())
 	for _, r := range records {
@@ -27,10 +27,10 @@ func (c *cluster) outcome() (facts []string) {
 			add("step %d: %v", r.Step, r.Loss.Total)
 		}
 	}
-	result, err := worker.ReadResult(out)
+	result, err := rundir.ReadResult(out)
 	require.NoError(c.t, err)
 	add("weights: %s", result.ParameterHash)
-	for _, e := range []*worker.Evaluation{result.Untrained, result.Best, result.Final} {
+	for _, e := range []*scoring.Evaluation{result.Untrained, result.Best, result.Final} {
 		require.NotNil(c.t, e, "the result lacks a score")
 		add("score %d: %v, by query: %t", e.Step, e.RecallAt1(), rundir.FindQueries(out, e) != nil)
 	}

@@ -129,7 +129,7 @@ func TestShortStepsSkipVotes(t *testing.T) {
 	simulate(t, data, setup{set: set, minWorkers: 2, shard: 10 * time.Millisecond, checkpointEvery: time.Second}, func(c *cluster) {
 		c.begin(60)
 		require.Positive(c.t, c.saved())
-		records, err := worker.ReadJournal(c.output())
+		records, err := rundir.ReadJournal(c.output())
 		require.NoError(c.t, err)
 		require.Less(c.t, records[31].SentFrames, records[10].SentFrames)
 		c.hire()

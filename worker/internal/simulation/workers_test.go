@@ -14,6 +14,7 @@ import (
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/simstore"
 	"github.com/metrixml/metrix/run"
@@ -69,7 +70,7 @@ func (c *cluster) runWorker(ctx context.Context, w *member) (err error) {
 		Run: "run", Name: w.name, Host: w.host, Recipe: c.recipe, Data: c.data, Out: c.sharedFolder(), Logger: c.logger(w.name),
 		Engine: toy{ctx, &w.process, &c.work, c.shard, c.image}, Threads: 1, Stop: w.stop, CheckpointEvery: c.checkpointEvery,
 		Coordinator: api.Dial(control, "test"), Ring: !c.direct, Connect: c.transports(w, data),
-		OnStep: func(step run.Step, _ worker.Loss) { c.noteStep(w, step) },
+		OnStep: func(step run.Step, _ scoring.Loss) { c.noteStep(w, step) },
 	}
 	if c.inBucket() {
 		cfg.Out = filepath.Join(c.dir, w.name)

@@ -23,9 +23,9 @@ import (
 func withoutTrial() map[string]string {
 	return map[string]string{
 		"the command checks the options":              "app.Train",
-		"they take a recipe, which is checked":        "recipe.LoadWith recipe.ParseWith recipe.LoadFor worker.LoadPretrained",
+		"they take a recipe, which is checked":        "recipe.LoadWith recipe.ParseWith recipe.LoadFor trained.LoadPretrained",
 		"they take types of internal packages":        "recipe.Resolve recipe.FitGPUs checkpoint.Publish checkpoint.Newest checkpoint.Fetch",
-		"they return the errors of what they call":    "dataset.Persistently engine.FetchProxies engine.SendProxies worker.LoadNetwork",
+		"they return the errors of what they call":    "dataset.Persistently engine.FetchProxies engine.SendProxies trained.LoadNetwork",
 		"its buffers are replaced if they do not fit": "checkpoint.LoadInto",
 	}
 }
