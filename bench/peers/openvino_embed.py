@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Compares metrix with OpenVINO on the same model: the latency of one query, and the throughput of `metrix embed`.
 
-    python3 bench/peers/openvino_embed.py FOLDER [--model facebook/dinov2-small] [--precision f32] [--threads 2]
+    python3 bench/peers/openvino_embed.py FOLDER [--model facebook/dinov2-small] [--precision f32] [--threads 2] [--python]
 
 FOLDER holds a few hundred JPEG files. metrix gets each query by HTTP and decodes its images, while OpenVINO only runs forward passes.
-On a processor with AMX, the peer's best precision is bf16. Prints the medians of alternating rounds. Needs openvino and numpy.
+On a processor with bf16, that is the best precision of both. Prints the medians of alternating rounds.
+Needs openvino and numpy, and with --python the installed wheel.
 """
 
 import argparse
@@ -66,6 +67,13 @@ def our_throughput(flags: list[str], folder: Path, out: Path) -> float:
     return len(np.load(out)) / (time.perf_counter() - began)
 
 
+def rate(embed: Callable[[list[Path]], object], photos: list[Path]) -> float:
+    """Returns the images per second of one call."""
+    began = time.perf_counter()
+    embed(photos)
+    return len(photos) / (time.perf_counter() - began)
+
+
 def peer_throughput(model: openvino.CompiledModel, image: np.ndarray) -> float:
     """Returns the images per second of as many parallel requests as OpenVINO prefers, after a warm-up."""
     queue = openvino.AsyncInferQueue(model)
@@ -92,6 +100,7 @@ def main() -> None:
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", choices=["latency", "throughput"])
+    parser.add_argument("--python", action="store_true", help="time the Python package too")
     options = parser.parse_args()
     flags = [options.model, f"--precision={options.precision}", f"--threads={options.threads}"]
     photo = min(options.folder.rglob("*.jpg"), default=None) or sys.exit(f"{options.folder} has no .jpg file")
@@ -115,6 +124,14 @@ def main() -> None:
         if options.only != "latency":
             model, out = compiled("THROUGHPUT"), Path(work) / "vectors.npy"
             report("images/s", options.rounds, lambda: our_throughput(flags, options.folder, out), lambda: peer_throughput(model, image))
+        if options.python:
+            import metrixml
+
+            request, model = compiled("LATENCY").create_infer_request(), compiled("THROUGHPUT")
+            photos = sorted(options.folder.rglob("*.jpg"))[: 2 * IMAGES]
+            with metrixml.load(options.model, threads=options.threads, precision=options.precision, progress=False) as ours:
+                report("Python, one query, ms", options.rounds, lambda: latency(lambda: ours.embed([photo])), lambda: latency(lambda: request.infer([image])))
+                report("Python, images/s", options.rounds, lambda: rate(ours.embed, photos), lambda: peer_throughput(model, image))
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 # What the recipes in recipes/cars_half have in common: the paper's comparison on Cars196, scaled to
 # CPUs. bench/real/cars_prepare.py makes the data. bench/real/README.md says how learning rate
-# and schedule were chosen, and docs/reference/results.md what differs from the paper.
+# and schedule were chosen, and what differs from the paper.
 seed: 1
 data: {size: 112, resize: 128, refit: "no", augment: {scale: [0.25, 1], flip: 0.5}}
 model: {pretrained: timm/resnet18.a1_in1k, dim: 512, head: linear, pool: class, batchnorm: live}
