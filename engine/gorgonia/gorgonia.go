@@ -16,8 +16,9 @@ type Graph struct {
 	X *gg.Node
 	// Params holds the declared parameters by their declared names.
 	Params map[string]*gg.Node
-	// Mode says whether the graph trains or only embeds.
-	Mode engine.Mode
+	// Mode is "train" in a training step, "frozen" in a training step whose batch norms use their running statistics, and "eval" where
+	// no backward pass follows.
+	Mode string
 }
 
 // Builder adds a layer to a graph and returns its output: n rows, row-major, of the size that the layer declares as its Out.
@@ -28,5 +29,8 @@ type Builder func(g Graph) (*gg.Node, error)
 // Register adds the computation of the model.External layers of a name to every engine that is opened afterwards.
 // Call it at the start of main. It panics if the name is taken.
 func Register(name string, build Builder) {
-	gorgonia.Register(name, func(g gorgonia.Graph) (*gg.Node, error) { return build(Graph(g)) })
+	modes := [...]string{engine.Train: "train", engine.Frozen: "frozen", engine.Eval: "eval"}
+	gorgonia.Register(name, func(x *gg.Node, params map[string]*gg.Node, mode engine.Mode) (*gg.Node, error) {
+		return build(Graph{ExprGraph: x.Graph(), X: x, Params: params, Mode: modes[mode]})
+	})
 }

@@ -10,22 +10,8 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// Graph is what a user's builder gets to work with.
-type Graph struct {
-	*gg.ExprGraph
-	// X holds n rows of the layer's input, n x C x H x W.
-	X *gg.Node
-	// Params holds the declared parameters by their declared names.
-	Params map[string]*gg.Node
-	// Mode says what the graph is for; graphs that do not care ignore it.
-	Mode engine.Mode
-}
-
-// Builder adds a user's layer to a graph and returns its output: n rows, row-major, of the size the
-// layer declares as its Out. It is called once for every number of rows and mode, and must build the
-// same computation each time. Gorgonia differentiates what it builds; every declared parameter must
-// take part.
-type Builder func(g Graph) (*gg.Node, error)
+// Builder adds a user's layer to the graph of its input x. The public package engine/gorgonia documents the contract.
+type Builder func(x *gg.Node, params map[string]*gg.Node, mode engine.Mode) (*gg.Node, error)
 
 type named struct {
 	name  string
@@ -34,8 +20,7 @@ type named struct {
 
 var added registry.List[named]
 
-// Register brings the computation of the model.External layers of the given name to every engine that is
-// made from now on. A program does it before anything else; a name that is taken is a panic.
+// Register implements the function of that name in the public package engine/gorgonia.
 func Register(name string, build Builder) {
 	var taken []string
 	for _, b := range added.All() {
@@ -47,15 +32,15 @@ func Register(name string, build Builder) {
 // external lets the user's builder continue the graph. Its parameters pass through an op each, so
 // that their gradients can be collected where they arise.
 func (p assembler) external(l *model.External, x *gg.Node) (*gg.Node, error) {
-	g := Graph{ExprGraph: p.graph, X: x, Params: map[string]*gg.Node{}, Mode: p.mode}
+	params := map[string]*gg.Node{}
 	for i, declared := range l.Params {
 		n, err := p.tapParam(l.Refs[i])
 		if err != nil {
 			return nil, err
 		}
-		g.Params[declared.Name] = n
+		params[declared.Name] = n
 	}
-	y, err := p.net.custom[l.Name](g)
+	y, err := p.net.custom[l.Name](x, params, p.mode)
 	if err != nil {
 		return nil, fmt.Errorf("layer %s: %w", l.Name, err)
 	}
@@ -63,7 +48,7 @@ func (p assembler) external(l *model.External, x *gg.Node) (*gg.Node, error) {
 		return nil, fmt.Errorf("layer %s: the graph must return %d rows of %v", l.Name, p.n, l.Out)
 	}
 	for _, declared := range l.Params {
-		if p.graph.To(g.Params[declared.Name].ID()).Len() == 0 {
+		if p.graph.To(params[declared.Name].ID()).Len() == 0 {
 			return nil, fmt.Errorf("parameter %s of layer %s is not used in its graph", declared.Name, l.Name)
 		}
 	}

@@ -25,9 +25,9 @@ func TestCustomAgreesWithOwnKernels(t *testing.T) {
 		&model.External{Name: "l", Params: []model.Declared{{Name: "weight", Shape: []int{6, 6}, Start: model.Kaiming}}, Out: in},
 	})
 	require.NoError(t, err)
-	build := func(g Graph) (*gg.Node, error) {
-		x := gg.Must(gg.Reshape(g.X, []int{g.X.Shape()[0], 6}))
-		h := gg.Must(gg.Mul(x, gg.Must(gg.Transpose(g.Params["weight"]))))
+	build := func(input *gg.Node, params nodes, _ engine.Mode) (*gg.Node, error) {
+		x := gg.Must(gg.Reshape(input, []int{input.Shape()[0], 6}))
+		h := gg.Must(gg.Mul(x, gg.Must(gg.Transpose(params["weight"]))))
 		return gg.Add(gg.Must(gg.Rectify(h)), x)
 	}
 	l := newLibrary()
@@ -43,6 +43,9 @@ func TestCustomAgreesWithOwnKernels(t *testing.T) {
 		assert.InDeltaSlice(t, want, got, 1e-5)
 	}
 }
+
+// nodes are the parameters of a layer by their names.
+type nodes = map[string]*gg.Node
 
 // customStep runs the head twice with the same input in one opened network and returns the sum of
 // gradients.
@@ -73,10 +76,10 @@ func TestCustomErrors(t *testing.T) {
 	assert.ErrorContains(t, err, `layer l is external: say what it computes with gorgonia.Register("l", ...)`)
 
 	for want, build := range map[string]Builder{
-		"layer l: no idea":                   func(Graph) (*gg.Node, error) { return nil, errors.New("no idea") },
-		"must return 2 rows of 6x1x1":        func(Graph) (*gg.Node, error) { return nil, nil },
-		"parameter w of layer l is not used": func(g Graph) (*gg.Node, error) { return g.X, nil },
-		"building the trunk: index out":      func(Graph) (*gg.Node, error) { panic("index out") },
+		"layer l: no idea":                   func(*gg.Node, nodes, engine.Mode) (*gg.Node, error) { return nil, errors.New("no idea") },
+		"must return 2 rows of 6x1x1":        func(*gg.Node, nodes, engine.Mode) (*gg.Node, error) { return nil, nil },
+		"parameter w of layer l is not used": func(x *gg.Node, _ nodes, _ engine.Mode) (*gg.Node, error) { return x, nil },
+		"building the trunk: index out":      func(*gg.Node, nodes, engine.Mode) (*gg.Node, error) { panic("index out") },
 	} {
 		l := newLibrary()
 		l.custom["l"] = build
