@@ -8,60 +8,68 @@ import (
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 
-// Count returns the number of GPUs that Known tasks have, and of those that their workers take. The launcher may have given a node more GPUs
-// than its tasks see.
+// Count returns how many GPUs the tasks of a job have, and on how many of them a worker computes. Every task must have reported its GPUs,
+// which the caller checks with Known.
+//
+// A GPU that several tasks see counts once. If the launcher has allocated more GPUs on a host than its tasks see, the allocation counts.
 func Count(tasks []claim.Holder) (all, used int) {
-	seen, taken := map[string]bool{}, map[string]bool{}
-	found, given := map[string]int{}, map[string]int{} // by host
-	for _, t := range tasks {
-		given[t.Host] = max(given[t.Host], t.Cards.OnNode)
-		for _, uuid := range t.Cards.UUIDs {
-			if !seen[uuid] {
-				seen[uuid] = true
-				found[t.Host]++
+	counted := map[string]bool{} // by UUID
+	visibleOnHost := map[string]int{}
+	allocatedOnHost := map[string]int{}
+	for _, task := range tasks {
+		allocatedOnHost[task.Host] = max(allocatedOnHost[task.Host], task.Cards.OnNode)
+		for _, uuid := range task.Cards.UUIDs {
+			if !counted[uuid] {
+				counted[uuid] = true
+				visibleOnHost[task.Host]++
 			}
 		}
-		for _, at := range t.Cards.Takes {
-			taken[t.Cards.UUIDs[at]] = true
-		}
 	}
-	for host, n := range found {
-		all += max(n, given[host])
+	for host, visible := range visibleOnHost {
+		all += max(visible, allocatedOnHost[host])
 	}
-	return all, len(taken)
+	return all, len(workersPerGPU(tasks))
 }
 
-// mostNamed bounds the GPUs in a message.
-const mostNamed = 4
-
-// Shared says which GPUs of some processes have several workers, counting also the workers of others. It is empty if none has.
-func Shared(own []claim.Holder, others ...claim.Holder) string {
+// workersPerGPU counts the workers on each GPU that has any, by its UUID. It skips processes that have not reported their GPUs.
+func workersPerGPU(processes []claim.Holder) map[string]int {
 	workers := map[string]int{}
-	for _, t := range slices.Concat(own, others) {
-		if valid(t.Cards) {
-			for _, at := range t.Cards.Takes {
-				workers[t.Cards.UUIDs[at]]++
-			}
-		}
-	}
-	var named []string
-	for _, t := range own {
-		if !valid(t.Cards) {
+	for _, process := range processes {
+		if !valid(process.Cards) {
 			continue
 		}
-		for _, at := range t.Cards.Takes {
-			uuid := t.Cards.UUIDs[at]
+		for _, index := range process.Cards.Takes {
+			workers[process.Cards.UUIDs[index]]++
+		}
+	}
+	return workers
+}
+
+// mostNamed is the largest number of GPUs that the warning of Shared names.
+const mostNamed = 4
+
+// Shared returns a warning that names the GPUs of the processes in own on which several workers compute. The workers of the processes in
+// others count too, but their other GPUs are not named. The warning is empty if no GPU is shared.
+func Shared(own []claim.Holder, others ...claim.Holder) string {
+	workers := workersPerGPU(slices.Concat(own, others))
+	var shared []string
+	for _, process := range own {
+		if !valid(process.Cards) {
+			continue
+		}
+		for _, index := range process.Cards.Takes {
+			uuid := process.Cards.UUIDs[index]
 			if workers[uuid] > 1 {
-				named = append(named, fmt.Sprintf("GPU %d on %s (UUID %s) has %d workers", at, t.Host, uuid, workers[uuid]))
-				delete(workers, uuid)
+				shared = append(shared, fmt.Sprintf("GPU %d on %s (UUID %s) has %d workers", index, process.Host, uuid, workers[uuid]))
+				delete(workers, uuid) // Each GPU is named once.
 			}
 		}
 	}
-	if len(named) == 0 {
+	if len(shared) == 0 {
 		return ""
 	}
-	if len(named) > mostNamed {
-		named = append(named[:mostNamed], fmt.Sprintf("and %d more GPU(s) have several", len(named)-mostNamed))
+	if len(shared) > mostNamed {
+		shared = append(shared[:mostNamed], fmt.Sprintf("and %d more GPU(s) have several", len(shared)-mostNamed))
 	}
-	return "workers share GPUs and may run out of memory: " + strings.Join(named, ", ")
+	return "workers share GPUs and may run out of memory: " + strings.Join(shared, ", ")
 }
