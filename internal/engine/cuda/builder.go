@@ -58,11 +58,12 @@ type convShape struct {
 
 // half is one direction of a program.
 type half struct {
-	commands []command
-	in, out  *buffer // what the caller gives and gets; either may be nil
-	mirrored *buffer // which images are, if in is bytes
-	slab     int64   // bytes of the slab
-	prepared bool    // every convolution has its algorithm
+	commands  []command
+	in, out   *buffer // what the caller gives and gets; either may be nil
+	mirrored  *buffer // which images are, if in is bytes
+	slab      int64   // bytes of the slab
+	prepared  bool    // every convolution has its algorithm
+	workspace int64   // bytes that the most demanding of these algorithms needs
 }
 
 // builder turns a graph into commands for n rows.

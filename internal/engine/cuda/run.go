@@ -39,10 +39,24 @@ func (r *replica) run(h *half, tape lower.Piece) (*run, error) {
 
 // prepare chooses algorithms and makes the workspace large enough.
 func (r *replica) prepare(h *half) error {
+	if err := r.chooseAlgorithms(h); err != nil {
+		return err
+	}
+	if h.workspace <= r.fixed[ofWork].Bytes {
+		return nil
+	}
+	// If the allocation fails, there is no workspace, and the next call of any program allocates one again.
+	r.memory.Put(r.fixed[ofWork])
+	var err error
+	r.fixed[ofWork], err = r.memory.Get(h.workspace)
+	return err
+}
+
+// chooseAlgorithms gives each convolution of h its algorithm, and sets h.workspace.
+func (r *replica) chooseAlgorithms(h *half) error {
 	if h.prepared {
 		return nil
 	}
-	var most int64
 	for i := range h.commands {
 		c := h.commands[i].conv
 		if c == nil {
@@ -52,14 +66,7 @@ func (r *replica) prepare(h *half) error {
 		if err != nil {
 			return err
 		}
-		most = max(most, p.workspace[c.direction])
-	}
-	if most > r.fixed[ofWork].Bytes {
-		r.memory.Put(r.fixed[ofWork])
-		var err error
-		if r.fixed[ofWork], err = r.memory.Get(most); err != nil {
-			return err
-		}
+		h.workspace = max(h.workspace, p.workspace[c.direction])
 	}
 	h.prepared = true
 	return nil
