@@ -28,16 +28,20 @@ func (p *Pool) search(bytes int64) int {
 	return i
 }
 
+// mostOversize is how many times as large as requested a lent piece can be. Otherwise the small tape of a head could hold the slab of the
+// backbone's backward pass, which would then be taken a second time.
+const mostOversize = 64
+
 // Get lends a piece of at least that many bytes, with any content.
 func (p *Pool) Get(bytes int64) (Piece, error) {
 	bytes = max((bytes+p.unit-1)/p.unit*p.unit, p.unit)
 	i := p.search(bytes)
-	if i < len(p.idle) {
+	if i < len(p.idle) && p.idle[i].Bytes <= mostOversize*bytes {
 		x := p.idle[i]
 		p.idle = slices.Delete(p.idle, i, i+1)
 		return x, nil
 	}
-	if i > 0 { // the largest is too small: one that serves both takes its place
+	if i > 0 { // One piece that serves both takes the place of the next smaller one.
 		if err := p.free(i - 1); err != nil {
 			return Piece{}, err
 		}

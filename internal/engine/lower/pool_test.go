@@ -81,3 +81,20 @@ func TestPoolGivesIdleMemoryBackBeforeItFails(t *testing.T) {
 	require.NoError(t, p.Close())
 	assert.Zero(t, h.used)
 }
+
+func TestPoolKeepsALargePieceFromASmallRequest(t *testing.T) {
+	h := &heap{limit: 1 << 20, sizes: map[uintptr]int64{}}
+	p := NewPool(10, h.take, h.give)
+	slab, err := p.Get(10000)
+	require.NoError(t, err)
+	for range 3 {
+		p.Put(slab)
+		tape, err := p.Get(10)
+		require.NoError(t, err)
+		slab, err = p.Get(10000)
+		require.NoError(t, err)
+		p.Put(tape)
+	}
+	assert.Equal(t, int64(10010), h.used)
+	assert.Equal(t, uintptr(2), h.next, "each piece is taken once")
+}
