@@ -232,9 +232,13 @@ static void by_ourselves(convolution *c, const geometry *g) {
 }
 
 /* miscomputed says whether oneDNN's result would be wrong. Where it emulates bfloat16, its 1 x 1 kernel
- * has too few registers for five pixels and five blocks of channels, as in a ViT with 2 x 2 patches. */
+ * has too few registers for five pixels and five blocks of channels, as in a ViT with 2 x 2 patches.
+ * With AVX-512, its weight gradient in single precision is wrong for a linear layer over a map that is 14 to 19 pixels wide and
+ * at least 16 high. */
 static int miscomputed(const geometry *g) {
-    if (!g->bf16 || mx_bf16() != 1 || g->direction == BACKWARD_WEIGHTS) return 0;
+    if (g->direction == BACKWARD_WEIGHTS)
+        return !g->bf16 && best()->block == 16 && g->out_width == 1 && g->kernel_width >= 14 && g->kernel_width <= 19 && g->kernel_height >= 16;
+    if (!g->bf16 || mx_bf16() != 1) return 0;
     return g->kernel_height * g->kernel_width == 1 && g->out_height * g->out_width == 5
             && (g->direction == BACKWARD_DATA ? g->in : g->out) > 64;
 }
