@@ -106,6 +106,16 @@ static convolution convolution_of(const int64_t *n) {
     return c;
 }
 
+/* The transforms prefetch the pixels of the tile that comes so many after theirs. A tile reads a few lines from each of many places, which
+ * the processor does not foresee. */
+enum { TILES_AHEAD = 2 };
+
+/* upcoming_corner is the offset of that tile's top left pixel, in activations of the given shape. */
+static inline int64_t upcoming_corner(const convolution *c, int64_t tile, int64_t blocks, int64_t height, int64_t width) {
+    const int64_t row = (tile + TILES_AHEAD) / c->tiles, at = (tile + TILES_AHEAD) % c->tiles;
+    return ((row * blocks * height + at / c->across * STEP) * width + at % c->across * STEP) * BLOCK;
+}
+
 /* Tiles that a product holds in registers, for two blocks of outputs. */
 enum { GROUP = BLOCK == 16 ? 14 : 6 };
 

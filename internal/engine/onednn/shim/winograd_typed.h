@@ -4,12 +4,25 @@
 #define LOAD NAME(load)
 #define STORE NAME(store)
 
-/* points_of brings side x side pixels of every block of a picture, from (top, left) on, to their points; there
- * are zeros around a picture. */
+/* prefetch_lines prefetches STEP pixels of a block in each of some lines. It must be called before a block's arithmetic: in its midst,
+ * it changes which multiplications GCC fuses, and with them the bits. */
+static inline __attribute__((always_inline)) void NAME(prefetch_lines)(const T *x, int64_t width, int lines) {
+#ifndef __AVX2__
+    lines = 0; /* The gain and the bits were compared only on x86. */
+#endif
+#pragma GCC unroll 6
+    for (int i = 0; i < lines; i++)
+#pragma GCC unroll 4
+        for (int j = 0; j < STEP * BLOCK; j += 64 / sizeof(T)) __builtin_prefetch(x + i * width * BLOCK + j, 0, 2);
+}
+
+/* points_of brings side x side pixels of every block of an image, from (top, left) on, to their points; there
+ * are zeros around an image. It prefetches the pixels from upcoming on. */
 static inline __attribute__((always_inline)) void NAME(points_of)(transform *one, int side, points to, const T *from, int64_t blocks,
-        int64_t height, int64_t width, int64_t top, int64_t left) {
+        int64_t height, int64_t width, int64_t top, int64_t left, const T *upcoming) {
     const int inside = top >= 0 && left >= 0 && top + side <= height && left + side <= width;
     for (int64_t b = 0; b < blocks; b++, from += height * width * BLOCK, to.at += to.block) {
+        NAME(prefetch_lines)(upcoming + b * height * width * BLOCK, width, side);
         V line[SIDE], half[SIDE * SIDE], whole[SIDE];
 #pragma GCC unroll 6
         for (int i = 0; i < side; i++) {
@@ -36,15 +49,18 @@ static inline __attribute__((always_inline)) void NAME(points_of)(transform *one
 /* from_input brings a tile, counted over all rows, of the inputs to its points. */
 static void NAME(from_input)(points to, const T *x, const convolution *c, int64_t tile) {
     const int64_t row = tile / c->tiles, at = tile % c->tiles;
+    const int64_t new_pixels = (TAPS - 1 - c->pad - c->pad * c->width) * BLOCK; /* A tile shares its first columns with the one before. */
+    const T *upcoming = x + upcoming_corner(c, tile, c->in, c->height, c->width) + new_pixels;
     NAME(points_of)(input_points, SIDE, to, x + row * c->in * c->height * c->width * BLOCK, c->in, c->height, c->width,
-            at / c->across * STEP - c->pad, at % c->across * STEP - c->pad);
+            at / c->across * STEP - c->pad, at % c->across * STEP - c->pad, upcoming);
 }
 
 /* from_output does it for gradients by the outputs. */
 static void NAME(from_output)(points to, const T *dy, const convolution *c, int64_t tile) {
     const int64_t row = tile / c->tiles, at = tile % c->tiles;
+    const T *upcoming = dy + upcoming_corner(c, tile, c->out, c->out_height, c->out_width);
     NAME(points_of)(output_points, STEP, to, dy + row * c->out * c->out_height * c->out_width * BLOCK, c->out, c->out_height,
-            c->out_width, at / c->across * STEP, at % c->across * STEP);
+            c->out_width, at / c->across * STEP, at % c->across * STEP, upcoming);
 }
 
 /* to_output makes a tile of the outputs from its points. bias has n floats. */
@@ -53,8 +69,10 @@ static void NAME(to_output)(T *y, points from, const float *bias, int64_t n, int
     const int64_t area = c->out_height * c->out_width;
     const int64_t high = c->out_height - top < STEP ? c->out_height - top : STEP;
     const int64_t wide = c->out_width - left < STEP ? c->out_width - left : STEP;
+    const T *upcoming = y + upcoming_corner(c, tile, c->out, c->out_height, c->out_width);
     y += (row * c->out * area + top * c->out_width + left) * BLOCK;
     for (int64_t b = 0; b < c->out; b++, y += area * BLOCK, from.at += from.block) {
+        NAME(prefetch_lines)(upcoming + b * area * BLOCK, c->out_width, STEP);
         V column[SIDE], half[STEP * SIDE], out[STEP * STEP];
         const V shift = bias ? some(bias, b * BLOCK, n) : (V){0};
 #pragma GCC unroll 6
