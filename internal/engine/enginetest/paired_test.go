@@ -58,3 +58,25 @@ func TestOneDNNWithPairedKernels(t *testing.T) {
 	testBits(t, e, networks, 101) // several chains of the weight gradient, and several ranges of rows
 	testBatchInvariance(t, e, networks)
 }
+
+// Narrow and strided convolutions of one pixel on large maps take our kernel for their weight gradient alone. The odd sizes leave a short
+// chain, and a last line and column that the stride reaches.
+func TestOneDNNWithPairedWeightGradients(t *testing.T) {
+	testenv.Long(t)
+	plain := onOneDNN(t, engine.BF16)
+	e := plain.(interface{ Paired() engine.Engine }).Paired()
+	m, err := model.Assemble("weight gradients", model.Shape{C: 3, H: 29, W: 31}, []model.Layer{
+		&model.Conv{Name: "stem", In: 3, Out: 64, Kernel: 1, Stride: 1},
+		&model.Conv{Name: "narrow", In: 64, Out: 320, Kernel: 1, Stride: 1},
+		&model.BatchNorm{Name: "bn", Channels: 320},
+		&model.Conv{Name: "strided", In: 320, Out: 256, Kernel: 1, Stride: 2},
+	}, []model.Layer{&model.Linear{Name: "embedding", In: 256 * 16 * 15, Out: 8}, &model.L2Norm{}})
+	require.NoError(t, err)
+	unpaired, paired := compute(t, plain, m).sums[engine.Train], compute(t, e, m).sums[engine.Train]
+	for _, p := range m.Params {
+		ours := strings.HasPrefix(p.Name, "narrow") || strings.HasPrefix(p.Name, "strided")
+		require.Equal(t, ours && strings.Contains(e.Description(), "avx512_core_bf16"), !slices.Equal(p.Slice(unpaired), p.Slice(paired)), p.Name)
+	}
+	testReference(t, e, m, tolerance{Output: 2e-2, Gradient: 3e-2})
+	testBits(t, e, []*model.Network{m}, 9)
+}

@@ -240,17 +240,20 @@ func (o *batchedOp) weightTasks(b *builder, x, g *buffer) {
 	c, kernel, winograd := o.c, b.kernel(o.kernel()+"_weights"), int64(count(o.tiles() > 0))
 	ins, outs := o.weightRanges(b)
 	busy := 2 * len(ins) * len(outs) // The input gradient has work for as many workers again.
-	b.weightGradient(b.now(), busy, x, g, func(at int) {
-		for _, in := range ins {
-			for _, out := range outs {
-				b.later(at, func(r *execution, w *worker) {
-					p := [10]uintptr{r.at(w, x, span{}), floats(r.net.grad(c.w)), 0, r.at(w, g, span{}), w.scratch.Address, c.geometryAddress()}
-					w.run(kernel, p, [8]int64{int64(r.n), int64(in.lo), winograd, int64(out.lo), int64(out.hi), int64(in.hi)})
-				})
-			}
+	b.weightGradient(b.now(), busy, x, g, func(at int) { c.weightsByBlocks(b, at, kernel, winograd, ins, outs, x, g) })
+}
+
+// weightsByBlocks emits a task for each block of input and output channels into a section. The tasks add to the caller's gradient.
+func (c *convolution) weightsByBlocks(b *builder, section int, kernel uintptr, winograd int64, ins, outs []span, x, g *buffer) {
+	for _, in := range ins {
+		for _, out := range outs {
+			b.later(section, func(r *execution, w *worker) {
+				p := [10]uintptr{r.at(w, x, span{}), floats(r.net.grad(c.w)), 0, r.at(w, g, span{}), w.scratch.Address, c.geometryAddress()}
+				w.run(kernel, p, [8]int64{int64(r.n), int64(in.lo), winograd, int64(out.lo), int64(out.hi), int64(in.hi)})
+			})
 		}
-		b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
-	})
+	}
+	b.afters[section+1] = append(b.afters[section+1], func(r *execution) { r.report(c.w, c.b) })
 }
 
 func (o *batchedOp) weightRanges(b *builder) (ins, outs []span) {

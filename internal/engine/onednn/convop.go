@@ -131,6 +131,10 @@ func weightRows(n int) int { return max((n+7)/8, 2) }
 // complete, and for the one after, which adds up.
 func (o *convOp) backwardWeights(b *builder, g *buffer) {
 	c, x, list := o.c, b.again(o.x), spans(b.n, weightRows(b.n))
+	if suitsMatmulWeights(c.base) {
+		o.weightsByMatmul(b, x, g)
+		return
+	}
 	tasks := len(list)
 	kernel := o.kernelByOutputs(b, list)
 	if kernel != "" {

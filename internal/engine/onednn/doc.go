@@ -14,7 +14,8 @@
 // Their tasks may follow the number of threads, because no result depends on how they are divided.
 //
 // In bfloat16, these kernels and attention take two terms at a time, if the engine is paired (shim/pairs.h).
-// In Eval mode, they then keep their weights packed, and leave convolutions of large maps to oneDNN (paired.go).
+// The matrix products then also compute the weight gradients of large layers of one pixel that are narrow or strided (matmul.go).
+// In Eval mode, the kernels keep their weights packed, and leave convolutions of large maps to oneDNN (paired.go).
 //
 // Attention is computed head by head (shim/tokens.h). With AVX-512, its products have their own tiles (shim/attention_tiles.h).
 //

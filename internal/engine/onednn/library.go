@@ -42,7 +42,7 @@ func (l *library) sameKernel(primitive, other uintptr) bool {
 }
 
 // abi is METRIX_ABI of shim.h.
-const abi = 11
+const abi = 12
 
 // load opens the shim at path and starts oneDNN.
 func load(path string) (l *library, err error) {

@@ -12,6 +12,24 @@ func (l *library) suitsMatmul(g geometry) bool {
 		g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out >= 128*256
 }
 
+// leastMatmulProducts is the work for one row from which suitsMatmulWeights holds. Smaller layers take too little of a step to gain from it.
+const leastMatmulProducts = 1 << 24
+
+// suitsMatmulWeights says whether shim/matmul.h computes the weight gradient of a layer whose other directions are oneDNN's: a narrow or
+// strided convolution of one pixel. In bfloat16, oneDNN's gradient reaches a third to a half of the processor's peak.
+func suitsMatmulWeights(g geometry) bool {
+	return g.paired != 0 && g.kernelHeight*g.kernelWidth == 1 && g.pad == 0 && g.bias == 0 &&
+		g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out*g.outHeight*g.outWidth >= leastMatmulProducts
+}
+
+// weightsByMatmul emits that gradient for a later section, when the gradient g by the output is complete.
+func (o *convOp) weightsByMatmul(b *builder, x, g *buffer) {
+	c, kernel := o.c, b.kernel("matmul_weights")
+	ins, outs := matmulWeightRanges(int(c.base.in), int(c.base.out), b.workers)
+	b.scratch = max(b.scratch, b.lib.scratchOf("matmul", [8]int64{}))
+	b.weightGradient(b.now()+1, len(ins)*len(outs), x, g, func(at int) { c.weightsByBlocks(b, at, kernel, 0, ins, outs, x, g) })
+}
+
 // matmulDataRanges cuts a forward pass or an input gradient into large tasks, of which all workers get equally many if the rows allow it.
 // A row has at least so many parts, if the channels allow it.
 func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, channels []span) {

@@ -1,5 +1,6 @@
 /*
  * Linear layers and convolutions of one pixel with stride 1, for AVX-512. Channels are multiples of 64.
+ * The weight gradient also takes other strides.
  * Included once by kernels.c, after batched.h, whose arguments these kernels take.
  *
  * All three directions are blocked matrix products. One operand is packed into panels that stream from the second cache, and the other
@@ -19,7 +20,7 @@ enum {
     MOST_PIXELS = 256,   /* steps of a chain of the weight gradient */
     MOST_WRITTEN = 384,  /* channels whose panels are packed at a time */
     PACKED = 2 * BLOCK,  /* output channels that lie side by side in weights that were packed beforehand */
-    FETCHED = 2,         /* lines of the next strip that are prefetched in BLOCK steps */
+    FETCHED = 2,         /* lines of the next strip that are prefetched in BLOCK steps; see multiply_tile */
     LEAD = 8,            /* steps by which a panel is prefetched */
 };
 
@@ -72,7 +73,7 @@ typedef struct {
 
 /* multiply_tile multiplies a strip and a panel, in groups of BLOCK steps. The strip's value t of step k of a group is at t * across + k * along.
  * Only two steps are unrolled, so that the loop stays decoded on a shared core. Prefetches are spread over the groups, since a burst
- * of them would hold up the panel. */
+ * of them would hold up the panel. A paired weight gradient can have so few tiles for a strip that it prefetches twice as many lines. */
 INLINE void multiply_tile(tile_place to, const float *strip, const float *panel, int64_t groups, strip_lines *next,
         const int across, const int along, const int vectors, const int paired) {
     const void *const *line = next->line + next->fetched, *const *last = next->line + next->count;
@@ -133,7 +134,8 @@ INLINE void multiply_tile(tile_place to, const float *strip, const float *panel,
         : [strip] "+&r"(strip), [panel] "+&r"(panel), [group] "+&r"(group), [line] "+&r"(line), [at] "=&r"(at)
         : [y] "r"(to.y), [offsets] "r"(to.offsets), [apart] "r"(to.apart * sizeof(float)), [bias] "r"(to.bias), [groups] "rm"(groups),
           [last] "rm"(last), [across] "i"(across), [along] "i"(along), [vectors] "i"(vectors), [lead] "i"(LEAD),
-          [paired] "i"(paired), [fetches] "i"(FETCHED << paired), [stride] "i"((across > along ? STRIP : BLOCK) * sizeof(V))
+          [paired] "i"(paired), [fetches] "i"((paired && along > across ? 2 * FETCHED : FETCHED) << paired),
+          [stride] "i"((across > along ? STRIP : BLOCK) * sizeof(V))
         : "memory", "cc", "xmm0", "xmm1", "xmm2", "xmm3", "xmm4", "xmm5", "xmm6", "xmm7", "xmm8", "xmm9", "xmm10", "xmm11", "xmm12", "xmm13", "xmm14",
           "xmm15", "xmm16", "xmm17", "xmm18", "xmm19", "xmm20", "xmm21", "xmm22", "xmm23", "xmm24", "xmm25", "xmm26", "xmm27");
     next->fetched = line - next->line;
@@ -309,22 +311,55 @@ INLINE void pack_inputs(float *panels, const void *x, int64_t area, const int64_
     }
 }
 
+/* The inputs of the next chain, which are prefetched between the tiles of the current one: a share of their cache lines at a time.
+ * That pays only in bfloat16, whose products leave half as much time for each value. */
+typedef struct {
+    int64_t offsets[2 * MOST_PIXELS], count; /* of its pixels */
+    int64_t block, blocks, block_size;       /* the current block of channels, the end of the blocks, and the values of one */
+    int64_t pixel, step, share;              /* the current pixel, the pixels of a cache line, and the lines for each tile */
+} next_chain;
+
+INLINE void prefetch_share(next_chain *s, const uint16_t *x) {
+    for (int64_t k = 0; k < s->share && s->block < s->blocks; k++) {
+        __builtin_prefetch(x + s->block * s->block_size + s->offsets[s->pixel], 0, 2);
+        s->pixel += s->step;
+        if (s->pixel < s->count) continue;
+        s->pixel = 0;
+        s->block++;
+    }
+}
+
+/* begin_prefetch makes s the count pixels from the pair number first on, in the channels [lo, hi), for so many tiles. */
+INLINE void begin_prefetch(next_chain *s, const pairing *q, int64_t first, int64_t count, int64_t lo, int64_t hi, int64_t tiles) {
+    list_end(s->offsets, q, &q->in, first, count);
+    s->count = count;
+    s->block = lo / BLOCK;
+    s->blocks = hi / BLOCK;
+    s->block_size = q->in.block;
+    s->pixel = 0;
+    s->step = q->in.pixel == BLOCK ? 2 : 1;
+    s->share = (count / s->step * (s->blocks - s->block) + tiles - 1) / tiles;
+}
+
 INLINE void weight_product(void *const *p, const int64_t *n, const int paired) {
     const geometry *g = p[5];
-    const int64_t area = g->height * g->width, pixels = n[0] * area, lo = n[1], hi = n[5];
+    const pairing q = pairs_of_tap(g, n[0], 0);
+    const int64_t area = g->out_height * g->out_width, pixels = n[0] * area, lo = n[1], hi = n[5];
+    const int64_t tiles = (n[4] - n[3]) / STRIP * (((hi - lo) / BLOCK + TILE_VECTORS - 1) / TILE_VECTORS); /* of a chain */
     const int64_t most = MOST_PIXELS << paired, group = BLOCK << paired; /* pixels of a chain, and of BLOCK steps */
     const int64_t chains = (pixels + most - 1) / most, chain = (pixels + chains * group - 1) / (chains * group) * group;
     float *strip = p[4], *panels = strip + MOST_PIXELS * BLOCK;
-    cursor in = {0, 0, area, g->in}, out = {0, 0, area, g->out};
+    next_chain inputs;
     strip_lines next;
     int64_t dw_lines[STRIP];
     for (int t = 0; t < STRIP; t++) dw_lines[t] = t * g->in;
-    for (int64_t left = pixels; left > 0; left -= chain) {
-        const int64_t count = at_most(left, chain), steps = (count + group - 1) / group * BLOCK;
+    for (int64_t first = 0; first < pixels; first += chain) {
+        const int64_t count = at_most(pixels - first, chain), steps = (count + group - 1) / group * BLOCK;
         int64_t offsets[2 * MOST_PIXELS];
-        for (int64_t k = 0; k < count; k++) offsets[k] = next_pixel(&in);
-        pack_inputs(panels, p[0], area, offsets, count, steps, lo, hi, paired);
-        for (int64_t k = 0; k < count; k++) offsets[k] = next_pixel(&out);
+        list_end(offsets, &q, &q.in, first, count);
+        pack_inputs(panels, p[0], g->height * g->width, offsets, count, steps, lo, hi, paired);
+        if (paired) begin_prefetch(&inputs, &q, first + count, at_most(pixels - first - count, chain), lo, hi, tiles);
+        list_end(offsets, &q, &q.out, first, count);
         list_block(&next, value_at(p[3], n[3] * area, paired), offsets, count, steps, paired);
         for (int64_t o = n[3]; o < n[4]; o += BLOCK) {
             pack_strip(strip, &next, paired);
@@ -334,6 +369,7 @@ INLINE void weight_product(void *const *p, const int64_t *n, const int paired) {
                 for (int half = 0; half < BLOCK; half += STRIP) {
                     const tile_place to = {(float *)p[1] + (o + half) * g->in + c, dw_lines, BLOCK, NULL};
                     const float *panel = panels + (c - lo) * steps;
+                    if (paired) prefetch_share(&inputs, p[0]);
                     if (vectors == 2) multiply_tile(to, strip + half, panel, steps / BLOCK, &next, 1, BLOCK, 2, paired);
                     else multiply_tile(to, strip + half, panel, steps / BLOCK, &next, 1, BLOCK, TILE_VECTORS, paired);
                 }
@@ -342,7 +378,7 @@ INLINE void weight_product(void *const *p, const int64_t *n, const int paired) {
     }
 }
 
-/* matmul_weights is batched_weights for a layer of one pixel. It takes the input channels [n[1], n[5]), at most MOST_WRITTEN. */
+/* matmul_weights is batched_weights for a layer of one pixel without padding. It takes the input channels [n[1], n[5]), at most MOST_WRITTEN. */
 static void matmul_weights(void *const *p, const int64_t *n) {
     if (((const geometry *)p[5])->paired) weight_product(p, n, 1);
     else weight_product(p, n, 0);
