@@ -117,7 +117,7 @@ func (c *Claim) Release() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ended), 2*time.Second)
 	defer cancel()
 	_, _ = NewObserver(c.folder).All(ctx) // removes those of killed processes
-	_ = c.folder.files.remove(ctx, c.me.Name)
+	_ = c.folder.remove(ctx, c.me.Name)
 }
 
 // Ended reports whether the claim was released or lost.
@@ -132,7 +132,7 @@ func (c *Claim) write(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = c.folder.files.write(ctx, c.me.Name, text)
+	err = c.folder.write(ctx, c.me.Name, text)
 	if time.Since(c.written) > c.folder.Expiry/2 { // a write that hung restores a claim that others have removed
 		c.lapsed.Store(true)
 	}
@@ -153,7 +153,7 @@ func (c *Claim) renew() {
 			return
 		case <-tick.C:
 		}
-		_, err := c.folder.files.read(c.ended, c.me.Name)
+		_, err := c.folder.read(c.ended, c.me.Name)
 		if errors.Is(err, fs.ErrNotExist) { // it has expired, or the folder was deleted
 			c.lapsed.Store(true)
 			c.lookForRivals(observer)

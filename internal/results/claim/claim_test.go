@@ -40,7 +40,7 @@ func plant(t *testing.T, f *Folder, h Holder) {
 	}
 	text, err := json.Marshal(h)
 	require.NoError(t, err)
-	require.NoError(t, f.files.write(t.Context(), "other", text))
+	require.NoError(t, f.write(t.Context(), "other", text))
 }
 
 func TestOneOwnerAtATime(t *testing.T) {
@@ -56,7 +56,7 @@ func TestOneOwnerAtATime(t *testing.T) {
 		require.NoError(t, err)
 		guest.Release()
 		sibling.Release()
-		names, err := f.files.list(t.Context())
+		names, err := f.list(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, names)
 	})
@@ -122,7 +122,7 @@ func TestAnExpiredClaimThatIsTakenEndsItsContext(t *testing.T) {
 		defer cancel()
 		plant(t, f, Holder{Process: thisProcess()})
 		require.Eventually(t, func() bool {
-			_ = f.files.remove(t.Context(), c.Name())
+			_ = f.remove(t.Context(), c.Name())
 			return errors.As(context.Cause(ctx), new(*Taken))
 		}, time.Minute, time.Millisecond)
 	})
@@ -143,7 +143,7 @@ func FuzzClaim(f *testing.F) {
 	f.Add(`{"owner":`)
 	f.Fuzz(func(t *testing.T, text string) {
 		folder := OnDisk(t.TempDir())
-		require.NoError(t, folder.files.write(t.Context(), "other", []byte(text)))
+		require.NoError(t, folder.write(t.Context(), "other", []byte(text)))
 		all, err := NewObserver(folder).All(t.Context())
 		require.NoError(t, err)
 		for _, s := range all {

@@ -39,20 +39,20 @@ func NewObserver(folder *Folder) *Observer { return &Observer{folder, map[string
 
 // All returns the claims that have not expired, and removes the others.
 func (o *Observer) All(ctx context.Context) (all []Seen, err error) {
-	names, err := o.folder.files.list(ctx)
+	names, err := o.folder.list(ctx)
 	for _, name := range names {
 		if s, ok := o.One(ctx, name); ok {
 			all = append(all, s)
 			continue
 		}
-		_ = o.folder.files.remove(ctx, name) // it counts for nothing either way
+		_ = o.folder.remove(ctx, name) // it counts for nothing either way
 	}
 	return all, err
 }
 
 // One returns a claim, if it is there and has not expired. A claim that cannot be read counts as unchanged.
 func (o *Observer) One(ctx context.Context, name string) (_ Seen, ok bool) {
-	text, err := o.folder.files.read(ctx, name)
+	text, err := o.folder.read(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Seen{}, false
 	}
@@ -99,7 +99,7 @@ func (f *Folder) Active(ctx context.Context) *Holder {
 
 // Remove removes a claim that this process has released. One that was released during an outage is still there, and counts as alive for
 // as long as the process runs.
-func (f *Folder) Remove(ctx context.Context, h Holder) error { return f.files.remove(ctx, h.Name) }
+func (f *Folder) Remove(ctx context.Context, h Holder) error { return f.remove(ctx, h.Name) }
 
 func parse(text []byte) (h Holder, err error) {
 	err = json.Unmarshal(text, &h)

@@ -10,31 +10,33 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // mount is one node's view of the claims, in which the processes of all holders are on other machines.
 type mount struct {
-	files
+	vfs.Folder
 	stall    atomic.Int64 // nanoseconds for which the next write hangs
 	unlisted atomic.Bool  // listings fail
 }
 
-func (m *mount) write(ctx context.Context, name string, text []byte) error {
+func (m *mount) WriteFile(ctx context.Context, name string, text []byte) error {
 	time.Sleep(time.Duration(m.stall.Swap(0)))
-	return m.files.write(ctx, name, bytes.Replace(text, []byte(`"namespace":"`), []byte(`"namespace":"far`), 1))
+	return m.Folder.WriteFile(ctx, name, bytes.Replace(text, []byte(`"namespace":"`), []byte(`"namespace":"far`), 1))
 }
 
-func (m *mount) list(ctx context.Context) ([]string, error) {
+func (m *mount) List(ctx context.Context, dir string) ([]vfs.Entry, error) {
 	if m.unlisted.Load() {
 		return nil, errors.New("the server is away")
 	}
-	return m.files.list(ctx)
+	return m.Folder.List(ctx, dir)
 }
 
 // holdOnNode claims a folder through a mount of its own, and returns the context that the claim guards.
 func holdOnNode(t *testing.T, out, owner string) (*mount, context.Context) {
 	f := OnDisk(out)
-	m := &mount{files: f.files}
+	m := &mount{Folder: f.files}
 	f.files = m
 	c, err := Acquire(t.Context(), f, Holder{Owner: owner}, nil)
 	require.NoError(t, err)

@@ -1,0 +1,154 @@
+package vfs
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/scratch"
+)
+
+// inBucket is a Folder in an object store.
+type inBucket struct{ store *bucket.Folder }
+
+// InBucket returns an open folder of an object store as a Folder. Closing either closes both.
+func InBucket(store *bucket.Folder) Folder { return inBucket{store} }
+
+func (b inBucket) Address(name string) string { return b.store.Address(name) }
+
+func (b inBucket) List(ctx context.Context, dir string) ([]Entry, error) {
+	prefix := dir
+	if dir != "" {
+		prefix += "/"
+	}
+	objects, err := b.store.Entries(ctx, prefix)
+	entries := make([]Entry, len(objects))
+	for i, o := range objects {
+		entries[i] = Entry{Name: strings.TrimPrefix(o.Name, prefix), Regular: true, Object: o.Object}
+	}
+	return entries, err
+}
+
+func (b inBucket) Stat(ctx context.Context, name string) (bucket.Object, error) {
+	return b.store.Look(ctx, name)
+}
+
+func (b inBucket) Open(ctx context.Context, name string) (*File, error) {
+	o, err := b.store.Look(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return &File{io.NewSectionReader(rangeReader{ctx, b.store, name}, 0, o.Size), func() error { return nil }}, nil
+}
+
+// rangeReader reads an object with one request for each range.
+type rangeReader struct {
+	ctx   context.Context
+	store *bucket.Folder
+	name  string
+}
+
+func (r rangeReader) ReadAt(dst []byte, offset int64) (int, error) {
+	if err := r.store.Range(r.ctx, r.name, dst, offset); err != nil {
+		return 0, err
+	}
+	return len(dst), nil
+}
+
+func (b inBucket) ReadFile(ctx context.Context, name string, limit int64) (content []byte, version string, err error) {
+	return b.store.ReadVersion(ctx, name, limit)
+}
+
+// ReadUnchanged copies the object to a file without a name, of which a kill leaves nothing.
+func (b inBucket) ReadUnchanged(ctx context.Context, name string, found bucket.Object, read func(*os.File) error) error {
+	cache := scratch.Cache()
+	if err := os.MkdirAll(cache, 0o777); err != nil {
+		return err
+	}
+	file, err := os.CreateTemp(cache, "shard-")
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_ = os.Remove(file.Name()) // A file that stays can be read all the same.
+	if err := b.store.Copy(ctx, scratch.Writer{File: file}, name, found); err != nil {
+		return err
+	}
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	return read(file)
+}
+
+func (b inBucket) Local(ctx context.Context, name string, copyIn TempDir, read func(path string) error) error {
+	parent := ""
+	if copyIn == InCache {
+		parent = scratch.Cache()
+	}
+	temp, err := scratch.NewFolder(parent)
+	if err != nil {
+		return err
+	}
+	defer temp.Remove() //nolint:errcheck // A copy that stays is in nobody's way.
+	path := filepath.Join(temp.Path, filepath.FromSlash(name))
+	if err := b.store.Get(ctx, name, path); err != nil {
+		return err
+	}
+	return read(path)
+}
+
+func (b inBucket) WriteFile(ctx context.Context, name string, content []byte) error {
+	return b.store.WriteSmall(ctx, name, content)
+}
+
+func (b inBucket) Write(ctx context.Context, name, _ string, fill func(*os.File) error) error {
+	return upload(fill, func(file *os.File, size int64) error { return b.store.PutFrom(ctx, name, file, size) })
+}
+
+// UploadIf is bucket.Folder.PutIf of what fill writes.
+func UploadIf(ctx context.Context, to *bucket.Folder, name, version string, fill func(*os.File) error) error {
+	return upload(fill, func(file *os.File, size int64) error { return to.PutIf(ctx, name, file, size, version) })
+}
+
+// upload fills a file without a name, of which a kill leaves nothing, and sends it.
+func upload(fill func(*os.File) error, send func(file *os.File, size int64) error) error {
+	cache := scratch.Cache()
+	scratch.MakeRoom(cache)
+	file, err := os.CreateTemp(cache, "part")
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if err := os.Remove(file.Name()); err != nil {
+		return err
+	}
+	err = fill(file)
+	if scratch.Full(err) {
+		scratch.Free(cache) // The next try then has more room.
+		return fmt.Errorf("an upload does not fit into the cache: %w; repeat the command, or set XDG_CACHE_HOME to a larger disk", err)
+	}
+	if err != nil {
+		return err
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	return send(file, info.Size())
+}
+
+// parallelDeletes is the number of objects that are deleted at a time.
+const parallelDeletes = 16
+
+func (b inBucket) Remove(ctx context.Context, names ...string) error {
+	return parallel.Each(ctx, parallelDeletes, len(names), func(i int) error { return b.store.Delete(ctx, names[i]) })
+}
+
+func (b inBucket) Store() *bucket.Folder { return b.store }
+
+func (b inBucket) Close() error { return b.store.Close() }

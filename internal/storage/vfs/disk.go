@@ -1,0 +1,139 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+)
+
+// onDisk is a Folder in a file system.
+type onDisk struct {
+	dir    string
+	cached bool // Reads may be answered from the cache of a network file system.
+}
+
+// OnDisk returns the folder at a path. It need not be closed. If the path is empty, each name is a path of its own.
+func OnDisk(dir string) Folder { return onDisk{dir: dir} }
+
+// OnCachedDisk is OnDisk for input files that no other machine is writing. On a network file system, it saves a request for each read.
+func OnCachedDisk(dir string) Folder { return onDisk{dir: dir, cached: true} }
+
+func (d onDisk) Address(name string) string {
+	if d.dir == "" {
+		return name // Cleaning it would drop a linked folder before "..".
+	}
+	return filepath.Join(d.dir, filepath.FromSlash(name))
+}
+
+// pathToRead returns the path of a file, once this machine sees what others have done to it.
+func (d onDisk) pathToRead(name string) string {
+	if d.cached {
+		return d.Address(name)
+	}
+	return disk.Fresh(d.Address(name))
+}
+
+func (d onDisk) List(_ context.Context, dir string) ([]Entry, error) {
+	found, err := os.ReadDir(d.pathToRead(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	entries := make([]Entry, len(found))
+	for i, e := range found {
+		entries[i] = Entry{Name: e.Name(), Regular: e.Type().IsRegular()}
+	}
+	return entries, err
+}
+
+func (d onDisk) Stat(_ context.Context, name string) (bucket.Object, error) {
+	info, err := os.Stat(d.pathToRead(name))
+	if err != nil {
+		return bucket.Object{}, err
+	}
+	return bucket.Object{Size: info.Size(), Version: fmt.Sprint(info.ModTime().UnixNano())}, nil
+}
+
+func (d onDisk) Open(_ context.Context, name string) (*File, error) {
+	file, size, err := disk.Open(d.pathToRead(name))
+	if err != nil {
+		return nil, err
+	}
+	return &File{io.NewSectionReader(file, 0, size), file.Close}, nil
+}
+
+func (d onDisk) ReadFile(_ context.Context, name string, limit int64) (content []byte, version string, err error) {
+	file, size, err := disk.Open(d.pathToRead(name))
+	if err != nil {
+		return nil, "", err
+	}
+	defer file.Close()
+	if size > limit {
+		return nil, "", fmt.Errorf("%s has %d bytes, more than expected", d.Address(name), size)
+	}
+	content, err = io.ReadAll(io.LimitReader(file, limit))
+	return content, string(content), err
+}
+
+func (d onDisk) ReadUnchanged(ctx context.Context, name string, found bucket.Object, read func(*os.File) error) error {
+	file, _, err := disk.Open(d.pathToRead(name))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	err = read(file)
+	now, statErr := d.Stat(ctx, name)
+	if statErr == nil && now != found {
+		return fmt.Errorf("%s has changed while it was read", d.Address(name))
+	}
+	return errors.Join(err, statErr)
+}
+
+func (d onDisk) Local(_ context.Context, name string, _ TempDir, read func(path string) error) error {
+	return read(d.pathToRead(name))
+}
+
+func (d onDisk) WriteFile(_ context.Context, name string, content []byte) error {
+	if err := disk.WriteDurably(d.Address(name), content); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func (d onDisk) Write(_ context.Context, name, model string, fill func(*os.File) error) error {
+	dir := filepath.Dir(d.Address(name))
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	err := disk.WriteLike(d.Address(name), d.Address(model), func(file *os.File) error {
+		if err := fill(file); err != nil {
+			return err
+		}
+		return file.Sync()
+	})
+	if err != nil {
+		return err
+	}
+	_ = disk.Sync(dir) // Some network file systems cannot sync a folder.
+	return nil
+}
+
+func (d onDisk) Remove(_ context.Context, names ...string) error {
+	for _, name := range names {
+		err := os.Remove(d.Address(name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (onDisk) Store() *bucket.Folder { return nil }
+
+func (onDisk) Close() error { return nil }
