@@ -7,24 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"strings"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/parts"
-	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
-
-// openObject opens the folder of an object in a bucket, and returns the object's name in it.
-func openObject(ctx context.Context, address string) (*bucket.Folder, string, error) {
-	at := strings.LastIndex(address, "/")
-	if strings.HasSuffix(address[:at+1], "://") {
-		return nil, "", fmt.Errorf("%s names a bucket and no file in it; write it like s3://BUCKET/photos.npy", address)
-	}
-	folder, err := bucket.Open(ctx, address[:at])
-	return folder, address[at+1:], err
-}
 
 // readAt reads the index at a path or an address.
 func readAt(ctx context.Context, address string, visit visitor) (*Set, error) {
@@ -75,26 +64,18 @@ func isDir(address string) bool {
 }
 
 // readFile reads an index that is one file. An object is read from a temporary copy, so that a server leaves none of each version.
-func readFile(ctx context.Context, address string, visit visitor) (*Set, error) {
-	if !bucket.Is(address) {
-		return read(address, address, visit)
-	}
+func readFile(ctx context.Context, address string, visit visitor) (s *Set, err error) {
 	if _, err := formatOf(address); err != nil {
 		return nil, err
 	}
-	folder, name, err := openObject(ctx, address)
+	folder, name, err := vfs.OpenParent(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	defer folder.Close()
-	temporary, err := scratch.NewFolder(scratch.Cache())
-	if err != nil {
-		return nil, err
-	}
-	defer temporary.Remove() //nolint:errcheck // it is in nobody's way
-	local := filepath.Join(temporary.Path, name)
-	if err := folder.Get(ctx, name, local); err != nil {
-		return nil, err
-	}
-	return read(local, address, visit)
+	err = folder.Local(ctx, name, vfs.InCache, func(path string) (err error) {
+		s, err = read(path, address, visit)
+		return err
+	})
+	return s, err
 }

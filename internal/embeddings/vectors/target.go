@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // stagedSuffix ends the name of the folder in which the parts of one file wait until they are joined.
@@ -43,10 +44,10 @@ type Target struct {
 	// Manifest is that of the index in parts which was there at first, or nil.
 	Manifest *parts.Manifest
 
-	release func()         // nil unless the file is claimed
-	store   *bucket.Folder // nil on a disk
-	name    string         // of the object in store
-	version string         // that the file had at first; empty if there was none
+	release func()     // nil unless the file is claimed
+	parent  vfs.Folder // parent has the file under name.
+	name    string
+	version string // that the file had at first; empty if there was none
 }
 
 // OpenTarget finds what is at a path or an address. A task that works alone keeps other commands from writing that path, until Close.
@@ -55,10 +56,8 @@ func OpenTarget(ctx context.Context, address string, task parts.Task) (t *Target
 	if _, err := formatOf(t.Address); err != nil {
 		return nil, err
 	}
-	switch {
-	case bucket.Is(address):
-		t.store, t.name, err = openObject(ctx, t.Address)
-	case task.Alone():
+	t.parent, t.name, err = vfs.OpenParent(ctx, t.Address)
+	if err == nil && t.onDisk() && task.Alone() {
 		t.release, err = disk.Claim(t.Address)
 	}
 	if err != nil {
@@ -71,6 +70,8 @@ func OpenTarget(ctx context.Context, address string, task parts.Task) (t *Target
 	return t, nil
 }
 
+func (t *Target) onDisk() bool { return t.parent.Store() == nil }
+
 // survey chooses Folder. An index keeps its form, and a new one is in parts if tasks share it and it is Parquet.
 func (t *Target) survey(ctx context.Context) (err error) {
 	t.version, err = t.look(ctx)
@@ -78,7 +79,7 @@ func (t *Target) survey(ctx context.Context) (err error) {
 		return err
 	}
 	t.Exists = t.version != ""
-	if t.store != nil || !t.Task.Alone() {
+	if !t.onDisk() || !t.Task.Alone() {
 		t.Folder = workName(t.Address, stagedSuffix)
 	}
 	if t.Exists || path.Ext(t.Address) != PartExtension {
@@ -99,16 +100,12 @@ func (t *Target) survey(ctx context.Context) (err error) {
 
 // look returns the version of the file, which is empty if there is none.
 func (t *Target) look(ctx context.Context) (string, error) {
-	if t.store == nil {
-		info, err := os.Stat(disk.Fresh(t.Address))
-		if err != nil || path.Ext(t.Address) == PartExtension && isDir(t.Address) {
-			return "", nil // whoever writes there meets the error, too
-		}
-		return fmt.Sprint(info.Size(), info.ModTime().UnixNano()), nil
-	}
-	object, err := t.store.Look(ctx, t.name)
-	if errors.Is(err, fs.ErrNotExist) {
+	object, err := t.parent.Stat(ctx, t.name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return "", nil
+	case t.onDisk() && (err != nil || path.Ext(t.Address) == PartExtension && isDir(t.Address)):
+		return "", nil // Whoever writes there meets the error, too.
 	}
 	return fmt.Sprint(object.Size, " ", object.Version), err
 }
@@ -165,7 +162,7 @@ func (t *Target) HasScans() bool { return isDir(t.Scans()) }
 // Scratch returns an empty Partial without a name, of which nothing outlasts the process.
 func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 	dir := filepath.Dir(t.Address)
-	if t.store != nil {
+	if !t.onDisk() {
 		dir = bucket.Cache()
 		if err := os.MkdirAll(dir, 0o777); err != nil {
 			return nil, err
@@ -195,7 +192,7 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 		if _, err := p.copyTo(f, table); err != nil {
 			return err
 		}
-		if t.store == nil {
+		if t.onDisk() {
 			if err := t.claimFor(f); err != nil {
 				return err
 			}
@@ -203,9 +200,9 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 		return t.checkUnchanged(ctx, table.Plan)
 	}
 	switch {
-	case t.store != nil:
+	case !t.onDisk():
 		_, version, _ := strings.Cut(t.version, " ")
-		return parts.UploadIf(ctx, t.store, t.name, version, fill)
+		return vfs.UploadIf(ctx, t.parent.Store(), t.name, version, fill)
 	case t.InParts():
 		return t.replaceFolder(ctx, fill)
 	}
@@ -282,7 +279,5 @@ func (t *Target) Close() {
 	if t.release != nil {
 		t.release()
 	}
-	if t.store != nil {
-		_ = t.store.Close() // Publish has reported what was written
-	}
+	_ = t.parent.Close() // Publish has reported what was written.
 }

@@ -13,7 +13,7 @@ func (j Job) Begun(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	names, err := f.list(ctx)
+	names, err := f.Names(ctx)
 	ending := "-" + j.hash() + j.Ext
 	return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ending) }), err
 }

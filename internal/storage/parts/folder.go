@@ -4,169 +4,86 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
-	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // Folder holds the files of a result, on a disk or in a bucket. It is safe for concurrent use.
 type Folder struct {
-	address string
-	store   *bucket.Folder // store is nil on a disk.
+	address  string
+	files    vfs.Folder
+	protocol protocol
 
 	guard func(context.Context) error // guard, if not nil, can refuse a file of Write once it is filled.
 }
 
+// protocol has the steps in which tasks rely on links and renames on a disk, and on conditional writes in a bucket.
+type protocol interface {
+	// writeMark writes a small file, which need not outlast a power cut.
+	writeMark(ctx context.Context, name, content string) error
+	// look returns the size of a small file, and the version that vfs.Folder.ReadFile would return.
+	look(ctx context.Context, name string) (bucket.Object, error)
+	// create writes a file that is never replaced: it fails if the file exists. It may fill a file named draft first.
+	create(ctx context.Context, name, draft string, fill func(*os.File) error) error
+	// commit replaces the manifest, provided that the base is still current.
+	commit(ctx context.Context, c commit) error
+	// refusesLateCommits reports whether a commit fails if another one has overtaken it after its check of the base.
+	refusesLateCommits(ctx context.Context) bool
+	// removeIfEmpty deletes the folder itself if it has no files.
+	removeIfEmpty()
+}
+
 // Open opens a folder, which need not exist. Close must be called.
 func Open(ctx context.Context, address string) (*Folder, error) {
-	if !bucket.Is(address) {
-		return &Folder{address: address}, nil
-	}
-	store, err := bucket.Open(ctx, address)
+	files, err := vfs.Open(ctx, address)
 	if err != nil {
 		return nil, err
 	}
-	return &Folder{address: address, store: store}, nil
+	f := &Folder{address: address, files: files, protocol: diskProtocol{files, address}}
+	if store := files.Store(); store != nil {
+		f.protocol = bucketProtocol{store, address}
+	}
+	return f, nil
 }
 
 // Close releases the connections.
-func (f *Folder) Close() error {
-	if f.store == nil {
-		return nil
-	}
-	return f.store.Close()
-}
+func (f *Folder) Close() error { return f.files.Close() }
 
 // Address is the path or the address of a file of the folder.
-func (f *Folder) Address(name string) string {
-	if f.store != nil {
-		return f.store.Address(name)
-	}
-	return filepath.Join(f.address, name)
-}
+func (f *Folder) Address(name string) string { return f.files.Address(name) }
 
-func (f *Folder) list(ctx context.Context) ([]string, error) {
-	if f.store != nil {
-		return f.store.List(ctx, "")
-	}
-	entries, err := os.ReadDir(disk.Fresh(f.address))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
+// Names lists the files of the folder, whether or not a manifest names them.
+func (f *Folder) Names(ctx context.Context) ([]string, error) {
+	entries, err := f.files.List(ctx, "")
 	names := make([]string, len(entries))
-	for i, entry := range entries {
-		names[i] = entry.Name()
+	for i, e := range entries {
+		names[i] = e.Name
 	}
 	return names, err
 }
 
 // Write makes a file of what fill writes, whole or not at all, and so that it outlasts a power cut. fill may seek, and must not close the file.
 func (f *Folder) Write(ctx context.Context, name string, fill func(*os.File) error) error {
-	guarded := func(file *os.File) error {
+	return f.files.Write(ctx, name, ManifestName, func(file *os.File) error {
 		if err := fill(file); err != nil || f.guard == nil {
 			return err
 		}
 		return f.guard(ctx)
-	}
-	if f.store != nil {
-		return upload(guarded, func(file *os.File, size int64) error { return f.store.PutFrom(ctx, name, file, size) })
-	}
-	if err := os.MkdirAll(f.address, 0o777); err != nil {
-		return err
-	}
-	err := disk.WriteLike(f.Address(name), f.Address(ManifestName), func(file *os.File) error {
-		if err := guarded(file); err != nil {
-			return err
-		}
-		return file.Sync()
 	})
-	if err != nil {
-		return err
-	}
-	_ = disk.Sync(f.address) // some network file systems cannot sync a folder, and a lost name only repeats a part
-	return nil
 }
-
-// upload fills a file without a name, of which a kill leaves nothing, and sends it.
-func upload(fill func(*os.File) error, send func(file *os.File, size int64) error) error {
-	cache := scratch.Cache()
-	scratch.MakeRoom(cache)
-	file, err := os.CreateTemp(cache, "part")
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	if err := os.Remove(file.Name()); err != nil {
-		return err
-	}
-	err = fill(file)
-	if scratch.Full(err) {
-		scratch.Free(cache) // for the next try
-		return fmt.Errorf("an upload does not fit into the cache: %w; repeat the command, or set XDG_CACHE_HOME to a larger disk", err)
-	}
-	if err != nil {
-		return err
-	}
-	info, err := file.Stat()
-	if err != nil {
-		return err
-	}
-	return send(file, info.Size())
-}
-
-// deleters is the number of objects that are deleted at a time.
-const deleters = 16
 
 // Remove deletes files, of which some may be gone.
 func (f *Folder) Remove(ctx context.Context, names ...string) error {
-	if f.store != nil {
-		return parallel.Each(ctx, deleters, len(names), func(i int) error { return f.store.Delete(ctx, names[i]) })
-	}
-	for _, name := range names {
-		err := os.Remove(f.Address(name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}
-
-// File is an open file of a folder. In a bucket, each ReadAt is a request.
-type File struct {
-	*io.SectionReader
-	local *os.File // local is nil in a bucket.
-}
-
-// Close releases the file.
-func (f *File) Close() error {
-	if f.local == nil {
-		return nil
-	}
-	return f.local.Close()
+	return f.files.Remove(ctx, names...)
 }
 
 // Read opens a file, which can be read until ctx ends.
-func (f *Folder) Read(ctx context.Context, name string) (*File, error) {
-	if f.store == nil {
-		local, size, err := disk.Open(disk.Fresh(f.Address(name)))
-		if err != nil {
-			return nil, err
-		}
-		return &File{io.NewSectionReader(local, 0, size), local}, nil
-	}
-	o, err := f.store.Look(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	ranges := readerAt(func(p []byte, offset int64) error { return f.store.Range(ctx, name, p, offset) })
-	return &File{SectionReader: io.NewSectionReader(ranges, 0, o.Size)}, nil
+func (f *Folder) Read(ctx context.Context, name string) (*vfs.File, error) {
+	return f.files.Open(ctx, name)
 }
 
 // ReadAll returns the content of a file, which must have at most limit bytes.
@@ -183,11 +100,8 @@ func (f *Folder) ReadAll(ctx context.Context, name string, limit int64) ([]byte,
 	return content, cmp.Or(err, file.Close())
 }
 
-type readerAt func(p []byte, offset int64) error
-
-func (read readerAt) ReadAt(p []byte, offset int64) (int, error) {
-	if err := read(p, offset); err != nil {
-		return 0, err
-	}
-	return len(p), nil
+// exists reports whether a file is known to exist. It opens the file, since NFS may answer a stat from its cache.
+func exists(ctx context.Context, files vfs.Folder, name string) bool {
+	file, err := files.Open(ctx, name)
+	return err == nil && file.Close() == nil
 }

@@ -176,7 +176,7 @@ func (w *work) leave(ctx context.Context, failure error) error {
 // job that replaces this one.
 func (w *work) look(ctx context.Context) (*state, error) {
 	start := time.Now()
-	files, err := w.folder.entries(ctx)
+	files, err := w.folder.files.List(ctx, "")
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // manifestFormat is the version of the manifests that this package writes, and the newest that it reads.
@@ -61,11 +61,11 @@ var ErrUnfinished = errors.New("unfinished")
 func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 	var m *Manifest
 	for tries := 10; ; tries-- { // Each further try follows a commit.
-		files, err := f.entries(ctx)
+		files, err := f.files.List(ctx, "")
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(files, func(file bucket.Listed) bool { return file.Name == ManifestName }) {
+		if !slices.ContainsFunc(files, func(file vfs.Entry) bool { return file.Name == ManifestName }) {
 			return nil, f.withoutManifest(files)
 		}
 		before := m
@@ -84,7 +84,7 @@ func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 }
 
 // withoutManifest is the error of a folder with these files.
-func (f *Folder) withoutManifest(files []bucket.Listed) error {
+func (f *Folder) withoutManifest(files []vfs.Entry) error {
 	for _, file := range slices.Backward(files) { // Parts come after marks.
 		if e, _ := parseEntry(file.Name); e.parts > 0 {
 			return f.unfinished(e.stateOf(files))
@@ -126,7 +126,7 @@ func missingRanges(finished []bool) string {
 
 // Current returns the manifest without a look at its parts, or nil if there is none.
 func (f *Folder) Current(ctx context.Context) (*Manifest, error) {
-	text, version, err := f.readVersion(ctx, ManifestName, manifestBytes)
+	text, version, err := f.files.ReadFile(ctx, ManifestName, manifestBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -144,7 +144,7 @@ func (f *Folder) Current(ctx context.Context) (*Manifest, error) {
 // reread is Current that does not download a known manifest again. That may be nil.
 func (f *Folder) reread(ctx context.Context, known *Manifest) (*Manifest, error) {
 	if known != nil && known.version != "" {
-		o, err := f.look(ctx, ManifestName)
+		o, err := f.protocol.look(ctx, ManifestName)
 		if err == nil && o.Version == known.version {
 			return known, nil
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // mark is a task's file for a step. Its size tells its meaning, so that a listing is enough:
@@ -19,7 +20,7 @@ import (
 //	a beat       it works on the step, as long as the file changes
 //	longer       its finish has failed; after a beat follow byUser or byOther, and the error
 type mark struct {
-	bucket.Listed
+	vfs.Entry
 	step, rank int
 }
 
@@ -35,7 +36,7 @@ func newBeat() string { return rand.Text()[:beatBytes] }
 func (w *work) mark(ctx context.Context, step int, content string) error {
 	name := w.plan.mark(step, w.turn.Rank)
 	w.recent = append(w.recent, name)
-	return w.folder.put(ctx, name, content)
+	return w.folder.protocol.writeMark(ctx, name, content)
 }
 
 // beat renews the mark of a step and calls check, until stop is called.
@@ -49,7 +50,7 @@ func (w *work) beat(ctx context.Context, step int, check func(context.Context)) 
 	var heart sync.WaitGroup
 	heart.Go(func() {
 		for sleep(ctx, beatInterval) == nil {
-			_ = w.folder.put(ctx, name, newBeat()) // Without it, another task repeats the step.
+			_ = w.folder.protocol.writeMark(ctx, name, newBeat()) // Without it, another task repeats the step.
 			check(ctx)
 		}
 	})
@@ -84,7 +85,7 @@ func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 		if m.Size <= beatBytes || slices.Contains(w.first.marks, m) {
 			continue
 		}
-		text, _, err := w.folder.readVersion(ctx, m.Name, mostBytes)
+		text, _, err := w.folder.files.ReadFile(ctx, m.Name, mostBytes)
 		if err != nil || len(text) <= beatBytes { // Its task has started again.
 			continue
 		}
@@ -103,7 +104,7 @@ func (w *work) readMarks(ctx context.Context, s *state) (err error) {
 		if m.Version != "" || m.step < w.Parts && s.finished[m.step] {
 			continue
 		}
-		s.marks[i].Object, err = w.folder.look(ctx, m.Name)
+		s.marks[i].Object, err = w.folder.protocol.look(ctx, m.Name)
 		if err != nil && !isGone(err) {
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // ManifestName is the file that makes a result complete.
@@ -102,7 +102,7 @@ type state struct {
 	rest     []string       // the files of no plan
 }
 
-func (p plan) stateOf(files []bucket.Listed) *state {
+func (p plan) stateOf(files []vfs.Entry) *state {
 	s := &state{finished: make([]bool, p.parts), missing: p.parts, others: map[string]int{}}
 	for _, file := range files {
 		e, ok := parseEntry(file.Name)
@@ -112,7 +112,7 @@ func (p plan) stateOf(files []bucket.Listed) *state {
 		case e.plan == p && e.kind == partFile:
 			s.finish(e.index)
 		case e.plan == p:
-			s.marks = append(s.marks, mark{Listed: file, step: e.index, rank: e.rank})
+			s.marks = append(s.marks, mark{Entry: file, step: e.index, rank: e.rank})
 		case e.hash == p.hash:
 		case e.kind == partFile:
 			s.others[e.hash]++

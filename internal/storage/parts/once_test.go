@@ -25,7 +25,7 @@ func TestOneProcessDoesTheWorkOfAll(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				folder := &Folder{address: t.TempDir()}
+				folder := tempFolder(t)
 				var works atomic.Int32
 				var done atomic.Bool
 				ended := make(chan error)

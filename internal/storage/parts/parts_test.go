@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 var errKilled = errors.New("killed")
@@ -68,9 +68,15 @@ func requireComplete(t *testing.T, j Job) {
 	f, err := Open(t.Context(), j.Address)
 	require.NoError(t, err)
 	defer f.Close()
-	names, err := f.list(t.Context())
+	names, err := f.Names(t.Context())
 	require.NoError(t, err)
 	require.Len(t, names, j.Parts+1+len(j.Beside), "nothing else is left")
+}
+
+func tempFolder(t *testing.T) *Folder {
+	f, err := Open(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	return f
 }
 
 func onDiskAndInBucket(t *testing.T, test func(t *testing.T, address string)) {
@@ -237,7 +243,7 @@ func FuzzManifest(f *testing.F) {
 			return
 		}
 		for i, name := range m.Parts {
-			require.True(t, m.plan().stateOf([]bucket.Listed{{Name: name}}).finished[i])
+			require.True(t, m.plan().stateOf([]vfs.Entry{{Name: name}}).finished[i])
 			require.Equal(t, filepath.Base(name), name)
 		}
 	})

@@ -241,7 +241,7 @@ func TestSimulatedRepairIsACommitOfItsOwn(t *testing.T) {
 }
 
 func TestARivalThatStoppedBeforeItsRenameCannotCommit(t *testing.T) {
-	folder := &Folder{address: t.TempDir()}
+	folder := tempFolder(t)
 	intent := folder.Address(plan{hashOf("rival"), 1}.newIntent())
 	require.NoError(t, os.WriteFile(intent, nil, 0o666))
 	require.NoError(t, folder.commit(t.Context(), nil, &Manifest{ID: hashOf("winner")}))
@@ -250,7 +250,7 @@ func TestARivalThatStoppedBeforeItsRenameCannotCommit(t *testing.T) {
 
 // A disk cannot be simulated, so these commits race in real time.
 func TestOfRivalCommitsOnADiskOneWins(t *testing.T) {
-	folder := &Folder{address: t.TempDir()}
+	folder := tempFolder(t)
 	require.NoError(t, os.WriteFile(folder.Address("_SUCCESS"), nil, 0o666))
 	for round := range 20 {
 		base, err := folder.Current(t.Context())

@@ -60,7 +60,7 @@ func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 		if !finished || s.finished[part] {
 			continue
 		}
-		if !w.folder.has(ctx, w.plan.part(part, w.Ext)) { // A network file system may list from its cache.
+		if !exists(ctx, w.folder.files, w.plan.part(part, w.Ext)) { // A network file system may list from its cache.
 			deleted := fmt.Errorf("another task or command has deleted parts of %s; repeat this one when no other writes there", w.Address)
 			return nil, cmp.Or(w.failureOfFinish(ctx, s), deleted) // A task deletes the parts that its finish has refused.
 		}
@@ -83,11 +83,11 @@ func (w *work) write(ctx context.Context, part int, unmarked bool) error {
 	writing, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := w.beat(ctx, part, func(ctx context.Context) {
-		if w.folder.has(ctx, name) || isClosed(w.checkOpen(ctx)) {
+		if exists(ctx, w.folder.files, name) || isClosed(w.checkOpen(ctx)) {
 			cancel()
 		}
 	})
-	err = w.folder.create(writing, name, w.plan.newDraft(), func(f *os.File) error {
+	err = w.folder.protocol.create(writing, name, w.plan.newDraft(), func(f *os.File) error {
 		if err := w.Write(writing, part, f); err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (w *work) write(ctx context.Context, part int, unmarked bool) error {
 		return nil
 	})
 	stop()
-	if err != nil && !w.folder.has(ctx, name) {
+	if err != nil && !exists(ctx, w.folder.files, name) {
 		w.giveUp(ctx, part, err)
 		return err
 	}

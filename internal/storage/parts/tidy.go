@@ -53,7 +53,7 @@ func (j Job) tidy(ctx context.Context, f *Folder, m *Manifest) {
 // The plans of m.Obsolete were listed before m was published. Their base is older than m, so they fail the check of a commit from now on.
 // A plan that has appeared since may be based on m, and is left alone.
 func (j Job) findGarbage(ctx context.Context, f *Folder, m *Manifest) (garbage, doubtful []string, err error) {
-	names, err := f.list(ctx)
+	names, err := f.Names(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -82,7 +82,7 @@ func (j Job) findGarbage(ctx context.Context, f *Folder, m *Manifest) (garbage, 
 // among the names, which were listed after m was published, or else the manifest has changed by now.
 func (f *Folder) checkNoLateCommit(ctx context.Context, m *Manifest, names []string) error {
 	at := slices.IndexFunc(names, isIntent)
-	if at >= 0 && f.store != nil && !f.store.HasConditionalWrites(ctx) {
+	if at >= 0 && !f.protocol.refusesLateCommits(ctx) {
 		return fmt.Errorf("a task may still be publishing; if none runs any more, delete %s and repeat the command", f.Address(names[at]))
 	}
 	_, err := f.versionOf(ctx, m)

@@ -1,0 +1,131 @@
+package parts
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/owner"
+	"github.com/metrixml/metrix/internal/storage/vfs"
+)
+
+// diskProtocol is the protocol of the folder dir on a disk.
+type diskProtocol struct {
+	files vfs.Folder
+	dir   string
+}
+
+// writeMark overwrites the file in place, so that it is never empty between two beats.
+func (d diskProtocol) writeMark(_ context.Context, name, content string) error {
+	if err := os.MkdirAll(d.dir, 0o777); err != nil {
+		return err
+	}
+	path := d.files.Address(name)
+	if err := disk.Unshare(path); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(content)
+	return errors.Join(err, file.Truncate(int64(len(content))), file.Close())
+}
+
+// look reads the file, since NFS caches attributes.
+func (d diskProtocol) look(ctx context.Context, name string) (bucket.Object, error) {
+	content, version, err := d.files.ReadFile(ctx, name, manifestBytes)
+	return bucket.Object{Size: int64(len(content)), Version: version}, err
+}
+
+func (d diskProtocol) create(ctx context.Context, name, draft string, fill func(*os.File) error) error {
+	from, to := d.files.Address(draft), d.files.Address(name)
+	defer os.Remove(from)
+	if err := d.fillFile(draft, fill); err != nil {
+		return err
+	}
+	err := os.Link(from, to)
+	if err != nil && !errors.Is(err, fs.ErrExist) && !exists(ctx, d.files, name) { // The file system has no hard links.
+		err = os.Rename(from, to)
+	}
+	_ = disk.Sync(d.dir) // Some network file systems cannot sync a folder.
+	return err
+}
+
+// commit starts again with a new intent while rivals delete its own.
+func (d diskProtocol) commit(ctx context.Context, c commit) (err error) {
+	const tries = 20
+	for try := range tries {
+		err = d.tryCommit(ctx, c)
+		if !isGone(err) {
+			break
+		}
+		if err := sleep(ctx, jittered(time.Duration(try)*firstPause, uint64(time.Now().UnixNano()))); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// tryCommit writes the new manifest as its intent, and renames that. It deletes all other intents before it checks the base. Of two tasks,
+// one therefore sees the other's manifest or has lost its own.
+func (d diskProtocol) tryCommit(ctx context.Context, c commit) error {
+	intent := c.plan.newIntent()
+	defer os.Remove(d.files.Address(intent)) // After the rename it is not there.
+	err := d.fillFile(intent, func(file *os.File) error {
+		_, err := file.Write(c.manifest)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	entries, err := d.files.List(ctx, "")
+	if err != nil {
+		return err
+	}
+	var rivals []string
+	for _, e := range entries {
+		if e.Name != intent && isIntent(e.Name) {
+			rivals = append(rivals, e.Name)
+		}
+	}
+	if err := d.files.Remove(ctx, rivals...); err != nil {
+		return err
+	}
+	if _, err := c.checkBase(ctx); err != nil {
+		return err
+	}
+	if err := disk.Replace(d.files.Address(intent), d.files.Address(ManifestName)); err != nil {
+		return err
+	}
+	_ = disk.Sync(d.dir) // Some network file systems cannot sync a folder.
+	return nil
+}
+
+// fillFile makes a new file with the permissions of the manifest, and syncs it.
+func (d diskProtocol) fillFile(name string, fill func(*os.File) error) error {
+	if err := os.MkdirAll(d.dir, 0o777); err != nil {
+		return err
+	}
+	file, err := os.Create(d.files.Address(name))
+	if err != nil {
+		return err
+	}
+	owner.Inherit(file, d.files.Address(ManifestName))
+	err = fill(file)
+	if err == nil {
+		err = file.Sync()
+	}
+	return errors.Join(err, file.Close())
+}
+
+func (diskProtocol) refusesLateCommits(context.Context) bool { return true }
+
+func (d diskProtocol) removeIfEmpty() {
+	_ = syscall.Rmdir(d.dir) // The call fails if files are left.
+}
