@@ -10,51 +10,23 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// readAt reads a file of the output folder at an address, on a disk or in an object store.
-func readAt(ctx context.Context, address, name string, read func(out string) error) error {
-	if !bucket.Is(address) {
-		return read(address)
-	}
-	return inStore(ctx, address, func(f *bucket.Folder, temp string) error {
-		if err := f.Get(ctx, name, filepath.Join(temp, name)); err != nil {
-			return err
-		}
-		return read(temp)
-	})
+// readAt calls read with the path of a file of the output folder at an address, or with that of a temporary copy.
+func readAt(ctx context.Context, address, name string, read func(file string) error) error {
+	return vfs.With(ctx, address, func(out vfs.Folder) error { return out.Local(ctx, name, vfs.InTMPDIR, read) })
 }
 
-// writeAt writes one.
+// writeAt writes a file of the output folder at an address.
 func writeAt(ctx context.Context, address, name string, text []byte) error {
-	if !bucket.Is(address) {
-		return writeObject(filepath.Join(address, name), name, text)
-	}
-	return inStore(ctx, address, func(f *bucket.Folder, temp string) error {
-		if err := writeAt(ctx, temp, name, text); err != nil {
-			return err
-		}
-		return f.Put(ctx, name, filepath.Join(temp, name), "")
-	})
-}
-
-func inStore(ctx context.Context, address string, do func(f *bucket.Folder, temp string) error) error {
-	f, err := bucket.Open(ctx, address)
-	if err != nil {
-		return err
-	}
-	temp, err := scratch.NewFolder("")
-	if err != nil {
-		return errors.Join(err, f.Close())
-	}
-	return errors.Join(do(f, temp.Path), f.Close(), temp.Remove())
+	return vfs.With(ctx, address, func(out vfs.Folder) error { return out.WriteFile(ctx, name, text) })
 }
 
 // FetchResult is ReadResult of a folder that may be in an object store.
 func FetchResult(ctx context.Context, address string) (r *scoring.Result, err error) {
-	err = readAt(ctx, address, resultName, func(out string) (err error) {
-		r, err = ReadResult(out)
+	err = readAt(ctx, address, resultName, func(file string) (err error) {
+		r, err = ReadResult(filepath.Dir(file))
 		return err
 	})
 	return r, err
@@ -62,8 +34,8 @@ func FetchResult(ctx context.Context, address string) (r *scoring.Result, err er
 
 // ReadSplit reads the stored split of the run at an address into v. The error is fs.ErrNotExist if there is none.
 func ReadSplit(ctx context.Context, address string, v any) error {
-	return readAt(ctx, address, splitName, func(out string) error {
-		return readObject(filepath.Join(out, splitName), "split of the run", SplitFormat, v)
+	return readAt(ctx, address, splitName, func(file string) error {
+		return readObject(file, "split of the run", SplitFormat, v)
 	})
 }
 
@@ -99,18 +71,19 @@ func Absolute(path string) string {
 
 // Discard deletes the folder of a run at an address. If it is interrupted, no checkpoint is left without the recipe that tells whose it is.
 func Discard(ctx context.Context, address string) error {
-	if !bucket.Is(address) {
-		if err := disk.Discard(address); !errors.Is(err, fs.ErrNotExist) {
-			return err
+	return vfs.With(ctx, address, func(out vfs.Folder) error {
+		store := out.Store()
+		if store == nil { // A rename removes the whole folder at once.
+			if err := disk.Discard(address); !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			return nil
 		}
-		return nil
-	}
-	return inStore(ctx, address, func(f *bucket.Folder, _ string) error {
-		files, err := f.List(ctx, "")
+		files, err := store.List(ctx, "")
 		if err != nil {
 			return err
 		}
-		return f.Delete(ctx, manifestsFirst(files)...)
+		return store.Delete(ctx, manifestsFirst(files)...)
 	})
 }
 

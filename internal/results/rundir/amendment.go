@@ -61,9 +61,7 @@ func hasAmendment(ctx context.Context, out string) bool {
 
 // RunOf returns the address of the run that has written the checkpoint at an address, or whose refit has; "" if it lies in no run's folder.
 func RunOf(address string) string {
-	if !bucket.Is(address) {
-		address = filepath.ToSlash(Absolute(address))
-	}
+	address = filepath.ToSlash(Absolute(address))
 	at := inRun.FindStringIndex(address)
 	if at == nil {
 		return ""
@@ -113,8 +111,8 @@ func CheckpointAddress(ctx context.Context, name, local string) (string, error) 
 // ReadAmendment returns that of the checkpoint at an address, or nil if it has none.
 func ReadAmendment(ctx context.Context, address string) (*scoring.Amendment, error) {
 	a := new(scoring.Amendment)
-	err := readAt(ctx, address, amendmentName, func(folder string) error {
-		return readObject(filepath.Join(folder, amendmentName), "stored threshold (delete the file to use that of training)", amendmentFormat, a)
+	err := readAt(ctx, address, amendmentName, func(file string) error {
+		return readObject(file, "stored threshold (delete the file to use that of training)", amendmentFormat, a)
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

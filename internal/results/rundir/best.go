@@ -7,17 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // Other commands take the newest model in the folder "best". Wherever a run stops, the folder has the model that the newest checkpoint
@@ -131,17 +131,9 @@ func CheckDelivery(ctx context.Context, address string, r *scoring.Result) error
 	if r.Best == nil {
 		return nil
 	}
-	var steps []int64
-	if bucket.Is(address) {
-		err := inStore(ctx, address, func(f *bucket.Folder, _ string) (err error) {
-			steps, err = storedSteps(ctx, f, bestName)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	} else {
-		steps = slices.Collect(maps.Keys(stepFolders(Best(address))))
+	steps, err := stepsAt(ctx, address, bestName)
+	if err != nil {
+		return err
 	}
 	step := int64(r.Best.Step)
 	if !slices.Contains(steps, step) {
@@ -196,13 +188,19 @@ func manifestsFirst(objects []string) []string {
 	return append(manifests, others...)
 }
 
-// storedSteps lists the steps of the checkpoints or best models that a store has whole.
-func storedSteps(ctx context.Context, out *bucket.Folder, dir string) (steps []int64, err error) {
-	objects, err := out.List(ctx, dir+"/")
-	for _, object := range objects {
-		if step, ok := stepOfObject(object); ok && path.Base(object) == manifestName {
+// listSteps lists the steps of the checkpoints or best models in a folder of the output, by their names alone. A checkpoint is whole once a
+// disk lists its folder, or a bucket its manifest. A folder on a disk that cannot be read has none.
+func listSteps(ctx context.Context, out vfs.Folder, dir string) (steps []int64, err error) {
+	entries, err := out.List(ctx, dir)
+	onDisk := out.Store() == nil
+	for _, e := range entries {
+		name, isManifest := strings.CutSuffix(e.Name, "/"+manifestName)
+		if step, ok := checkpoint.StepOf(name); ok && (onDisk || isManifest) {
 			steps = append(steps, step)
 		}
+	}
+	if onDisk {
+		return steps, nil
 	}
 	return steps, err
 }

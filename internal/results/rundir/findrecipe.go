@@ -5,14 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"maps"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -67,8 +66,8 @@ func parseResolved(text []byte) *recipe.Recipe {
 
 // textAt returns a file of the output folder at an address. A missing one is empty.
 func textAt(ctx context.Context, address, name string) (text []byte, err error) {
-	err = readAt(ctx, address, name, func(out string) (err error) {
-		text, err = os.ReadFile(filepath.Join(out, name))
+	err = readAt(ctx, address, name, func(file string) (err error) {
+		text, err = os.ReadFile(file)
 		return err
 	})
 	if errors.Is(err, fs.ErrNotExist) {
@@ -78,14 +77,10 @@ func textAt(ctx context.Context, address, name string) (text []byte, err error) 
 }
 
 // stepsAt lists the checkpoints in a folder of the output at an address.
-func stepsAt(ctx context.Context, address, dir string) ([]int64, error) {
-	if !bucket.Is(address) {
-		return slices.Collect(maps.Keys(stepFolders(filepath.Join(address, dir)))), nil
-	}
-	f, err := bucket.Open(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	steps, err := storedSteps(ctx, f, dir)
-	return steps, errors.Join(err, f.Close())
+func stepsAt(ctx context.Context, address, dir string) (steps []int64, err error) {
+	err = vfs.With(ctx, address, func(out vfs.Folder) (err error) {
+		steps, err = listSteps(ctx, out, dir)
+		return err
+	})
+	return steps, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -65,30 +66,36 @@ func digestLosses(records []scoring.StepRecord, last run.Step) string {
 
 // fetchJournal is ReadJournal of an output folder that may be in an object store.
 func fetchJournal(ctx context.Context, address string) (records []scoring.StepRecord, err error) {
-	if !bucket.Is(address) {
-		return ReadJournal(address)
-	}
-	err = inStore(ctx, address, func(f *bucket.Folder, _ string) error {
-		read := func(name string) ([]byte, error) {
-			text, _, err := f.ReadVersion(ctx, name, math.MaxInt64)
-			return text, err
+	err = vfs.With(ctx, address, func(out vfs.Folder) (err error) {
+		if store := out.Store(); store != nil {
+			records, err = readStoredJournal(ctx, store)
+		} else {
+			records, err = ReadJournal(address)
 		}
-		names, err := f.List(ctx, segmentsName+"/")
-		if err != nil {
-			return err
-		}
-		var text logText
-		text.segments, err = readSegments(ctx, slices.DeleteFunc(names, func(name string) bool { return !isSegment(name) }), read)
-		if err != nil {
-			return err
-		}
-		text.log, err = read(logName)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		lines, _, err := text.parse(f.Address(logName))
-		records = lines.Records()
 		return err
 	})
 	return records, err
+}
+
+// readStoredJournal reads the step log and its segments from an object store.
+func readStoredJournal(ctx context.Context, store *bucket.Folder) ([]scoring.StepRecord, error) {
+	read := func(name string) ([]byte, error) {
+		text, _, err := store.ReadVersion(ctx, name, math.MaxInt64)
+		return text, err
+	}
+	names, err := store.List(ctx, segmentsName+"/")
+	if err != nil {
+		return nil, err
+	}
+	var text logText
+	text.segments, err = readSegments(ctx, slices.DeleteFunc(names, func(name string) bool { return !isSegment(name) }), read)
+	if err != nil {
+		return nil, err
+	}
+	text.log, err = read(logName)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	lines, _, err := text.parse(store.Address(logName))
+	return lines.Records(), err
 }

@@ -9,12 +9,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/run"
@@ -31,10 +29,7 @@ func stepName(dir string, step int64) string { return fmt.Sprintf("%s/step-%08d"
 
 // steps lists the checkpoints or best models of the output, by their names alone.
 func (w *Writer) steps(dir string) (steps []int64, err error) {
-	if w.kept == nil {
-		return slices.Collect(maps.Keys(stepFolders(filepath.Join(w.out, dir)))), nil
-	}
-	return storedSteps(w.kept.ctx, w.kept.Folder, dir)
+	return listSteps(w.ctx, w.output, dir)
 }
 
 // ahead returns the step of the newest checkpoint if that is later than the given one, and otherwise 0. Those that this worker has

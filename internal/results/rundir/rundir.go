@@ -83,8 +83,8 @@ func readRecipe(out string, parse func(file string, src []byte) (*recipe.Recipe,
 
 // FetchRecipe reads the recipe of a run that this program trains, on a disk or in an object store.
 func FetchRecipe(ctx context.Context, address string) (r *recipe.Recipe, err error) {
-	err = readAt(ctx, address, recipeName, func(out string) (err error) {
-		r, err = readTrainable(out)
+	err = readAt(ctx, address, recipeName, func(file string) (err error) {
+		r, err = readTrainable(filepath.Dir(file))
 		return err
 	})
 	return r, err

@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -23,6 +24,9 @@ import (
 type Writer struct {
 	out  string // folder of this machine
 	kept *kept  // nil if that is the output folder
+
+	output vfs.Folder      // output is the output folder, wherever it is.
+	ctx    context.Context // ctx ends the requests to output.
 
 	log         journal
 	events      *tfevents.File
@@ -50,6 +54,7 @@ func WithDiskFaults(ctx context.Context, faults func() error) context.Context {
 // first. Close must be called.
 func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker string) *Writer {
 	w := &Writer{out: out, events: tfevents.New(out), logInUse: make(chan struct{}, 1), closed: make(chan struct{})}
+	w.output, w.ctx = vfs.OnDisk(out), ctx
 	w.reachDisk = func() error { return nil }
 	if faults, ok := ctx.Value(diskFaultsKey{}).(func() error); ok {
 		w.reachDisk = faults
@@ -59,6 +64,7 @@ func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker str
 		w.kept = &kept{Mirror: Mirror{Folder: store, local: out}, name: worker, uploaded: map[string]fs.FileInfo{}}
 		w.kept.ctx, w.kept.cancel = context.WithCancel(ctx)
 		w.kept.storing = bucket.WithUploadProgress(w.kept.ctx, w.kept.move)
+		w.output, w.ctx = vfs.InBucket(store), w.kept.ctx
 		w.log.file = &bucketLog{store: w.kept}
 	}
 	w.log.name = w.Address(JournalFile(out))
