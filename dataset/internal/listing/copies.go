@@ -30,12 +30,13 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 		return "", fmt.Errorf("%s holds %s of shards, more than the %s that METRIX_CACHE lets this machine keep; run `metrix data pack %s PACK`, and give the pack",
 			f.Address, phrase.ByteCount(TotalBytes(files)), phrase.ByteCount(limit), usertext.Quote(f.Address))
 	}
-	scratch.HoldShards(f.store.Copies())
+	store := f.folder.Store()
+	scratch.HoldShards(store.Copies())
 	kept := make([]string, len(files))
 	fetched := progress.Logged("files of "+usertext.Line(f.Address)+" fetched", len(files))
 	err = parallel.Each(ctx, 4, len(files), func(i int) (err error) {
 		defer fetched(1)
-		kept[i], err = f.store.Keep(ctx, files[i].Name)
+		kept[i], err = store.Keep(ctx, files[i].Name)
 		if err != nil {
 			return err
 		}
@@ -48,7 +49,7 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(f.store.Copies(), fmt.Sprintf("%s%.8x", scratch.ShardsPrefix, sha256.Sum256(fmt.Append(nil, kept, others))), path.Base(f.Address))
+	dir := filepath.Join(store.Copies(), fmt.Sprintf("%s%.8x", scratch.ShardsPrefix, sha256.Sum256(fmt.Append(nil, kept, others))), path.Base(f.Address))
 	err = WriteFolder(dir, func(temp string) error { return linkFiles(temp, files, kept) })
 	if _, missing := os.Stat(dir); missing != nil { // Otherwise this or another process has made it.
 		return "", errors.Join(err, missing)

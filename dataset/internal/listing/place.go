@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -17,8 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // Place is a folder on a disk or in a bucket. Opening it reads no file.
@@ -27,8 +25,8 @@ type Place struct {
 	Dir     string // Dir is the folder's absolute path in its tree.
 	Single  string // Single is the name of the shard that was given in place of its folder, or "".
 
-	store   *bucket.Folder // store is nil on a disk.
-	objects map[string]bucket.Object
+	folder  vfs.Folder
+	objects map[string]bucket.Object // objects has the one listing of a bucket. It is nil on a disk, whose tree is listed as it is walked.
 	failure atomic.Pointer[error]
 }
 
@@ -41,7 +39,7 @@ type File struct {
 // Open lists the folder or the shard at an address.
 func Open(ctx context.Context, address string) (*Place, error) {
 	if !bucket.Is(address) {
-		return &Place{Address: address, Dir: Absolute(address)}, nil
+		return &Place{Address: address, Dir: Absolute(address), folder: vfs.OnCachedDisk(address)}, nil
 	}
 	address = strings.TrimRight(address, "/")
 	above, name := path.Split(address)
@@ -70,7 +68,7 @@ func listBucket(ctx context.Context, address, prefix, single string) (*Place, er
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	f := &Place{Address: address, Dir: filepath.Join("/", address), Single: single, store: store, objects: map[string]bucket.Object{}}
+	f := &Place{Address: address, Dir: filepath.Join("/", address), Single: single, folder: vfs.InBucket(store), objects: map[string]bucket.Object{}}
 	for _, o := range all {
 		if filepath.IsLocal(o.Name) && cmp.Or(single, o.Name) == o.Name {
 			f.objects[o.Name] = o.Object
@@ -81,7 +79,7 @@ func listBucket(ctx context.Context, address, prefix, single string) (*Place, er
 
 // NewTree returns the files of the place, which the caller closes.
 func (f *Place) NewTree(ctx context.Context) FS {
-	if f.store == nil {
+	if f.objects == nil {
 		return FS{new(archive.Tree)}
 	}
 	tree := archive.Remote(f.Dir)
@@ -100,7 +98,7 @@ type object struct {
 
 func (o object) ReadAt(dst []byte, offset int64) (int, error) {
 	n := max(0, min(len(dst), int(o.in.objects[o.name].Size-offset)))
-	if err := o.in.store.Range(o.ctx, o.name, dst[:n], offset); err != nil {
+	if err := o.in.folder.Store().Range(o.ctx, o.name, dst[:n], offset); err != nil {
 		o.in.failure.CompareAndSwap(nil, &err)
 		return 0, err
 	}
@@ -142,7 +140,7 @@ func (f *Place) Describe(ctx context.Context, names []string) ([]File, error) {
 	files := make([]File, len(names))
 	return files, parallel.Each(ctx, together, len(names), func(i int) (err error) {
 		files[i].Name = names[i]
-		files[i].Object, err = f.look(names[i])
+		files[i].Object, err = f.look(ctx, names[i])
 		return err
 	})
 }
@@ -156,67 +154,20 @@ func TotalBytes(files []File) (sum int64) {
 }
 
 // Close releases the bucket.
-func (f *Place) Close() error {
-	if f.store == nil {
-		return nil
-	}
-	return f.store.Close()
-}
+func (f *Place) Close() error { return f.folder.Close() }
 
 // Path returns the address of a file.
-func (f *Place) Path(name string) string {
-	if f.store != nil {
-		return f.store.Address(name)
-	}
-	return filepath.Join(f.Address, filepath.FromSlash(name))
-}
+func (f *Place) Path(name string) string { return f.folder.Address(name) }
 
-// look returns the size and the version of a file. On a disk, the version is the time of its last change.
-func (f *Place) look(name string) (bucket.Object, error) {
-	if f.store != nil {
+// look returns the size and the version of a file, without a request if the listing has them.
+func (f *Place) look(ctx context.Context, name string) (bucket.Object, error) {
+	if f.objects != nil {
 		return f.objects[name], nil
 	}
-	info, err := os.Stat(f.Path(name))
-	if err != nil {
-		return bucket.Object{}, err
-	}
-	return bucket.Object{Size: info.Size(), Version: fmt.Sprint(info.ModTime().UnixNano())}, nil
+	return f.folder.Stat(ctx, name)
 }
 
-// Read calls use with a file, and fails if that has changed since the folder was opened. An object is first copied to a file without a
-// name, of which a kill leaves nothing.
+// Read calls use with a file on this machine, and fails if the file has changed since it was described.
 func (f *Place) Read(ctx context.Context, s File, use func(*os.File) error) error {
-	file, err := f.open(ctx, s)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	err = use(file)
-	if f.store != nil {
-		return err
-	}
-	now, failed := f.look(s.Name)
-	if failed == nil && now != s.Object {
-		return fmt.Errorf("%s has changed while it was read", f.Path(s.Name))
-	}
-	return errors.Join(err, failed)
-}
-
-func (f *Place) open(ctx context.Context, s File) (*os.File, error) {
-	if f.store == nil {
-		file, _, err := disk.Open(f.Path(s.Name))
-		return file, err
-	}
-	if err := os.MkdirAll(bucket.Cache(), 0o777); err != nil {
-		return nil, err
-	}
-	file, err := os.CreateTemp(bucket.Cache(), "shard-")
-	if err != nil {
-		return nil, err
-	}
-	_ = os.Remove(file.Name()) // its space is freed however the process ends
-	if err := f.store.Copy(ctx, scratch.Writer{File: file}, s.Name, s.Object); err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return file, nil
+	return f.folder.ReadUnchanged(ctx, s.Name, s.Object, use)
 }
