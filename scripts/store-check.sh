@@ -35,6 +35,6 @@ if [ "${1:-}" = -- ]; then
     exit
 fi
 export METRIX_TEST_BUCKET=s3://tests
-${GO:-go} test -count=1 -v ./internal/storage/bucket
+${GO:-go} test -count=1 -v ./internal/storage/bucket ./internal/storage/vfs
 AWS_REQUEST_CHECKSUM_CALCULATION=when_supported ${GO:-go} test -count=1 -v -run FilesInAFolder ./internal/storage/bucket # as for Amazon
 ${GO:-go} test -count=1 -v -run ObjectStore ./dataset ./worker ./internal/command

@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/parts"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // embedOptions are the flags of metrix embed.
@@ -288,5 +289,5 @@ func (o *embedOptions) readSource(cmd *cobra.Command, model, images string, old 
 
 // isOf reports whether an index, which may be nil, was made of the images at a path.
 func isOf(index *vectors.Table, images string) bool {
-	return index != nil && bucket.SamePlace(index.Data, images)
+	return index != nil && vfs.Same(index.Data, images)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/report"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // calibration measures the threshold that --calibrate would store: that of --threshold, or else the one that some searches give. The
@@ -19,7 +19,7 @@ func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibrat
 	searches := *rows.searches
 	searches.UseStandIns()
 	c := scoring.Calibration{
-		Queries: rundir.Absolute(o.data), Split: r.Split, Index: rundir.Absolute(o.index), Rows: rows.gallery.Len(), Simulated: r.Strangers == 0,
+		Queries: vfs.Abs(o.data), Split: r.Split, Index: vfs.Abs(o.index), Rows: rows.gallery.Len(), Simulated: r.Strangers == 0,
 	}
 	if o.threshold != nil {
 		c.Errors = *searches.Effect(*o.threshold)

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/internal/testenv"
 )
 
@@ -103,14 +104,14 @@ func enterEmptyNamespace(t *testing.T) {
 	require.NoError(t, err)
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("kubectl", []byte(emptyNamespace), 0o755))
-	t.Setenv("PATH", rundir.Absolute(".")+":"+os.Getenv("PATH"))
+	t.Setenv("PATH", vfs.Abs(".")+":"+os.Getenv("PATH"))
 	pod := "env " + asProgram + "=metrix " + exe
 	if os.Getuid() == 0 { // root would ignore the permissions
 		pod = "setpriv --bounding-set=-all --inh-caps=-all " + pod
 	}
 	t.Setenv("POD", pod)
 	t.Cleanup(func() { _ = os.Chmod("volume", 0o755) }) // so that it can be deleted
-	t.Setenv("XDG_CACHE_HOME", rundir.Absolute("cache"))
+	t.Setenv("XDG_CACHE_HOME", vfs.Abs("cache"))
 }
 
 // localJob enters a folder with an emptyNamespace, and with the run "here" that metrix train makes of a local model. It returns the

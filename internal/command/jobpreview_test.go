@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // enterCluster enters a folder whose kubectl runs a script for each call, after it has added the call to the file "calls". Without a
@@ -21,8 +21,8 @@ func enterCluster(t *testing.T, script string) {
 		text = "#!/bin/sh\n[ \"$3\" != config ] || exec echo team\nshift 3\n[ $1 != config ] || exec echo team\necho \"$@\" >>calls\n" + script
 	}
 	require.NoError(t, os.WriteFile("kubectl", []byte(text), 0o755))
-	t.Setenv("PATH", rundir.Absolute(".")+":"+os.Getenv("PATH"))
-	t.Setenv("XDG_CACHE_HOME", rundir.Absolute("cache"))
+	t.Setenv("PATH", vfs.Abs(".")+":"+os.Getenv("PATH"))
+	t.Setenv("XDG_CACHE_HOME", vfs.Abs("cache"))
 }
 
 // The scripts of enterCluster.

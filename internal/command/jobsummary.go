@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/runner/kube"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // noteWriter takes whole lines, and shows them as notes.
@@ -111,7 +112,7 @@ func (p *printer) results(ctx context.Context, out string, runs []kube.Planned) 
 	if err != nil {
 		return err
 	}
-	return p.sweepTable(table, rundir.InFolder(out, report.TableFile("", "md")))
+	return p.sweepTable(table, vfs.Join(out, report.TableFile("", "md")))
 }
 
 // summaries prints what metrix train does at its end, for each run with its twin.

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/cpu"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // recordedWith is the result of roundingProbe on Debian 12, where the hashes were recorded.
@@ -70,8 +71,8 @@ func trainRecordedRuns(t *testing.T) (hashes string) {
 			continue
 		}
 		words := strings.Fields(line)
-		args := append([]string{"train", rundir.Absolute("testdata/hashes/base.yaml")}, words[1:]...)
-		train := program(t, "metrix", append(args, "--data", rundir.Absolute("testdata/4c8ddad/pack"), "--out", words[0])...)
+		args := append([]string{"train", vfs.Abs("testdata/hashes/base.yaml")}, words[1:]...)
+		train := program(t, "metrix", append(args, "--data", vfs.Abs("testdata/4c8ddad/pack"), "--out", words[0])...)
 		train.Dir = dir
 		train.Env = append(train.Env, "ONEDNN_MAX_CPU_ISA=AVX2")
 		out, err := train.CombinedOutput()

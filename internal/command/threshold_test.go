@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 func TestAThresholdHasOneSource(t *testing.T) {
@@ -54,7 +55,7 @@ func TestAThresholdHasOneSource(t *testing.T) {
 			require.NoError(t, err)
 
 			calibrated := answers[indexReport](t, append(eval, "--calibrate")...)
-			require.Equal(t, rundir.Absolute("new"), calibrated.ThresholdSource.Calibration.Queries)
+			require.Equal(t, vfs.Abs("new"), calibrated.ThresholdSource.Calibration.Queries)
 			says(t, resume("--set=eval.threshold=0.25")...) // the first command once more
 			everywhere(&calibrated.Errors.Threshold, scoring.FromCalibration)
 

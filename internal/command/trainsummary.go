@@ -280,10 +280,10 @@ func (p *printer) advise(ctx context.Context, own job.Run, j *job.Job) {
 	}
 }
 
-// relative is the path of a folder as a user would write it here.
+// relative is the path of a folder as a user would write it here. A URL stays as it is, since it is no absolute path.
 func relative(path string) string {
 	here, err := os.Getwd()
-	if err != nil || bucket.Is(path) {
+	if err != nil {
 		return path
 	}
 	if short, err := filepath.Rel(here, path); err == nil && filepath.IsLocal(short) {

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -19,10 +20,8 @@ import (
 // are generated if they are not there yet.
 func findImages(ctx context.Context, path string, r *recipe.Recipe, say func(string, ...any)) (string, error) {
 	switch path = cmp.Or(path, r.Data.Path); {
-	case bucket.Is(path):
-		return path, nil
 	case path != "":
-		return filepath.Abs(path)
+		return vfs.Abs(path), nil
 	case r.Data.Synth.Classes == 0:
 		return "", usererror.Mark(fmt.Errorf("recipe %s names no dataset; give its folder with --data", r.Name))
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/recipes"
 )
@@ -120,9 +121,7 @@ var notInNames = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
 
 // RunName makes the name of a run of that of its images.
 func RunName(path string) string {
-	if absolute, err := filepath.Abs(path); err == nil && !bucket.Is(path) {
-		path = absolute
-	}
+	path = vfs.Abs(cmp.Or(path, "."))
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	name = strings.Trim(notInNames.ReplaceAllString(name, "-"), "-")
 	return cmp.Or(name[:min(len(name), 60)], "images")

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -218,7 +219,7 @@ func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFact
 	nowStep, isStep := checkpoint.StepOf(path.Base(found.Name))
 	thenStep, _ := checkpoint.StepOf(path.Base(own))
 	folderOf := func(name string) string {
-		return path.Dir(strings.TrimPrefix(rundir.Absolute(name), rundir.RunOf(name)))
+		return path.Dir(strings.TrimPrefix(vfs.Abs(name), rundir.RunOf(name)))
 	}
 	return isStep && nowStep <= thenStep && folderOf(found.Name) == folderOf(own)
 }

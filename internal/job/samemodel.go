@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -259,9 +260,9 @@ func namesModel(name, full string) bool {
 	if name == full || strings.HasPrefix(full, name+"@") {
 		return true
 	}
-	name = strings.TrimSuffix(rundir.Absolute(name), "/")
+	name = strings.TrimSuffix(vfs.Abs(name), "/")
 	run := rundir.RunOf(full)
-	full = rundir.Absolute(full)
+	full = vfs.Abs(full)
 	_, isItsFolder := checkpoint.StepOf(strings.TrimPrefix(full, name+"/"))
 	return name == full || isItsFolder || run != "" && strings.HasPrefix(name, run) && strings.HasPrefix(full, name+"/")
 }
@@ -270,5 +271,5 @@ func namesModel(name, full string) bool {
 func isEarlierStep(now, then string) bool {
 	nowStep, isStep := checkpoint.StepOf(path.Base(now))
 	thenStep, _ := checkpoint.StepOf(path.Base(then))
-	return isStep && nowStep < thenStep && path.Dir(rundir.Absolute(now)) == path.Dir(rundir.Absolute(then))
+	return isStep && nowStep < thenStep && path.Dir(vfs.Abs(now)) == path.Dir(vfs.Abs(then))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -62,7 +63,7 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 		_, _ = job.Prepare(waiting, q) // The report then lacks only the warnings.
 	}
 	if err := p.report(ctx, q, result, isWritten); err != nil {
-		p.log.Warn("the run is finished, but its report is missing; start a worker again to write it", "result", rundir.InFolder(p.Out, rundir.ResultFile("")), "reason", err)
+		p.log.Warn("the run is finished, but its report is missing; start a worker again to write it", "result", vfs.Join(p.Out, rundir.ResultFile("")), "reason", err)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -68,7 +69,7 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	}
 	p.warnOfSharedGPUs(waiting, folder, me, s.Members)
 	if store == nil {
-		_ = rundir.Cluster{NATS: p.NATS, Group: p.Group, TLS: rundir.Absolute(p.TLS)}.Publish(p.Out) // metrix status says so if it is missing
+		_ = rundir.Cluster{NATS: p.NATS, Group: p.Group, TLS: vfs.Abs(p.TLS)}.Publish(p.Out) // metrix status says so if it is missing
 	}
 	guarded, cancel := c.Guard(ctx)
 	return guarded, func() {
@@ -96,7 +97,7 @@ func (p *Process) delivered(ctx context.Context, client *api.Client, own *scorin
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	spec, _ := client.Describe(ctx, run.ID(p.Run)) // otherwise it is not known where the result is
-	if own != nil && spec.Out == rundir.Absolute(p.Out) {
+	if own != nil && spec.Out == vfs.Abs(p.Out) {
 		log.Warn("the workers do not share their output folder; the result is on the host of rank 0", "folder", p.Out)
 		return nil
 	}

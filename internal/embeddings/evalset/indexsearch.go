@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -134,7 +134,7 @@ func tableOf(set *dataset.Set) (t *vectors.Table, keys []string) {
 // keyOf identifies an image in every view of a set. Those of a pack put different folders before its paths.
 func keyOf(set *dataset.Set, s *dataset.Split, i int) string {
 	if set.Layout != dataset.LayoutPack {
-		return rundir.Absolute(s.File(i)) + s.Images[i].Box.String()
+		return vfs.Abs(s.File(i)) + s.Images[i].Box.String()
 	}
 	stamp, _ := s.Stamp(i) // A broken image is not scored.
 	return filepath.Base(s.File(i)) + stamp

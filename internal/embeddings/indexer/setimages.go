@@ -1,6 +1,7 @@
 package indexer
 
 import (
+	"cmp"
 	"path/filepath"
 
 	"github.com/metrixml/metrix/dataset"
@@ -8,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // setImage is an image of one of the splits of a set.
@@ -28,18 +30,15 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 	if address := e.Network.Address(); bucket.Is(address) {
 		t.CheckpointAddress = address
 	}
-	var err error
-	t.Data, err = absolute(source.Data)
-	if err != nil {
-		return nil, t, err
-	}
-	t.Root, err = absolute(set.Root)
-	if set.Layout == dataset.LayoutPack { // An update must find the rows of earlier releases.
-		t.Root, err = filepath.Abs(set.Root)
+	t.Data = vfs.Abs(cmp.Or(source.Data, "."))
+	t.Root = vfs.Abs(cmp.Or(set.Root, "."))
+	if set.Layout == dataset.LayoutPack { // An update must find the rows of earlier releases, which took even a URL for a path.
+		root, err := filepath.Abs(set.Root)
+		if err != nil {
+			return nil, t, err
+		}
+		t.Root = root
 		t.Packed = &vectors.Reading{Found: set.Origin().Layout, Pattern: set.Origin().Pattern}
-	}
-	if err != nil {
-		return nil, t, err
 	}
 	splits := []*dataset.Split{set.Train, set.Test}
 	if set.Rest != nil {
@@ -49,10 +48,11 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 	var all []setImage
 	below := map[*dataset.Split]string{}
 	for _, split := range splits {
-		below[split], err = filepath.Rel(set.Root, split.Root)
+		relative, err := filepath.Rel(set.Root, split.Root)
 		if err != nil {
 			return nil, t, err
 		}
+		below[split] = relative
 		for i := range split.Images {
 			all = append(all, setImage{split: split, at: i, packed: set.Layout == dataset.LayoutPack, raw: raw})
 		}
@@ -76,14 +76,6 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 		t.Restricted = t.Restricted || im.Camera > 0 || im.Episode > 0 || im.Group > 0 && one.packed && len(row.Columns) == 0
 	}
 	return all, t, nil
-}
-
-// absolute returns the absolute path of a file, or its address in a bucket, which a server elsewhere can read.
-func absolute(path string) (string, error) {
-	if bucket.Is(path) {
-		return path, nil
-	}
-	return filepath.Abs(path)
 }
 
 func permute[T any](values []T, order []int) []T {

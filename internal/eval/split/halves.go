@@ -7,6 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -15,7 +16,7 @@ var belowRun = regexp.MustCompile(`/(best|checkpoints)(/step-[^/]+)?/?$`)
 
 // RunOf returns the output folder of the run that has a model, and not that of its refit.
 func RunOf(model string) string {
-	return belowRun.ReplaceAllString(rundir.Absolute(rundir.BeforeRefit(model)), "")
+	return belowRun.ReplaceAllString(vfs.Abs(rundir.BeforeRefit(model)), "")
 }
 
 // halvedAsParent returns a set whose classes are in the halves that they had in the run from which a recipe starts. A class that has

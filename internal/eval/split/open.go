@@ -8,10 +8,10 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/dircache"
 	"github.com/metrixml/metrix/internal/storage/filehash"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -64,7 +64,7 @@ func (o *Opener) Whole(ctx context.Context, path string, r *recipe.Recipe) (*dat
 func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading, everything bool) (*dataset.Set, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	key := opening{rundir.Absolute(path), reading, everything}
+	key := opening{vfs.Abs(path), reading, everything}
 	if set := o.sets[key]; set != nil {
 		return set, nil
 	}

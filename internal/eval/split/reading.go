@@ -8,9 +8,9 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/earlier"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/splitfile"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -20,7 +20,7 @@ import (
 // readingOf returns what was found at the path of a set.
 func readingOf(set *dataset.Set, path string) splitfile.Reading {
 	found := splitfile.Reading{Layout: set.Layout, Halved: set.Halved}
-	if table, err := filepath.Rel(rundir.Absolute(path), set.TableFile); err == nil && table != "." && filepath.IsLocal(table) {
+	if table, err := filepath.Rel(vfs.Abs(path), set.TableFile); err == nil && table != "." && filepath.IsLocal(table) {
 		found.Table = filepath.ToSlash(table)
 	}
 	return found
@@ -61,7 +61,7 @@ func AsScored(ctx context.Context, out, path string, r *recipe.Recipe) *dataset.
 
 // find looks for the images of a run at a path, once. If they are not there, the result is that of the recipe's reading.
 func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *recipe.Recipe) (finding, error) {
-	key := fmt.Sprintf("%q %#v %s %s %q %+v", rundir.Absolute(path), r.Data.Reading(), f.Digest, f.Annotations, f.DrawnBy, f.Reading)
+	key := fmt.Sprintf("%q %#v %s %s %q %+v", vfs.Abs(path), r.Data.Reading(), f.Digest, f.Annotations, f.DrawnBy, f.Reading)
 	if known, ok := o.found.Load(key); ok {
 		return known.(finding), nil
 	}
@@ -70,7 +70,7 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 	switch {
 	case bucket.Is(path) && err != nil:
 	case earlier.Reads(f):
-		if read, own := earlier.Find(ctx, o.read, rundir.Absolute(path), f, r); read != nil {
+		if read, own := earlier.Find(ctx, o.read, vfs.Abs(path), f, r); read != nil {
 			found = finding{read, own, own != nil && read != set}
 		}
 	default:

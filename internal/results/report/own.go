@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -77,7 +78,7 @@ func IsWritten(ctx context.Context, out string, r *scoring.Result) bool {
 
 // OwnFolders returns the folders that the report of the run at an address is of: that of its twin, if that has a result, and its own.
 func OwnFolders(ctx context.Context, out string) []string {
-	twin := rundir.InFolder(out, filepath.Base(rundir.Twin("")))
+	twin := vfs.Join(out, filepath.Base(rundir.Twin("")))
 	if _, err := rundir.FetchResult(ctx, twin); err == nil {
 		return []string{twin, out}
 	}

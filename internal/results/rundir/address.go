@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
@@ -42,7 +41,7 @@ func ReadSplit(ctx context.Context, address string, v any) error {
 // WriteReport stores the report of the run at an address, and returns the report's address.
 func WriteReport(ctx context.Context, address string, page []byte) (string, error) {
 	name := filepath.Base(ReportFile(""))
-	return InFolder(address, name), writeAt(ctx, address, name, page)
+	return vfs.Join(address, name), writeAt(ctx, address, name, page)
 }
 
 // RecipeFile is the file that WriteRecipe writes.
@@ -59,14 +58,6 @@ func WriteSplit(out string, text []byte) error {
 		return err
 	}
 	return writeObject(filepath.Join(out, splitName), "split of the run", text)
-}
-
-// Absolute is a path as other processes can use it.
-func Absolute(path string) string {
-	if whole, err := filepath.Abs(path); err == nil && path != "" && !bucket.Is(path) {
-		return whole
-	}
-	return path
 }
 
 // Discard deletes the folder of a run at an address. If it is interrupted, no checkpoint is left without the recipe that tells whose it is.

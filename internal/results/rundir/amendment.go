@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // The file of an Amendment, in the folder of its checkpoint, and the newest format of it that this version reads.
@@ -61,7 +62,7 @@ func hasAmendment(ctx context.Context, out string) bool {
 
 // RunOf returns the address of the run that has written the checkpoint at an address, or whose refit has; "" if it lies in no run's folder.
 func RunOf(address string) string {
-	address = filepath.ToSlash(Absolute(address))
+	address = filepath.ToSlash(vfs.Abs(address))
 	at := inRun.FindStringIndex(address)
 	if at == nil {
 		return ""
@@ -72,7 +73,7 @@ func RunOf(address string) string {
 // PartOf returns the end of an address that names a part of a run, such as /refit/best or /checkpoints/step-00000010. It is empty for
 // the folder of a run, and for any other model.
 func PartOf(address string) string {
-	return partOfRun.FindString(strings.TrimSuffix(filepath.ToSlash(Absolute(address)), "/"))
+	return partOfRun.FindString(strings.TrimSuffix(filepath.ToSlash(vfs.Abs(address)), "/"))
 }
 
 var partOfRun = regexp.MustCompile("(/" + refitName + ")?(/(" + bestName + "|" + checkpointsName + ")(/step-[0-9]+)?)?$")

@@ -29,7 +29,7 @@ var ErrBestLost = errors.New("the run cannot deliver its best model")
 // bestLost is the error of the run at an address that lacks the best model of a step.
 func bestLost(address string, step int64) error {
 	return fmt.Errorf("%w: the model of step %d is missing or damaged in %s. Restore that folder and resume the run, or train the same model again in "+
-		"another folder. The last model is in %s", ErrBestLost, step, InFolder(address, bestName), InFolder(address, checkpointsName))
+		"another folder. The last model is in %s", ErrBestLost, step, vfs.Join(address, bestName), vfs.Join(address, checkpointsName))
 }
 
 // saveBest writes the network of the best evaluation, which may be nil, beside the earlier ones in the folder of this machine.
@@ -141,7 +141,7 @@ func CheckDelivery(ctx context.Context, address string, r *scoring.Result) error
 	}
 	if newest := slices.Max(steps); newest != step {
 		return fmt.Errorf("%w: other commands would take the model of step %d in %s, and not that of step %d. Delete the later one",
-			ErrBestLost, newest, InFolder(address, bestName), step)
+			ErrBestLost, newest, vfs.Join(address, bestName), step)
 	}
 	return nil
 }

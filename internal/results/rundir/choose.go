@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/owner"
 	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -67,7 +68,7 @@ func makeRuns() {
 
 // CheckWritable refuses an output folder that this user could neither write nor make. It writes nothing.
 func CheckWritable(out string) error {
-	dir := Absolute(out)
+	dir := vfs.Abs(out)
 	info, err := os.Stat(dir)
 	for err != nil && dir != filepath.Dir(dir) {
 		dir = filepath.Dir(dir)

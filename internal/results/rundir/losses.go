@@ -31,7 +31,7 @@ func LossDigest(ctx context.Context, address string, m checkpoint.Manifest, step
 	if digest != "" || RunOf(address) == "" {
 		return digest, nil
 	}
-	parts := strings.Split(strings.TrimRight(Absolute(address), "/"), "/")
+	parts := strings.Split(strings.TrimRight(vfs.Abs(address), "/"), "/")
 	stored, err := fetchJournal(ctx, strings.Join(parts[:len(parts)-2], "/"))
 	if errors.Is(err, bucket.ErrAway) {
 		return "", err

@@ -8,10 +8,10 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -76,7 +76,7 @@ func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Re
 
 // StoredRecipe returns the recipe of the run in an output folder as its own checkpoints have it, and not those of its refit.
 func StoredRecipe(out string) (r *recipe.Recipe, err error) {
-	for _, folder := range []string{InFolder(out, bestName), InFolder(out, checkpointsName), out} {
+	for _, folder := range []string{vfs.Join(out, bestName), vfs.Join(out, checkpointsName), out} {
 		if _, _, r, err = Checkpoint(folder); err == nil {
 			break
 		}
@@ -84,29 +84,21 @@ func StoredRecipe(out string) (r *recipe.Recipe, err error) {
 	return r, err
 }
 
-// InFolder is the address of something in a folder, on a disk or in an object store.
-func InFolder(address, name string) string {
-	if bucket.Is(address) {
-		return strings.TrimSuffix(address, "/") + "/" + name
-	}
-	return filepath.Join(address, name)
-}
-
 // BeforeRefit returns the name of the model that was tested before the one that a name stands for was refitted, or else the name.
 func BeforeRefit(name string) string {
 	if bucket.Is(name) {
 		run := inRefit.ReplaceAllString(name, "")
 		for _, part := range []string{refitName, bestName} {
-			if _, err := FindCheckpoint(InFolder(run, part)); err != nil {
+			if _, err := FindCheckpoint(vfs.Join(run, part)); err != nil {
 				return name
 			}
 		}
-		return InFolder(run, bestName)
+		return vfs.Join(run, bestName)
 	}
 	found, _ := FindCheckpoint(name) // RUN/refit/best/STEP
 	real, err := filepath.EvalSymlinks(found)
 	tested := Best(filepath.Join(real, "..", "..", ".."))
-	if found == "" || err != nil || !inRefit.MatchString(Absolute(real)) || Vacant(tested) {
+	if found == "" || err != nil || !inRefit.MatchString(vfs.Abs(real)) || Vacant(tested) {
 		return name
 	}
 	return tested

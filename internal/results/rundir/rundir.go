@@ -15,6 +15,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -51,7 +52,7 @@ func Checkpoints(out string) string { return filepath.Join(out, checkpointsName)
 func Best(out string) string        { return filepath.Join(out, bestName) }
 func Coordinator(out string) string { return filepath.Join(out, coordinatorName) }
 func Logs(out string) string        { return filepath.Join(out, logsName) }
-func Refit(out string) string       { return InFolder(out, refitName) }
+func Refit(out string) string       { return vfs.Join(out, refitName) }
 func Twin(out string) string        { return filepath.Join(out, twinName) }
 
 // Holds reports whether a run was begun in a folder.

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/cli"
-	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // A command whose output is on this machine, or whose local inputs have no other volume to go to, makes a claim of its own. That is
@@ -24,9 +24,9 @@ const (
 // claimedOutput is what the claim for the runs in some folders is named after: the folder of a single run, or else --out.
 func (s *Submission) claimedOutput(folders []string) string {
 	if len(folders) == 1 && !s.Order.Sweeps() {
-		return rundir.Absolute(s.Order.folder(folders[0]))
+		return vfs.Abs(s.Order.folder(folders[0]))
 	}
-	return rundir.Absolute(s.Order.Out)
+	return vfs.Abs(s.Order.Out)
 }
 
 func claimName(output string) string {

@@ -11,8 +11,8 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	runstage "github.com/metrixml/metrix/internal/results/stage"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // ask returns the runs that the coordinators know. Kubernetes chooses one that is ready.
@@ -45,7 +45,7 @@ func (f *Follower) progress(ctx context.Context, job *Job, started time.Time) jo
 		return jobState{text: "workers run, but no coordinator answers" + f.unready(ctx)}
 	}
 	run := job.Run
-	other := runspec.OtherName(run, rundir.Absolute(job.Out))
+	other := runspec.OtherName(run, vfs.Abs(job.Out))
 	if slices.ContainsFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == other }) {
 		run = other
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // collect fetches the runs that are complete from the command's own claim.
@@ -89,7 +90,7 @@ func (p Pods) Fetch(ctx context.Context, from, to string) (runs []string, err er
 		return nil, err
 	}
 	from, to = path.Clean(from), filepath.Clean(to)
-	p.Identify(rundir.Absolute(to))
+	p.Identify(vfs.Abs(to))
 	err = p.read(ctx, from, Visit{}, p.readFrom, func(pod *Temporary) error {
 		there, err := pod.entries(ctx, from)
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/models/pretrained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -132,7 +133,7 @@ func (in *input) findData(ctx context.Context) error {
 
 // findModel chooses the files of a checkpoint, a published model's folder, or a file of weights.
 func (in *input) findModel(m recipe.Model) error {
-	source := rundir.Absolute(in.source)
+	source := vfs.Abs(in.source)
 	info, err := os.Stat(source)
 	if err == nil && info.IsDir() {
 		source, err = filepath.EvalSymlinks(source)

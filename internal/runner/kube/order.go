@@ -12,8 +12,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/runner/sweep"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // Order is what metrix job is asked to train. It can be sent to a pod as JSON.
@@ -92,7 +92,7 @@ func unquoted(value string) string {
 
 // relative writes a path of this machine so that it means the same after Unpack.
 func (o *Order) relative(path string) string {
-	relative, _ := filepath.Rel(o.Dir, rundir.Absolute(path)) // both are absolute
+	relative, _ := filepath.Rel(o.Dir, vfs.Abs(path)) // both are absolute
 	return relative
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // Submission is the course of one metrix job: Begin, Locate, Plan and Prepare decide on the Jobs, Execute makes them and waits, and Release
@@ -244,7 +245,7 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 // outputOf returns Job.Output for the output folder of a run.
 func (s *Submission) outputOf(out string) string {
 	if s.fetches {
-		return usertext.Line(rundir.Absolute(out)) // An annotation has only UTF-8.
+		return usertext.Line(vfs.Abs(out)) // An annotation has only UTF-8.
 	}
 	if v := s.volumeOf(out); v != nil {
 		return v.Claim + ":" + strings.TrimPrefix(path.Clean(out), v.Path)

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // A command can be killed at any moment. Its temporary pod and its packs therefore have names that follow from a key, which the repeated
@@ -35,7 +35,7 @@ func keyOf(facts ...any) string {
 // Identify sets Caller by the machine, the user, the working directory and the arguments that a repeated command has too.
 func (p *Pods) Identify(arguments ...any) {
 	host, _ := os.Hostname() // the other facts remain
-	p.Caller = keyOf(host, os.Getuid(), rundir.Absolute("."), arguments)
+	p.Caller = keyOf(host, os.Getuid(), vfs.Abs("."), arguments)
 }
 
 // packFolder has the packs of the command that has the turn of a key.

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -50,7 +51,7 @@ type seedRun struct {
 
 // folderOf returns where this process looks for a run.
 func (o Grid) folderOf(r *seedRun) string {
-	return rundir.InFolder(cmp.Or(o.OutOfJobs, o.Out), r.folder)
+	return vfs.Join(cmp.Or(o.OutOfJobs, o.Out), r.folder)
 }
 
 // resolveSeeds returns the recipe of a file at a point of the grid for every seed.

@@ -8,28 +8,11 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 )
 
 // Is reports whether a path names a folder in an object store.
 func Is(path string) bool { return strings.Contains(path, "://") }
-
-// SamePlace reports whether two paths or addresses name one file or folder.
-func SamePlace(a, b string) bool {
-	if Is(a) || Is(b) {
-		return strings.TrimRight(a, "/") == strings.TrimRight(b, "/")
-	}
-	first, errFirst := os.Stat(a)
-	second, errSecond := os.Stat(b)
-	if errFirst == nil && errSecond == nil {
-		return os.SameFile(first, second)
-	}
-	a, errFirst = filepath.Abs(a) // The paths may lead into an archive.
-	b, errSecond = filepath.Abs(b)
-	return errFirst == nil && errSecond == nil && a == b
-}
 
 // Folder is a folder in an object store. It is safe for concurrent use.
 type Folder struct {

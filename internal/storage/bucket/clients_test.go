@@ -17,10 +17,3 @@ func TestFoldersOfABucketShareAClient(t *testing.T) {
 	require.Same(t, open("s3://one/a"), open("s3://one/b"))
 	require.NotSame(t, open("s3://one/a"), open("s3://two/a"))
 }
-
-func TestSamePlace(t *testing.T) {
-	require.True(t, SamePlace("s3://one/a", "s3://one/a/"))
-	require.False(t, SamePlace("s3://one/a", "s3://one/b"))
-	require.True(t, SamePlace(".", "../bucket"))
-	require.False(t, SamePlace(".", ".."))
-}

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -25,4 +26,27 @@ func Abs(address string) string {
 		return address
 	}
 	return absolute
+}
+
+// Clean returns the shortest form of a path. A URL stays as it is.
+func Clean(address string) string {
+	if bucket.Is(address) {
+		return address
+	}
+	return filepath.Clean(address)
+}
+
+// Same reports whether two addresses name one file or folder.
+func Same(a, b string) bool {
+	if bucket.Is(a) || bucket.Is(b) {
+		return strings.TrimRight(a, "/") == strings.TrimRight(b, "/")
+	}
+	first, errFirst := os.Stat(a)
+	second, errSecond := os.Stat(b)
+	if errFirst == nil && errSecond == nil {
+		return os.SameFile(first, second)
+	}
+	a, errFirst = filepath.Abs(a) // The paths may lead into an archive.
+	b, errSecond = filepath.Abs(b)
+	return errFirst == nil && errSecond == nil && a == b
 }

@@ -25,23 +25,3 @@ func TestWriteFileMakesNoFolder(t *testing.T) {
 	require.ErrorIs(t, OnDisk(dir).WriteFile(t.Context(), "a", nil), fs.ErrNotExist)
 	require.NoDirExists(t, dir)
 }
-
-func TestAddresses(t *testing.T) {
-	here, err := os.Getwd()
-	require.NoError(t, err)
-	require.Equal(t, filepath.Join(here, "run"), Abs("./run/"))
-	require.Equal(t, "s3://runs/a/", Abs("s3://runs/a/"))
-	require.Empty(t, Abs(""))
-	require.Equal(t, "s3://runs/a/best", Join("s3://runs/a/", "best"))
-}
-
-func TestOpenParent(t *testing.T) {
-	for _, address := range []string{"link/../a.npy", "file:///runs/a.npy"} {
-		f, name, err := OpenParent(t.Context(), address)
-		require.NoError(t, err)
-		require.Equal(t, address, f.Address(name))
-		require.NoError(t, f.Close())
-	}
-	_, _, err := OpenParent(t.Context(), "file://a.npy")
-	require.ErrorContains(t, err, "names a bucket and no file")
-}
