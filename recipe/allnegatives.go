@@ -3,6 +3,7 @@ package recipe
 import (
 	"fmt"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/metrix"
 )
@@ -34,13 +35,13 @@ func allNegativesCanBeMixed(r *Recipe) *problem {
 	switch mixes := r.rows() * r.negatives(); {
 	case mixes == 0:
 		return because("mix.partners batch.shards", "has nothing to mix, since each shard has one class; lower batch.shards, or set mix.partners to batch")
-	case r.Engine.Name == "cuda":
-		return because("engine.name", "is not implemented by the engine cuda; use xla, or set mix.hardest to 1 or more")
+	case !engine.MayHave(r.Engine.Name, engine.PooledRows):
+		return because("engine.name", "is not implemented by the engine %s; use xla, or set mix.hardest to 1 or more", r.Engine.Name)
 	case mixpool.Of(n) == nil:
 		return because("model.cut model.pool", "needs average pooling, max pooling or the class token directly after model.cut; "+
 			"this model would have to materialise %d mixed feature maps of %v, which take %.3g GiB without activations and gradients; "+
 			"set mix.hardest to 1 or more, or model.cut to pool", mixes, n.Features, float64(mixes)*float64(n.Features.Size())*4/(1<<30))
-	case mixes > maxMixedValues/n.Dim && !(r.mayUseXLA() && mixpool.Place(r.MixupSetup(0)).Fused):
+	case mixes > maxMixedValues/n.Dim && !(engine.MayHave(r.Engine.Name, engine.DeviceMixup) && mixpool.Place(r.MixupSetup(0)).Fused):
 		return because("batch.classes batch.images mix.partners", "makes %d mixes of %d dimensions, and the limit is %d; "+
 			"set mix.partners to shard and use small shards, or set mix.hardest to 1 or more", mixes, n.Dim, maxMixedValues/n.Dim)
 	}

@@ -11,7 +11,7 @@ func (t *trainer) watchLossPlace() {
 	if len(devices) == 0 {
 		return
 	}
-	device, ok := devices[0].(interface{ LossOnHost() string })
+	device, ok := devices[0].(engine.LossReporter)
 	if !ok || device.LossOnHost() == "" {
 		return
 	}

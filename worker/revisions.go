@@ -3,7 +3,7 @@ package worker
 import (
 	"slices"
 
-	"github.com/metrixml/metrix/model"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -19,18 +19,19 @@ const releasedFrames = "frames 7"
 // recipeRevisions are those that follow from the recipe and the name of the engine.
 var recipeRevisions = []struct {
 	name    string
-	affects func(r *recipe.Recipe, engine string) bool
+	affects func(r *recipe.Recipe, engineName string) bool
 }{
 	{"clip_norm of what is trained", func(r *recipe.Recipe, _ string) bool { return freezes(r) && r.Optimizer.ClipNorm > 0 }},
 	{"frozen batch norm", func(r *recipe.Recipe, _ string) bool {
 		return (freezes(r) || r.Schedule.HeadOnlyEpochs > 0) && r.Model.Norm == "batch" && r.Model.BatchNorm == "live"
 	}},
-	{"short gradients of a single worker", func(r *recipe.Recipe, engine string) bool {
-		return r.Train.Wire == "short" && (engine == "xla" || engine == "cuda")
+	{"short gradients of a single worker", func(r *recipe.Recipe, engineName string) bool {
+		return r.Train.Wire == "short" && engine.Has(engineName, engine.GPU)
 	}},
-	{"loss on the device", func(r *recipe.Recipe, engine string) bool {
+	{"loss on the device", func(r *recipe.Recipe, engineName string) bool {
 		l := r.Loss
-		return engine == "xla" && (l.Form == "recall_at_k" || l.Form == "triplet" || l.Reduction == "nonzero" && (l.Form == "contrastive" || l.Form == "nt_xent"))
+		return engine.Has(engineName, engine.DeviceLoss) &&
+			(l.Form == "recall_at_k" || l.Form == "triplet" || l.Reduction == "nonzero" && (l.Form == "contrastive" || l.Form == "nt_xent"))
 	}},
 }
 
@@ -51,7 +52,7 @@ func (c *Config) revisions() (all []string) {
 // corrections lists the revisions of the dataset's reader and of the engine.
 func (c *Config) corrections() []string {
 	names := slices.Clone(c.Data.Corrections())
-	if e, ok := c.Engine.(interface{ Corrections(*model.Network) []string }); ok {
+	if e, ok := c.Engine.(engine.Corrected); ok {
 		if network, err := c.Recipe.NewNetwork(); err == nil {
 			names = append(names, e.Corrections(network)...)
 		}

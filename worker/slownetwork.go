@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/allreduce"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpulink"
-	"github.com/metrixml/metrix/internal/engine/gradscale"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/machine/idletime"
 	"github.com/metrixml/metrix/metrix"
@@ -134,7 +134,7 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	}
 	if g.Rank == 0 {
 		s := typicalTraffic(byRank)
-		remedy := networkRemedy(t.cfg, len(t.cfg.Data.Train.Classes), gradscale.Supported(t.steps.Replica()), s)
+		remedy := networkRemedy(t.cfg, len(t.cfg.Data.Train.Classes), engine.ReplicaHas(t.steps.Replica(), engine.ScalesGradients), s)
 		if s.nccl {
 			remedy = ncclRemedy(t.fabric.noGPUDirect)
 		}

@@ -53,7 +53,7 @@ func (n Count) String() string {
 // the engine is xla, and the GPUs are of one kind. Only NVIDIA's tell theirs.
 func SumsAmongGPUs(name string) bool {
 	kinds := Kinds()
-	return (name == "xla" || name == "auto") && len(kinds) > 1 && len(slices.Compact(kinds)) == 1 && Accelerated()
+	return MayTakeXLA(name) && len(kinds) > 1 && len(slices.Compact(kinds)) == 1 && Accelerated()
 }
 
 // Kinds has a text for each visible GPU of NVIDIA, which is equal for those of one model and memory. Each MIG instance is of its own kind,

@@ -20,7 +20,7 @@ import (
 // that holds for a recipe that names the engine.
 func OnGPU(r *recipe.Recipe) bool {
 	e, err := Of(r, "")
-	if err != nil || e.Name != "xla" && e.Name != "auto" {
+	if err != nil || !MayTakeXLA(e.Name) {
 		return false
 	}
 	p, err := xla.Look()

@@ -4,8 +4,8 @@ import (
 	"log/slog"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/engine/onednn"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -22,14 +22,15 @@ const needsOneDNN3 = "training in bf16 uses AMX only with oneDNN 3, which the wh
 
 // configured returns the engine with the layout, the kernels and the attention of a recipe, as far as it has a choice. eng may be nil.
 func configured(eng engine.Engine, settings recipe.Engine) engine.Engine {
-	if e, ok := multidevice.Devices(eng)[0].(interface{ FuseAttention() }); ok && settings.Attention == "cudnn" {
-		e.FuseAttention()
+	if settings.Attention == "cudnn" {
+		xla.FuseAttention(eng)
 	}
-	if e, ok := eng.(interface{ ChannelsLast() engine.Engine }); ok && settings.Layout == channelsLast {
-		return e.ChannelsLast()
-	}
-	if e, ok := eng.(interface{ Paired() engine.Engine }); ok && settings.Kernels == pairedKernels {
-		return e.Paired()
+	tunable, ok := eng.(onednn.Tunable)
+	switch {
+	case ok && settings.Layout == channelsLast:
+		return tunable.ChannelsLast()
+	case ok && settings.Kernels == pairedKernels:
+		return tunable.Paired()
 	}
 	return eng
 }
@@ -44,7 +45,7 @@ func isaForBF16() string {
 // hasOneDNN2 reports whether this machine's oneDNN is older than version 3.
 func hasOneDNN2() bool {
 	eng, _ := onednn.Find(engine.F32) // nil if there is none
-	e, ok := eng.(interface{ LibraryMajor() int })
+	e, ok := eng.(onednn.Tunable)
 	return ok && e.LibraryMajor() < 3
 }
 

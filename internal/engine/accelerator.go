@@ -39,12 +39,3 @@ type Term struct {
 	Row    int32
 	Weight float32
 }
-
-// Accelerators returns the devices of a replica in the order of Several, or nil if rows are to stay on the host. A replica that
-// has any takes Input.Device, Forward.DeviceMaps, Backward.DeviceOut and Backward.DeviceMaps, and updates Blocks.Averages.
-func Accelerators(r Replica) []Accelerator {
-	if a, ok := r.(interface{ Accelerators() []Accelerator }); ok {
-		return a.Accelerators()
-	}
-	return nil
-}

@@ -8,6 +8,12 @@
 // host.Net; package host makes a Replica of them. Package enginetest tests every engine against one
 // reference.
 //
+// # Capabilities
+//
+// One table (capabilities.go) declares what each engine can do. Recipes and dry runs ask it by the engine's name, before any engine is
+// open: see Has, MayHave and HasOnGPUs. Only package devices, which selects the engine, compares that name. Methods that only some
+// engines have belong to named interfaces (optional.go).
+//
 // # Invariants
 //
 //   - The result of a call depends neither on the number of threads nor on other calls, to the last bit.
@@ -33,16 +39,6 @@ type Engine interface {
 	Description() string
 	// Open prepares a replica. It refuses, with a sentence that names the layer, what it cannot compute.
 	Open(Config) (Replica, error)
-}
-
-// Descriptions returns the description of an engine, and then those that earlier releases gave it, the newest first. An engine whose description
-// has changed lists them in a method EarlierDescriptions.
-func Descriptions(e Engine) []string {
-	all := []string{e.Description()}
-	if changed, ok := e.(interface{ EarlierDescriptions() []string }); ok {
-		all = append(all, changed.EarlierDescriptions()...)
-	}
-	return all
 }
 
 // Precision is what convolutions and matrix products are computed in, under its name in recipes. Weights and their
@@ -82,7 +78,7 @@ type Training struct {
 	// Short rounds the gradients of each shard with exact.AddRounded before they are summed.
 	Short bool
 	// Scaled, with Short and Adam or AdamW, scales the network's gradients by the second moment, so that they travel as one byte each.
-	// The engines of package host and the engine xla do that; a step refuses it with others.
+	// A step refuses it unless the replica has the capability ScalesGradients.
 	Scaled bool
 	// ClipValue clamps each summed gradient, ClipNorm scales all of them down to a norm; 0 does nothing.
 	ClipValue, ClipNorm float64

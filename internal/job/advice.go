@@ -8,6 +8,7 @@ import (
 	"runtime"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -17,7 +18,7 @@ import (
 // target is this machine. But only the xla engine computes on several devices, so a plan for them with engine auto is one for GPUs.
 func (p Planned) target(r *recipe.Recipe) (gpus, bf16 bool) {
 	e, err := devices.Of(r, "")
-	gpus = devices.OnGPU(r) || p.GPUs > 1 && err == nil && e.Name == "auto"
+	gpus = devices.OnGPU(r) || p.GPUs > 1 && err == nil && e.Name == engine.Auto
 	return gpus, gpus && devices.HasBF16()
 }
 
@@ -39,7 +40,7 @@ type Machine struct {
 func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	r, here := j.Recipe, cmp.Or(j.Planned.Workers, j.Recipe.Workers)
 	gpus, _ := j.Target(r)
-	if xla := gpus || r.Engine.Name == "xla"; xla && j.Resume {
+	if compiled := gpus || engine.Has(r.Engine.Name, engine.Compiles); compiled && j.Resume {
 		if _, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out)); err == nil && m.Step > 0 && earlierXLA.MatchString(m.Extra[checkpoint.Engine]) {
 			all = []string{checkpoint.OtherEngine}
 		}
@@ -48,7 +49,7 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	all = append(all, j.Needs.OutOfMemory(host.Workers, host.Bytes)...)
 	if gpus && !devices.OnGPU(r) {
 		all = append(all, "this plan is for GPUs with the xla engine, in "+r.Engine.Precision+", because of --devices; this machine cannot run it (see metrix doctor)")
-	} else if !gpus && j.Planned.GPUs > 0 && r.Engine.Name != "xla" {
+	} else if !gpus && j.Planned.GPUs > 0 && !engine.Has(r.Engine.Name, engine.SeveralDevices) {
 		all = append(all, "this plan ignores --devices; to plan for GPUs, add --set engine.name=xla")
 	}
 	if change := devices.Change(r); change != "" {
@@ -120,7 +121,7 @@ func (j *Job) SweepAdvice(runs int) (all []string) {
 // Host is this machine, if the plan's memory is calibrated for what the job runs on it.
 func (j *Job) Host(on Machine) dryrun.Host {
 	gpus, _ := j.Target(j.Recipe)
-	if gpus || j.Recipe.Engine.Name == "xla" || on.Tasks {
+	if gpus || engine.Has(j.Recipe.Engine.Name, engine.Compiles) || on.Tasks {
 		return dryrun.Host{}
 	}
 	return dryrun.Host{Workers: cmp.Or(j.Planned.Workers, j.Recipe.Workers), Bytes: machineBytes()}

@@ -34,7 +34,7 @@ func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Sp
 	if gpus, _ := j.Target(r); gpus {
 		return j.Estimate(j.layout(on.Devices.GPUs()), j.TimedLoading(ctx)).Duration()
 	}
-	if j.Images == nil || j.Fault != nil || j.Planned.Tasks > 1 || r.Engine.Name == "xla" || r.Engine.Name == "cuda" || j.Needs.OutOfMemory(1, machineBytes()) != nil {
+	if j.Images == nil || j.Fault != nil || j.Planned.Tasks > 1 || engine.Has(r.Engine.Name, engine.GPU) || j.Needs.OutOfMemory(1, machineBytes()) != nil {
 		return nil
 	}
 	network, err := r.NewNetwork()

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/job/dryrun"
@@ -51,7 +52,7 @@ func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 		ring.Layout.NCCL = false
 		all = append(all, ring)
 	}
-	if at.Workers > 1 && j.Recipe.Engine.Name != "cuda" {
+	if at.Workers > 1 && engine.HasOnGPUs(j.Recipe.Engine.Name, engine.SeveralDevices) {
 		joined := dryrun.Layout{Nodes: at.Nodes, Workers: 1, GPUs: at.Workers * at.GPUs, Cores: at.Cores, NCCL: at.NCCL}
 		if a, err := j.alternative(j.Recipe, joined); err == nil {
 			a.Flags = fmt.Sprintf("--devices %d with one task and one worker on each node", joined.GPUs)
@@ -87,7 +88,7 @@ func (j *Job) speedSettings(at dryrun.Layout) (all [][]string) {
 	}
 	mixup := mixpool.Place(r.MixupSetup(j.Needs.Data.Train.Classes))
 	add(mixup.Setting != "", mixup.Setting)
-	add(r.Train.Wire != "byte" && r.Engine.Name != "cuda", "train.wire=byte") // that engine cannot scale gradients
+	add(r.Train.Wire != "byte" && engine.HasOnGPUs(r.Engine.Name, engine.ScalesGradients), "train.wire=byte")
 	add(r.Train.Wire == "exact", "train.wire=short")
 	add(r.Mix.Level != metrix.LevelNone && r.Mix.Partners != "shard", mixpool.WithinShards)
 	add(j.Needs.Proxies > 0 && r.Loss.SampleRate == 0, "loss.sample_rate=0.1")

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/featurecache"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
@@ -45,7 +46,7 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	at.Log(p.log)
 	p.engine = eng
 	p.gpus = at.GPUs
-	if slow := devices.SlowPrecision(r); slow != "" && eng.Name() == "onednn" {
+	if slow := devices.SlowPrecision(r); slow != "" && engine.Has(eng.Name(), engine.CPUOnly|engine.ComputesBF16) {
 		p.log.Warn(slow)
 	}
 	if p.Threads <= 0 {

@@ -15,10 +15,7 @@ const (
 
 // boundGPUCheck gives an engine that checks its GPUs before the first step the worker's --timeout, and the channel that stops the worker.
 func boundGPUCheck(eng engine.Engine, timeout time.Duration, stop <-chan struct{}) {
-	type checking interface {
-		SetPatience(timeout time.Duration, stop <-chan struct{})
-	}
-	if gpus, checks := multidevice.Devices(eng)[0].(checking); checks {
+	if gpus, checks := multidevice.Devices(eng)[0].(engine.Watched); checks {
 		gpus.SetPatience(timeout, stop)
 	}
 }
@@ -26,7 +23,7 @@ func boundGPUCheck(eng engine.Engine, timeout time.Duration, stop <-chan struct{
 // untilGPUFails calls work. If a GPU fails, the others may wait for it in calls that nothing interrupts. It then returns that GPU's error
 // and abandons work, so the process must end.
 func untilGPUFails[R any](eng engine.Engine, work func() (*R, error)) (*R, error) {
-	gpus, canFail := multidevice.Devices(eng)[0].(interface{ Failure() error })
+	gpus, canFail := multidevice.Devices(eng)[0].(engine.Watched)
 	if !canFail {
 		return work()
 	}

@@ -16,6 +16,7 @@ var errCard = errors.New("GPU 1 has failed")
 // failingGPU fails at a time.
 type failingGPU struct {
 	engine.Engine
+	engine.Watched
 	at time.Time
 }
 

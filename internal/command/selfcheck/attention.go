@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -21,7 +22,7 @@ const (
 
 // attention checks engine.attention cudnn. Training does not need it, so a failure says how to go on.
 func (c *checker) attention(ctx context.Context) (string, error) {
-	if c.Engine.Name != "xla" || c.Engine.Precision != "bf16" || !devices.Accelerated() || devices.Visible() == 0 {
+	if !engine.Has(c.Engine.Name, engine.FusedAttention) || c.Engine.Precision != "bf16" || !devices.Accelerated() || devices.Visible() == 0 {
 		return "fused attention needs xla in bf16 on an NVIDIA GPU", errSkipped
 	}
 	if gpumemory.ForcesFusedAttention() {

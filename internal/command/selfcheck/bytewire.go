@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
@@ -19,8 +20,8 @@ const (
 
 // byteWire compares a step with train.wire byte with one with short, and repeats it.
 func (c *checker) byteWire(ctx context.Context) (string, error) {
-	if c.Engine.Name == "cuda" {
-		return "the cuda engine has no train.wire byte", errSkipped
+	if !engine.MayHave(c.Engine.Name, engine.ScalesGradients) {
+		return "the " + c.Engine.Name + " engine has no train.wire byte", errSkipped
 	}
 	_, want, err := c.firstMoment(ctx, "wire-short", "short")
 	if err != nil {

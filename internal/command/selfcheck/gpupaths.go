@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/message/event"
 )
@@ -19,7 +20,7 @@ func (c *checker) copies(ctx context.Context) (string, error) {
 	if devices.IsGPU(c.Engine.Name) {
 		n = devices.Visible()
 	}
-	if c.Engine.Name != "xla" || n < 2 {
+	if !engine.Has(c.Engine.Name, engine.SeveralDevices) || n < 2 {
 		return "only xla on several GPUs copies between them", errSkipped
 	}
 	const steps = 3
@@ -49,8 +50,8 @@ func (c *checker) checkTransfers(name string) error {
 
 // recompute trains as a GPU does that lacks the memory for the activations of all shards, and compares that with the fused run.
 func (c *checker) recompute(ctx context.Context) (string, error) {
-	if c.Engine.Name == "cuda" {
-		return "the cuda engine recomputes only if it lacks memory", errSkipped
+	if engine.Has(c.Engine.Name, engine.DecidesRecompute) {
+		return "the " + c.Engine.Name + " engine recomputes only if it lacks memory", errSkipped
 	}
 	usual := c.env
 	c.env = append([]string{gpumemory.EnvRecompute + "=1"}, usual...) // which leaves a run without the gradient cache as it is

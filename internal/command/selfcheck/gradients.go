@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
@@ -22,8 +23,8 @@ func (c *checker) gradients(ctx context.Context) (string, error) {
 
 // transformer compares a step of a small ViT, since the default model is one.
 func (c *checker) transformer(ctx context.Context) (string, error) {
-	if c.Engine.Name == "cuda" {
-		return "the cuda engine computes no transformers", errSkipped
+	if !engine.MayHave(c.Engine.Name, engine.Transformers) {
+		return "the " + c.Engine.Name + " engine computes no transformers", errSkipped
 	}
 	return c.compare(ctx, "transformer", trial{"multi_similarity", "embed", "model.arch=vit4 model.width=64 model.norm=layer"})
 }

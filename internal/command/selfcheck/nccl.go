@@ -7,13 +7,14 @@ import (
 	"regexp"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/train/fabric"
 )
 
 // nccl trains with --transport nccl on two workers. With four GPUs, each takes two, so that it has XLA's communicator beside its own.
 func (c *checker) nccl(ctx context.Context) (string, error) {
-	if c.Engine.Name != "xla" || devices.Accelerated() && devices.Visible() < 2 {
+	if !engine.Has(c.Engine.Name, engine.NCCL) || devices.Accelerated() && devices.Visible() < 2 {
 		return "--transport nccl needs xla on two NVIDIA GPUs", errSkipped
 	}
 	what, flags := "a run on 2 workers with --transport nccl", []string{"--workers=2", "--transport=nccl"}

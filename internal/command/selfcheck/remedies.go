@@ -55,7 +55,7 @@ type Remedy struct {
 
 // canRemedy reports whether the remedies, which are for XLA on NVIDIA's GPUs, can change a check.
 func (c *checker) canRemedy() bool {
-	return len(c.report.GPUs) > 0 && devices.Accelerated() && (c.Engine.Name == "xla" || c.Engine.Name == "auto")
+	return len(c.report.GPUs) > 0 && devices.Accelerated() && devices.MayTakeXLA(c.Engine.Name)
 }
 
 // tryRemedies repeats a check with each remedy that the user has not set, until it passes. It returns the setting with which it has, or "".

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
@@ -99,7 +100,7 @@ func (c *checker) repeat(ctx context.Context) (_ string, err error) {
 // compileAfresh gives the commands an empty cache of compiled programs, until done is called. Only xla has such a cache; onednn would
 // compile its shim again.
 func (c *checker) compileAfresh(name string) (done func()) {
-	if c.Engine.Name == "xla" {
+	if engine.Has(c.Engine.Name, engine.Compiles) {
 		c.cache = filepath.Join(c.dir, "cache-"+name)
 	}
 	return func() { c.cache = "" }
@@ -132,7 +133,7 @@ func (c *checker) devices(ctx context.Context) (string, error) {
 	if n < 2 {
 		return "there is only one GPU", errSkipped
 	}
-	if c.Engine.Name == "xla" {
+	if engine.Has(c.Engine.Name, engine.SeveralDevices) {
 		kind = "devices"
 	}
 	text, err := c.reproduce(ctx, "devices", fmt.Sprintf("a run on %d %s", n, kind), runSteps, "--"+kind, fmt.Sprint(n))

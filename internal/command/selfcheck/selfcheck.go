@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpudriver"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/recipe"
@@ -212,23 +213,15 @@ func (c *checker) engine(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if c.Engine.Name == "auto" && !devices.IsGPU(found.Used) {
+	if c.Engine.Name == engine.Auto && !devices.IsGPU(found.Used) {
 		unused := devices.UnusedGPUs(recipe.Default())
 		if unused != "" || len(c.report.GPUs) > 0 || devices.Accelerated() {
 			return "", fmt.Errorf("training would not use a GPU (--engine %s checks the CPU): %s", found.Used,
 				cmp.Or(strings.TrimPrefix(unused, devices.NoGPU+": "), found.Engines[0].Reason))
 		}
 	}
-	for _, e := range found.Engines {
-		if e.Name != found.Used && (e.Name == "onednn" && e.Usable || e.Name == "gorgonia") { // which always has f32
-			c.reference = e.Name
-		}
-	}
-	usual := "f32"
-	if found.Used == "xla" && devices.Accelerated() && devices.HasBF16() {
-		usual = "bf16"
-	}
-	c.Engine = recipe.Engine{Name: found.Used, Precision: cmp.Or(c.Engine.Precision, usual)}
+	c.reference = found.Reference()
+	c.Engine = recipe.Engine{Name: found.Used, Precision: cmp.Or(c.Engine.Precision, found.UsualPrecision())}
 	c.report.Precision = c.Engine.Precision
 	return fmt.Sprintf("%s in %s on %s", found.Used, c.Engine.Precision, found.Device), nil
 }

@@ -47,7 +47,9 @@ func (t *tape) release(s model.Stage) {
 	t.stages[s] = passed{}
 }
 
-// NormalizesImages reports whether an evaluation should give Forward its images as bytes.
+var _ engine.ImageNormalizer = (*replica)(nil)
+
+// NormalizesImages implements engine.ImageNormalizer.
 func (r *replica) NormalizesImages() bool { return r.network.Input.H == r.network.Input.W }
 
 // Forward implements engine.Replica.

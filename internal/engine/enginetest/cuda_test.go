@@ -34,6 +34,7 @@ func TestCUDA(t *testing.T) {
 	t.Setenv("METRIX_EMULATOR_ORDER", "late")
 	e, most := onCUDA(t, engine.F32), single()
 	most.Compiles = emulated()
+	conformToTable(t, e)
 	conform(t, e, most)
 	conformInShort(t, e)
 	if emulated() {

@@ -115,7 +115,7 @@ func TestOneDNNWithTilesOfAttention(t *testing.T) {
 
 // channelsLast is the engine of engine.layout: channels_last.
 func channelsLast(e engine.Engine) engine.Engine {
-	return e.(interface{ ChannelsLast() engine.Engine }).ChannelsLast()
+	return e.(onednn.Tunable).ChannelsLast()
 }
 
 // wholeBlocks are networks whose channels all fill whole vectors, as channels last needs, with each kind of norm and each op that is fused.

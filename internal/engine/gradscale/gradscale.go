@@ -121,9 +121,3 @@ func (s Scale) undoPlain(x, squares []float32, clip float32) {
 		x[i] = max(-clip, min(clip, x[i]*power(s.exponent(squares[i])-UnitExponent)))
 	}
 }
-
-// Supported reports whether a replica follows engine.Training.Scaled. One that was written before that field would ignore it.
-func Supported(r engine.Replica) bool {
-	s, ok := r.(interface{ ScalesGradients() bool })
-	return ok && s.ScalesGradients()
-}

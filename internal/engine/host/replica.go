@@ -239,11 +239,10 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 	return Reduce(b, r.training, part, acc, part.Of(b.Sums), sum)
 }
 
-// NestsReduce is for multidevice.NestsReduce.
-func (r *replica) NestsReduce() bool { return true }
-
-// Interleaves is for multidevice.Interleaves.
-func (r *replica) Interleaves() bool { return true }
+// Extensions implements engine.Extended.
+func (r *replica) Extensions() engine.Capability {
+	return engine.ScalesGradients | engine.NestsReduce | engine.Interleaves
+}
 
 // Update implements engine.Replica.
 func (r *replica) Update(lr float64, headOnly bool) error {

@@ -6,9 +6,6 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// ScalesGradients is for gradscale.Supported.
-func (r *replica) ScalesGradients() bool { return true }
-
 // scaleShard scales the gradients of a whole shard in a part of Blocks.Sums, if this step scales them. It reports whether it does.
 func scaleShard(b *engine.Blocks, t *engine.Training, part engine.Part) bool {
 	s := gradscale.Of(b, t, part)

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/engine/gradscale"
 	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
@@ -31,7 +30,7 @@ type several struct {
 	devices []engine.Engine
 }
 
-// EarlierDescriptions is for engine.Descriptions.
+// EarlierDescriptions implements engine.Redescribed.
 func (e several) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
 
 // Devices returns an engine for each device of one that Of has made, and any other engine by itself.
@@ -139,7 +138,7 @@ type tape struct {
 // Devices implements engine.Several.
 func (r *replica) Devices() int { return len(r.members) }
 
-// Accelerators is for engine.Accelerators.
+// Accelerators implements engine.Accelerated.
 func (r *replica) Accelerators() (all []engine.Accelerator) {
 	for _, m := range r.members {
 		all = append(all, engine.Accelerators(m.Replica)...)
@@ -313,16 +312,6 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 	return gather(r.members, nil, part, sum)
 }
 
-// NestsReduce reports whether a replica allows further calls of Reduce, for other parts, while the summands of one are in use, and for the
-// proxies whenever it does for the head. engine.Replica does not ask for that.
-func NestsReduce(r engine.Replica) bool {
-	n, ok := r.(interface{ NestsReduce() bool })
-	return ok && n.NestsReduce()
-}
-
-// NestsReduce is for the function of this name.
-func (r *replica) NestsReduce() bool { return NestsReduce(r.members[0].Replica) }
-
 // Receiver is a replica that takes the sums over all workers before its update. engine.Replica does not ask for that.
 type Receiver interface {
 	// Deliver says that Blocks.Sums is final from a weight of the backbone on, in a step that trains the backbone. It is called after the last
@@ -338,18 +327,8 @@ func (r *replica) Deliver(from int) error {
 	return nil
 }
 
-// Interleaves reports whether a replica takes its shards in any order, and Compare for some of them at a time, between forward and backward
-// passes. engine.Replica does not ask for that.
-func Interleaves(r engine.Replica) bool {
-	i, ok := r.(interface{ Interleaves() bool })
-	return ok && i.Interleaves()
-}
-
-// Interleaves is for the function of this name.
-func (r *replica) Interleaves() bool { return Interleaves(r.members[0].Replica) }
-
-// ScalesGradients is for gradscale.Supported.
-func (r *replica) ScalesGradients() bool { return gradscale.Supported(r.members[0].Replica) }
+// Extensions implements engine.Extended. All members have the same.
+func (r *replica) Extensions() engine.Capability { return engine.ExtensionsOf(r.members[0].Replica) }
 
 // count gives the first device what others have on the host, once in a step.
 func (r *replica) count() {

@@ -20,6 +20,24 @@ type opener struct {
 	busy      *atomic.Int32
 }
 
+// Tunable is what the engine of this package offers to the selection of engines.
+type Tunable interface {
+	// ChannelsLast returns the engine for engine.layout: channels_last.
+	ChannelsLast() engine.Engine
+	// Paired returns the engine for engine.kernels: paired.
+	Paired() engine.Engine
+	// LibraryMajor is the first number of oneDNN's version.
+	LibraryMajor() int
+}
+
+var (
+	_ Tunable               = (*opener)(nil)
+	_ engine.Redescribed    = (*opener)(nil)
+	_ engine.Corrected      = (*opener)(nil)
+	_ engine.ThreadSharer   = (*opener)(nil)
+	_ engine.KernelReporter = (*opener)(nil)
+)
+
 // Sharing returns the engine for replicas that have so many threads together. While one computes alone, a forward pass of few images
 // takes them all.
 func (e *opener) Sharing(threads int) engine.Engine {

@@ -16,6 +16,14 @@ type device struct {
 	precision engine.Precision
 }
 
+var (
+	_ engine.Redescribed  = (*device)(nil)
+	_ engine.Watched      = (*device)(nil)
+	_ engine.Accelerated  = (*replica)(nil)
+	_ engine.PixelLocker  = accelerator{}
+	_ engine.LossReporter = accelerator{}
+)
+
 // Name implements engine.Engine.
 func (*device) Name() string { return "xla" }
 
@@ -24,7 +32,7 @@ func (d *device) Description() string {
 	return fmt.Sprintf("%s [revision %d]", d.description(d.version), revision)
 }
 
-// EarlierDescriptions is for engine.Descriptions: the first revision had no number, and version 0.1.0 named no libraries.
+// EarlierDescriptions implements engine.Redescribed. The first revision had no number, and version 0.1.0 named no libraries.
 func (d *device) EarlierDescriptions() []string {
 	return []string{d.description(d.version) + " [revision 2]", d.description(d.version), d.description(d.pluginVersion)}
 }

@@ -5,14 +5,21 @@ import (
 	"math"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/model"
 )
 
-// FuseAttention selects cuDNN's fused attention for bf16 on NVIDIA GPUs, on all devices that were opened with this one. It comes before Open.
-func (d *device) FuseAttention() { d.fusedAttention = true }
+// FuseAttention selects cuDNN's fused attention for bf16 on NVIDIA GPUs, on all devices that were opened with an engine.
+// It comes before Open, and leaves the engines of other packages as they are.
+func FuseAttention(e engine.Engine) {
+	if d, ok := multidevice.Devices(e)[0].(*device); ok {
+		d.fusedAttention = true
+	}
+}
 
-// fusesAttention reports whether that or the environment has selected it.
+// fusesAttention reports whether FuseAttention or the environment has selected fused attention.
 func (c *client) fusesAttention() bool {
 	return c.platform == "cuda" && (c.fusedAttention || gpumemory.ForcesFusedAttention())
 }

@@ -83,9 +83,6 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	return host.Compare(b, r.training, c, nil)
 }
 
-// Interleaves is for multidevice.Interleaves.
-func (r *replica) Interleaves() bool { return true }
-
 // fits reports whether there is a program for each term of the comparison, and room for its similarities.
 func (x *comparison) fits() bool {
 	_, shards, _ := x.training.LossShard(0)

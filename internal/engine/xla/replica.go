@@ -42,6 +42,11 @@ type replica struct {
 	usedHost         bool // for the loss of some step
 }
 
+// Extensions implements engine.Extended.
+func (r *replica) Extensions() engine.Capability {
+	return engine.ScalesGradients | engine.NestsReduce | engine.Interleaves
+}
+
 // Open implements engine.Engine.
 func (d *device) Open(c engine.Config) (engine.Replica, error) {
 	if err := c.Check(); err != nil {

@@ -45,7 +45,7 @@ func (x *rows) floats() (values, temporary handle, err error) {
 // accelerator implements engine.Accelerator.
 type accelerator struct{ *replica }
 
-// Accelerators is for engine.Accelerators.
+// Accelerators implements engine.Accelerated.
 func (r *replica) Accelerators() []engine.Accelerator { return []engine.Accelerator{accelerator{r}} }
 
 // Upload implements engine.Accelerator.

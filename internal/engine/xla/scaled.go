@@ -10,9 +10,6 @@ import (
 
 // The device scales gradients to the bits of package gradscale, because it has the second moments. The host only sums them.
 
-// ScalesGradients is for gradscale.Supported.
-func (r *replica) ScalesGradients() bool { return true }
-
 // rounds reports whether the gradients of a part are rounded in blocks when they become integers. Scaled ones are rounded already.
 func (g *gradients) rounds(part engine.Part) bool {
 	return g.training.Short && !gradscale.Of(g.blocks, g.training, part).On()

@@ -58,9 +58,6 @@ func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) err
 	})
 }
 
-// NestsReduce is for multidevice.NestsReduce.
-func (g *gradients) NestsReduce() bool { return true }
-
 // bring waits until the sums of the network's gradients in a part are at home.
 func (g *gradients) bring(part engine.Part) (err error) {
 	defer nameStage(&err, "fetching gradients")

@@ -39,7 +39,7 @@ func (s Source) load(ctx context.Context, pixels engine.Input, i int) error {
 
 // takesBytes reports whether images go to the replica as bytes, a quarter as much to write and to upload. The results have the same bits.
 func (e *Embedder) takesBytes(from Source) bool {
-	device, ok := e.Replica.(interface{ NormalizesImages() bool })
+	device, ok := e.Replica.(engine.ImageNormalizer)
 	return from.LoadBytes != nil && (len(engine.Accelerators(e.Replica)) > 0 || ok && device.NormalizesImages())
 }
 

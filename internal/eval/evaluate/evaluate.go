@@ -182,7 +182,7 @@ const leastLockedUses = 16
 // lock lets accelerators read some memory without the host's help. One lock serves all of them.
 func (e *Embedder) lock(memory []byte) (unlock func()) {
 	for _, a := range engine.Accelerators(e.Replica) {
-		if device, ok := a.(interface{ LockPixels([]byte) func() }); ok {
+		if device, ok := a.(engine.PixelLocker); ok {
 			return device.LockPixels(memory)
 		}
 	}

@@ -47,7 +47,7 @@ const (
 // CanJoin reports whether a pretrained model without a run can have the bits of cached features on an engine. Otherwise it takes faster
 // kernels than a run that caches them.
 func CanJoin(e engine.Engine) bool {
-	kernels, ok := e.(interface{ HasOneSetOfKernels() bool })
+	kernels, ok := e.(engine.KernelReporter)
 	return ok && kernels.HasOneSetOfKernels()
 }
 
@@ -79,7 +79,7 @@ func (c *Rows) exists() bool {
 // OpenRows returns the cache of a recipe's backbone in a folder. It is nil if the recipe has no cached features, or if the engine's bits for an
 // image can depend on the rest of its batch.
 func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Blocks, e engine.Engine) *Rows {
-	if folder == "" || !r.KeepsFeatures() || !BatchInvariant(e) {
+	if folder == "" || !r.KeepsFeatures() || !engine.Has(e.Name(), engine.BatchInvariant) {
 		return nil
 	}
 	weights := sha256.New()
@@ -91,7 +91,7 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	weights.Write(dtype.Bytes(b.Backbone.Of(b.Weights)))
 	weights.Write(dtype.Bytes(b.Buffers))
 	rows := open(n.Features)
-	if r.Model.InnerBlocks == "yes" || e.Name() != "onednn" { // xla may fuse the layers of another network otherwise
+	if r.Model.InnerBlocks == "yes" || engine.Has(e.Name(), engine.Compiles) { // A compiler may fuse the layers of another network otherwise.
 		return rows
 	}
 	with := *r
@@ -108,9 +108,6 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	rows.wider = open(wide.Features)
 	return rows
 }
-
-// BatchInvariant reports whether an engine embeds an image to the same bits in any batch.
-func BatchInvariant(e engine.Engine) bool { return e.Name() == "onednn" || e.Name() == "xla" }
 
 func keyOf(image string) key {
 	sum := sha256.Sum256([]byte(image))

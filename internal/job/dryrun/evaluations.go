@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpurank"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/job/throughput"
@@ -44,7 +45,7 @@ func pairsForGPUs(r *recipe.Recipe, queries, gallery int, kind galleryKind) int6
 	wanted, _ := gpurank.Wanted() // a worker reports a wrong value
 	shape := gpurank.Shape{Gallery: gallery, Dim: r.Model.Dim, Matches: kind.largestClass}
 	search := gpurank.Search{Shape: shape, Queries: queries, Episodes: kind.episodes, OnGPU: true}
-	if r.Engine.Name == "cuda" || kind.largestClass == 0 || search.WhyOnHost(wanted) != "" {
+	if !engine.HasOnGPUs(r.Engine.Name, engine.DeviceRanking) || kind.largestClass == 0 || search.WhyOnHost(wanted) != "" {
 		return 0
 	}
 	return int64(queries) * int64(gallery)

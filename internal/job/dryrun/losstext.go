@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -33,8 +34,8 @@ func weighted(weight float64, form string) string {
 // lossOnGPUs is sumText for a run on GPUs. If the host computes the loss, it says why.
 func (d *Plan) lossOnGPUs(r *recipe.Recipe) string {
 	reason := r.MixupSetup(d.Data.Train.Classes).LossOnHost()
-	if r.Engine.Name == "cuda" {
-		reason = "the engine cuda has no losses of its own"
+	if !engine.HasOnGPUs(r.Engine.Name, engine.DeviceLoss) {
+		reason = "the engine " + r.Engine.Name + " has no losses of its own"
 	}
 	if reason == "" {
 		return sumText(r)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -109,7 +110,7 @@ func (d *Plan) onHost(r *recipe.Recipe) string {
 		return "mixup on the host; " + r.MixupSetup(d.Data.Train.Classes).Flags(p.Setting) + " avoids it, and changes the result"
 	case p.OnHost():
 		return "mixup on the host"
-	case r.Engine.Name == "cuda", r.MixupSetup(d.Data.Train.Classes).LossOnHost() != "":
+	case !engine.HasOnGPUs(r.Engine.Name, engine.DeviceLoss), r.MixupSetup(d.Data.Train.Classes).LossOnHost() != "":
 		return "the loss on the host"
 	}
 	return ""

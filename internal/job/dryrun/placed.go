@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/job/throughput"
 	"github.com/metrixml/metrix/model"
@@ -109,7 +110,7 @@ func (p *placed) omitsNATS() bool { return p.at.NATS && p.recipe.Workers > 1 }
 func (p *placed) onOneNode() *placed {
 	r := p.recipe
 	at := Layout{Nodes: 1, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.cores()}
-	if r.Engine.Name != "cuda" {
+	if engine.HasOnGPUs(r.Engine.Name, engine.SeveralDevices) {
 		at.Workers, at.GPUs = 1, at.Workers*at.GPUs
 		r.Train.Wire = "exact"
 		r.Engine.Threads = 0 // at.Cores has those of all workers

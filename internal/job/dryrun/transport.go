@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -31,7 +32,7 @@ func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 	trainsBackbone := slices.ContainsFunc(n.Params, func(p model.Param) bool { return p.Stage == model.Backbone && !p.Frozen })
 	liveHead := r.Model.BatchNorm != "frozen" && slices.ContainsFunc(n.Buffers, func(p model.Param) bool { return p.Stage == model.Head && !p.Frozen })
 	switch {
-	case r.Engine.Name == "cuda":
+	case !engine.HasOnGPUs(r.Engine.Name, engine.NCCL):
 		return "the engine is not xla"
 	case r.Train.Wire != "exact":
 		return "train.wire is not exact"

@@ -43,14 +43,13 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	if err := n.Fill(network, blocks.Weights, blocks.Buffers); err != nil {
 		return nil, err
 	}
-	if cpu, ok := engines[0].(interface {
-		Sharing(threads int) engine.Engine
-	}); ok { // so that a single image takes all cores
+	if cpu, ok := engines[0].(engine.ThreadSharer); ok { // so that a single image takes all cores
 		engines = slices.Repeat([]engine.Engine{cpu.Sharing(threads)}, len(engines))
 	}
 	threads = max(1, threads/len(engines))
-	e := &Encoder{Dim: network.Dim, Decode: decode, evenly: engines[0].Name() == "onednn"} // xla would compile each size
-	e.BatchInvariant = featurecache.BatchInvariant(engines[0])
+	name := engines[0].Name()
+	e := &Encoder{Dim: network.Dim, Decode: decode, BatchInvariant: engine.Has(name, engine.BatchInvariant)}
+	e.evenly = e.BatchInvariant && !engine.Has(name, engine.Compiles) // Each size of a block would need a program.
 	for _, eng := range engines {
 		replica, err := eng.Open(engine.Config{Network: network, Blocks: blocks, Threads: threads})
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/results/report"
 )
 
@@ -59,7 +60,7 @@ func (o Grid) widen(runs []pending, models []string) widths {
 func (o Grid) mayWiden(runs []pending) bool {
 	stated := o.Workers != 0 || os.Getenv("METRIX_DEVICES") != "" || os.Getenv("METRIX_DEVICE") != ""
 	unfit := func(r pending) bool {
-		return r.Recipe.Workers > 1 || r.row.LengthOn == nil || !slices.Contains([]string{"auto", "xla"}, r.Recipe.Engine.Name)
+		return r.Recipe.Workers > 1 || r.row.LengthOn == nil || !engine.MayHave(r.Recipe.Engine.Name, engine.SeveralDevices)
 	}
 	return !stated && o.Tasks.Size <= 1 && !slices.ContainsFunc(runs, unfit)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
-	"github.com/metrixml/metrix/internal/eval/featurecache"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/retrieval"
@@ -55,7 +54,7 @@ func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Repli
 	dim := network.Dim
 	rows := evaluate.RowsOf(split, dim)
 	distinct := evaluate.Every(split)
-	if t.backbone == nil && featurecache.BatchInvariant(t.Engine) {
+	if t.backbone == nil && engine.Has(t.Engine.Name(), engine.BatchInvariant) {
 		distinct = evaluate.DistinctOf(split)
 	}
 	parts := g.dealImages(len(distinct.Images))

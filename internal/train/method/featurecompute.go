@@ -33,7 +33,7 @@ func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *datase
 	}
 	parts, width := g.Deal(len(k.blocks)), t.width()
 	compute := t.compute
-	if r := t.cfg.Recipe; r.Searches() && featurecache.BatchInvariant(t.cfg.Engine) {
+	if r := t.cfg.Recipe; r.Searches() && engine.Has(t.cfg.Engine.Name(), engine.BatchInvariant) {
 		compute = t.computeByImage
 	}
 	x := t.extractor()

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 )
 
@@ -35,7 +34,7 @@ func (r *reduction) earlyBuckets() (buckets []engine.Part) {
 
 // sumsAllEarly reports whether the buckets leave nothing to sum after the backward pass.
 func (r *reduction) sumsAllEarly() bool {
-	return r.throughHosts() && !r.headOnly && !r.sumsAtOnce() && multidevice.NestsReduce(r.replica)
+	return r.throughHosts() && !r.headOnly && !r.sumsAtOnce() && engine.ReplicaHas(r.replica, engine.NestsReduce)
 }
 
 // sumsHeadEarly reports whether the gradients of the head are summed before those of the backbone, and not with all else: if they

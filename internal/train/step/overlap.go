@@ -124,7 +124,7 @@ func (o *overlap) sum(ctx context.Context) error {
 		return o.sumOverFabric()
 	}
 	ring, pipelines := o.place.Ring.(bucketReducer)
-	if pipelines && o.place.World > 1 && len(o.buckets) > 0 && multidevice.NestsReduce(o.replica) {
+	if pipelines && o.place.World > 1 && len(o.buckets) > 0 && engine.ReplicaHas(o.replica, engine.NestsReduce) {
 		return o.sumInPipeline(ctx, ring, computed)
 	}
 	for i, part := range o.buckets {

@@ -193,7 +193,7 @@ type receiving struct {
 	from *[]int
 }
 
-func (receiving) NestsReduce() bool { return true }
+func (receiving) Extensions() engine.Capability { return engine.NestsReduce }
 
 func (r receiving) Deliver(from int) error {
 	*r.from = append(*r.from, from)

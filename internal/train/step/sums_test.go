@@ -90,7 +90,7 @@ func TestSumsStayOnXLAAndKeepTheirBitsOnAnyWorkers(t *testing.T) {
 			require.Equal(t, wantFused, fused)
 			alone, err := w.train(t.Context(), r.Train.Steps)
 			require.NoError(t, err)
-			reason := engine.Accelerators(w.Replica())[0].(interface{ LossOnHost() string }).LossOnHost()
+			reason := engine.Accelerators(w.Replica())[0].(engine.LossReporter).LossOnHost()
 			require.Equal(t, r.Loss.Second.Params["swap"] != 0, reason != "", "on the host: %q", reason)
 			want, got := train(t, r, cpu, 3), train(t, r, one, 3)
 			require.NotZero(t, got.losses[2].Terms[0])

@@ -10,7 +10,6 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gradscale"
 	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
-	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
@@ -109,12 +108,12 @@ func New(cfg Config) (*Trainer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("engine %s: %w", cfg.Engine.Name(), err)
 	}
-	if cfg.Scaled && !gradscale.Supported(t.replica) {
+	if cfg.Scaled && !engine.ReplicaHas(t.replica, engine.ScalesGradients) {
 		refusal := fmt.Errorf("the engine %s cannot send gradients as one byte; set train.wire to short, or use another engine", cfg.Engine.Name())
 		return nil, errors.Join(usererror.Mark(refusal), t.replica.Close())
 	}
 	t.devices, t.residences = engine.Accelerators(t.replica), map[int]residence{}
-	t.interleaves = multidevice.Interleaves(t.replica)
+	t.interleaves = engine.ReplicaHas(t.replica, engine.Interleaves)
 	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(training) {
 		t.blocks.Averages = t.average.values[:len(t.blocks.Weights)]
 	}

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/progress"
@@ -109,7 +110,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 // share implements headsearch.Search.Share with the ranks of a group.
 func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, int, func(context.Context, int, []float32) error) ([]float32, error) {
 	threads := p.Threads
-	if name := p.Engine.Name(); name == "xla" || name == "cuda" { // one replica at a time has the device
+	if engine.Has(p.Engine.Name(), engine.GPU) { // one replica at a time has the device
 		threads = 1
 	}
 	return func(ctx context.Context, name string, n, width int, fit func(context.Context, int, []float32) error) ([]float32, error) {

@@ -1,5 +1,3 @@
-// Package devices chooses what computes a network on this machine: the engine that a recipe or a user names, or the fastest
-// that works. Besides programs, only this package knows the engines by name.
 package devices
 
 import (
@@ -27,6 +25,20 @@ const Usage = "auto, xla, cuda, onednn or gorgonia"
 // Names are the engines in the order in which auto tries them: those for GPUs first.
 var Names = [...]string{"xla", "cuda", "onednn", "gorgonia"}
 
+// IsName reports whether a recipe or a flag may name an engine so.
+func IsName(name string) bool { return name == engine.Auto || slices.Contains(Names[:], name) }
+
+// MayTakeXLA reports whether a name selects the engine xla on a machine with its plugin for GPUs.
+func MayTakeXLA(name string) bool { return name == "xla" || name == engine.Auto }
+
+// UndoGPUChoice returns asked if stored is the engine that workers on GPUs get in place of a recipe's, and otherwise stored.
+func UndoGPUChoice(stored, asked string) string {
+	if stored == engine.ForGPUs(engine.Auto) {
+		return asked
+	}
+	return stored
+}
+
 // Skipped is an engine that cannot be used, and why.
 type Skipped struct {
 	Name   string
@@ -40,7 +52,7 @@ func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) { retur
 // find is Find for a worker with a demand, which is nil for other programs.
 func find(e recipe.Engine, device int, demand *gpumemory.Demand) (engine.Engine, []Skipped, error) {
 	if e.Name != "auto" {
-		if !slices.Contains(Names[:], e.Name) {
+		if !IsName(e.Name) {
 			return nil, nil, fmt.Errorf("engine %q is not part of this program; use %s", e.Name, Usage)
 		}
 		eng, err := openNamed(e.Name, e.Precision, device, demand)
@@ -75,7 +87,7 @@ func openNamed(name, precision string, device int, demand *gpumemory.Demand) (en
 		return openXLA(precision, device, demand)
 	case name == "cuda":
 		return openCUDA(precision, device)
-	case precision == "tf32", precision == "bf16" && name == "gorgonia":
+	case !engine.Has(name, engine.Precision(precision).Needs()):
 		return nil, fmt.Errorf("%s: it does not compute in %s", name, precision)
 	case name == "onednn":
 		return onednn.Find(engine.Precision(precision))
@@ -138,7 +150,8 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	case !network.External && e.Name == "cuda" && !cuda.Computes(network):
 		return e, usererror.Mark(fmt.Errorf("engine cuda does not compute %s with the pooling %s and the head %s; use another engine or auto", r.Model.Arch, r.Model.Pool, r.Model.Head))
 	case !network.External && e.Name == "auto" && cuda.Built && (!square || !cuda.Computes(network)):
-		if e.Name = "onednn"; Accelerated() {
+		e.Name = "onednn"
+		if Accelerated() {
 			e.Name = "xla"
 		}
 		return e, nil
@@ -192,7 +205,7 @@ func Check(r *recipe.Recipe) error {
 	if err := CheckBF16(r, ""); err != nil {
 		return usererror.Mark(err)
 	}
-	if cuda.Built && e.Name != "onednn" || Accelerated() && (e.Name == "xla" || e.Name == "auto") {
+	if cuda.Built && e.Name != "onednn" || Accelerated() && MayTakeXLA(e.Name) {
 		return nil
 	}
 	eng, _, err := Find(e, RankDevice)
@@ -235,7 +248,7 @@ func CloseAll(all []engine.Engine) error {
 // OpenAll opens an engine for each replica: one for each GPU. On the host two replicas take turns: while one
 // computes, the other's images are decoded.
 func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Placement, error) {
-	if e, err := Of(r, name); err == nil && (e.Name == "xla" || e.Name == "auto") && Accelerated() && Visible() > 1 {
+	if e, err := Of(r, name); err == nil && MayTakeXLA(e.Name) && Accelerated() && Visible() > 1 {
 		all, at, err := openEachGPU(e, Visible())
 		if err == nil || e.Name == "xla" || errors.Is(err, gpudriver.ErrCorrupts) {
 			return all, at, err
