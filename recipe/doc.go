@@ -8,7 +8,7 @@
 //
 // # Resolution
 //
-// One function, input.resolve, turns layers (files and overrides) and facts (package facts) into a recipe. rules.go has the table of all
+// One function, input.resolve, turns layers (files and overrides) and [Facts] into a recipe. rules.go explains the table of all
 // that decides a value. To pin a key is to decide it ahead of those rules, so that they give it no default. migrate.go pins the keys that
 // a stored recipe lacks, and begun.go those of a run that is resumed.
 //

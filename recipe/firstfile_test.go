@@ -124,8 +124,8 @@ func TestScaledValuesAreNotScaledAgainBesideTheirBatch(t *testing.T) {
 				s, err := c.resolve()
 				require.NoError(t, err, "%v", c)
 				settings := s.Settings("batch.classes", "batch.images", "optimizer.lr_batch_size")
-				for _, rule := range rules() {
-					if rule.change == scaled || rule.change == fitted {
+				for _, rule := range s.rules() {
+					if rule.change == scaledToBatch || rule.change == fittedToData {
 						settings = append(settings, s.Settings(rule.keys()...)...)
 					}
 				}
@@ -199,7 +199,7 @@ func TestRulesAskAboutTheLayersOnlyThroughTheirQueries(t *testing.T) {
 	files, err := filepath.Glob("*rules.go")
 	require.NoError(t, err)
 	ofLayers := []string{"stated", "statedBy", "inBase", "statements", "given", "auto", "params", "baseKeys", "layers", "resized", "filesRows", "writtenOut", "isStored", "fixed"}
-	for _, name := range append(files, "scaling.go") {
+	for _, name := range append(files, "scaling.go", "modeltable.go", "batchtable.go", "trainingtable.go") {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
 		require.NoError(t, err)
 		ast.Inspect(file, func(n ast.Node) bool {

@@ -23,7 +23,7 @@ type Dependent struct{ Key, Default, When string }
 // Dependents lists them in the order in which they are applied. Of several for a key, the last that applies holds.
 func Dependents() (all []Dependent) {
 	defaults := Default()
-	for _, r := range rules() {
+	for _, r := range new(resolution).rules() {
 		if r.key == levelKeys() {
 			all = append(all, Dependent{eachLevelKey, r.value, r.when})
 			continue

@@ -1,0 +1,171 @@
+package recipe
+
+// This file has the rows of the table of rules (rules.go) that concern the batch and the length of the run.
+
+// batchSizeRules choose the sampler and the size of the batch. The last row records the size for which the learning rate was chosen.
+// Later rules scale their keys by the ratio of the two sizes, which their texts call the growth.
+func (s *resolution) batchSizeRules() []rule {
+	return []rule{
+		{
+			key: "batch.by_size", value: "`no`",
+			when: "a built-in recipe states it, and `batch.super_classes`, `batch.sampler` or `batch.independent` is set",
+			applies: func(key string) bool {
+				return s.isOfBuiltIn(key) && (s.Batch.SuperClasses > 0 || s.Batch.Sampler != "" || s.Batch.Independent == "yes")
+			},
+			set:      s.setTo("no"),
+			replaces: anyValue,
+			change:   "replaced by another sampler",
+			because:  func() string { return "batch.super_classes, batch.sampler or batch.independent chooses the classes" },
+		},
+		{
+			key: "batch.independent", value: "`no`",
+			when: "a built-in recipe states it, and `batch.super_classes` or `batch.by_size` is set",
+			applies: func(key string) bool {
+				return s.isOfBuiltIn(key) && (s.Batch.SuperClasses > 0 || s.Batch.drawsBySize())
+			},
+			set:      s.setTo("no"),
+			replaces: anyValue,
+			change:   "replaced by another sampler",
+			because:  func() string { return "batch.super_classes or batch.by_size chooses the classes" },
+		},
+		{key: "batch.images", value: "2", when: whenLargeSearch, applies: s.searchesManyClasses, set: s.takePairs},
+		{key: "batch.images", value: "2", when: whenSmallClasses, applies: s.tunesOnSmallClasses, set: s.takePairs},
+		{
+			key: "batch.classes", value: "128", when: whenLargeSearch,
+			applies: s.searchesManyClasses, set: s.setTo("128"),
+		},
+		{
+			key: "batch.classes", value: "32", when: whenSmallClasses + "; and `batch.images` is 2",
+			applies: s.tunesOnPairs, set: func(string) { s.Batch.Classes = pairClasses },
+		},
+		{
+			key: "batch.classes", value: "as many as there are, rounded down to fill the shards", when: whenFewClasses,
+			applies: s.baseIsTooLarge, set: s.fitBase, source: s.dataOrigin,
+			replaces: baseValue, change: fittedToData,
+		},
+		{
+			key: "batch.classes", value: "as many as there are", when: whenFewClasses,
+			applies: s.tooFewClasses, set: s.takeAllClasses,
+			replaces: anyValue, change: fittedToData, because: s.whyFewerClasses,
+		},
+		{
+			key: "batch.classes", value: "enough for a shard on each GPU, as far as the data has them", when: whenSized,
+			applies: s.followsGPUs, set: s.sizeClasses,
+			replaces: anyValue, change: sized,
+		},
+		{
+			key: "batch.images", value: "more if the classes run out, up to their mean size", when: whenSized,
+			applies: s.sizesImages, set: s.sizeImages,
+			replaces: anyValue, change: sized,
+		},
+		{
+			key: "optimizer.lr_batch_size", value: "the batch size of the base recipe, as it fits the data",
+			when:    "the batch size differs from that, and the head is not searched",
+			applies: func(string) bool { return s.rows() != s.baseRows() && !s.Searches() },
+			set:     func(string) { s.Optimizer.LRBatchSize = s.baseRows() },
+		},
+	}
+}
+
+// lengthRules decide the length of the run. Counts of steps follow the batch size.
+func (s *resolution) lengthRules() []rule {
+	return []rule{
+		{key: "train.epochs", value: "10", when: whenPretrained, applies: s.startsPretrained, set: s.setTo("10")},
+		{
+			key: "schedule.milestones schedule.milestone_steps", value: "none",
+			when:    "a built-in recipe states it, and you set the other of the two",
+			applies: s.yieldsMilestones, set: s.setTo("[]"),
+			replaces: anyValue, change: "replaced by your milestones",
+		},
+		{
+			key: countKeys, value: "divided by the batch size's growth",
+			when:    "a built-in recipe states it for another batch size",
+			applies: s.scalesCounts, set: s.scaleCounts,
+			replaces: anyValue, change: scaledToBatch,
+		},
+	}
+}
+
+// shardRules divide the batch, whose size is final by now, into micro-batches and shards. They also choose the precision.
+func (s *resolution) shardRules() []rule {
+	return []rule{
+		{
+			key: "batch.micro", value: "lowered with the batch", when: whenFewClasses,
+			applies: s.baseIsTooLarge, set: s.fitBase,
+			replaces: baseValue, change: fittedToData,
+		},
+		{
+			key: "batch.micro", value: "the next lower value that divides the batch", when: whenIndivisive,
+			applies: s.microDoesNotFit, set: s.fitMicro,
+			replaces: anyValue, change: "lowered to divide the batch", because: s.whyDivide,
+		},
+		{
+			key: "batch.micro", value: "the next lower one of which each GPU gets equally many", when: whenSized,
+			applies: s.sizesMicro, set: s.sizeMicro,
+			replaces: anyValue, change: sized,
+		},
+		{
+			key: "batch.gradient_cache", value: "`on`", when: whenMicro,
+			applies: func(string) bool { return s.Batch.Micro > 0 }, set: s.setTo("on"),
+		},
+		{
+			key: "batch.shards", value: "[as few as keep the hardware busy](../guides/recipes.md#the-default-shards)",
+			when: always,
+			set:  func(string) { s.Batch.Shards = s.defaultShards() }, source: s.shardsOrigin,
+		},
+		{
+			key: "batch.shards", value: "lowered with the batch",
+			when:    whenFewClasses + ", and the value is not the default for that batch",
+			applies: s.baseIsTooLarge, set: s.fitBase,
+			replaces: baseValue, change: fittedToData,
+		},
+		{
+			key: "batch.shards", value: "as many as keep at least the classes and images that a shard of the base recipe has",
+			when:    whenLarger,
+			applies: s.grows, set: s.scaleShards,
+			replaces: baseValue, change: scaledToBatch,
+		},
+		{
+			key: "batch.shards", value: "the batch size divided by `batch.micro`",
+			when:    "`batch.micro` differs from that of the base recipe",
+			applies: s.hasOwnMicro, set: func(string) { s.Batch.Shards = s.rows() / s.Batch.Micro },
+			replaces: baseValue, change: "replaced by batch.micro",
+		},
+		{
+			key: "batch.shards", value: "the next lower value that divides the batch", when: whenIndivisive,
+			applies: s.shardsDoNotFit, set: s.fitShards,
+			replaces: anyValue, change: "lowered to divide the batch", because: s.whyDivide,
+		},
+		{
+			key: "batch.shards", value: "as few as give live batch norm 4 classes and 16 images",
+			when:    whenResized + ", and a row above has changed the value",
+			applies: s.starvesBatchNorm, set: s.feedBatchNorm,
+			replaces: baseValue, change: scaledToBatch,
+		},
+		{
+			key: "batch.shards", value: "equally many for each GPU, [within some limits](large-batches.md#the-size-of-the-batch)",
+			when:    whenSized,
+			applies: s.followsGPUs, set: s.sizeShards,
+			replaces: anyValue, change: sized,
+		},
+		{
+			key: "workers", value: "at most `batch.shards`", when: always,
+			applies: func(string) bool { return s.Workers > s.Batch.Shards }, set: s.limitWorkers,
+			replaces: anyValue, change: "lowered to batch.shards",
+		},
+		{
+			key: "loss.shards", value: "one for every 256 images",
+			when:    "`batch.shards` has its default, `batch.micro` is 0, and there are more than 256 shards or images are compared with proxies; unless that moves a scaled batch's mixup to the host",
+			applies: func(string) bool { return s.wantsLossShards() }, set: func(string) { s.Loss.Shards = s.largeLossShards() },
+		},
+		{
+			key: "engine.precision", value: "`bf16`", when: "the run is for GPUs that have it",
+			applies: s.hasBF16OnGPUs, set: s.setTo("bf16"),
+		},
+		{
+			key: "engine.precision", value: "`bf16`",
+			when:    whenPretrained + ", and `onednn` computes it with the instruction set `avx512_core_bf16`, the `paired` kernels and the `blocked` layout",
+			applies: s.hasBF16OnCPUs, set: s.setTo("bf16"),
+		},
+	}
+}
