@@ -33,10 +33,5 @@ func (n *Network) Trains(refs ...Ref) bool {
 	return slices.ContainsFunc(refs, func(r Ref) bool { return r != None && !n.Params[r].Frozen })
 }
 
-// TrainsStage reports whether training changes any parameter of a stage.
-func (n *Network) TrainsStage(s Stage) bool {
-	return slices.ContainsFunc(n.Params, func(p Param) bool { return p.Stage == s && !p.Frozen })
-}
-
 // Live reports whether a batch norm is trained, so that it normalises with the statistics of a batch.
 func (n *Network) Live(l *BatchNorm) bool { return !n.Buffers[l.Mean].Frozen }

@@ -19,12 +19,9 @@ func ClipValue(x []float32, limit float64) {
 	}
 }
 
-// ClipNorm returns the L2 norm of x and, if it is finite and above limit, scales x down to norm
-// limit; a limit that is not above 0 only measures. A norm that is not finite (x holds NaN or an
-// infinity) leaves x as it is: the caller has to refuse such gradients.
-func ClipNorm(x []float32, limit float64) float64 { return ClipNormOf(limit, x) }
-
-// ClipNormOf is ClipNorm of all parts together.
+// ClipNormOf returns the L2 norm of all parts together and, if it is finite and above limit, scales them down to norm
+// limit; a limit that is not above 0 only measures. A norm that is not finite (a part holds NaN or an
+// infinity) leaves them as they are: the caller has to refuse such gradients.
 func ClipNormOf(limit float64, parts ...[]float32) float64 {
 	var squares float64
 	for _, x := range parts {

@@ -77,12 +77,12 @@ func TestRunsGoOnWithTheDefaultsTheyBeganWith(t *testing.T) {
 	begun := *now
 	begun.Batch.Shards, begun.Loss.Params, begun.Optimizer.ProxyLRScale = 16, map[string]float64{}, 100
 	for _, old := range []*Recipe{&begun, now} {
-		r, err := LoadFor(old, file, "train.epochs=70")
+		r, _, _, err := Resolve(file, []string{"train.epochs=70"}, Facts{Begun: old})
 		require.NoError(t, err)
 		require.Empty(t, r.Hindrances(old))
 		require.Equal(t, 70, r.Train.Epochs)
 	}
-	r, err := LoadFor(&begun, file, "optimizer.lr=1")
+	r, _, _, err := Resolve(file, []string{"optimizer.lr=1"}, Facts{Begun: &begun})
 	require.NoError(t, err)
 	require.Equal(t, []string{"optimizer.lr is 1 instead of 0.001"}, r.Hindrances(&begun))
 }

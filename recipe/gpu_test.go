@@ -8,9 +8,8 @@ import (
 )
 
 func forGPU(t *testing.T, text string, tensorCores bool) *Recipe {
-	r, err := ParseWith(func(*Recipe, func(string) bool) (Completion, error) {
-		return Completion{GPU: func(*Recipe) (gpus, bf16 bool) { return true, tensorCores }}, nil
-	}, "r.yaml", []byte(text), nil)
+	known := Facts{GPU: func(*Recipe) (gpus, bf16 bool) { return true, tensorCores }}
+	r, _, _, err := Resolve(fileWith(t, text), nil, known)
 	require.NoError(t, err)
 	return r
 }

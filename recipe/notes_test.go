@@ -9,24 +9,28 @@ import (
 	"github.com/metrixml/metrix/recipes"
 )
 
-// collectNotes is a Completer that adds the notes of a recipe to found.
-func collectNotes(found *[]string) Completer {
-	return func(*Recipe, func(string) bool) (Completion, error) {
-		return Completion{Explain: func(all []Origin) {
-			for _, o := range all {
-				if o.Note != "" {
-					*found = append(*found, o.Note)
-				}
-			}
-		}}, nil
-	}
+// originsOf resolves the text of a recipe, as the file r.yaml.
+func originsOf(t *testing.T, text string, set ...string) []Origin {
+	t.Helper()
+	root, err := parseRecipe("r.yaml", []byte(text))
+	require.NoError(t, err)
+	s, err := input{files: []layer{fileLayer("r.yaml", root, []byte(text))}, set: set}.resolve()
+	require.NoError(t, err)
+	return s.origins()
 }
 
-func notesOf(t *testing.T, text string, set ...string) (found []string) {
-	t.Helper()
-	_, err := ParseWith(collectNotes(&found), "r.yaml", []byte(text), set)
-	require.NoError(t, err)
+func notesIn(origins []Origin) (found []string) {
+	for _, o := range origins {
+		if o.Note != "" {
+			found = append(found, o.Note)
+		}
+	}
 	return found
+}
+
+func notesOf(t *testing.T, text string, set ...string) []string {
+	t.Helper()
+	return notesIn(originsOf(t, text, set...))
 }
 
 func TestKeysWithoutEffectAreNamed(t *testing.T) {
@@ -73,10 +77,9 @@ func TestKeysThatWereTurnedOffOnPurposeAreNotNamed(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, notesOf(t, string(without.Canonical())))
 	for _, name := range recipes.Names() {
-		var found []string
-		_, err := LoadWith(collectNotes(&found), name)
+		_, origins, _, err := Resolve(name, nil, Facts{})
 		require.NoError(t, err)
-		require.Empty(t, found, name)
+		require.Empty(t, notesIn(origins), name)
 	}
 }
 
@@ -123,10 +126,9 @@ func TestGuessesAreNotedUnlessTheRecipeReplacesThem(t *testing.T) {
 
 func TestNormSoftmaxSaysThatItsProxiesDoNotFollowTheDimensions(t *testing.T) {
 	noted := func(set ...string) string {
-		var found []string
-		_, err := LoadWith(collectNotes(&found), "sop/normsoftmax", set...)
+		_, origins, _, err := Resolve("sop/normsoftmax", set, Facts{})
 		require.NoError(t, err)
-		return strings.Join(found, "\n")
+		return strings.Join(notesIn(origins), "\n")
 	}
 	require.NotContains(t, noted(), "proxy_std")
 	require.Contains(t, noted("model.arch=resnet18"), "for 512, it has --set loss.proxy_std=0.02552")

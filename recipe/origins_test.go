@@ -34,16 +34,11 @@ func TestDependentsAreOfKeysThatExist(t *testing.T) {
 
 func TestOrigins(t *testing.T) {
 	from := map[string]string{}
-	_, err := ParseWith(func(*Recipe, func(string) bool) (Completion, error) {
-		return Completion{From: "the model", Unset: []string{"data.size=112"}, Also: []Completion{{From: "the data", Unset: []string{"batch.classes=4"}}}, Explain: func(all []Origin) {
-			for _, o := range all {
-				from[o.Key] = o.Value + " from " + o.From
-			}
-		}}, nil
-	}, "r.yaml", []byte("seed: 2\nmodel: {pretrained: weights}"), []string{"optimizer.average=0.9"})
-	require.NoError(t, err)
+	for _, o := range originsOf(t, "seed: 2\nmodel: {pretrained: weights}\ndata: {size: 112}", "optimizer.average=0.9") {
+		from[o.Key] = o.Value + " from " + o.From
+	}
 	require.Subset(t, from, map[string]string{
-		"seed": "2 from r.yaml:1", "optimizer.ema_decay": "0.9 from --set optimizer.average=0.9", "data.size": "112 from the model", "batch.classes": "4 from the data",
+		"seed": "2 from r.yaml:1", "optimizer.ema_decay": "0.9 from --set optimizer.average=0.9", "data.size": "112 from r.yaml:3",
 		"train.epochs": "10 from default if the run starts from a pretrained model", "data.resize": "128 from default: 8/7 of data.size", "optimizer.lr": "0.001 from default",
 	})
 }

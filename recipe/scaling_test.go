@@ -104,7 +104,7 @@ func TestAScaledRunGoesOnAsItBegan(t *testing.T) {
 		resolved, err := Parse("recipe.yaml", begun.Canonical(), nil)
 		require.NoError(t, err)
 		require.Equal(t, begun, resolved, set)
-		resumed, err := LoadFor(begun, path, set...)
+		resumed, _, _, err := Resolve(path, set, Facts{Begun: begun})
 		require.NoError(t, err)
 		require.Equal(t, begun, resumed, set)
 	}

@@ -65,7 +65,7 @@ func TestFeatureMixupOfAllNegativesStaysOnTheGPUs(t *testing.T) {
 	} {
 		r := loadWith(t, c.name, c.set)
 		require.Equal(t, []any{c.norm, c.spread, c.hardest}, []any{r.Model.BatchNorm, r.Batch.Spread, r.Mix.Feature.Hardest}, c)
-		resumed, err := LoadFor(r, c.name, strings.Fields(c.set)...)
+		resumed, _, _, err := Resolve(c.name, strings.Fields(c.set), Facts{Begun: r})
 		require.NoError(t, err, c)
 		require.Empty(t, resumed.Hindrances(r), c)
 		require.False(t, mixpool.Place(r.MixupSetup(0)).OnHost(), c)
@@ -93,7 +93,7 @@ func TestARunThatFrozeBatchNormForGPUsResumesWhereNoneAreSeen(t *testing.T) {
 	begun, _, _, err := Resolve(featureRow, set, onGPUs)
 	require.NoError(t, err)
 	require.Equal(t, "frozen", begun.Model.BatchNorm)
-	resumed, err := LoadFor(begun, featureRow, set...)
+	resumed, _, _, err := Resolve(featureRow, set, Facts{Begun: begun})
 	require.NoError(t, err)
 	require.Empty(t, resumed.Hindrances(begun))
 }

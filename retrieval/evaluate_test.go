@@ -158,7 +158,7 @@ func TestWorkersShareTheQueries(t *testing.T) {
 	for world := 1; world <= 16; world++ {
 		var joined []Result
 		for rank := range run.Rank(world) {
-			lo, hi := Range(set.Len(), rank, world)
+			lo, hi := run.Part(set.Len(), rank, world)
 			part, err := Evaluate(context.Background(), set, set, lo, hi, Options{Threads: 2})
 			require.NoError(t, err)
 			require.Len(t, part, hi-lo)
@@ -182,7 +182,7 @@ func TestRange(t *testing.T) {
 		for world := 1; world <= 16; world++ {
 			next, sizes := 0, []int{}
 			for rank := range run.Rank(world) {
-				lo, hi := Range(n, rank, world)
+				lo, hi := run.Part(n, rank, world)
 				require.Equal(t, next, lo)
 				next = hi
 				sizes = append(sizes, hi-lo)

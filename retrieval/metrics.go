@@ -1,7 +1,6 @@
 package retrieval
 
 import (
-	"context"
 	"math"
 	"slices"
 )
@@ -32,15 +31,6 @@ type Metrics struct {
 	// RecallError and MAPAtRError are standard errors that take classes and groups of related images as the independent units.
 	RecallError float64 `json:"recall_at_1_standard_error,omitempty"`
 	MAPAtRError float64 `json:"map_at_r_standard_error,omitempty"`
-}
-
-// Measure evaluates all queries and summarizes them for opt.Recall.
-func Measure(ctx context.Context, queries, gallery Rows, opt Options) (Metrics, error) {
-	results, err := Evaluate(ctx, queries, gallery, 0, queries.Len(), opt)
-	if err != nil {
-		return Metrics{}, err
-	}
-	return Summarize(results, opt.Recall), nil
 }
 
 // Summarize takes the means of the results of all queries. ks lists the K's of Recall@K in any order.

@@ -111,7 +111,7 @@ func TestRerankingMatchesTheFormulas(t *testing.T) {
 		part, err := Evaluate(t.Context(), queries, gallery, 7, 30, Options{Rerank: true, MAP: true, Threads: 1})
 		require.NoError(t, err)
 		require.Equal(t, got[7:30], part)
-		plain, err := Measure(t.Context(), queries, gallery, Options{MAP: true})
+		plain, err := summarizeAll(t.Context(), queries, gallery, Options{MAP: true})
 		require.NoError(t, err)
 		require.Greater(t, Summarize(got, nil).MAP, plain.MAP+0.02)
 	}
@@ -123,7 +123,7 @@ func TestRerankingOfFewOrEqualRows(t *testing.T) {
 		for i := range n {
 			rows.IDs = append(rows.IDs, int64(i))
 		}
-		m, err := Measure(t.Context(), rows, rows, Options{Rerank: true})
+		m, err := summarizeAll(t.Context(), rows, rows, Options{Rerank: true})
 		require.NoError(t, err)
 		require.Equal(t, float64(min(n-1, 1)), m.MAPAtR)
 	}

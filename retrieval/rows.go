@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/run"
 )
 
 // Rows is a set of embeddings.
@@ -121,6 +120,3 @@ func (o Options) blocks(ctx context.Context, n, size int, work func(lo, hi int))
 		return nil
 	})
 }
-
-// Range is run.Part, of queries.
-func Range(n int, rank run.Rank, world int) (lo, hi int) { return run.Part(n, rank, world) }

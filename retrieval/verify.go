@@ -115,26 +115,6 @@ func (v *Verification) SearchesAt(far float64) OperatingPoint {
 	return v.Searches(max(-1, float64(math.Nextafter32(sorted[allowed], 2))))
 }
 
-// Balanced returns the threshold of searches with the largest TAR - FAR (Youden's index), halfway to the next impostor below it.
-func (v *Verification) Balanced() OperatingPoint {
-	genuine, impostor := descending(v.Genuine), descending(v.Impostor)
-	best, threshold, above := math.Inf(-1), 1.0, 0
-	for i, s := range genuine {
-		if s < -1.5 {
-			break
-		}
-		for above < len(impostor) && impostor[above] >= s {
-			above++
-		}
-		if index := float64(i+1)/float64(len(genuine)) - float64(above)/float64(max(len(impostor), 1)); index > best {
-			if best, threshold = index, float64(s); above < len(impostor) {
-				threshold = (threshold + max(-1, float64(impostor[above]))) / 2
-			}
-		}
-	}
-	return v.Searches(threshold)
-}
-
 func descending(x []float32) []float32 {
 	return slices.SortedFunc(slices.Values(x), func(a, b float32) int { return cmp.Compare(b, a) })
 }

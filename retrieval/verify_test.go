@@ -82,7 +82,6 @@ func TestRatesOfThresholds(t *testing.T) {
 	require.Equal(t, OperatingPoint{0.5, 2.0 / 3, 0.25}, v.Searches(0.5))
 	require.Equal(t, 2.0/3, v.SearchesAt(1).TAR, "the third query gets a wrong class at any threshold")
 	require.Equal(t, [2]float64{1.0 / 3, 0}, [2]float64{v.SearchesAt(0.1).TAR, v.SearchesAt(0.1).FAR})
-	require.InDelta(t, (cos(30)+cos(70))/2, v.Balanced().Threshold, 1e-6)
 }
 
 func TestStandardErrorOfRecall(t *testing.T) {

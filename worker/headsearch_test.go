@@ -188,8 +188,9 @@ func scoreCheckpoint(t *testing.T, out string, set *dataset.Set) float64 {
 	require.NoError(t, err)
 	rows, err := n.EmbedSplit(t.Context(), []engine.Engine{gorgonia.New()}, set.Test, 1)
 	require.NoError(t, err)
-	m, err := retrieval.Measure(t.Context(), rows, rows, retrieval.Options{})
+	results, err := retrieval.Evaluate(t.Context(), rows, rows, 0, rows.Len(), retrieval.Options{})
 	require.NoError(t, err)
+	m := retrieval.Summarize(results, nil)
 	return m.MAPAtR
 }
 

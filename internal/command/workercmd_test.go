@@ -43,7 +43,8 @@ func TestAWorkerTakesTheDefaultsOfItsRun(t *testing.T) {
 		r, err := recipe.Load(space.recipe, set...)
 		require.NoError(t, err)
 		err = runspec.Join(ctx, client, r, api.Spec{Run: "tiny", MinWorkers: r.Workers}, func(begun *recipe.Recipe) (*recipe.Recipe, error) {
-			return recipe.LoadFor(begun, space.recipe, set...)
+			resumed, _, _, err := recipe.Resolve(space.recipe, set, recipe.Facts{Begun: begun})
+			return resumed, err
 		})
 		if set != nil {
 			require.ErrorIs(t, err, api.ErrConflict)

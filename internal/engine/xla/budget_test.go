@@ -51,9 +51,8 @@ func newIdleRun(t testing.TB, devices int, recipeAndSettings string) *idleRun {
 
 func recipeForGPUs(t testing.TB, hasBF16 bool, recipeAndSettings string) *recipe.Recipe {
 	words := strings.Fields(recipeAndSettings)
-	r, err := recipe.LoadWith(func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
-		return recipe.Completion{GPU: func(*recipe.Recipe) (gpus, bf16 bool) { return true, hasBF16 }}, nil
-	}, "../../../recipes/"+words[0]+".yaml", words[1:]...)
+	known := recipe.Facts{GPU: func(*recipe.Recipe) (gpus, bf16 bool) { return true, hasBF16 }}
+	r, _, _, err := recipe.Resolve("../../../recipes/"+words[0]+".yaml", words[1:], known)
 	require.NoError(t, err)
 	return r
 }
