@@ -22,8 +22,8 @@ import (
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/engine/gpudriver"
-	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/machine/crash"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -243,7 +243,7 @@ func printDoctor(out io.Writer, r *devices.Report) error {
 // cudaLines prints cards, driver and libraries.
 func cudaLines(line func(name, format string, args ...any), m *probe.Machine) {
 	for i, d := range m.Devices {
-		line(fmt.Sprintf("GPU %d", i), "%s, %s, compute capability %s", d.Name, dryrun.BytesText(int64(d.MemoryBytes)), d.Capability)
+		line(fmt.Sprintf("GPU %d", i), "%s, %s, compute capability %s", d.Name, usertext.Bytes(int64(d.MemoryBytes)), d.Capability)
 	}
 	if m.Driver.Problem != "" {
 		line("GPU", "%s", m.Driver.Problem)
@@ -290,9 +290,9 @@ func verdict(r *devices.Report) string {
 }
 
 func memoryText(m devices.Machine) string {
-	text := dryrun.BytesText(int64(m.MemoryBytes))
+	text := usertext.Bytes(int64(m.MemoryBytes))
 	if m.LimitBytes > 0 {
-		text += ", of which this job or container may use " + dryrun.BytesText(int64(m.LimitBytes))
+		text += ", of which this job or container may use " + usertext.Bytes(int64(m.LimitBytes))
 	}
-	return text + ", free " + dryrun.BytesText(int64(m.FreeBytes))
+	return text + ", free " + usertext.Bytes(int64(m.FreeBytes))
 }

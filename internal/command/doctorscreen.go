@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/devices"
-	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/message/console"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/scratch"
@@ -18,7 +17,7 @@ func (p *printer) diagnosis(r *devices.Report) {
 	p.field("CPU", fmt.Sprintf("%s, %d of %d cores, %s", cmp.Or(m.Processor, "unknown"), m.Usable, m.Cores, strings.Join(m.Vectors, " ")))
 	p.field("memory", memoryText(m))
 	for i, d := range r.CUDA.Devices {
-		p.console.Paragraph(console.Plain, fmt.Sprint("GPU ", i), fmt.Sprintf("%s, %s", d.Name, dryrun.BytesText(int64(d.MemoryBytes))))
+		p.console.Paragraph(console.Plain, fmt.Sprint("GPU ", i), fmt.Sprintf("%s, %s", d.Name, usertext.Bytes(int64(d.MemoryBytes))))
 	}
 	if len(r.CUDA.Devices) == 0 {
 		p.field("GPU", noGPU(r))

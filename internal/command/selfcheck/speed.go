@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/devices"
-	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -52,9 +52,9 @@ func (c *checker) speed(ctx context.Context) (string, error) {
 	worker, _ := os.ReadFile(filepath.Join(rundir.Logs(filepath.Join(c.dir, "speed")), "worker-0.log"))
 	_, peak, _ := strings.Cut(string(worker), " peak_bytes=")
 	_, _ = fmt.Sscan(peak, &s.GPUBytes) // which stays 0 without that line
-	text := fmt.Sprintf("ResNet-50, batch %d, %d px: %.1f images/s, peak memory %s", s.BatchSize, s.ImageSize, s.ImagesPerSecond, dryrun.BytesText(s.HostBytes))
+	text := fmt.Sprintf("ResNet-50, batch %d, %d px: %.1f images/s, peak memory %s", s.BatchSize, s.ImageSize, s.ImagesPerSecond, usertext.Bytes(s.HostBytes))
 	if s.GPUBytes > 0 {
-		text += " on the host and " + dryrun.BytesText(s.GPUBytes) + " on the GPU"
+		text += " on the host and " + usertext.Bytes(s.GPUBytes) + " on the GPU"
 	}
 	return text, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/cuda/probe"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 //go:embed kernels/kernels.ptx
@@ -161,7 +162,7 @@ func (d *device) alloc(bytes int64) (uintptr, error) {
 		return uintptr(p), nil
 	}
 	free, total, _ := cu.MemInfo()
-	return 0, d.check(err, "asking for %s, with %s of %s free", size(bytes), size(free), size(total))
+	return 0, d.check(err, "asking for %s, with %s of %s free", usertext.Bytes(bytes), usertext.Bytes(free), usertext.Bytes(total))
 }
 
 func (d *device) free(address uintptr) error {

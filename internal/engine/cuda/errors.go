@@ -75,11 +75,3 @@ func translate(result int, operation, card string) *Error {
 	}
 	return &Error{Refused, fmt.Sprintf("%s: %s: CUDA error %d", card, operation, result)}
 }
-
-// size writes a number of bytes.
-func size(bytes int64) string {
-	if bytes < 1<<30 {
-		return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20)
-	}
-	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
-}

@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/standin"
 	"github.com/metrixml/metrix/model"
 )
@@ -109,7 +110,7 @@ func TestTheWorkerAdvisesWhatTheDryRunDoes(t *testing.T) {
 	x := openIdleRun(t, 1, 22, true, recipe)
 	_, err := x.trainer.Step(t.Context(), x.place, &x.batch)
 	require.ErrorContains(t, err, advisedFor24GB(t, recipe))
-	require.ErrorContains(t, err, dryrun.BytesText(planOf(t, 1, recipe).GPUBytes()))
+	require.ErrorContains(t, err, usertext.Bytes(planOf(t, 1, recipe).GPUBytes()))
 }
 
 // Most of this run's memory is for its weights, which are updated and summed in place.

@@ -176,11 +176,8 @@ func partsText(parts []Bytes) string {
 	var text []string
 	for _, p := range parts {
 		if 100*p.Bytes > Total(parts) {
-			text = append(text, p.What+" "+BytesText(p.Bytes))
+			text = append(text, p.What+" "+usertext.Bytes(p.Bytes))
 		}
 	}
 	return strings.Join(text, ", ")
 }
-
-// BytesText writes a size with three digits.
-func BytesText(n int64) string { return usertext.Bytes(n) }

@@ -7,6 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -167,7 +168,7 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 			if micro := alone.Micro(card.Limit); micro > 0 {
 				remedy = fmt.Sprintf("add --set batch.micro=%d", micro)
 			}
-			text = fmt.Sprintf("does not fit (needs %s, has %s usable); %s", BytesText(smallest.Bytes()), BytesText(run.Usable(card.Limit)), remedy)
+			text = fmt.Sprintf("does not fit (needs %s, has %s usable); %s", usertext.Bytes(smallest.Bytes()), usertext.Bytes(run.Usable(card.Limit)), remedy)
 		case placed.Recompute && !run.Recompute && recomputes:
 			text = "fits, by recomputing activations"
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/train/headsearch"
 	"github.com/metrixml/metrix/internal/train/loader"
@@ -34,7 +35,7 @@ func (d *Plan) OutOfMemory(workers int, has uint64) []string {
 	}
 	largest, remedy := d.lessMemory()
 	return []string{fmt.Sprintf("the run may run out of memory: it needs an estimated %s, and this machine has %s; the largest part is %s: %s",
-		BytesText(needs), BytesText(int64(has)), largest, remedy)}
+		usertext.Bytes(needs), usertext.Bytes(int64(has)), largest, remedy)}
 }
 
 // lessMemory names the largest part of a worker's memory, and what makes it smaller.

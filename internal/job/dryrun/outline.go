@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // Outline returns the main lines of Print for one screen, each as a label and a text. The table of Nodes and the Verdict follow them.
@@ -25,14 +27,14 @@ func (d *Plan) Outline() (fields [][2]string) {
 		add("delivers", "%s", d.Delivers())
 	}
 	if d.gpu == nil {
-		add("memory", "about %s for a worker", BytesText(d.MemoryBytes))
+		add("memory", "about %s for a worker", usertext.Bytes(d.MemoryBytes))
 	} else {
-		add("memory", "about %s on each GPU, and %s on the host for a worker", BytesText(Total(d.gpu)), BytesText(d.MemoryBytes))
+		add("memory", "about %s on each GPU, and %s on the host for a worker", usertext.Bytes(Total(d.gpu)), usertext.Bytes(d.MemoryBytes))
 	}
 	for _, fit := range d.FitCaveats() {
 		add("GPU fit", "%s", fit)
 	}
-	add("disk", "at most %s for checkpoints", BytesText(d.Disk))
+	add("disk", "at most %s for checkpoints", usertext.Bytes(d.Disk))
 	if d.Nodes != nil {
 		add("cores", "%s", d.Nodes.cores())
 	} else if d.Time != nil && d.Time.OnGPUs != nil {

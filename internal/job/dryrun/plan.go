@@ -228,21 +228,21 @@ func (d *Plan) Print(out io.Writer) error {
 	for _, stage := range d.Stages {
 		line("stage", "%v", stage)
 	}
-	line("checkpoint", "%s each; at most %s on disk for all of them, including the best model", BytesText(d.Checkpoint), BytesText(d.Disk))
+	line("checkpoint", "%s each; at most %s on disk for all of them, including the best model", usertext.Bytes(d.Checkpoint), usertext.Bytes(d.Disk))
 	if d.gpu == nil {
-		line("memory", "a worker needs about %s: %s", BytesText(d.MemoryBytes), partsText(d.Memory))
+		line("memory", "a worker needs about %s: %s", usertext.Bytes(d.MemoryBytes), partsText(d.Memory))
 	} else {
-		line("memory", "a worker needs about %s on the host: %s", BytesText(d.MemoryBytes), partsText(d.Memory))
-		line("GPU memory", "each GPU needs about %s: %s", BytesText(Total(d.gpu)), partsText(d.gpu))
+		line("memory", "a worker needs about %s on the host: %s", usertext.Bytes(d.MemoryBytes), partsText(d.Memory))
+		line("GPU memory", "each GPU needs about %s: %s", usertext.Bytes(Total(d.gpu)), partsText(d.gpu))
 	}
 	for _, fit := range d.GPUFit {
 		line("GPU fit", "%s", fit)
 	}
 	if d.Files > 0 {
-		line("files", "a worker writes at most %s during a step", BytesText(d.Files))
+		line("files", "a worker writes at most %s during a step", usertext.Bytes(d.Files))
 	}
 	if len(d.Sent) > 0 {
-		line("traffic", "a worker sends about %s in a step%s: %s", BytesText(Total(d.Sent)), d.way(), partsText(d.Sent))
+		line("traffic", "a worker sends about %s in a step%s: %s", usertext.Bytes(Total(d.Sent)), d.way(), partsText(d.Sent))
 		if d.mixesSent > 0 {
 			line("", "the embeddings include those of %d mixes for each image, and the gradients of all", d.mixesSent)
 		}

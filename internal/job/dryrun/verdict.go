@@ -38,7 +38,7 @@ func (d *Plan) fitOn(host Host) (fit, remedy string) {
 	case len(d.cards) > 0:
 		return FitOnGPUs(d), d.cards[len(d.cards)-1].remedy
 	case host.Bytes == 0:
-		return fmt.Sprintf("needs about %s of memory for a worker", BytesText(d.MemoryBytes)), ""
+		return fmt.Sprintf("needs about %s of memory for a worker", usertext.Bytes(d.MemoryBytes)), ""
 	case d.OutOfMemory(host.Workers, host.Bytes) != nil:
 		_, remedy = d.lessMemory()
 		return "may not fit this machine's memory", remedy

@@ -1,13 +1,6 @@
 package usertext
 
-import "fmt"
+import "github.com/dustin/go-humanize"
 
-// Bytes writes a size with three digits and a binary unit.
-func Bytes(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	x, unit := float64(n), 0
-	for x >= 1000 && unit < len(units)-1 {
-		x, unit = x/1024, unit+1
-	}
-	return fmt.Sprintf("%.3g %s", x, units[unit])
-}
+// Bytes writes a size with three digits and a binary unit. A negative size counts as 0.
+func Bytes(n int64) string { return humanize.IBytesN(uint64(max(n, 0)), 3) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -139,7 +140,7 @@ func (s *Submission) copySteps(ctx context.Context) (steps [][2]string, err erro
 			return nil, err
 		}
 		total += bytes
-		steps = append(steps, [2]string{"copies", fmt.Sprintf("%s, about %s, to %s through a temporary pod, unless it is there", in.source, dryrun.BytesText(bytes), s.inputFolder())})
+		steps = append(steps, [2]string{"copies", fmt.Sprintf("%s, about %s, to %s through a temporary pod, unless it is there", in.source, usertext.Bytes(bytes), s.inputFolder())})
 	}
 	switch {
 	case s.claimed:

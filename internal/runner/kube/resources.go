@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -43,9 +43,9 @@ func (j *Job) size() error {
 	j.CPU, j.Memory = cmp.Or(j.CPU, fmt.Sprint(needs.Cores)), cmp.Or(j.Memory, enough)
 	switch memory := amount(cmp.Or(j.MemoryLimit, j.Memory)); {
 	case memory < 0.75*float64(needs.Share): // the estimate is up to 15 % too high
-		return fmt.Errorf("--memory is %s, but a worker of %s needs about %s; give --memory %s", j.Memory, j.Run, dryrun.BytesText(needs.Share), enough)
+		return fmt.Errorf("--memory is %s, but a worker of %s needs about %s; give --memory %s", j.Memory, j.Run, usertext.Bytes(needs.Share), enough)
 	case memory < float64(needs.Alone):
-		j.Say("Note: a worker that trains alone, as the first one does, needs about %s; --memory %s is safe", dryrun.BytesText(needs.Alone), enough)
+		j.Say("Note: a worker that trains alone, as the first one does, needs about %s; --memory %s is safe", usertext.Bytes(needs.Alone), enough)
 	}
 	switch cores := amount(j.CPU); {
 	case j.Nodes != nil && cores < float64(j.Nodes.Cores):
@@ -78,7 +78,7 @@ func (j *Job) size() error {
 		j.Say("            it may use %s while it trains without the others", j.MemoryLimit)
 	}
 	if needs.GPU > 0 {
-		j.Say("GPU memory  about %s on each", dryrun.BytesText(needs.GPU))
+		j.Say("GPU memory  about %s on each", usertext.Bytes(needs.GPU))
 	}
 	for _, fit := range needs.GPUFit {
 		j.Say("GPU fit     %s", fit)

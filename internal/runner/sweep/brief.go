@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // This file has what a terminal shows of an Estimate.
@@ -95,8 +96,8 @@ func (e *Estimate) Verdict() string {
 	if t.Runs == 0 {
 		return "No run is left."
 	}
-	memory := dryrun.BytesText(t.Memory)
-	disk := dryrun.BytesText(t.Disk)
+	memory := usertext.Bytes(t.Memory)
+	disk := usertext.Bytes(t.Disk)
 	needs := fmt.Sprintf("The sweep needs about %s of memory and %s of disk space.", memory, disk)
 	if t.H100 == 0 {
 		return needs + " The dry run of metrix train estimates the time of a run on cached features."

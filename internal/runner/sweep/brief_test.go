@@ -29,12 +29,12 @@ func TestTheMemoryOfCPUsDoesNotStandBesideHoursOnGPUs(t *testing.T) {
 	e := &Estimate{Total: Needs{Runs: 2, GPUs: 2, H100: 0.5, Cores: 14, Memory: 3 << 30, Disk: 1 << 30}}
 	cells, _ := e.BriefCells()
 	require.NotContains(t, cells[0], "memory")
-	require.Regexp(t, `^On CPUs, .* 3 GiB of memory.* about 30 minutes on 2 H100s, with 14 cores\.$`, e.Verdict())
+	require.Regexp(t, `^On CPUs, .* 3.00 GiB of memory.* about 30 minutes on 2 H100s, with 14 cores\.$`, e.Verdict())
 
 	e.fit = "fits the GPUs (80 GB)"
 	cells, _ = e.BriefCells()
 	require.Contains(t, cells[0], "memory")
-	require.Regexp(t, `^The sweep fits the GPUs \(80 GB\), .* 3 GiB on the host`, e.Verdict())
+	require.Regexp(t, `^The sweep fits the GPUs \(80 GB\), .* 3.00 GiB on the host`, e.Verdict())
 
 	e.Total.Runs = 0
 	require.Equal(t, "No run is left.", e.Verdict())

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/report"
 )
 
@@ -221,7 +222,7 @@ func (e *Estimate) Cells() [][]string {
 	for _, row := range append(slices.Clone(e.Rows), e.Total) {
 		n := row.planned()
 		cells = append(cells, []string{
-			n.Name, fmt.Sprint(n.Runs), hours(n.H100), hours(n.T4), dryrun.BytesText(n.Memory), dryrun.BytesText(n.Disk), count(n.Busy), count(n.Cores),
+			n.Name, fmt.Sprint(n.Runs), hours(n.H100), hours(n.T4), usertext.Bytes(n.Memory), usertext.Bytes(n.Disk), count(n.Busy), count(n.Cores),
 		})
 	}
 	return cells

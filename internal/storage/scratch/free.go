@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
@@ -73,11 +74,7 @@ func SayFreed(bytes int64, what, folder, why string) {
 	if bytes == 0 {
 		return
 	}
-	size := fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
-	if bytes < 1<<20 {
-		size = fmt.Sprintf("%.1f KiB", float64(bytes)/(1<<10))
-	}
-	slog.Info(fmt.Sprintf("%s%s of %s in %q, since %s", freedWords, size, what, folder, why))
+	slog.Info(fmt.Sprintf("%s%s of %s in %q, since %s", freedWords, usertext.Bytes(bytes), what, folder, why))
 }
 
 // FreedNote returns the note of SayFreed in a line of another process's log, or "".
