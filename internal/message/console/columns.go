@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rivo/uniseg"
+	"github.com/charmbracelet/x/ansi"
 
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
@@ -34,7 +34,7 @@ func widthsOf(rows [][]string) []int {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
 		for i, cell := range row {
-			widths[i] = max(widths[i], uniseg.StringWidth(usertext.Line(cell)))
+			widths[i] = max(widths[i], ansi.StringWidth(usertext.Line(cell)))
 		}
 	}
 	return widths
@@ -60,21 +60,17 @@ func (c *Console) narrowed(widths []int) []int {
 // aligned joins cells that fit their widths into a line.
 func aligned(cells []string, widths []int) (line string) {
 	for i, cell := range cells {
-		line += cell + strings.Repeat(" ", widths[i]-uniseg.StringWidth(cell)+columnGap)
+		line += cell + strings.Repeat(" ", widths[i]-ansi.StringWidth(cell)+columnGap)
 	}
 	return strings.TrimRight(line, " ")
 }
 
 // keepEnd shortens a text to a width by an ellipsis at its beginning.
 func keepEnd(text string, width int) string {
-	excess := uniseg.StringWidth(text) - width
-	if excess <= 0 {
-		return text
+	short := text
+	// TruncateLeft keeps a wide character that the cut would halve, so a second cut may be needed.
+	for cut := ansi.StringWidth(text) - width + 1; ansi.StringWidth(short) > width; cut++ {
+		short = ansi.TruncateLeft(text, cut, "…")
 	}
-	for dropped, state := 0, -1; dropped <= excess && text != ""; {
-		var columns int
-		_, text, columns, state = uniseg.FirstGraphemeClusterInString(text, state)
-		dropped += columns
-	}
-	return "…" + text
+	return short
 }

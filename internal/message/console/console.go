@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rivo/uniseg"
+	"github.com/charmbracelet/x/ansi"
 	"golang.org/x/term"
 
 	"github.com/metrixml/metrix/internal/message/usertext"
@@ -119,7 +119,7 @@ func (c *Console) paint(style Style, text string) string {
 func wrap(text string, width int) (lines []string) {
 	for word := range strings.SplitSeq(text, " ") {
 		last := len(lines) - 1
-		if last >= 0 && uniseg.StringWidth(lines[last])+1+uniseg.StringWidth(word) <= width {
+		if last >= 0 && ansi.StringWidth(lines[last])+1+ansi.StringWidth(word) <= width {
 			lines[last] += " " + word
 		} else {
 			lines = append(lines, word)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rivo/uniseg"
+	"github.com/charmbracelet/x/ansi"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/message/progress"
@@ -22,7 +22,7 @@ func TestTheLiveLineNeverWraps(t *testing.T) {
 	for columns := 1; columns <= 120; columns++ {
 		c, out := ofWidth(columns)
 		c.Live(s, "loss 0.5")
-		require.Equal(t, columns-1, uniseg.StringWidth(out.String()))
+		require.Equal(t, columns-1, ansi.StringWidth(out.String()))
 		require.False(t, strings.ContainsAny(out.String(), "\n\x1b"))
 		if columns == 100 {
 			require.Regexp(t, `^\rreading data \[=== {9}\] 1 of 4 .* 3s left  loss 0.5 +\r$`, out.String())

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rivo/uniseg"
+	"github.com/charmbracelet/x/ansi"
 )
 
 const (
@@ -78,8 +78,8 @@ func entriesOf(lines []string) (entries []entry) {
 // wrapEntries wraps each text beside its head, or all descriptions below their names if they would get too little room.
 func wrapEntries(entries []entry, width int) (lines []string) {
 	stacked := slices.ContainsFunc(entries, func(e entry) bool {
-		room := width - uniseg.StringWidth(e.head)
-		return e.isRow() && room < leastDescription && uniseg.StringWidth(e.text) > room
+		room := width - ansi.StringWidth(e.head)
+		return e.isRow() && room < leastDescription && ansi.StringWidth(e.text) > room
 	})
 	for _, e := range entries {
 		head := e.head
@@ -88,7 +88,7 @@ func wrapEntries(entries []entry, width int) (lines []string) {
 			lines = append(lines, name)
 			head = strings.Repeat(" ", nameIndent(name)+stackedIndent)
 		}
-		indent := strings.Repeat(" ", uniseg.StringWidth(head))
+		indent := strings.Repeat(" ", ansi.StringWidth(head))
 		for _, line := range wrap(e.text, width-len(indent)) {
 			lines = append(lines, head+line)
 			head = indent
@@ -110,7 +110,7 @@ func nameIndent(name string) int {
 func wrapCommands(commands []string, width int) (lines []string) {
 	const continuation = ` \`
 	for at, command := range commands {
-		if uniseg.StringWidth(command) <= width || strings.Contains(command, "#") {
+		if ansi.StringWidth(command) <= width || strings.Contains(command, "#") {
 			lines = append(lines, command)
 			continue
 		}
@@ -124,7 +124,7 @@ func wrapCommands(commands []string, width int) (lines []string) {
 			switch {
 			case i == 0:
 				line += word
-			case uniseg.StringWidth(line+" "+word+continuation) <= width:
+			case ansi.StringWidth(line+" "+word+continuation) <= width:
 				line += " " + word
 			default:
 				lines = append(lines, line+continuation)
@@ -143,7 +143,7 @@ func wrapCommands(commands []string, width int) (lines []string) {
 func withValues(words []string, width int) (joined []string) {
 	for i, word := range words {
 		isValue := i > 0 && strings.HasPrefix(words[i-1], "--") && !strings.HasPrefix(word, "-")
-		if isValue && uniseg.StringWidth(words[i-1]+" "+word) <= width {
+		if isValue && ansi.StringWidth(words[i-1]+" "+word) <= width {
 			joined[len(joined)-1] += " " + word
 		} else {
 			joined = append(joined, word)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rivo/uniseg"
+	"github.com/charmbracelet/x/ansi"
 
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
@@ -20,21 +20,21 @@ func (c *Console) Live(s progress.Status, figures ...string) {
 	width := c.width() - 1 // some terminals wrap at the last column
 	label, text := "", usertext.Line(s.String())
 	if s.Stage != "" {
-		label = truncate(fmt.Sprintf("%*s ", margin-1, usertext.Line(s.Stage)), width)
+		label = ansi.Truncate(fmt.Sprintf("%*s ", margin-1, usertext.Line(s.Stage)), width, "")
 	}
 	if s.Total > 0 && width+1 >= barFrom {
 		full := max(0, min(barCells, barCells*s.Done/s.Total))
 		text = fmt.Sprintf("[%-*s] %s", barCells, strings.Repeat("=", full), text)
 	}
-	room := width - uniseg.StringWidth(label)
+	room := width - ansi.StringWidth(label)
 	for _, figure := range figures {
 		longer := strings.TrimSpace(text + "  " + usertext.Line(figure))
-		if uniseg.StringWidth(longer) <= room {
+		if ansi.StringWidth(longer) <= room {
 			text = longer
 		}
 	}
-	text = truncate(text, room)
-	line := c.paint(Busy, label) + text + strings.Repeat(" ", room-uniseg.StringWidth(text))
+	text = ansi.Truncate(text, room, "")
+	line := c.paint(Busy, label) + text + strings.Repeat(" ", room-ansi.StringWidth(text))
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -42,16 +42,4 @@ func (c *Console) Live(s progress.Status, figures ...string) {
 		c.live = line
 		fmt.Fprint(c.out, "\r", line, "\r")
 	}
-}
-
-// truncate cuts a text to so many columns.
-func truncate(text string, width int) string {
-	for g := uniseg.NewGraphemes(text); g.Next(); {
-		width -= g.Width()
-		if width < 0 {
-			end, _ := g.Positions()
-			return text[:end]
-		}
-	}
-	return text
 }

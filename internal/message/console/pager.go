@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/rivo/uniseg"
+	"github.com/charmbracelet/x/ansi"
 )
 
 // readableWidth is the most columns that a page takes, however wide the terminal is.
@@ -43,7 +43,7 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 			return
 		}
 		marker := blockStart.FindString(block)
-		indent := strings.Repeat(" ", uniseg.StringWidth(marker))
+		indent := strings.Repeat(" ", ansi.StringWidth(marker))
 		for _, line := range wrap(block[len(marker):], width-len(indent)) {
 			lines = append(lines, marker+line)
 			marker = indent
@@ -95,7 +95,7 @@ func wrapCode(fence string, code []string, width int) []string {
 func wrapTranscript(transcript []string, width int) (lines []string) {
 	for _, line := range transcript {
 		switch {
-		case uniseg.StringWidth(line) <= width:
+		case ansi.StringWidth(line) <= width:
 			lines = append(lines, line)
 		case strings.HasPrefix(line, "$ "), strings.HasPrefix(line, "> "):
 			lines = append(lines, wrapCommands([]string{line}, width)...)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rivo/uniseg"
+	"github.com/charmbracelet/x/ansi"
 
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
@@ -47,18 +47,7 @@ func withoutColumn(rows [][]string, column int) (rest [][]string) {
 // pieces breaks a text to a width: at spaces, and within words that are wider.
 func pieces(text string, width int) (all []string) {
 	for _, line := range wrap(text, width) {
-		var piece strings.Builder
-		used := 0
-		for letters := uniseg.NewGraphemes(line); letters.Next(); {
-			if used > 0 && used+letters.Width() > width {
-				all = append(all, piece.String())
-				piece.Reset()
-				used = 0
-			}
-			piece.WriteString(letters.Str())
-			used += letters.Width()
-		}
-		all = append(all, piece.String())
+		all = append(all, strings.Split(ansi.Hardwrap(line, width, true), "\n")...)
 	}
 	return all
 }
