@@ -3,6 +3,8 @@ package recipe
 import (
 	"cmp"
 	"strings"
+
+	"github.com/agnivade/levenshtein"
 )
 
 // Suggestion names the known word nearest to what was written, as the end of an error, if one is near enough to be a slip; else it is "".
@@ -13,7 +15,7 @@ func Suggestion(word string, known []string) string {
 	best, distance := "", 1+len(word)/3
 	word = strings.ToLower(word)
 	for _, k := range known {
-		if d := editDistance(word, k); d <= distance && (best == "" || d < distance) {
+		if d := levenshtein.ComputeDistance(word, k); d <= distance && (best == "" || d < distance) {
 			best, distance = k, d
 		}
 	}
@@ -31,23 +33,4 @@ func nearest(f field, word string) string {
 	}
 	known := strings.Split(names, ", ")
 	return cmp.Or(Suggestion(word, known), architecture(word, known))
-}
-
-// editDistance is the number of letters to insert, delete or replace (Levenshtein).
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1) // distances of a's beginning so far to every beginning of b
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		replace := row[0]
-		row[0]++
-		for j := range len(b) {
-			if a[i] != b[j] {
-				replace++
-			}
-			replace, row[j+1] = row[j+1], min(replace, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
