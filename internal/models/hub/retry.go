@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
+
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
@@ -25,6 +27,14 @@ type busy struct {
 }
 
 func (e *busy) Is(target error) bool { return target == ErrAway }
+
+// Unwrap tells backoff.Retry how long the server asks to wait.
+func (e *busy) Unwrap() error {
+	if e.wait < 0 {
+		return nil
+	}
+	return &backoff.RetryAfterError{Duration: e.wait}
+}
 
 // untilReset finds the seconds in the header RateLimit, such as "resolvers";r=0;t=55.
 var untilReset = regexp.MustCompile(`;\s*r=0;\s*t=(\d+)`)
@@ -47,23 +57,22 @@ func (c *Client) overloaded(answer *http.Response, file string) error {
 
 // retry calls do again while the server is busy, after the time that it asks for or with exponential backoff.
 func (c *Client) retry(ctx context.Context, do func() error) error {
-	for try := 0; ; try++ {
+	attempt := func() (struct{}, error) {
 		err := do()
 		var b *busy
-		if !errors.As(err, &b) || try == retries || b.wait > longestWait {
-			return err
+		if !errors.As(err, &b) || b.wait > longestWait {
+			return struct{}{}, backoff.Permanent(err)
 		}
-		wait := b.wait
-		if wait < 0 {
-			wait = c.backoff << try
-		}
-		if c.progress != nil {
+		return struct{}{}, err
+	}
+	announce := func(err error, wait time.Duration) {
+		var b *busy
+		if c.progress != nil && errors.As(err, &b) {
 			c.progress.Note(fmt.Sprintf("%s answers %s; trying again in %v.", c.endpoint, b.status, wait))
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(wait):
-		}
 	}
+	doubling := &backoff.ExponentialBackOff{InitialInterval: c.backoff, Multiplier: 2, MaxInterval: longestWait}
+	_, err := backoff.Retry(ctx, attempt,
+		backoff.WithBackOff(doubling), backoff.WithMaxTries(1+retries), backoff.WithMaxElapsedTime(0), backoff.WithNotify(announce))
+	return err
 }
