@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // An election takes six writes in a row, each with two fsyncs: the term and the two parts of a vote, on the candidate and then on a voter.
@@ -64,7 +66,7 @@ func (c *consensus) hasOthers() bool {
 // logDiskFaults logs each change of the disk's state until the node ends.
 func (c *consensus) logDiskFaults() {
 	logged := diskHealthy
-	for pause(c.life.ctx, probeInterval) {
+	for clock.Sleep(c.life.ctx, probeInterval) == nil {
 		state, fault := c.diskFault()
 		switch state {
 		case logged:
@@ -79,7 +81,7 @@ func (c *consensus) logDiskFaults() {
 
 // probeDisk writes to an idle disk until the node ends. So a fault shows before an election depends on the disk, and is no longer reported once it is over.
 func (c *consensus) probeDisk() {
-	for pause(c.life.ctx, probeInterval) {
+	for clock.Sleep(c.life.ctx, probeInterval) == nil {
 		health := c.writes.Health()
 		electing := c.raft.State() == raft.Candidate // A probe would delay the votes.
 		if health.Idle >= idleProbe && (c.hasOthers() && !electing || health.Failure != nil) {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // A node without a log may be a former member that has forgotten its votes and the entries that it acknowledged. So it joins in steps:
@@ -35,13 +36,13 @@ func (m *membership) join() {
 			logged = err.Error()
 			m.log.Info("this coordinator is not in the group yet", "reason", logged)
 		}
-		if !pause(m.life.ctx, joinPause) {
+		if clock.Sleep(m.life.ctx, joinPause) != nil {
 			return
 		}
 	}
 	m.accepted.Store(true)
 	for !m.caughtUp(last) {
-		if !pause(m.life.ctx, joinPause) {
+		if clock.Sleep(m.life.ctx, joinPause) != nil {
 			return
 		}
 	}

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"context"
 	"sync"
-	"time"
 )
 
 // lifecycle is shared by the parts of a node: it ends their goroutines, waits for them, and carries a fatal error.
@@ -26,15 +25,5 @@ func (l *lifecycle) fail(err error) {
 	select {
 	case l.failed <- err:
 	default:
-	}
-}
-
-// pause waits for a time, and returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

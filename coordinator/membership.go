@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 const (
@@ -80,10 +81,8 @@ func (m *membership) start() error {
 // monitor checks, whenever there is no leader, whether this node has been removed or has to recover the group, and fails the node if so.
 func (m *membership) monitor() {
 	for quorumLost := 0; ; {
-		select {
-		case <-m.life.ctx.Done():
+		if clock.Sleep(m.life.ctx, probeInterval) != nil {
 			return
-		case <-time.After(probeInterval):
 		}
 		if _, leader := m.consensus.raft.LeaderWithID(); leader != "" {
 			quorumLost = 0

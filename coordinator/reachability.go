@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // A leader asks once a second who is there. It learns what raft does not tell: which disks are faulty, whether the others, and so
@@ -17,10 +18,8 @@ import (
 func (m *membership) probe() {
 	patience, since := m.cfg.Lease, time.Time{}
 	for {
-		select {
-		case <-m.life.ctx.Done():
+		if clock.Sleep(m.life.ctx, probeInterval) != nil {
 			return
-		case <-time.After(probeInterval):
 		}
 		if !m.consensus.leading() {
 			since = time.Time{}

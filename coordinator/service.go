@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 const (
@@ -159,7 +160,7 @@ func (s *service) respond(m *nats.Msg, v any) {
 
 // sendEchoes sends this node messages through NATS until it ends. It waits for no commit, so a slow disk does not look like a broken connection.
 func (s *service) sendEchoes() {
-	for ok := true; ok; ok = pause(s.life.ctx, leaseCheck) {
+	for ok := true; ok; ok = clock.Sleep(s.life.ctx, leaseCheck) == nil {
 		_ = s.cfg.NATS.Publish(api.Subject(s.cfg.Group, s.cfg.ID, "echo"), nil) // an error shows as a missing echo
 	}
 }

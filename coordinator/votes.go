@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // A candidate asks each node once, and then waits for the election timeout, which slow disks make long. So the transport removes the
@@ -20,11 +22,11 @@ func (f *followers) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 		err := f.NetworkTransport.RequestPreVote(id, target, request, response)
 		// A node that answers slowly has probably been writing a vote for itself, and has just asked for this node's. That request must
 		// come first, or both stand for the same term, and neither wins.
-		pause(f.life.ctx, time.Since(start)/10)
+		_ = clock.Sleep(f.life.ctx, time.Since(start)/10) // A node that stops need not wait.
 		return err
 	}
 	err := f.redial(ask)
-	if err != nil || response.Granted || response.Term > request.Term || !pause(f.life.ctx, 2*f.heartbeat) {
+	if err != nil || response.Granted || response.Term > request.Term || clock.Sleep(f.life.ctx, 2*f.heartbeat) != nil {
 		return err
 	}
 	return f.redial(ask)

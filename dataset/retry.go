@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io/fs"
 	"time"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // readingPauses are the times before an image is read again that a disk or a network did not give.
@@ -24,10 +26,8 @@ func Persistently(ctx context.Context, load func() error) error {
 		if !errors.As(err, new(*FileError)) || Unusable(err) {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, pause); err != nil {
+			return err
 		}
 	}
 	return load()

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/results/outbox"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -129,10 +130,8 @@ func (t *trainer) loadPatiently(ctx context.Context, reached run.Step) (err erro
 			return err
 		}
 		t.log.Warn("no worker has the state of the run, and its checkpoint cannot be read; trying again", "error", err)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(reloadPause):
+		if err := clock.Sleep(ctx, reloadPause); err != nil {
+			return err
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/results/outbox"
 )
 
@@ -114,10 +115,8 @@ func (m *member) last(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPatience)
 	defer cancel()
 	for ; ; pause = max(pause, api.Interval/2) {
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, pause) != nil {
 			return true
-		case <-time.After(pause):
 		}
 		since := time.Since(left).Seconds()
 		s, err := m.cfg.Coordinator.Status(ctx)

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -96,10 +96,8 @@ func (c *Client) Remove(ctx context.Context, id run.ID, reason string) error {
 		if !errors.Is(err, errMembers) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, backoffMax) != nil {
 			return err
-		case <-time.After(backoffMax):
 		}
 	}
 }
@@ -121,10 +119,8 @@ func (c *Client) AddNode(ctx context.Context, id, address string) error {
 		if err == nil && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ID == id }) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, backoffMax) != nil {
 			return fmt.Errorf("coordinator %s does not ask to be admitted: check that it runs, with the same --group, NATS server and peers", id)
-		case <-time.After(backoffMax):
 		}
 	}
 }

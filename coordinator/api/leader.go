@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 const (
@@ -58,10 +60,8 @@ func (c *Client) ask(ctx context.Context, what string, kind string, v any) (Repl
 		if reply.Wait {
 			wait = patient
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, wait) != nil {
 			return Reply{}, fmt.Errorf("coordinator: %s: gave up: %w; the last attempt: %v", what, ctx.Err(), last)
-		case <-time.After(wait):
 		}
 	}
 }

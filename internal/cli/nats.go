@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // DefaultGroup names the coordinators that belong together.
@@ -68,13 +70,11 @@ func AwaitNATS(ctx context.Context, say func(string, ...any), urls, name string,
 		if n.fresh(err) {
 			say("waiting for NATS", "reason", err)
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, pingInterval) != nil {
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return nil, fmt.Errorf("the time to wait has run out: %w", err)
 			}
 			return nil, ErrInterrupted
-		case <-time.After(pingInterval):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/recipe"
@@ -50,10 +51,8 @@ func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, stage Stage, n
 			said = true
 			note(text)
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, pollInterval) != nil {
 			return 0, interrupted(ctx)
-		case <-time.After(pollInterval):
 		}
 	}
 	l.divide(ctx, r)

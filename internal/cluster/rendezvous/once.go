@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -121,10 +122,8 @@ func (r request) awaitAnswer(ctx context.Context, deadline time.Time) (answer []
 // poll calls done until it reports true, or ctx ends.
 func poll(ctx context.Context, pause time.Duration, done func() bool) {
 	for !done() {
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

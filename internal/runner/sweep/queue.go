@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -237,10 +238,8 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 		if left == 0 || q.leases == nil || idle == patience {
 			return left
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, q.leases.Renewal) != nil {
 			return left
-		case <-time.After(q.leases.Renewal):
 		}
 	}
 }

@@ -3,8 +3,8 @@ package sweep
 import (
 	"context"
 	"sync"
-	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/results/report"
 )
 
@@ -25,10 +25,8 @@ func (q *queue) retryTable(ctx context.Context) (stop func()) {
 	var retrying sync.WaitGroup
 	retrying.Go(func() {
 		for {
-			select {
-			case <-ctx.Done():
+			if clock.Sleep(ctx, lastPause) != nil {
 				return
-			case <-time.After(lastPause):
 			}
 			q.mu.Lock()
 			if q.stale {

@@ -14,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // The parts in which large files are sent: a store takes at most 10 000.
@@ -164,9 +166,7 @@ func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []t
 		case refused(failure), refused(err), c != condition{} && codeOf(failure) == "NoSuchKey":
 			return cmp.Or(failure, err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, pause) != nil {
 			return errors.Join(failure, err, ctx.Err())
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/aws/smithy-go"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -104,7 +105,7 @@ func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 		if throttled {
 			pause = max(pause, time.Second)
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := clock.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -112,9 +113,9 @@ func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 
 func (c *Client) try(ctx context.Context, r Request, effect func() int) (status int, err error) {
 	s := c.store
-	err = sleep(ctx, c.outward(r))
+	err = clock.Sleep(ctx, c.outward(r))
 	for err == nil && c.left(Frozen) > 0 {
-		err = sleep(ctx, c.left(Frozen))
+		err = clock.Sleep(ctx, c.left(Frozen))
 	}
 	switch {
 	case err != nil:
@@ -134,7 +135,7 @@ func (c *Client) try(ctx context.Context, r Request, effect func() int) (status 
 	if c.left(Unanswered) > 0 {
 		return 0, timeOut(ctx)
 	}
-	return status, sleep(ctx, s.Latency/2)
+	return status, clock.Sleep(ctx, s.Latency/2)
 }
 
 // outward is the time until a request takes effect.
@@ -163,16 +164,8 @@ func (s *Store) serve(r Request, effect func() int) int {
 }
 
 func timeOut(ctx context.Context) error {
-	if err := sleep(ctx, bucket.Silence); err != nil {
+	if err := clock.Sleep(ctx, bucket.Silence); err != nil {
 		return err
 	}
 	return os.ErrDeadlineExceeded
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }

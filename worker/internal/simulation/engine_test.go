@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/model"
@@ -31,16 +32,8 @@ func (e toy) Open(c engine.Config) (engine.Replica, error) {
 }
 
 func (e toy) compute(d time.Duration) error {
-	_ = sleep(e.ctx, d)
-	return sleep(e.ctx, e.of.frozen.left())
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
+	_ = clock.Sleep(e.ctx, d)
+	return clock.Sleep(e.ctx, e.of.frozen.left())
 }
 
 type toyNet struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/testenv"
 )
@@ -26,7 +27,7 @@ func (c *cluster) mountShare(ctx context.Context, w *member) context.Context {
 		if c.share.slow.left() > 0 {
 			delay += slowAccess
 		}
-		err := sleep(ctx, delay)
+		err := clock.Sleep(ctx, delay)
 		if c.share.full.left() > 0 || w.mount.full.left() > 0 {
 			return syscall.ENOSPC
 		}
