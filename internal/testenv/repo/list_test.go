@@ -71,11 +71,23 @@ func listPackages() (map[string]pkg, error) {
 func outside(paths []string) []string {
 	var list []string
 	for _, path := range paths {
-		if first, _, _ := strings.Cut(path, "/"); strings.Contains(first, ".") {
+		if !isStandard(path) {
 			list = append(list, relative(path))
 		}
 	}
 	return list
+}
+
+// isStandard reports whether an import path is in the standard library.
+func isStandard(path string) bool {
+	first, _, _ := strings.Cut(path, "/")
+	return !strings.Contains(first, ".")
+}
+
+func isOurs(t *testing.T, name string) bool {
+	t.Helper()
+	_, ours := packages(t)[name]
+	return ours
 }
 
 func relative(path string) string {
