@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"go/types"
 	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,11 +23,9 @@ import (
 // withoutTrial are the functions that need none, by the reason.
 func withoutTrial() map[string]string {
 	return map[string]string{
-		"the command checks the options":              "app.Train",
-		"they take a recipe, which is checked":        "recipe.LoadWith recipe.ParseWith recipe.LoadFor trained.LoadPretrained",
-		"they take types of internal packages":        "recipe.Resolve recipe.FitGPUs checkpoint.Publish checkpoint.Newest checkpoint.Fetch",
-		"they return the errors of what they call":    "dataset.Persistently engine.FetchProxies engine.SendProxies trained.LoadNetwork",
-		"its buffers are replaced if they do not fit": "checkpoint.LoadInto",
+		"the command checks the options":         "app.Train",
+		"they take a recipe, which is checked":   "recipe.LoadWith recipe.ParseWith recipe.Resolve recipe.FitGPUs",
+		"it returns the errors of what it calls": "dataset.Persistently",
 	}
 }
 
@@ -51,9 +50,15 @@ func TestEveryPublicFunctionThatReturnsAnErrorHasATrial(t *testing.T) {
 	assert.Equal(t, len(listed), len(found), "a listed function is gone, or only reads")
 }
 
-// publicFiles lists the sources of the public packages.
+// publicFiles lists the sources of the public packages, which are those with documented names.
 func publicFiles(t *testing.T) (all []string) {
-	for _, folder := range []string{"*", "coordinator/api", "internal/engine", "internal/engine/cuda", "internal/engine/gorgonia", "internal/engine/onednn", "internal/engine/xla", "internal/engine/lower", "internal/engine/host", "internal/semi", "internal/train/step", "internal/models/weights", "internal/storage/checkpoint"} {
+	documented, err := os.ReadFile("../testdata/documented.txt")
+	require.NoError(t, err)
+	folders := map[string]bool{}
+	for line := range strings.Lines(string(documented)) {
+		folders[strings.Fields(line)[0]] = true
+	}
+	for folder := range folders {
 		files, err := filepath.Glob("../../../../" + folder + "/*.go")
 		require.NoError(t, err)
 		all = append(all, files...)

@@ -8,24 +8,18 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/metrixml/metrix/allreduce"
 	"github.com/metrixml/metrix/coordinator"
+	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/dataset"
-	"github.com/metrixml/metrix/internal/engine"
-	"github.com/metrixml/metrix/internal/engine/gorgonia"
-	"github.com/metrixml/metrix/internal/models/weights"
-	"github.com/metrixml/metrix/internal/semi"
-	"github.com/metrixml/metrix/internal/storage/checkpoint"
-	"github.com/metrixml/metrix/internal/train/step"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/retrieval"
-	"github.com/metrixml/metrix/run"
 	"github.com/metrixml/metrix/sampler"
-	"github.com/metrixml/metrix/worker"
 )
 
 // entries has the trials, each under the functions that it calls.
@@ -35,21 +29,14 @@ func entries() map[string]trial {
 		"metrix.ChoosePairs metrix.ChooseNegatives":                       mixedRows,
 		"sampler.New sampler.Assign":                                      batches,
 		"optim.New optim.Active":                                          optimizers,
-		"semi.SplitLabels semi.Retract":                                   semiSupervised,
-		"retrieval.Search retrieval.SearchAmong retrieval.Scan retrieval.Products retrieval.Evaluate retrieval.Measure " +
+		"retrieval.Search retrieval.SearchAmong retrieval.Scan retrieval.Products retrieval.Evaluate " +
 			"retrieval.Verify retrieval.NMI retrieval.MeasureGeometry": searches,
 		"model.Build model.BuildHead model.Assemble":          models,
-		"weights.Apply weights.Export":                        exports,
-		"checkpoint.Save checkpoint.WriteTensors":             checkpoints,
 		"allreduce.New allreduce.NATS allreduce.ConfinedNATS": rings,
-		"step.New": steps,
-		"dataset.Synth dataset.Describe dataset.Verify": datasets,
-		"dataset.NewFiles dataset.Pack":                 packs,
-		"coordinator.Start worker.Run":                  services,
-
-		"host.Open lower.Check onednn.Find cuda.Find":                                         replicas,
-		"host.CountForward host.Compare host.Reduce host.ClipNorm host.NextMoves host.Update": hostSteps,
-		"api.Greet api.Encode": clients,
+		"dataset.Synth dataset.Describe dataset.Verify":       datasets,
+		"dataset.NewFiles dataset.Pack":                       packs,
+		"coordinator.Start":                                   services,
+		"api.Greet api.Encode":                                clients,
 	}
 }
 
@@ -183,36 +170,6 @@ func optimizers(t *testing.T) {
 	}
 }
 
-func semiSupervised(t *testing.T) {
-	type args struct {
-		Config                   semi.Config
-		Rows, Matrix             []float32
-		Labels                   []int32
-		Dim, Height, Width, Keep int
-		Fraction                 float64
-	}
-	for _, form := range []string{semi.Margin, semi.Angular} {
-		spoiling(func() args {
-			c := semi.DefaultConfig()
-			c.Form = form
-			return args{c, unitRows(6), wave(6), []int32{0, 0, 1, 1, -1, -1}, 4, 2, 3, 2, 0.5}
-		}, func(a args) ([]float32, error) {
-			if _, err := semi.SplitLabels(1, a.Fraction, a.Keep, classes()); err != nil {
-				return nil, err
-			}
-			if err := semi.Retract(a.Matrix, a.Height, a.Width); err != nil {
-				return nil, err
-			}
-			loss, grad := semi.New(a.Config, 1), make([]float32, len(a.Rows))
-			if err := loss.Prepare(a.Rows, a.Labels, a.Dim); err != nil {
-				return nil, err
-			}
-			loss.Evaluate(grad, 0, len(a.Labels), 1)
-			return grad, nil
-		})(t)
-	}
-}
-
 func searches(t *testing.T) {
 	type args struct {
 		Queries, Gallery retrieval.Rows
@@ -245,7 +202,8 @@ func searches(t *testing.T) {
 			return second(retrieval.Evaluate(ctx, a.Queries, a.Gallery, a.Lo, a.Hi, opt))
 		},
 		func(a args) ([]float32, error) {
-			m, err := retrieval.Measure(ctx, a.Queries, a.Gallery, retrieval.Options{Threads: 1, MAP: true, Rerank: true})
+			results, err := retrieval.Evaluate(ctx, a.Queries, a.Gallery, 0, a.Queries.Len(), retrieval.Options{Threads: 1, MAP: true, Rerank: true})
+			m := retrieval.Summarize(results, nil)
 			return []float32{float32(m.MAPAtR), float32(m.MAP)}, err
 		},
 		func(a args) ([]float32, error) { return second(retrieval.Verify(ctx, a.Queries, a.Gallery, opt)) },
@@ -271,42 +229,6 @@ func models(t *testing.T) {
 			return nil, err
 		})(t)
 	}
-}
-
-func exports(t *testing.T) {
-	type args struct {
-		Model  weights.Model
-		Format weights.Format
-	}
-	spec := tinySpec()
-	spec.Norm = "batch"
-	network, path := must(model.Build(spec)), filepath.Join(t.TempDir(), "model")
-	valid := func() args {
-		return args{weights.Model{Network: network, Params: wave(network.NumParams()), Buffers: wave(network.NumBuffers())}, weights.ONNX}
-	}
-	spoiling(valid, func(a args) ([]float32, error) { return nil, weights.Export(path, a.Format, a.Model, true) })(t)
-	tensors := weights.Tensors(network, valid().Model.Params, valid().Model.Buffers)
-	spoiling(func() weights.Model { return valid().Model }, func(m weights.Model) ([]float32, error) {
-		_, err := weights.Apply(m.Network, m.Params, m.Buffers, tensors)
-		return m.Params, err
-	})(t)
-}
-
-func checkpoints(t *testing.T) {
-	type args struct {
-		Tensor checkpoint.Tensor
-		Step   int64
-		Keep   int
-	}
-	spoiling(func() args { return args{checkpoint.Tensor{Name: "w", Shape: []int{2, 3}, Data: wave(6)}, 1, 1} }, func(a args) ([]float32, error) {
-		files := map[string][]checkpoint.Tensor{"model": {a.Tensor}}
-		path, err := checkpoint.Save(t.TempDir(), checkpoint.Manifest{Step: a.Step}, files, a.Keep)
-		if err == nil {
-			_, _, unreadable := checkpoint.Load(path)
-			assert.NoError(t, unreadable, "%+v", a)
-		}
-		return nil, err
-	}, ".Tensor.Name")(t)
 }
 
 func ringConfig() allreduce.Config {
@@ -337,38 +259,6 @@ func rings(t *testing.T) {
 	assert.ErrorContains(t, err, "connection is nil")
 	err = must(allreduce.New(ringConfig(), nil)).AllReduce(t.Context(), 0, "test", nil, wave(3), []int{3}, allreduce.Float32)
 	assert.ErrorContains(t, err, "summands are nil")
-}
-
-func steps(t *testing.T) {
-	type args struct {
-		Config    step.Config
-		Labels    []int32
-		ShardRows int
-	}
-	input := model.Shape{C: 4, H: 1, W: 1}
-	network := must(model.Assemble("head", input, nil, model.EmbeddingHead(4, 4)))
-	spoiling(func() args {
-		return args{step.Config{
-			Network: network, Engine: gorgonia.New(), Threads: 1, Rows: 6, Shards: 1, Loss: must(metrix.NewForm("proxy_anchor", nil)), Classes: 3,
-			Mix: step.Mix{MixConfig: metrix.PaperMix(metrix.LevelEmbed)}, Optimizer: optim.DefaultConfig(), ProxyRate: 1,
-			Schedule: optim.Schedule{Name: "cosine", Base: 0.1, Epochs: 1}, PerEpoch: 4,
-		}, labels(), 6}
-	}, func(a args) ([]float32, error) {
-		trainer, err := step.New(a.Config)
-		if err != nil {
-			return nil, err
-		}
-		defer trainer.Close()
-		place := step.NewPlace(must(allreduce.New(ringConfig(), nil)), 0, []run.Shards{{Count: 1}}, a.ShardRows)
-		images := func(lo, hi int) (engine.Input, error) { return engine.Input{Floats: wave(24)[4*lo : 4*hi]}, nil }
-		var out step.Outcome
-		err = trainer.Initialize()
-		for i := run.Step(0); i < 2 && err == nil; i++ {
-			out, err = trainer.Step(t.Context(), place, &step.Batch{Step: i, Labels: a.Labels, Images: images})
-		}
-		assert.NotErrorIs(t, err, step.ErrDiverged, "%+v", a.Config)
-		return []float32{float32(out.Loss.Total())}, err
-	}, ".Config.Scratch")(t)
 }
 
 func tinySynth() dataset.SynthConfig { return dataset.SynthConfig{Classes: 2, Images: 2, Side: 16} }
@@ -407,6 +297,25 @@ func services(t *testing.T) {
 		_, err := coordinator.Start(context.Background(), c)
 		assert.ErrorContains(t, err, want)
 	}
-	_, err := worker.Run(t.Context(), worker.Config{})
-	assert.ErrorContains(t, err, "Config.Recipe is nil")
+}
+
+// clients has no valid call, which needs a coordinator.
+func clients(t *testing.T) {
+	ctx, none := context.Background(), api.Dial(nil, "group")
+	_, status := none.Status(ctx)
+	_, watch := none.Watch(ctx, "run", "worker", func() api.Progress { return api.Progress{} })
+	_, follow := none.Follow(func(string, []byte) {})
+	greet := api.Greet(ctx, nil, "group", func(api.Hello) bool { return false })
+	for i, err := range []error{status, watch, follow, greet, none.Finish(ctx, "run", 1), none.AddNode(ctx, "a", "a:1"), none.Publish("run", "news", 1)} {
+		assert.ErrorContains(t, err, "connection", "call %d", i)
+	}
+
+	unused := new(nats.Conn)
+	_, watch = api.Dial(unused, "group").Watch(ctx, "run", "worker", nil)
+	_, follow = api.Dial(unused, "group").Follow(nil)
+	for i, err := range []error{watch, follow, api.Greet(ctx, unused, "group", nil)} {
+		assert.ErrorContains(t, err, "is nil", "call %d", i)
+	}
+	_, err := api.Encode(make(chan int))
+	assert.Error(t, err)
 }
