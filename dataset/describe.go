@@ -224,7 +224,7 @@ func (i *Info) String() string {
 	describeNotes(&findings, i.Notes)
 	if hasNoLabels(i.Train.Names, i.Test.Names) {
 		all := i.Train.plus(i.Test.Contents)
-		return fmt.Sprintf("%swithout labels: %s, %s\n%s", &b, phrase.Count(all.Images, "image", "images"), phrase.ByteCount(all.Bytes), &findings)
+		return fmt.Sprintf("%swithout labels: %s, %s\n%s", &b, phrase.Count(all.Images, "image", "images"), usertext.Bytes(all.Bytes), &findings)
 	}
 	if i.Halved {
 		i.whole().describe(&b, noSplits)
@@ -254,7 +254,7 @@ func (s *SplitInfo) describe(b *strings.Builder, name string) {
 	if s.Supers > 1 {
 		fmt.Fprintf(b, " of %d super classes", s.Supers)
 	}
-	fmt.Fprintf(b, ", %s, %s\n", phrase.Count(s.Images, "image", "images"), phrase.ByteCount(s.Bytes))
+	fmt.Fprintf(b, ", %s, %s\n", phrase.Count(s.Images, "image", "images"), usertext.Bytes(s.Bytes))
 	if s.Validation > 0 {
 		fmt.Fprintf(b, "  %s for validation, which %s the best model\n", phrase.Count(s.Validation, "class is", "classes are"), phrase.Word(s.Validation, "chooses", "choose"))
 	}

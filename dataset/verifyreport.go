@@ -93,7 +93,7 @@ func (s *SplitReport) plus(t SplitReport) SplitReport {
 
 func (s *SplitReport) describe(b *strings.Builder, name string) {
 	fmt.Fprintf(b, "%-6s %s, %s, %s; %s\n", name+":", phrase.Count(s.Classes, "class", "classes"), phrase.Count(s.Images, "image", "images"),
-		phrase.ByteCount(s.Bytes), s.PerClass.images())
+		usertext.Bytes(s.Bytes), s.PerClass.images())
 	describeQueries(b, s.Query, s.Gallery)
 	s.describeFaults(b)
 }
@@ -103,7 +103,7 @@ const restName = "those without a label or a split"
 
 func (s *SplitReport) describeRest(b *strings.Builder) {
 	if s.Images > 0 {
-		fmt.Fprintf(b, "without a label or a split: %s, %s\n", phrase.Count(s.Images, "image", "images"), phrase.ByteCount(s.Bytes))
+		fmt.Fprintf(b, "without a label or a split: %s, %s\n", phrase.Count(s.Images, "image", "images"), usertext.Bytes(s.Bytes))
 		s.describeFaults(b)
 	}
 }

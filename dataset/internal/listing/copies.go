@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
@@ -28,7 +27,7 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 	}
 	if TotalBytes(files) > limit {
 		return "", fmt.Errorf("%s holds %s of shards, more than the %s that METRIX_CACHE lets this machine keep; run `metrix data pack %s PACK`, and give the pack",
-			f.Address, phrase.ByteCount(TotalBytes(files)), phrase.ByteCount(limit), usertext.Quote(f.Address))
+			f.Address, usertext.Bytes(TotalBytes(files)), usertext.Bytes(limit), usertext.Quote(f.Address))
 	}
 	store := f.folder.Store()
 	scratch.HoldShards(store.Copies())
@@ -44,7 +43,7 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 		return os.Chtimes(kept[i], time.Time{}, time.Unix(int64(crc32.Checksum([]byte(files[i].Version), crc32.MakeTable(crc32.Castagnoli))>>2), 0))
 	})
 	if scratch.Full(err) {
-		err = fmt.Errorf("the cache has no room for the %s of shards in %s: %w; set XDG_CACHE_HOME to a larger disk", phrase.ByteCount(TotalBytes(files)), f.Address, err)
+		err = fmt.Errorf("the cache has no room for the %s of shards in %s: %w; set XDG_CACHE_HOME to a larger disk", usertext.Bytes(TotalBytes(files)), f.Address, err)
 	}
 	if err != nil {
 		return "", err

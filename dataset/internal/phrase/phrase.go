@@ -21,18 +21,6 @@ func Word(n int, one, several string) string {
 	return several
 }
 
-// ByteCount writes n in KiB, MiB or GiB.
-func ByteCount(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	default:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
-	}
-}
-
 // Clip keeps what an error quotes short.
 func Clip(s string) string {
 	if len(s) > 60 {
