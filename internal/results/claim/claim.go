@@ -18,6 +18,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // Holder is what a claim says. Everybody who can read the output folder can read it.
@@ -213,10 +215,8 @@ func (c *Claim) contend(ctx context.Context) error {
 		if rivals == 0 {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(c.folder.Renewal / 4):
+		if err := clock.Sleep(ctx, c.folder.Renewal/4); err != nil {
+			return err
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io/fs"
 	"time"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // outdatedAfter is the age, by this host's clock, from which a claim is probably that of a dead process.
@@ -89,10 +91,8 @@ func (f *Folder) Active(ctx context.Context) *Holder {
 		if len(all) == 0 || look == outdatedRenewals*looksPerRenewal {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, f.Renewal/looksPerRenewal) != nil {
 			return &all[0].Holder
-		case <-time.After(f.Renewal / looksPerRenewal):
 		}
 	}
 }

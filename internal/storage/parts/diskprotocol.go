@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/owner"
@@ -65,7 +66,7 @@ func (d diskProtocol) commit(ctx context.Context, c commit) (err error) {
 		if !isGone(err) {
 			break
 		}
-		if err := sleep(ctx, jittered(time.Duration(try)*firstPause, uint64(time.Now().UnixNano()))); err != nil {
+		if err := clock.Sleep(ctx, jittered(time.Duration(try)*firstPause, uint64(time.Now().UnixNano()))); err != nil {
 			return err
 		}
 	}

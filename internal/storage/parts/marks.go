@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/vfs"
@@ -49,7 +50,7 @@ func (w *work) beat(ctx context.Context, step int, check func(context.Context)) 
 	ctx, cancel := context.WithCancel(ctx)
 	var heart sync.WaitGroup
 	heart.Go(func() {
-		for sleep(ctx, beatInterval) == nil {
+		for clock.Sleep(ctx, beatInterval) == nil {
 			_ = w.folder.protocol.writeMark(ctx, name, newBeat()) // Without it, another task repeats the step.
 			check(ctx)
 		}

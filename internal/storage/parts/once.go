@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // Once lets one of several processes do some work that all need, such as hashing the images of a shared disk. That process
@@ -48,7 +50,7 @@ func (o Once) Do(ctx context.Context, work func() error) error {
 	beating, stop := context.WithCancel(ctx)
 	var heart sync.WaitGroup
 	heart.Go(func() {
-		for sleep(beating, o.Beat) == nil {
+		for clock.Sleep(beating, o.Beat) == nil {
 			_ = o.mark(beating, o.State()) // Without it, another process repeats the work.
 		}
 	})
@@ -89,7 +91,7 @@ func (o Once) await(ctx context.Context) (own bool, err error) {
 		case o.Seen != nil:
 			o.Seen(state)
 		}
-		if err := sleep(ctx, min(settling+time.Duration(round)*firstPause, longestPause)); err != nil {
+		if err := clock.Sleep(ctx, min(settling+time.Duration(round)*firstPause, longestPause)); err != nil {
 			return false, err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
@@ -95,10 +96,10 @@ func TestTasksTakeTheirPartsByRank(t *testing.T) {
 				write := j.Write
 				j.Write = func(ctx context.Context, part int, f *os.File) error {
 					written[rank] = append(written[rank], part)
-					return errors.Join(sleep(ctx, 100*time.Millisecond), write(ctx, part, f))
+					return errors.Join(clock.Sleep(ctx, 100*time.Millisecond), write(ctx, part, f))
 				}
 				tasks.Go(func() {
-					assert.NoError(t, sleep(t.Context(), time.Duration(rank)*time.Second)) // the first has done its share by then
+					assert.NoError(t, clock.Sleep(t.Context(), time.Duration(rank)*time.Second)) // the first has done its share by then
 					outcome, err := j.Do(t.Context(), Task{rank, count})
 					assert.NoError(t, err)
 					assert.False(t, outcome.Manifest.Unshared)

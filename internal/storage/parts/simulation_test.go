@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/storage/simstore"
 )
 
@@ -105,11 +106,11 @@ func (w *world) job(data string, parts int) Job {
 	j.Write = func(ctx context.Context, part int, f *os.File) error {
 		w.locked(func() { w.begun++ })
 		_, err := f.Write(append(fmt.Appendln(nil, j.hash(), part), make([]byte, w.padding)...))
-		return cmp.Or(err, sleep(ctx, w.partTime))
+		return cmp.Or(err, clock.Sleep(ctx, w.partTime))
 	}
 	j.Finish = func(ctx context.Context, _ *Folder, _ *Manifest) error {
 		w.locked(func() { w.finishes++ })
-		return sleep(ctx, w.finishTime)
+		return clock.Sleep(ctx, w.finishTime)
 	}
 	j.Note = func(format string, args ...any) {
 		w.locked(func() { w.notes = append(w.notes, fmt.Sprintf(format, args...)) })
@@ -128,7 +129,7 @@ func (w *world) start(c *simstore.Client, j Job, task Task, after time.Duration)
 	ctx, cancel := context.WithTimeout(c.Context(w.t.Context()), 3*time.Hour)
 	w.tasks.Go(func() {
 		defer cancel()
-		_ = sleep(ctx, after)
+		_ = clock.Sleep(ctx, after)
 		folder, err := Open(ctx, j.Address)
 		if err == nil {
 			j.Replaces, err = folder.Current(ctx)

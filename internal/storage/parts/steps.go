@@ -9,6 +9,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // complete does steps and waits. It returns nil once this task has published the job.
@@ -30,7 +32,7 @@ func (w *work) complete(ctx context.Context) error {
 		var err error
 		switch action, step := w.turn.next(s, time.Now()); {
 		case action == wait:
-			err = sleep(ctx, w.turn.pause())
+			err = clock.Sleep(ctx, w.turn.pause())
 		case action == bid:
 			err = w.mark(ctx, step, newBeat())
 		case action == withdraw:
@@ -143,13 +145,4 @@ func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 		m.Commit = rand.Text()
 	}
 	return w.folder.commit(ctx, w.base, m)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
