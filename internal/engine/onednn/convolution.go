@@ -2,6 +2,7 @@ package onednn
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/engine/lower"
 	"github.com/metrixml/metrix/model"
@@ -124,6 +125,11 @@ func (c *convolution) isFresh(net *network, directions int) bool {
 
 // refresh brings the packed weights of direction d up to date with the parameters.
 func (c *convolution) refresh(w *worker, net *network, d int) {
+	if c.fold != nil && (!c.batched || c.base.packed != 0) { // No kernel reads the scaled weights once they are packed.
+		w.scaled = slices.Grow(w.scaled[:0], int(c.weights))
+		c.scaled = w.scaled[:c.weights]
+		defer func() { c.scaled = nil }()
+	}
 	if c.batched {
 		c.refreshBatched(w, net)
 		return
@@ -162,9 +168,11 @@ func (c *convolution) reserve(d int, bytes int64) error {
 // refold computes what a batch norm with running statistics or a layer scale makes of a convolution: factor times its
 // weights, and a bias.
 func (c *convolution) refold(w *worker, net *network) {
-	if c.scaled == nil {
+	if c.factor == nil {
 		c.factor = make([]float32, c.base.out)
 		c.offset = make([]float32, c.base.out)
+	}
+	if c.scaled == nil {
 		c.scaled = make([]float32, c.weights)
 	}
 	a, b := net.factors(c.fold)

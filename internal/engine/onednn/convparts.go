@@ -11,7 +11,7 @@ func (o *convOp) division(b *builder) division {
 		return division{}
 	case g.pointwise != 0:
 		o.parts = o.pointwiseParts(b, by)
-	case g.last != 0 && g.isProduct(), g.last == 0 && g.bf16 == 0: // the probe needs f32 or channels last
+	case g.last == 0 || g.isProduct():
 		o.parts = o.libraryParts(b, by)
 	}
 	if o.parts == nil {

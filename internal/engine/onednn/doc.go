@@ -40,7 +40,8 @@
 // mode, convolutions also do the residual sums and activations that follow them (fuse.go).
 //
 // In Eval mode, a call with fewer rows than threads divides each row into parts (parts.go). Where oneDNN computes a part, or several
-// rows with channels last, a probe first shows that the bits are those of a call for one row (probe.go).
+// rows with channels last, a probe first shows that the bits are those of a call for one row (probe.go). The threads of such a call
+// stay awake between its short sections (team.go).
 //
 // The shim (shim/) is a shared object of its own because oneDNN's interface differs between versions 2
 // and 3; it compiles against either, and is tested on both (scripts/onednn-check.sh). Find looks for it, and compiles it where it can.

@@ -33,7 +33,7 @@ func (o *convOp) weightsByMatmul(b *builder, x, g *buffer) {
 // matmulDataRanges cuts a forward pass or an input gradient into large tasks, of which all workers get equally many if the rows allow it.
 // A row has at least so many parts, if the channels allow it.
 func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, channels []span) {
-	channels = channelSpans(written, min(matmulChannels, written/parts))
+	channels = channelSpans(written, evenChannels(written, parts))
 	if workers > pieces && rows*area*len(channels) < workers*matmulPixels { // Narrower tasks keep more pixels for each packed weight.
 		channels = channelSpans(written, min(matmulChannels/2, written/parts))
 	}
@@ -50,6 +50,16 @@ func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, chann
 		rowRanges = halveLast(rowRanges, lastRound, area, matmulPixels/16)
 	}
 	return rowRanges, channels
+}
+
+// evenChannels is the width of a task. If one that is wide enough gives the parts of a row equally many tasks, it is that.
+func evenChannels(written, parts int) int {
+	for width := matmulChannels; parts > 1 && width >= matmulChannels/2; width -= taskChannels {
+		if written%(width*parts) == 0 {
+			return width
+		}
+	}
+	return min(matmulChannels, written/parts)
 }
 
 // halveLast halves the last n ranges of rows if a half has the least pixels, so that workers of unequal speed end at about the same time.

@@ -14,6 +14,13 @@ func TestTheLastTasksOfAMatrixProductAreSmaller(t *testing.T) {
 	require.Equal(t, []span{{0, 2}, {2, 4}}, rows, "smaller tasks would not pay for packing the weights")
 }
 
+func TestThePartsOfARowHaveEquallyManyTasks(t *testing.T) {
+	for written, want := range map[int]int{384: 2, 1024: 4, 1152: 6, 1536: 4, 2048: 8} {
+		_, channels := matmulDataRanges(1, 257, written, 2, 2)
+		require.Len(t, channels, want, "%d channels", written)
+	}
+}
+
 func TestManyWorkersDivideTheChannelsOfFewRows(t *testing.T) {
 	rows, channels := matmulDataRanges(32, 257, 384, 64, 1)
 	require.Len(t, rows, 32)

@@ -150,9 +150,13 @@ func (net *network) refresh(p *program) error {
 		directions = 1
 	}
 	stale := slices.DeleteFunc(slices.Clone(p.graph.convs), func(c *convolution) bool { return c.isFresh(net, directions) })
-	return parallel(p.free(), len(stale)*directions, func(w *worker, i int) {
+	err := parallel(p.free(), len(stale)*directions, func(w *worker, i int) {
 		stale[len(stale)-1-i/directions].refresh(w, net, i%directions) // The last layers have the most weights.
 	})
+	for _, w := range p.workers {
+		w.scaled = nil
+	}
+	return err
 }
 
 // enoughRows refuses statistics of one value, whose unbiased variance does not exist.

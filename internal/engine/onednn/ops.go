@@ -196,7 +196,7 @@ func (g *graph) globalMax(x *value) *value {
 // maxOfWindows gives a result of the shape out, whose last windows may reach beyond the input.
 func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value {
 	in, y := x.shape, g.value(out)
-	return g.noting(&notingOp{
+	return g.add(&maxPoolOp{&notingOp{
 		x: x, y: y,
 		bytes:  func(b *builder) int64 { return b.rowBytes(y) / b.size },
 		kernel: "maxpool",
@@ -204,6 +204,23 @@ func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value
 			return [8]int64{rows * b.blocks(x), int64(in.H), int64(in.W), int64(out.H), int64(out.W),
 				int64(l.Kernel), int64(l.Stride), int64(l.Pad)}
 		},
+	}}, y, nil, x)
+}
+
+// maxPoolOp is a notingOp whose forward can be divided by channels.
+type maxPoolOp struct{ *notingOp }
+
+func (o *maxPoolOp) division(b *builder) division { return b.elementwise(o.x) }
+
+func (o *maxPoolOp) forward(b *builder) {
+	x, y, kernel := b.read(o.x), b.write(o.y), b.kernel(o.kernel)
+	o.notes = b.keepFor(o.y, o.bytes(b))
+	inputs := b.portions(o.x, b.section().partition)
+	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		numbers := o.numbers(b, s.rows())
+		numbers[0] = s.rows() * p.blocks
+		notes := r.at(w, o.notes, s) + p.offset/uintptr(b.size)
+		w.run(kernel, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, inputs[w.part]), notes}, numbers)
 	})
 }
 

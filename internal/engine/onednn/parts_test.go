@@ -56,13 +56,17 @@ func TestPartsOfARowHaveTheBitsOfABatch(t *testing.T) {
 		t.Skip("slow")
 	}
 	blocked := available(t, engine.F32).(*opener)
+	engines := []engine.Engine{blocked, blocked.ChannelsLast()}
+	if blocked.lib.isa == pairedISA {
+		engines = append(engines, available(t, engine.BF16).(*opener).Paired())
+	}
 	for _, m := range []*model.Network{
 		beginning(t, model.Spec{Arch: "resnet50", Side: 96}, 8),
 		beginning(t, model.Spec{Arch: "resnet18", Side: 128, Norm: "group", Width: 48}, 7),
 		beginning(t, model.Spec{Arch: "vit_s14", Side: 168, Width: 192}, 5),
 		beginning(t, model.Spec{Arch: "convnext_tiny", Side: 128}, 3),
 	} {
-		for _, e := range []engine.Engine{blocked, blocked.ChannelsLast()} {
+		for _, e := range engines {
 			const rows = 3
 			x := noise(rows * m.Input.Size())
 			want := features(t, opened(t, e, m, 1), x)
@@ -77,6 +81,42 @@ func TestPartsOfARowHaveTheBitsOfABatch(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// In bfloat16, the convolutions of a single image are divided, too.
+func TestConvolutionsInBF16AreDivided(t *testing.T) {
+	e := available(t, engine.BF16).(*opener)
+	if e.lib.isa != pairedISA {
+		t.Skip("the processor does not multiply pairs")
+	}
+	net := opened(t, e.Paired(), beginning(t, model.Spec{Arch: "resnet18", Side: 64}, 5), 2)
+	require.True(t, slices.ContainsFunc(evalProgram(t, net, 1).graph.ops, func(o placed) bool {
+		conv, ok := o.op.(*convOp)
+		return ok && len(conv.parts) == 2
+	}))
+}
+
+// The probe tells another order of summation from the same one, although an output in bfloat16 hides that on noise.
+func TestProbeSeesTheOrderOfSumsInBF16(t *testing.T) {
+	e := available(t, engine.BF16)
+	for _, in := range []int{3, 40, 64} { // a plain image, a last block that is not full, and whole blocks
+		layer := &model.Conv{Name: "conv", In: in, Out: 32, Kernel: 5, Stride: 2, Pad: 2}
+		m, err := model.Assemble("conv", model.Shape{C: in, H: 16, W: 16}, []model.Layer{layer}, []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
+		require.NoError(t, err)
+		c := evalProgram(t, opened(t, e, m, 1), 1).graph.convs[0]
+		same := func(w *worker, x, weights, bias, y uintptr) { w.runPrimitive(c, c.like[forward], x, weights, bias, y) }
+		require.True(t, c.probe(same, 1, true), "%d channels", in)
+
+		bytes, _ := c.rowBytes()
+		x, block := probeValues(bytes, 1), 16*16*c.inputBlock()
+		c.cancel(x, nil)
+		fromX := func(w *worker, _, weights, bias, y uintptr) { same(w, addressOf(x), weights, bias, y) }
+		require.True(t, c.probe(fromX, 1, true), "%d channels", in)
+		second := slices.Clone(x[block : 2*block])
+		copy(x[block:], x[2*block:3*block])
+		copy(x[2*block:], second) // With equal weights, only the order of each sum has changed.
+		require.False(t, c.probe(fromX, 1, true), "%d channels", in)
 	}
 }
 

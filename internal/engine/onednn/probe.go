@@ -22,14 +22,14 @@ func (c *convolution) hasBitsOfSingleRows(compute convPart, rows, parts int) boo
 	k := probeKey{base: c.base, rows: rows, parts: parts}
 	same, known := c.probed[k]
 	if !known {
-		same = c.probe(compute, rows, false) && (c.base.last == 0 || c.probe(compute, rows, true))
+		same = c.probe(compute, rows, false) && (c.base.last == 0 && c.base.bf16 == 0 || c.probe(compute, rows, true))
 		c.probed[k] = same
 	}
 	return same
 }
 
-// probe compares both on noise. With cancelling, which needs channels last, the exact result is zero, and the output is the rounding
-// error alone: otherwise an output in bfloat16 would hide it.
+// probe compares both on noise. With cancelling, the large terms of each sum cancel, and the output shows their rounding
+// error: otherwise an output in bfloat16 would hide it.
 func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 	w := &worker{}
 	defer w.release(c.lib)
@@ -58,6 +58,7 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 }
 
 // cancel makes all weights equal, and the second half of each pixel's channels the negative of the first, whose sizes vary widely.
+// A channel in the middle and those that fill the last block stay small.
 func (c *convolution) cancel(x, weights []uint16) {
 	const sign, exponent = 0x8000, 7
 	one := uint16(math.Float32bits(1) >> 16)
@@ -65,14 +66,31 @@ func (c *convolution) cancel(x, weights []uint16) {
 		weights[i] = one
 	}
 	halves := 2 >> c.base.bf16 // of a value; the last has its sign and exponent
-	for pixel := range slices.Chunk(x, int(c.base.in)*halves) {
-		for lo, hi := 0, len(pixel)-halves; lo < hi; lo, hi = lo+halves, hi-halves {
-			top := halves - 1
-			pixel[lo+top] += pixel[lo+top] % 32 << exponent
-			copy(pixel[hi:], pixel[lo:lo+halves])
-			pixel[hi+top] ^= sign
+	top, in, area := halves-1, int(c.base.in), int(c.base.height*c.base.width)
+	block := c.inputBlock()
+	rowBytes, _ := c.rowBytes()
+	for row := range slices.Chunk(x, int(rowBytes/2)) {
+		channel := func(i int) []uint16 { return row[(i/block*area*block+i%block)*halves:] }
+		for i := range in / 2 {
+			lo, hi := channel(i), channel(in-1-i)
+			for at := 0; at < area*block*halves; at += block * halves {
+				lo[at+top] += lo[at+top] % 32 << exponent
+				copy(hi[at:], lo[at:at+halves])
+				hi[at+top] ^= sign
+			}
 		}
 	}
+}
+
+// inputBlock is the number of channels that lie side by side in the input.
+func (c *convolution) inputBlock() int {
+	switch {
+	case c.base.last != 0:
+		return int(c.base.in)
+	case c.base.plainInput != 0:
+		return 1
+	}
+	return c.lib.block
 }
 
 // probeValues returns aligned memory with noise of a size from 0.5 to 2, read as bfloat16 or as float32.

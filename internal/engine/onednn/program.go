@@ -22,6 +22,7 @@ type program struct {
 	net       *network
 	graph     *graph
 	workers   []*worker // those of the network, and for few rows its spare ones
+	divided   bool      // it has fewer rows than workers, see parts.go
 	forward   *half
 	backward  *half // made when first asked for
 	tapeBytes int64
@@ -37,6 +38,7 @@ func (net *network) newProgram(k key) (*program, error) {
 	b := g.builder(k.n)
 	if all := slices.Concat(net.workers, net.spare); k.mode == engine.Eval && k.n < len(all) {
 		p.workers = all
+		p.divided = true
 		b.workers = len(all)
 		b.parts = (len(all) + k.n - 1) / k.n
 	}
@@ -124,6 +126,9 @@ func (r *execution) run(h *half) error {
 	}
 	defer net.memory.Put(slab)
 	r.slab = slab.Address
+	if r.p.divided {
+		return r.runAsTeam(h.sections)
+	}
 	for _, s := range h.sections {
 		if err := r.section(s); err != nil {
 			return err
@@ -133,26 +138,36 @@ func (r *execution) run(h *half) error {
 }
 
 func (r *execution) section(s *section) error {
-	err := parallel(r.p.free(), len(s.extra)+len(s.spans)*s.parts, func(w *worker, i int) {
-		if i < len(s.extra) {
-			s.extra[i](r, w)
+	err := parallel(r.p.free(), s.tasks(), func(w *worker, i int) { r.task(s, w, i) })
+	if err == nil {
+		r.conclude(s)
+	}
+	return err
+}
+
+// tasks counts the extra work of a section and the parts of its spans.
+func (s *section) tasks() int { return len(s.extra) + len(s.spans)*s.parts }
+
+// task computes one of the tasks of a section.
+func (r *execution) task(s *section, w *worker, i int) {
+	if i < len(s.extra) {
+		s.extra[i](r, w)
+		return
+	}
+	i -= len(s.extra)
+	w.part = i % s.parts
+	for _, do := range s.steps {
+		if do(r, w, s.spans[i/s.parts]); w.err != nil {
 			return
 		}
-		i -= len(s.extra)
-		w.part = i % s.parts
-		for _, do := range s.steps {
-			if do(r, w, s.spans[i/s.parts]); w.err != nil {
-				return
-			}
-		}
-	})
-	if err != nil {
-		return err
 	}
+}
+
+// conclude does what follows the tasks of a section.
+func (r *execution) conclude(s *section) {
 	for _, do := range s.after {
 		do(r)
 	}
-	return nil
 }
 
 // report tells that the gradients with respect to parameters are complete.

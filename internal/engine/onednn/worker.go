@@ -17,6 +17,7 @@ type worker struct {
 	n       [8]int64
 	scratch lower.Piece
 	local   lower.Piece
+	scaled  []float32 // lent to each convolution in turn while weights are packed
 	err     error
 	part    int     // of a row, in a divided section
 	wrapper uintptr // if set, the shim's function through which kernels are called
@@ -50,12 +51,17 @@ func floats[T float32 | float64 | int32](x []T) uintptr {
 }
 
 // parallel calls do for every i in [0, n) from the workers, until one fails, and returns the first error.
-func parallel(workers []*worker, n int, do func(w *worker, i int)) (first error) {
+func parallel(workers []*worker, n int, do func(w *worker, i int)) error {
 	pool.For(len(workers), n, func(thread, i int) {
 		if w := workers[thread]; w.err == nil {
 			do(w, i)
 		}
 	})
+	return takeError(workers)
+}
+
+// takeError returns the first error of the workers, and clears all.
+func takeError(workers []*worker) (first error) {
 	for _, w := range workers {
 		if first == nil {
 			first = w.err
