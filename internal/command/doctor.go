@@ -184,7 +184,7 @@ func (t *trialLines) Write(b []byte) (int, error) {
 
 // checkEngineFlags refuses what no recipe could ask for.
 func checkEngineFlags(e recipe.Engine) error {
-	if e.Name != "auto" && !slices.Contains(devices.Names[:], e.Name) {
+	if !devices.IsName(e.Name) {
 		return fmt.Errorf("--engine is %q; it must be %s", e.Name, devices.Usage)
 	}
 	if !slices.Contains([]string{"f32", "tf32", "bf16"}, e.Precision) {
@@ -236,7 +236,7 @@ func printDoctor(out io.Writer, r *devices.Report) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\n%s\n", verdict(r))
+	_, err := fmt.Fprintf(out, "\n%s\n", r.Verdict())
 	return err
 }
 
@@ -263,30 +263,6 @@ func cudaLines(line func(name, format string, args ...any), m *probe.Machine) {
 		}
 		line(l.name, "%s, %s", cmp.Or(l.Version, "unknown"), l.Path)
 	}
-}
-
-// verdict says what a recipe gets here.
-func verdict(r *devices.Report) string {
-	asked := fmt.Sprintf("engine.name: %s with engine.precision: %s", r.Asked, r.Precision)
-	if r.Used == "" {
-		return asked + " cannot be used here."
-	}
-	text := fmt.Sprintf("%s computes on %s.", asked, r.Used)
-	for _, e := range r.Engines {
-		if e.Name == r.Used {
-			break
-		}
-		switch {
-		case e.Name == "xla" && (r.Used == "cuda" || len(r.CUDA.Devices) == 0):
-		case r.Asked != "auto" && e.Usable:
-			text += fmt.Sprintf(" %s is faster and can be used here; engine.name: auto takes it.", e.Name)
-		case e.Name == "xla":
-			text += " The GPU is not used; the line of xla above says why."
-		case r.Program.GPU || e.Name != "cuda":
-			text += fmt.Sprintf(" The faster engine %s cannot be used; its line above says why.", e.Name)
-		}
-	}
-	return text
 }
 
 func memoryText(m devices.Machine) string {

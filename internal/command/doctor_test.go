@@ -100,7 +100,7 @@ func TestVerdict(t *testing.T) {
 		{devices.Report{CUDA: &probe.Machine{}, Engines: state(false, true), Asked: "cuda", Precision: "f32"},
 			"engine.name: cuda with engine.precision: f32 cannot be used here."},
 	} {
-		require.Equal(t, c.want, verdict(&c.report))
+		require.Equal(t, c.want, c.report.Verdict())
 	}
 
 	var out bytes.Buffer

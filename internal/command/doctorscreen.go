@@ -23,11 +23,10 @@ func (p *printer) diagnosis(r *devices.Report) {
 		p.field("GPU", noGPU(r))
 	}
 	for _, e := range r.Engines { // from the fastest to the one in use
-		forGPUs := e.Name == "xla" && len(r.CUDA.Devices) == 0 || e.Name == "cuda" && !r.Program.GPU
 		switch {
 		case e.Name == r.Used:
 			p.field(e.Name, strings.TrimPrefix(e.Description, e.Name+": "))
-		case !e.Usable && (!forGPUs || e.Name == r.Asked):
+		case !e.Usable && (!r.Irrelevant(e.Name) || e.Name == r.Asked):
 			p.field(e.Name, "cannot be used: "+e.Reason)
 		}
 		if e.Name == r.Used {
@@ -48,7 +47,7 @@ func (p *printer) diagnosis(r *devices.Report) {
 	if r.Used == "" {
 		style = console.Failure
 	}
-	p.console.Paragraph(style, "result", verdict(r))
+	p.console.Paragraph(style, "result", r.Verdict())
 }
 
 // noGPU says why there is none, unless the machine has no NVIDIA driver at all.

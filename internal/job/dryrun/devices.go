@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
@@ -204,10 +205,10 @@ func (d *Plan) mixup(r *recipe.Recipe) mixpool.Placement {
 	return mixpool.Place(r.MixupSetup(d.Data.Train.Classes))
 }
 
-// mixupText says that for people. It is empty without mixup, and for the engine cuda, which has no choice.
+// mixupText says that for people. It is empty without mixup, and for an engine that always mixes on the host.
 func (d *Plan) mixupText(r *recipe.Recipe) string {
 	switch p := d.mixup(r); {
-	case r.Mix.Level == metrix.LevelNone, r.Engine.Name == "cuda":
+	case r.Mix.Level == metrix.LevelNone, !engine.HasOnGPUs(r.Engine.Name, engine.DeviceMixup):
 		return ""
 	case p.OnHost():
 		return "on the host, since " + p.Reason
