@@ -11,7 +11,6 @@ import (
 	phase "github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/storage/filehash"
-	"github.com/metrixml/metrix/run"
 )
 
 // All workers must have the same pictures, not only the same names of files. They tell each other so when they meet, and
@@ -31,17 +30,15 @@ type imageFiles struct {
 	tried  bool        // A reading has begun, so later ones are of few files, or of this worker alone.
 	shared *sharedSums // shared is nil unless this worker has looked for one.
 
-	begun    []float32 // sums of the images with which the run came to the checkpoint that was loaded; nil if there is nothing to compare
-	begunOn  uint64    // identity of their files
-	begunFor run.Step  // step of that checkpoint
+	stored checkpointImages // stored comes from the checkpoint that was loaded, until checkImages has accepted it.
 }
 
-// reading ends with the sums of all images, as floats.
+// reading is one pass that hashes the images.
 type reading struct {
-	from int64 // imageFiles.read when it began
-	done chan struct{}
-	sums []float32
-	err  error
+	from   int64 // imageFiles.read when it began
+	done   chan struct{}
+	hashes imageHashes
+	err    error
 }
 
 func (c *Config) openImages(ctx context.Context) (err error) {
@@ -84,27 +81,25 @@ func (im *imageFiles) beginAfter(first func()) *reading {
 			defer close(r.done)
 			first()
 			sums, err := im.Sums(im.ctx, func() { im.read.Add(1) })
-			r.sums, r.err = make([]float32, 0, 2*len(sums)), err
-			for _, sum := range sums {
-				r.sums = append(r.sums, asFloats(sum)...)
-			}
+			r.hashes = packHashes(sums)
+			r.err = err
 		})
 	}
 	return im.reading
 }
 
-// sums waits for the sums of all images.
-func (im *imageFiles) sums(ctx context.Context) ([]float32, error) {
+// hashes waits until all images are hashed, and returns their hashes.
+func (im *imageFiles) hashes(ctx context.Context) (imageHashes, error) {
 	r := im.begin()
 	select {
 	case <-r.done:
-		return r.sums, r.err
+		return r.hashes, r.err
 	default:
 	}
 	if err := im.await(ctx, r); err != nil {
 		return nil, err
 	}
-	return r.sums, nil
+	return r.hashes, nil
 }
 
 // look has the files that could not be read hashed again, or without keep all of them, as they are now. No image may be in use.
@@ -117,11 +112,6 @@ func (im *imageFiles) look(ctx context.Context, keep bool) error {
 	}
 	return im.Refresh(ctx)
 }
-
-// asFloats returns the 48 bits of a sum as two floats, which have 24 bits each: so it can travel and be kept like weights.
-func asFloats(sum uint64) []float32 { return []float32{float32(sum >> 24), float32(sum & (1<<24 - 1))} }
-
-func sumIn(x []float32) uint64 { return uint64(x[0])<<24 | uint64(x[1]) }
 
 // digest is a sum of all sums.
 func digest(sums []float32) uint64 {

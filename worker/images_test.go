@@ -142,19 +142,19 @@ func TestAMissingImageIsNoOtherPicture(t *testing.T) {
 	require.NoError(t, cfg.openImages(t.Context()))
 	im, s, file := cfg.images, state{cfg: cfg, method: usesAllImages{}}, cfg.Data.Test.File(0)
 	defer im.close()
-	begun, err := im.sums(t.Context())
+	begun, err := im.hashes(t.Context())
 	require.NoError(t, err)
 
 	require.NoError(t, os.Rename(file, file+".away"))
 	require.NoError(t, im.look(t.Context(), false))
-	im.begun, im.begunFor = begun, 1
-	require.ErrorIs(t, s.continueWith(t.Context()), fs.ErrNotExist)
+	im.stored = checkpointImages{hashes: begun, step: 1}
+	require.ErrorIs(t, s.checkImages(t.Context()), fs.ErrNotExist)
 
-	im.begun, err = im.sums(t.Context())
+	im.stored.hashes, err = im.hashes(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, os.Rename(file+".away", file))
 	require.NoError(t, im.look(t.Context(), false))
-	require.NoError(t, s.continueWith(t.Context()))
+	require.NoError(t, s.checkImages(t.Context()))
 }
 
 // A worker whose images are gone leaves, the others go on, and it joins again when they are back.

@@ -75,7 +75,7 @@ func (s *state) recordAt(step int64) *split.Record {
 	if step == 0 {
 		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, nil)
 	}
-	if sums := s.cfg.images.known(); sums != nil {
+	if sums := s.cfg.images.unpackedHashes(); sums != nil {
 		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, s.method.Fitted(sums))
 	}
 	return nil
@@ -84,7 +84,7 @@ func (s *state) recordAt(step int64) *split.Record {
 // noteSums tells the split what is in the files, so that the stored split identifies the data. It waits until they are hashed.
 func (s *state) noteSums() {
 	if s.training.Plan != nil {
-		s.training.Plan.NoteSums(s.cfg.Data, s.cfg.images.known())
+		s.training.Plan.NoteSums(s.cfg.Data, s.cfg.images.unpackedHashes())
 	}
 }
 
@@ -99,7 +99,7 @@ func (s *state) checkpointOf(now step.State) (*rundir.Contents, error) {
 		return nil, err
 	}
 	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(s.modelTensors(now), s.method.Heads(s.step)...), optimizerFile: s.optimizerTensors(now)}
-	s.cfg.images.describe(&m, files)
+	s.cfg.images.saveHashes(&m, files)
 	s.recordAt(m.Step).Write(&m, files)
 	return &rundir.Contents{Manifest: m, Files: files}, nil
 }

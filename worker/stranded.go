@@ -79,9 +79,9 @@ func (im *imageFiles) wasHashed(file string) bool {
 	default:
 		return false
 	}
-	for i := range len(r.sums) / 2 {
+	for i := range r.hashes.count() {
 		if im.File(i) == file {
-			return sumIn(r.sums[2*i:]) != 0
+			return r.hashes.at(i) != noHash
 		}
 	}
 	return false
