@@ -3,15 +3,19 @@ package dataset
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
-// notComparable begins the notes on a copy of a benchmark that differs from the published one.
-const notComparable = event.NotComparable
+// noteNotComparable adds a note on how a copy of a benchmark differs from the published one.
+func (s *Set) noteNotComparable(format string, args ...any) {
+	s.notes.AddWith(event.NotComparable, "%s%s", storedtext.NotComparable, fmt.Sprintf(format, args...))
+}
 
 // noteDifferences warns of a copy of a benchmark that has other counts or was resized, in whichever format it is stored.
 func (s *Set) noteDifferences() {
@@ -22,7 +26,7 @@ func (s *Set) noteDifferences() {
 	}
 	differences := published.Differences(s)
 	if len(differences) > 0 {
-		s.note("%s%s", notComparable, strings.Join(differences, ", and "))
+		s.noteNotComparable("%s", strings.Join(differences, ", and "))
 	}
 
 	// In-Shop and Market-1501 are published in one size, and a raw pack does not record the sizes of the original files.
@@ -32,7 +36,7 @@ func (s *Set) noteDifferences() {
 	}
 	side := s.Test.commonShorterSide()
 	if side > 0 {
-		s.note("%sthis copy of %s seems resized, as all sampled images have a shorter side of %d pixels", notComparable, published.Name, side)
+		s.noteNotComparable("this copy of %s seems resized, as all sampled images have a shorter side of %d pixels", published.Name, side)
 	}
 }
 
@@ -43,8 +47,8 @@ func (s *Set) noteOtherLayout(asked string) {
 	if err != nil || found == asked || s.forEmbedding || !s.Halved && len(published.Differences(s)) == 0 {
 		return
 	}
-	s.note("%sthe dataset has the layout %s and not %s, so it lacks the published split of %s; give a copy as in `metrix help docs/reference/datasets.md`, "+
-		"or pass --layout auto for other data", notComparable, found, asked, published.Name)
+	s.noteNotComparable("the dataset has the layout %s and not %s, so it lacks the published split of %s; give a copy as in `metrix help docs/reference/datasets.md`, "+
+		"or pass --layout auto for other data", found, asked, published.Name)
 }
 
 // onlyBorrows reports whether a dataset has the layout of a benchmark without being a copy of it or a stand-in for it. DukeMTMC-reID

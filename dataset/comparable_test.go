@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
 func TestAWrongCopyOfABenchmarkIsNotComparableInAnyFormat(t *testing.T) {
@@ -40,5 +41,5 @@ func TestADatasetThatBorrowsALayoutIsNoCopy(t *testing.T) {
 	}
 	require.Empty(t, opened(t, Reading{}.Open, dir, "DukeMTMC-reID").Notes())
 	require.NoError(t, os.Rename(filepath.Join(dir, "DukeMTMC-reID"), filepath.Join(dir, layouts.MarketFolder)))
-	require.Contains(t, opened(t, Reading{}.Open, dir, layouts.MarketFolder).LeftOut(), notComparable)
+	require.Contains(t, opened(t, Reading{}.Open, dir, layouts.MarketFolder).LeftOut(), storedtext.NotComparable)
 }

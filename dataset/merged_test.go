@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
 func TestSeveralArchivesAreReadLikeTheirFolder(t *testing.T) {
@@ -123,5 +124,5 @@ func TestABenchmarkInSeveralArchives(t *testing.T) {
 	writeArchives(t, dir, archives)
 	set := opened(t, Reading{}.Open, dir)
 	require.Equal(t, sequence(t, opened(t, Reading{}.Open, folder)), sequence(t, set))
-	require.Contains(t, set.LeftOut(), notComparable)
+	require.Contains(t, set.LeftOut(), storedtext.NotComparable)
 }

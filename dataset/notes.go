@@ -11,6 +11,8 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -37,6 +39,15 @@ func (s *Set) Notes() []string {
 	if len(s.Denied) > 0 {
 		notes = append(notes, fmt.Sprintf("no permission to read %s: %s", phrase.Count(len(s.Denied), "folder", "folders"), phrase.FirstOf(s.Denied)))
 	}
+	for i, note := range notes {
+		notes[i] = usertext.Line(note)
+	}
+	return notes
+}
+
+// NotesWith returns those of Notes that have a code.
+func (s *Set) NotesWith(code event.Code) []string {
+	notes := s.notes.With(code)
 	for i, note := range notes {
 		notes[i] = usertext.Line(note)
 	}
@@ -123,7 +134,7 @@ func SimilarLabels(labels []string) string {
 
 // noteSimilarLabels adds the note of SimilarLabels, unless the set is a pack that has kept it.
 func (s *Set) noteSimilarLabels() {
-	if slices.ContainsFunc(s.warnings, func(text string) bool { return strings.Contains(text, rows.SimilarLabels) }) {
+	if len(storedtext.With(event.SimilarLabels, s.warnings)) > 0 {
 		return
 	}
 	var labels []string

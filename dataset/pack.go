@@ -23,6 +23,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -161,7 +162,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		set.readCells = packedCells{path, x.Columns}.read
 	}
 	for _, text := range x.Warnings {
-		set.note("when it was packed: %s", text)
+		set.notes.AddWith(storedtext.CodeOf(text), "when it was packed: %s", text)
 	}
 	set.note("%s", x.Copies)
 	for _, folder := range x.Folders {
@@ -259,7 +260,7 @@ func (s *Set) takeRest(rest *Split) {
 	}
 	if n := len(rest.Images) - s.unlabelled.count; n > 0 {
 		reason := "without a split"
-		if slices.ContainsFunc(s.warnings, func(text string) bool { return strings.Contains(text, columns.LeftOut) }) {
+		if slices.ContainsFunc(s.warnings, storedtext.NamesLeftOutColumn) {
 			reason = "by the column " + columns.LeftOut + ", or without a split"
 		}
 		s.note("%s left out %s", phrase.Count(n, "image is", "images are"), reason)

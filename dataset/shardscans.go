@@ -17,6 +17,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
@@ -41,7 +42,8 @@ type Scanned struct {
 type ScanVisitor func(images *Set, out io.Writer) (faults map[int]error, err error)
 
 // ErrWhole says that shards must be opened as a whole, because their pixels depend on their rows: on bounding boxes, or on the layout.
-var ErrWhole = errors.New("the shards must be opened as a whole")
+// Its message ends with its code, since it reaches other tasks as text.
+var ErrWhole = errors.New(event.Event{Code: event.WholeShards, Text: "the shards must be opened as a whole"}.Tagged())
 
 // scannedImages is the number of images that a visitor gets at a time, which keeps several GPUs busy.
 const scannedImages = 4096

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -97,7 +98,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 			return nil, err
 		}
 		r.Published, r.Differences = published.Name, published.Differences(set)
-		counts := notComparable + strings.Join(r.Differences, ", and ")
+		counts := storedtext.NotComparable + strings.Join(r.Differences, ", and ")
 		r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == counts }) // Differences says the same.
 	}
 	var sums []string // of contents, in the order of the first file

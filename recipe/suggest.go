@@ -27,10 +27,6 @@ func Suggestion(word string, known []string) string {
 
 // nearest suggests one of the words of a choice.
 func nearest(f field, word string) string {
-	names, ok := strings.CutPrefix(f.valid(), "one of ")
-	if !ok {
-		return ""
-	}
-	known := strings.Split(names, ", ")
+	known := f.shownChoices()
 	return cmp.Or(Suggestion(word, known), architecture(word, known))
 }

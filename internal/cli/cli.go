@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,7 +42,10 @@ func Main(cmd *cobra.Command) int {
 	}
 	scratch.Tidy()
 	Prepare(cmd)
-	err := cmd.ExecuteContext(context.Background())
+	found, err := cmd.ExecuteContextC(context.Background())
+	if found.CalledAs() == "" { // Cobra has not found the command that the arguments name.
+		err = Usage(err)
+	}
 	code := ExitCode(err)
 	if code != ExitOK && code != ExitInterrupted && !Announce("error", usererror.Sentence(err)) {
 		printError(cmd, event.OfError(err))
@@ -72,6 +74,7 @@ func Prepare(cmd *cobra.Command) {
 		return Usage(fmt.Errorf("%w; see '%s --help'", err, c.CommandPath()))
 	})
 	explainArgs(cmd)
+	requireFlags(cmd)
 	wrapHelp(cmd)
 	watchInputs(cmd)
 }
@@ -91,6 +94,22 @@ func explainArgs(cmd *cobra.Command) {
 	}
 }
 
+// requireFlags makes a missing flag of cmd or of a command below a usage error. It checks them just before cobra would.
+func requireFlags(cmd *cobra.Command) {
+	before := cmd.PreRunE
+	cmd.PreRunE = func(c *cobra.Command, args []string) error {
+		if before != nil {
+			if err := before(c, args); err != nil {
+				return err
+			}
+		}
+		return Usage(c.ValidateRequiredFlags())
+	}
+	for _, c := range cmd.Commands() {
+		requireFlags(c)
+	}
+}
+
 // ExitCode is the code that an error ends the process with.
 func ExitCode(err error) int {
 	switch {
@@ -100,7 +119,7 @@ func ExitCode(err error) int {
 		return ExitInterrupted
 	case errors.Is(err, ErrElsewhere):
 		return ExitElsewhere
-	case usererror.Is(err), strings.HasPrefix(err.Error(), "unknown command"), strings.HasPrefix(err.Error(), "required flag"):
+	case usererror.Is(err):
 		return ExitUsage
 	}
 	return ExitFailure

@@ -116,7 +116,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if set, err = e.Deliver(set); err != nil {
 		return cli.Usage(err)
 	}
-	warn(cmd, set.LeftOut())
+	inform(cmd, set.LeftOut())
 	source, err := set.Table(&dataset.Report{})
 	if err != nil {
 		return cli.Usage(err)
@@ -129,7 +129,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if err := rundir.Make(o.out); err != nil {
 		return err
 	}
-	say, file := newPrinter(cmd, o.json), filepath.Join(o.out, auditVectors)
+	view, file := newPrinter(cmd, o.json), filepath.Join(o.out, auditVectors)
 	if err := disk.Unshare(file); err != nil { // a target follows a link, which the user has not named here
 		return err
 	}
@@ -141,7 +141,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if err := o.checkOut(); err != nil { // another audit may have ended since
 		return err
 	}
-	progress := &counter{say: say}
+	progress := &counter{view: view}
 	images := indexer.Source{Set: set, Data: data, Reading: reading, Halves: halves, SkipBroken: true}
 	if err := indexer.Write(progress.watch(ctx), e, progress, images, target, nil); err != nil {
 		return progress.interrupted(err)
@@ -170,17 +170,16 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	if evalset.TrainedOn(&index.Table) {
-		warn(cmd, "Warning: the model was trained on images of this dataset, and may have memorised wrong labels. Audit with a pretrained model too, such as facebook/dinov2-small.")
+		stderrEvents(cmd).Warnf("the model was trained on images of this dataset, and may have memorised wrong labels. Audit with a pretrained model too, such as facebook/dinov2-small.")
 	}
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
-	say.line("%d likely mislabelled images, %d pairs of classes to merge, %d near-duplicates", r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies)
-	say.line("%d labels are clearly wrong; review the others on the page", r.Counts.Sure)
+	view.events().Detailf("%d likely mislabelled images, %d pairs of classes to merge, %d near-duplicates", r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies)
+	view.events().Detailf("%d labels are clearly wrong; review the others on the page", r.Counts.Sure)
 	if max(r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies) > o.worst {
-		say.line("The page shows the worst %d of each kind; --worst shows more. The table covers all.", o.worst)
+		view.events().Detailf("The page shows the worst %d of each kind; --worst shows more. The table covers all.", o.worst)
 	}
-	say.line("page        %s\ntable       %s, for metrix train --data", out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable)))
-	say.next("train", out.Address(filepath.Join(o.out, auditTable)))
-	return nil
+	view.events().Detailf("page        %s\ntable       %s, for metrix train --data", out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable)))
+	return view.Show(view.next("train", out.Address(filepath.Join(o.out, auditTable))))
 }

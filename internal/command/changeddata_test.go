@@ -60,7 +60,7 @@ func TestEveryCommandNoticesChangedData(t *testing.T) {
 			}
 			plan := func(data string) ([]kube.Planned, error) {
 				order := kube.Order{Paths: []string{w.recipe}, Data: data, Out: "jobs", Set: []string{"train.steps=2", "data.refit=no"}}
-				return order.Plan(t.Context(), job.Request{Say: t.Logf})
+				return order.Plan(t.Context(), job.Request{})
 			}
 
 			require.NotContains(t, says(t, sweep("photos")...), "Nothing was trained")

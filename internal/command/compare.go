@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -10,6 +11,9 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -58,7 +62,7 @@ that is clustered by class.`,
 			if asJSON {
 				return printJSON(cmd.OutOrStdout(), t)
 			}
-			return newPrinter(cmd, false).briefly(verbose).comparison(runs, t, page, out)
+			return showComparison(newPrinter(cmd, false).fitToScreen(verbose), runs, t, page, out)
 		},
 	}
 	cmd.Flags().StringVar(&page, "page", "compare.html", "file of the page")
@@ -68,36 +72,18 @@ that is clustered by class.`,
 	return cmd
 }
 
-// comparison writes the page of a table, and prints the table. out is the folder of its files, or empty.
-func (p *printer) comparison(runs []report.Ran, t *report.Table, page, out string) error {
-	keys := report.Differences("recipe", runs)
-	if !p.brief && keys != nil {
-		if err := report.Print(p.out, keys); err != nil {
-			return err
-		}
-		p.line("")
-	}
-	if !p.brief {
-		if err := p.wholeTable(t); err != nil {
-			return err
-		}
-	}
+// showComparison writes the page of a table, and shows the table. out is the folder of its files, or empty.
+func showComparison(view output.Renderer, runs []report.Ran, t *report.Table, page, out string) error {
+	lines := append(differenceLines(runs), tableLines(t)...)
 	if err := t.WritePage(page, runs); err != nil {
-		return fmt.Errorf("the page could not be written: %w; choose another file with --page", err)
+		return errors.Join(view.Show(lines...), fmt.Errorf("the page could not be written: %w; choose another file with --page", err))
 	}
-	files := [][2]string{{"page", page}}
+	lines.Add(output.Field("page", page).In(output.Files))
 	if out != "" {
-		files = append(files, [2]string{"table", report.TableFile(out, "md") + alsoCSVAndLaTeX})
+		lines.Add(output.Field("table", report.TableFile(out, "md")+alsoCSVAndLaTeX).In(output.Files))
 	}
-	if p.brief {
-		p.differences(keys)
-		p.ranking(t, files...)
-	}
-	for _, file := range files {
-		p.line("%-12s%s", file[0], file[1])
-	}
-	p.logResult(t.Result)
-	return nil
+	lines.Add(output.Conclusion(t.Result))
+	return view.Show(lines...)
 }
 
 // identifyData numbers the datasets of runs, and notes how each differs from the first.
@@ -113,7 +99,7 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 	for i, first := range split.Distinguish(inventories) {
 		r, inventory := &runs[i], inventories[i]
 		r.Validates = inventory.Validates() || r.Recipe.Data.Validation > 0 && r.Recipe.Data.Protocol != recipe.ProtocolTrain
-		r.Warnings = split.NotComparable(r.TestWarnings())
+		r.Warnings = storedtext.With(event.NotComparable, r.TestWarnings())
 		if gap := inventory.Unchecked(); gap != "" && len(runs) > 1 {
 			r.Warnings = append(r.Warnings, "a run "+gap)
 		}

@@ -18,7 +18,7 @@ const pageAddress = "127.0.0.1:8484"
 
 // openPage serves a live page of all runs of this process until the returned function is called, and says where
 // it is. A run can do without.
-func openPage(board *watch.Board, say *printer) (close func()) {
+func openPage(board *watch.Board, view *printer) (close func()) {
 	board.ContinueWith(repeatCommand())
 	page, path := board.Private()
 	server, err := telemetry.Listen(pageAddress, page)
@@ -26,16 +26,16 @@ func openPage(board *watch.Board, say *printer) (close func()) {
 		server, err = telemetry.Listen("127.0.0.1:0", page)
 	}
 	if err != nil {
-		say.Tell(event.About("dashboard", fmt.Sprint("The dashboard cannot start: ", err)))
+		view.Send(event.About("dashboard", fmt.Sprint("The dashboard cannot start: ", err)))
 		return func() {}
 	}
 	address := fmt.Sprint("http://", server.Addr)
 	text := address + path
 	forget := func() {}
-	if say.intoLaunchersLog() {
+	if view.intoLaunchersLog() {
 		text, forget = withoutSecret(address, path)
 	}
-	say.Tell(event.Event{Topic: "dashboard", Prefix: "live page   ", Text: text})
+	view.Send(event.Event{Topic: "dashboard", Prefix: "live page   ", Text: text})
 	return func() {
 		board.End()
 		_ = server.Close() // it ends with the process anyway

@@ -178,14 +178,14 @@ func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, fi
 		return err
 	}
 	if slices.Equal(set.Pool().Classes, []string{""}) {
-		newPrinter(cmd, true).line("%s lists the images that can be embedded", file)
+		newPrinter(cmd, true).events().Detailf("%s lists the images that can be embedded", file)
 		return nil
 	}
 	args := quote(file)
 	if dataset.IsBenchmark(set.Layout) {
 		args = "RECIPE --data " + args + " --set data.exif_rotation=off" // as auto means for the files, and not for a table
 	}
-	newPrinter(cmd, true).line("%s lists the images that can be used: metrix train %s", file, args)
+	newPrinter(cmd, true).events().Detailf("%s lists the images that can be used: metrix train %s", file, args)
 	return nil
 }
 

@@ -60,9 +60,9 @@ func runDataPack(cmd *cobra.Command, from []string, to string, reading dataset.R
 	if err := opt.Validate(); err != nil {
 		return cli.Usage(err)
 	}
-	say := newPrinter(cmd, true)
-	opt.Progress = (&counter{say: say, what: "images packed"}).Count
-	opt.Note = func(text string) { say.line("%s", text) }
+	view := newPrinter(cmd, true)
+	opt.Progress = (&counter{view: view, what: "images packed"}).Count
+	opt.Note = func(text string) { view.events().Detailf("%s", text) }
 	trainable, err := reading.Pack(watching(cmd), to, from, opt)
 	if err != nil {
 		switch {

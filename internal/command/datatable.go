@@ -35,11 +35,11 @@ table, and give it in place of the folder.`,
 		if err != nil {
 			return cli.Usage(err)
 		}
-		say := newPrinter(cmd, false)
+		view := newPrinter(cmd, false)
 		for _, note := range notes {
-			say.line("%s", note)
+			view.events().Detailf("%s", note)
 		}
-		say.line("edit %s, and then: metrix train %s", out, quote(out))
+		view.events().Detailf("edit %s, and then: metrix train %s", out, quote(out))
 		return nil
 	})
 	return cmd

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,11 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/command/selfcheck"
 	"github.com/metrixml/metrix/internal/devices"
-	"github.com/metrixml/metrix/internal/engine/cuda/probe"
 	"github.com/metrixml/metrix/internal/engine/gpudriver"
 	"github.com/metrixml/metrix/internal/machine/crash"
-	"github.com/metrixml/metrix/internal/message/usertext"
-	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -70,16 +66,10 @@ of --train fails; 64 for wrong usage.`,
 			}
 			r, err := devices.Examine(e, device, func(precision string, device int) error { return tryXLA(precision, device, trialLog) })
 			r.Program.Revision = cli.Revision()
-			say := newPrinter(cmd, false).briefly(verbose || asJSON)
-			if say.brief {
-				say.diagnosis(r)
-				return err
-			}
-			print := printDoctor
 			if asJSON {
-				print = func(w io.Writer, r *devices.Report) error { return printJSON(w, r) }
+				return errors.Join(printJSON(cmd.OutOrStdout(), r), err)
 			}
-			return errors.Join(print(cmd.OutOrStdout(), r), err)
+			return errors.Join(newPrinter(cmd, false).fitToScreen(verbose).Show(diagnosis(r)...), err)
 		},
 	}
 	f := cmd.Flags()
@@ -191,84 +181,4 @@ func checkEngineFlags(e recipe.Engine) error {
 		return fmt.Errorf("--precision is %q; it must be f32, tf32 or bf16", e.Precision)
 	}
 	return nil
-}
-
-const turboMissing = "not found; new runs decode JPEG files several times slower, and models with data.decoder: turbo need it (Debian: apt-get install libturbojpeg0; Ubuntu: libturbojpeg; without root: make install, or the wheel)"
-
-func printDoctor(out io.Writer, r *devices.Report) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	line := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
-	build := "without the CUDA engine"
-	if r.Program.GPU {
-		build = "with the CUDA engine"
-	}
-	line("program", "%s, %s, %s", build, r.Program.Go, r.Program.Platform)
-	m := r.Machine
-	line("processor", "%s, %s", cmp.Or(m.Processor, "unknown"), cmp.Or(strings.Join(m.Vectors, " "), "unknown"))
-	line("cores", "%d, of which %d are used", m.Cores, m.Usable)
-	line("memory", "%s", memoryText(m))
-	cache, problem := scratch.Examine()
-	line("cache", "%s", cache)
-	if problem != "" {
-		line("warning", "%s", problem)
-	}
-	cudaLines(line, r.CUDA)
-	line("OpenBLAS", "%s", r.OpenBLAS)
-	if r.JPEGTurbo {
-		line("libjpeg-turbo", "found")
-	} else {
-		line("libjpeg-turbo", "%s", turboMissing)
-	}
-	fmt.Fprintln(w)
-	for _, e := range r.Engines {
-		text := e.Description
-		if !e.Usable {
-			text = "no: " + e.Reason
-		}
-		line("engine "+e.Name, "%s", text)
-	}
-	if r.Device != "" {
-		line("device", "%s", r.Device)
-	}
-	if r.Speed != "" {
-		line("speed", "%s", r.Speed)
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(out, "\n%s\n", r.Verdict())
-	return err
-}
-
-// cudaLines prints cards, driver and libraries.
-func cudaLines(line func(name, format string, args ...any), m *probe.Machine) {
-	for i, d := range m.Devices {
-		line(fmt.Sprintf("GPU %d", i), "%s, %s, compute capability %s", d.Name, usertext.Bytes(int64(d.MemoryBytes)), d.Capability)
-	}
-	if m.Driver.Problem != "" {
-		line("GPU", "%s", m.Driver.Problem)
-	} else {
-		line("NVIDIA driver", "serves CUDA %s", m.CUDA)
-	}
-	if len(m.Devices) == 0 {
-		return // without a card nobody misses its libraries
-	}
-	for _, l := range []struct {
-		name string
-		probe.Library
-	}{{"cuDNN", m.CuDNN}, {"cuBLAS", m.CuBLAS}} {
-		if l.Problem != "" {
-			line(l.name, "not found: %s", l.Problem)
-			continue
-		}
-		line(l.name, "%s, %s", cmp.Or(l.Version, "unknown"), l.Path)
-	}
-}
-
-func memoryText(m devices.Machine) string {
-	text := usertext.Bytes(int64(m.MemoryBytes))
-	if m.LimitBytes > 0 {
-		text += ", of which this job or container may use " + usertext.Bytes(int64(m.LimitBytes))
-	}
-	return text + ", free " + usertext.Bytes(int64(m.FreeBytes))
 }

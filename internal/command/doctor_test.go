@@ -106,7 +106,7 @@ func TestVerdict(t *testing.T) {
 	var out bytes.Buffer
 	card.CuDNN, card.CuBLAS = probe.Library{Path: "/lib/libcudnn.so.9", Version: "9.10.2"}, probe.Library{Problem: "cuBLAS 12 or 13: install it"}
 	m := devices.Machine{Processor: "p", Cores: 64, Usable: 8, MemoryBytes: 64 << 30, LimitBytes: 8 << 30, FreeBytes: 4 << 30}
-	require.NoError(t, printDoctor(&out, &devices.Report{CUDA: card, Machine: m, Engines: state(false, true), Asked: "auto", Used: "onednn"}))
+	out.WriteString(diagnosis(&devices.Report{CUDA: card, Machine: m, Engines: state(false, true), Asked: "auto", Used: "onednn"}).String())
 	for _, part := range []string{"GPU 0          NVIDIA H100 80GB HBM3, 80.0 GiB, compute capability 9.0", "CUDA 12.8",
 		"cuDNN          9.10.2, /lib/libcudnn.so.9", "cuBLAS         not found: cuBLAS 12 or 13: install it", "64, of which 8 are used", "job or container may use 8.00 GiB, free 4.00 GiB"} {
 		require.Contains(t, out.String(), part)

@@ -85,7 +85,7 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	if !errors.Is(err, errBegunOtherwise) {
 		return err
 	}
-	warn(cmd, fmt.Sprintf("Note: the unfinished %s cannot be continued in bf16, so f32 is tried.", o.out))
+	stderrEvents(cmd).Noticef("the unfinished %s cannot be continued in bf16, so f32 is tried.", o.out)
 	return inF32.write(cmd, folder, images)
 }
 
@@ -141,8 +141,8 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
-	say := newPrinter(cmd, false)
-	progress := &counter{say: say}
+	view := newPrinter(cmd, false)
+	progress := &counter{view: view}
 	if pieces != nil {
 		pieces.SkipBroken = o.skipBroken
 		pieces.Sample = func(set *dataset.Set) { sayCrop(cmd, e.Network, rebuildSqueeze, set.Test) }
@@ -151,11 +151,11 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 			if err != nil {
 				return source, cli.Usage(err)
 			}
-			err = deliverSource(cmd, say, e, &source)
+			err = deliverSource(cmd, view, e, &source)
 			return source, err
 		}
 		err = pieces.Write(progress.watch(ctx), e, progress, target, update)
-	} else if err = deliverSource(cmd, say, e, &source); err == nil {
+	} else if err = deliverSource(cmd, view, e, &source); err == nil {
 		source.SkipBroken = o.skipBroken
 		err = indexer.Write(progress.watch(ctx), e, progress, source, target, update)
 	}
@@ -165,8 +165,7 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	if err != nil {
 		return progress.interrupted(err)
 	}
-	say.next("serve", folder, "--index", o.out)
-	return nil
+	return view.Show(view.next("serve", folder, "--index", o.out))
 }
 
 // updateOf says what becomes of the old index, which may be nil.
@@ -195,14 +194,14 @@ func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vec
 }
 
 // deliverSource has the images of a source delivered as the model needs them, and says what one should know of them.
-func deliverSource(cmd *cobra.Command, say *printer, e *encoder.Encoder, source *indexer.Source) error {
+func deliverSource(cmd *cobra.Command, view *printer, e *encoder.Encoder, source *indexer.Source) error {
 	set, err := e.Deliver(source.Set)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	source.Set = set
 	if text := set.LeftOut(); text != "" {
-		say.line("%s", text)
+		view.events().Detailf("%s", text)
 	}
 	sayCrop(cmd, e.Network, rebuildSqueeze, set.Train, set.Test, set.Rest)
 	return nil

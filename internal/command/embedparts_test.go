@@ -84,7 +84,7 @@ func (s shop) stopped(t *testing.T, out, folder string) {
 	target, err := vectors.OpenTarget(t.Context(), out, parts.Task{Rank: 1, Count: 2})
 	require.NoError(t, err)
 	defer target.Close()
-	ctx, show := untilPart{t.Context(), folder, 2}, &counter{say: printerTo(io.Discard)}
+	ctx, show := untilPart{t.Context(), folder, 2}, &counter{view: printerTo(io.Discard)}
 	pieces, err := indexer.OpenPieces(t.Context(), s.images, dataset.Reading{}, target)
 	require.NoError(t, err)
 	if pieces != nil {

@@ -47,11 +47,11 @@ func (o *evalOptions) store(ctx context.Context, cmd *cobra.Command, r *indexRep
 	var err error
 	r.Report, err = report.Rewrite(ctx, n.Address())
 	if err != nil {
-		warn(cmd, fmt.Sprintf("Warning: the run's report still has the earlier threshold, since it cannot be written: %v", err))
+		stderrEvents(cmd).Warnf("the run's report still has the earlier threshold, since it cannot be written: %v", err)
 	}
 	if c.Errors.Accepted.Share() > evaluate.MostAccepted {
 		text := fmt.Sprintf(`the stored threshold accepts %v %s, so do not rely on the answer "unknown"`, c.Errors.Accepted, r.impostors())
-		warn(cmd, "Warning: "+text+".")
+		stderrEvents(cmd).Warnf("%s.", text)
 		o.announce("warning", text)
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -30,6 +30,8 @@ type evalReport struct {
 	Note       string              `json:"note,omitempty"` // on the choice of the images
 	Geometry   *retrieval.Geometry `json:"geometry,omitempty"`
 	scores
+
+	notes []event.Event // notes are the lines of Note.
 }
 
 // evalOptions are the flags of metrix eval.
@@ -161,8 +163,8 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	defer set.Close()
 	n = choice.Network
 	r := n.Recipe
-	warn(cmd, set.LeftOut())
-	warn(cmd, set.Faint())
+	inform(cmd, set.LeftOut())
+	inform(cmd, set.Faint())
 	sayCrop(cmd, n, addSqueeze, choice.Split)
 	all, at, err := devices.OpenCount(r, o.engine, o.devices)
 	if err != nil {
@@ -182,7 +184,8 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	queries, gallery := evaluate.Queries(choice.Split, rows)
 	o.mAP = o.mAP || choice.HasCameras()
 	report := evalReport{
-		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: choice.Count(), Classes: countClasses(rows), Note: choice.Note,
+		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: choice.Count(), Classes: countClasses(rows),
+		Note: noteText(choice.Notes), notes: choice.Notes,
 	}
 	threshold, source := o.thresholdOf(n)
 	searched := scored{queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction}
@@ -193,7 +196,8 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if err := o.writePredictions(ctx, cmd, searched, evaluate.NamesOf(choice.Split)); err != nil {
 		return err
 	}
-	report.Gallery = choice.DescribeGallery()
+	view := o.printer(cmd)
+	report.Gallery = choice.DescribeGallery(view.Terms())
 	if o.geometry {
 		train, err := n.EmbedSplit(ctx, all, choice.Train, o.threads)
 		if err != nil {
@@ -209,46 +213,25 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		}
 		return printJSON(cmd.OutOrStdout(), report)
 	}
-	say := newPrinter(cmd, false).briefly(o.verbose)
 	next := []string{"embed", o.checkpoint, o.data, "--out", job.RunName(o.data) + ".npy"}
 	if report.Step == 0 {
 		next = []string{"train", o.data}
 	}
-	if say.brief {
-		say.evaluatedSplit(report, next)
-		return report.finishNMI()
-	}
-	if err := printEval(cmd, report); err != nil {
-		return err
-	}
-	say.next(next...)
-	return nil
+	return report.show(view, view.next(next...))
 }
 
-// printHeading says what was scored.
-func (e evalReport) printHeading(out io.Writer) {
-	part := "all"
-	if e.Split != evalset.SplitAll {
-		part = e.Split + " split"
-	}
-	fmt.Fprintf(out, "%s (step %d)\n%d images of %d classes, %s of %s\n", e.Checkpoint, e.Step, e.Images, e.Classes, part, e.Data)
-	fmt.Fprintf(out, "gallery: %s\n", e.Gallery)
-	if e.Note != "" {
-		fmt.Fprintln(out, e.Note)
-	}
+// printer returns that of the report. A JSON object is built in the words of a pipe.
+func (o *evalOptions) printer(cmd *cobra.Command) *printer {
+	return newPrinter(cmd, false).fitToScreen(o.verbose || o.json)
 }
 
-func printEval(cmd *cobra.Command, e evalReport) error {
-	out := cmd.OutOrStdout()
-	e.printHeading(out)
-	if err := e.print(out); err != nil {
-		return err
+// noteText joins notes as the field "note" of a JSON object has them.
+func noteText(notes []event.Event) string {
+	var lines []string
+	for _, e := range notes {
+		lines = append(lines, e.Line())
 	}
-	if g := e.Geometry; g != nil {
-		fmt.Fprintf(out, "alignment %.4f, uniformity %.4f, utilisation %.4f\n", g.Alignment, g.Uniformity, g.Utilisation)
-		fmt.Fprintf(out, "with mixed embeddings: alignment %.4f, uniformity %.4f, utilisation %.4f\n", *g.AlignmentMixed, *g.UniformityMixed, *g.UtilisationMixed)
-	}
-	return nil
+	return strings.Join(lines, "\n")
 }
 
 func countClasses(rows retrieval.Rows) int {
@@ -276,12 +259,10 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	for _, text := range notes.Remarks {
-		warn(cmd, text)
-	}
+	stderrEvents(cmd).Send(notes.Remarks...)
 	o.mAP = o.mAP || notes.Cameras
 	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}
-	report.Note = strings.Join(notes.Remarks, "\n")
+	report.Note = noteText(notes.Remarks)
 	rows := scored{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
 	n := notes.Network
 	if n != nil {
@@ -301,12 +282,7 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 		}
 		return printJSON(cmd.OutOrStdout(), report)
 	}
-	say := newPrinter(cmd, false).briefly(o.verbose)
-	if say.brief {
-		say.evaluatedEmbeddings(report)
-		return report.finishNMI()
-	}
-	return printEmbeddings(cmd.OutOrStdout(), report)
+	return report.show(o.printer(cmd))
 }
 
 // checkEmbeddings refuses flags that say nothing about stored embeddings, and fills in the K's.
@@ -326,16 +302,4 @@ func (o *evalOptions) checkEmbeddings(cmd *cobra.Command) error {
 		o.recall = []int{1, 10, 100, 1000}
 	}
 	return nil
-}
-
-func printEmbeddings(out io.Writer, e embeddingsReport) error {
-	fmt.Fprintf(out, "%s\n%d rows of %d values, %d classes", e.Embeddings, e.Rows, e.Dim, e.Classes)
-	if e.Gallery != "" {
-		fmt.Fprintf(out, ", searched in %s", e.Gallery)
-	}
-	fmt.Fprintf(out, "\ngallery: %s\n", e.scores.Gallery)
-	for _, path := range e.Normalised {
-		fmt.Fprintf(out, "the rows of %s were not of unit length and have been normalised\n", path)
-	}
-	return e.print(out)
 }

@@ -6,9 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -17,8 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/models/trained"
-	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
@@ -72,15 +70,15 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		return cli.Usage(fmt.Errorf("%s is no run, so it cannot store a threshold; calibrate the run and export it again, "+
 			"or leave out --calibrate and pass one of the printed thresholds to search or serve as --threshold", o.checkpoint))
 	}
-	warn(cmd, index.Outdated(o.index))
+	inform(cmd, index.Outdated(o.index))
 	q, err := o.openQueries(ctx, cmd, n, &index.Table)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	defer q.Set.Close()
-	warn(cmd, q.Set.LeftOut())
-	if similar := dataset.SimilarLabels(slices.Concat(index.Labels, q.Classes)); !strings.Contains(q.Set.LeftOut(), similar) {
-		warn(cmd, similar)
+	inform(cmd, q.Set.LeftOut())
+	if similar := dataset.SimilarLabels(slices.Concat(index.Labels, q.Classes)); !slices.Contains(q.Set.Notes(), usertext.Line(similar)) {
+		inform(cmd, similar)
 	}
 	sayCrop(cmd, n, rebuildSqueeze, q.Split)
 	embedded, err := e.EmbedSplit(ctx, q.Split)
@@ -94,7 +92,8 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	o.mAP = o.mAP || search.Cameras
 	rows := scored{queries: search.Queries, gallery: search.Gallery, indexed: search.Known, rule: n.Recipe.Eval.Prediction, inIndex: true}
 	r := indexReport{Strangers: rows.queries.Len() - rows.indexed, evalReport: evalReport{
-		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries), Note: q.Note,
+		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries),
+		Note: noteText(q.Notes), notes: q.Notes,
 	}}
 	if rows.searches, err = o.predict(ctx, rows); err != nil {
 		return err
@@ -135,12 +134,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if o.json {
 		return cmp.Or(printJSON(cmd.OutOrStdout(), r), cli.Usage(refused))
 	}
-	say := newPrinter(cmd, false).briefly(o.verbose)
-	if say.brief {
-		say.searchedIndex(&r)
-		return cli.Usage(refused)
-	}
-	return cmp.Or(r.print(cmd.OutOrStdout()), cli.Usage(refused))
+	return cmp.Or(r.show(o.printer(cmd)), cli.Usage(refused))
 }
 
 // openQueries leaves the queries of a calibration out of the index. They would find their own photo shoot, which later images cannot.
@@ -154,7 +148,7 @@ func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, n *tr
 	if rows == 0 {
 		return q, nil
 	}
-	warn(cmd, fmt.Sprintf("Note: %d images of the index are queries, and the calibration does not search them.", rows))
+	stderrEvents(cmd).Noticef("%d images of the index are queries, and the calibration does not search them.", rows)
 	_ = q.Set.Close() // nothing was written
 	return evalset.OpenQueries(ctx, n, index, o.data, o.split, readings)
 }
@@ -170,46 +164,4 @@ func (o *evalOptions) queryReadings(cmd *cobra.Command, n *trained.Network, ofIn
 		readings = append(readings, indexer.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})
 	}
 	return readings
-}
-
-func (r *indexReport) print(out io.Writer) error {
-	r.printHeading(out)
-	if r.Accuracy != nil {
-		ranking := r.scores
-		ranking.Metrics.Skipped = max(0, ranking.Metrics.Skipped-r.Strangers) // these count below
-		if err := ranking.printRanking(out); err != nil {
-			return err
-		}
-	}
-	if e := r.Errors; e != nil {
-		fmt.Fprintf(out, "at the threshold %.4f:\n", e.Threshold)
-		if e.Rejected.Of > 0 {
-			fmt.Fprintf(out, "  queries of known classes rejected  %v\n  correct matches rejected           %v\n", e.Rejected, e.Lost)
-		}
-		fmt.Fprintf(out, "  strangers accepted                 %v\n", e.Accepted)
-	} else {
-		fmt.Fprintln(out, "The model has no threshold, so every query gets a class, even a stranger.")
-	}
-	if r.Strangers == 0 {
-		fmt.Fprintln(out, "The index has the classes of all queries, so each was also searched without its class, as a stranger. These impostors are simulated, and real ones may be accepted more often.")
-	}
-	if len(r.TradeOff) > 0 {
-		fmt.Fprintln(out, "other thresholds, with rates in percent:")
-		if err := report.Print(out, report.ThresholdTable(r.TradeOff)); err != nil {
-			return err
-		}
-	}
-	if err := r.printRates(out); err != nil {
-		return err
-	}
-	switch {
-	case r.Calibrated != "":
-		fmt.Fprintf(out, "The threshold %.4f was calibrated on these queries, and is stored in %s. Repeat exports to use it.\n", r.Errors.Threshold, r.Calibrated)
-	case r.ThresholdSource != nil:
-		fmt.Fprintf(out, "The threshold %.4f is %v.\n", r.Errors.Threshold, r.ThresholdSource)
-	}
-	if r.Report != "" {
-		fmt.Fprintf(out, "The report %s has it, too.\n", r.Report)
-	}
-	return nil
 }

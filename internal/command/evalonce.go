@@ -46,7 +46,7 @@ func (o *evalOptions) evaluateOnce(cmd *cobra.Command) error {
 	if err := json.Unmarshal(answer, &outcome); err != nil || o.lacksPredictions() {
 		return o.evaluate(cmd)
 	}
-	warn(cmd, fmt.Sprintf("Task %d leaves this evaluation to another task of srun.", tasks.Rank))
+	inform(cmd, fmt.Sprintf("Task %d leaves this evaluation to another task of srun.", tasks.Rank))
 	return outcome.replay(cmd.OutOrStdout())
 }
 

@@ -56,6 +56,6 @@ func (o *evalOptions) writePredictions(ctx context.Context, cmd *cobra.Command, 
 	if err := disk.WriteOutputFile(o.predictions, table); err != nil {
 		return err
 	}
-	warn(cmd, "The predictions are in "+o.predictions+".")
+	inform(cmd, "The predictions are in "+o.predictions+".")
 	return nil
 }

@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/eval/evaluate"
@@ -105,20 +104,6 @@ func (s scores) rateTable() [][]string {
 		table = append(table, slices.Concat([]string{fmt.Sprintf("%g", p.FAR)}, cells(p.Pairs, p.TooFewPairs), cells(p.Searches, p.TooFewQueries)))
 	}
 	return table
-}
-
-// printRates prints the table of true and false accept rates, without those that the queries cannot show.
-func (s scores) printRates(out io.Writer) error {
-	if len(s.TARAtFAR) == 0 {
-		return nil
-	}
-	if err := report.Print(out, s.rateTable()); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(s.TARAtFAR, func(p tarAtFAR) bool { return p.TooFewPairs || p.TooFewQueries }) {
-		fmt.Fprintf(out, "a dash means too few queries: these cannot show a FAR below 1 in %d for pairs, or 1 in %d for searches\n", s.ImpostorPairs, s.Impostors)
-	}
-	return nil
 }
 
 // rates says what a threshold does in searches, of which so many are those of impostors.

@@ -3,15 +3,11 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/internal/message/usertext"
-	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -100,64 +96,4 @@ func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err e
 	s.ThresholdSource = rows.source
 	err = o.measureRates(ctx, &s, rows)
 	return s, err
-}
-
-func (s scores) rows(title string) [][]string {
-	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets})
-}
-
-// imbalances are sentences with the mean over classes, where large classes decide Recall@1.
-func (s scores) imbalances() (sentences []string) {
-	clauses := []string{scoring.Imbalance(&s.Metrics, "queries")}
-	if s.Known != nil {
-		clauses = []string{scoring.Imbalance(s.Known, "queries of seen classes"), scoring.Imbalance(s.New, "queries of unseen classes")}
-	}
-	for _, clause := range clauses {
-		if clause != "" {
-			sentences = append(sentences, usertext.Sentence(clause))
-		}
-	}
-	return sentences
-}
-
-// printRanking prints the retrieval metrics and the accuracy.
-func (s scores) printRanking(out io.Writer) error {
-	table := append([][]string{report.Header(s.Metrics)}, s.rows("")...)
-	if s.Reranked != nil {
-		table = append(table, s.Reranked.rows("re-ranked")...)
-	}
-	if err := report.Print(out, report.Telling(table)); err != nil {
-		return err
-	}
-	for _, sentence := range s.imbalances() {
-		fmt.Fprintln(out, sentence)
-	}
-	if err := s.finishNMI(); err != nil {
-		return err
-	}
-	if s.NMI != nil {
-		fmt.Fprintf(out, "NMI %.2f%%\n", 100**s.NMI)
-	}
-	if s.Metrics.Skipped > 0 {
-		fmt.Fprintf(out, "%d embeddings were not used as queries, because no other one has their class\n", s.Metrics.Skipped)
-	}
-	if s.Accuracy != nil {
-		fmt.Fprintf(out, "accuracy of the predicted class: %v, without a threshold (eval.prediction: %s)\n", s.Accuracy, s.Prediction)
-	}
-	return nil
-}
-
-func (s scores) print(out io.Writer) error {
-	if err := s.printRanking(out); err != nil {
-		return err
-	}
-	if t := s.Threshold; t != nil {
-		fmt.Fprintf(out, "the model's threshold for \"unknown\" is %.3f; in these searches it has %s\n", t.Threshold, rates(*t, s.Impostors))
-		fmt.Fprintf(out, "that threshold is %v\n", s.ThresholdSource)
-	}
-	if err := s.printRates(out); err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "the search took %.1f s\n", s.SearchSeconds)
-	return nil
 }

@@ -69,7 +69,7 @@ func fetch(cmd *cobra.Command, pods kube.Pods, from, to string) ([]string, error
 	if pods.Mounted(from) {
 		pods.Namespace = findNamespace(cmd.Context(), pods.Namespace)
 		pods.Image = cmp.Or(pods.Image, os.Getenv("METRIX_IMAGE"))
-		pods.Say = newPrinter(cmd, true).once()
+		pods.Events = newPrinter(cmd, true).events().Once()
 		pods.FindImage(cmd.Context())
 		return pods.Fetch(watching(cmd), from, to)
 	}

@@ -2,7 +2,6 @@ package command
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -37,6 +36,6 @@ func sayCrop(cmd *cobra.Command, n *trained.Network, remedy string, splits ...*d
 	}
 	crop := evaluate.MeasureCrop(cmd.Context(), n.Recipe.Data.Transform(), splits...)
 	if crop != nil {
-		warn(cmd, fmt.Sprintf("Note: the model's centre crop discards %.0f %% of a typical image's %s. To show it the whole images, %s.", 100*crop.Discarded, crop.Side, remedy))
+		stderrEvents(cmd).Noticef("the model's centre crop discards %.0f %% of a typical image's %s. To show it the whole images, %s.", 100*crop.Discarded, crop.Side, remedy)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/credentials"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // group is the coordinators that a command asks.
@@ -32,18 +33,13 @@ func (g *group) with(cmd *cobra.Command, do func(context.Context, *api.Client, a
 	if err != nil {
 		return s, cli.Usage(err)
 	}
-	warn := func(text string) {
-		if text != "" {
-			fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", text)
-		}
-	}
-	warn(certs.Warning())
+	stderrEvents(cmd).Send(event.Warn(certs.Warning()))
 	nc, err := cli.ConnectNATS(g.url, cmd.CommandPath(), certs.NATS()...)
 	if err != nil {
 		return s, err
 	}
 	defer nc.Close()
-	warn(certs.ServerWarning(nc))
+	stderrEvents(cmd).Send(event.Warn(certs.ServerWarning(nc)))
 	client := api.Dial(nc, g.name)
 	ask := func() (api.Status, error) {
 		ctx, cancel := context.WithTimeout(cmd.Context(), 5*time.Second)

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/runner/kube"
 )
 
@@ -69,7 +70,8 @@ All flags but --transport can also be set by environment variables: --image is M
 				o.Timeout = queueTimeout
 			}
 			o.Order.CPU = o.Pods.CPU
-			o.Order.Paths, o.Order.GPUs, o.Say = args, o.GPUs, newPrinter(cmd, true).briefly(o.verbose).once()
+			o.Order.Paths, o.Order.GPUs = args, o.GPUs
+			o.Events = newPrinter(cmd, true).fitToScreen(o.verbose).events().Once()
 			return o.submit(cmd)
 		}),
 	}
@@ -138,19 +140,19 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 		}
 		return err
 	}
-	say, out := newPrinter(cmd, false).briefly(o.verbose), cmd.OutOrStdout()
-	if say.brief {
-		out, o.Live = noteWriter{say}, say.jobState
+	view, out := newPrinter(cmd, false).fitToScreen(o.verbose), cmd.OutOrStdout()
+	if view.Shows(output.Summary) {
+		out, o.Live = infoWriter{view.Send}, view.jobState
 	}
 	err = o.Execute(ctx, out)
 	if err == nil {
-		err = o.conclude(cmd, say)
+		err = o.conclude(cmd, view)
 		err = errors.Join(err, o.Release(ctx))
 	}
-	if left := o.Left(ctx); left != "" {
-		say.note("%s", left)
+	if left := o.Left(ctx); len(left) > 0 {
+		view.events().Send(left...)
 	} else if err == nil && len(o.Jobs) > 0 {
-		say.note("Nothing is left in the cluster.")
+		view.events().Infof("Nothing is left in the cluster.")
 	}
 	return err
 }
@@ -162,16 +164,13 @@ func (o *jobOptions) planHere(cmd *cobra.Command) ([]kube.Planned, error) {
 		return nil, err
 	}
 	defer stop()
-	say := newPrinter(cmd, true).briefly(o.verbose)
-	tell := func(e event.Event) {
-		o.Told = append(o.Told, e.Line())
-		if say.brief {
-			say.Tell(e)
-		} else {
-			o.Say("%s", e.Line())
+	events := func(e event.Event) {
+		if !e.Always { // Only the events of a run's own preparation come from its pods too.
+			o.Shown = append(o.Shown, e.Line())
 		}
+		o.Events.Send(e)
 	}
-	return o.Order.Plan(watching(cmd), o.Request(job.Request{Fetching: fetching(), Say: o.Say, Tell: tell}))
+	return o.Order.Plan(watching(cmd), o.Request(job.Request{Fetching: fetching(), Events: events}))
 }
 
 // reachInputs lets this process read the dataset and the model until stop is called.

@@ -24,11 +24,11 @@ func answerInPod(cmd *cobra.Command) error {
 // planOrSummary answers the questions about recipes and results.
 func planOrSummary(ctx context.Context, q kube.Question) (a kube.Answer, err error) {
 	var text strings.Builder
-	say := &printer{out: &text}
+	view := logPrinter(&text)
 	unpacked := filepath.Join(os.TempDir(), "recipes")
 	switch {
 	case q.Ended != nil:
-		err = say.results(ctx, q.Order.Out, q.Ended)
+		err = view.results(ctx, q.Order.Out, q.Ended)
 	case q.Begun != nil:
 		a.Begun = q.Order.FindRecipes(ctx, q.Begun)
 	case q.Names:
@@ -37,7 +37,7 @@ func planOrSummary(ctx context.Context, q kube.Question) (a kube.Answer, err err
 	default:
 		err = q.Order.Unpack(unpacked)
 		if err == nil {
-			a.Runs, err = q.Order.Plan(ctx, job.Request{Say: say.once()})
+			a.Runs, err = q.Order.Plan(ctx, job.Request{Events: view.events().Once()})
 		}
 	}
 	a.Text = text.String()

@@ -2,11 +2,15 @@ package command
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // preview prints the dry run of metrix job. A terminal gets only the verdict of each row of a sweep.
@@ -16,33 +20,15 @@ func (o *jobOptions) preview(cmd *cobra.Command) error {
 		return err
 	}
 	defer stop()
-	say := newPrinter(cmd, false).briefly(o.verbose)
-	ctx, end := say.stage(cmd.Context(), estimating)
-	preview, err := o.Preview(ctx, job.Request{Say: func(string, ...any) {}}) // Planning has said it all.
+	view := newPrinter(cmd, false).fitToScreen(o.verbose)
+	ctx, end := view.stage(cmd.Context(), estimating)
+	preview, err := o.Preview(ctx, job.Request{}) // Planning has sent all events.
 	end()
 	if err != nil {
 		return err
 	}
 	for _, r := range preview.Runs {
-		switch {
-		case r.Plan == nil:
-			say.field("dry run", r.Name+": its steps and its time are unknown, since its dataset cannot be read from here; metrix train --dry-run gives them where it can be")
-			model, batch := r.Recipe.Model, r.Recipe.Batch
-			say.field("model", fmt.Sprintf("%s, %d px, %d dimensions", model.Arch, r.Recipe.Data.Size, model.Dim))
-			say.field("batch", fmt.Sprintf("%d classes x %d images, in %d shard(s)", batch.Classes, batch.Images, batch.Shards))
-		case say.brief && o.Order.Sweeps():
-			say.warnings(r.Plan.Advice)
-			say.field("dry run", r.Name+": "+r.Plan.Verdict(dryrun.Host{}))
-		case say.brief:
-			say.plan(r.Plan, dryrun.Host{})
-		default:
-			if o.Order.Sweeps() {
-				r.Plan.Recipe = r.Name
-			}
-			err = r.Plan.Print(say.out)
-			fmt.Fprintln(say.out)
-		}
-		if err != nil {
+		if err := view.Show(o.previewReport(r.Name, r.Recipe, r.Plan, view.Terms())...); err != nil {
 			return err
 		}
 	}
@@ -50,9 +36,34 @@ func (o *jobOptions) preview(cmd *cobra.Command) error {
 	if o.Wait && !cmd.Flags().Changed("wait") {
 		command = "With --wait, which the files of this machine need, this command"
 	}
-	say.note("%s does the following without --dry-run:", command)
+	view.events().Infof("%s does the following without --dry-run:", command)
 	for _, step := range preview.Steps {
-		say.field(step[0], step[1])
+		view.Send(event.Field(step[0], step[1]))
 	}
 	return nil
+}
+
+// previewReport has the plan of one run, which is nil if its dataset is out of reach.
+func (o *jobOptions) previewReport(name string, r *recipe.Recipe, plan *dryrun.Plan, terms output.Terms) (lines output.Report) {
+	if plan == nil {
+		return output.Report{
+			output.Field("dry run", name+": its steps and its time are unknown, since its dataset cannot be read from here; metrix train --dry-run gives them where it can be"),
+			output.Field("model", fmt.Sprintf("%s, %d px, %d dimensions", r.Model.Arch, r.Data.Size, r.Model.Dim)),
+			output.Field("batch", fmt.Sprintf("%d classes x %d images, in %d shard(s)", r.Batch.Classes, r.Batch.Images, r.Batch.Shards)),
+		}
+	}
+	if o.Order.Sweeps() {
+		plan.Recipe = name
+	}
+	lines = plan.Report(dryrun.Host{}, terms)
+	lines.Detailf("")
+	if !o.Order.Sweeps() {
+		return lines
+	}
+	for i, line := range lines {
+		lines[i] = line.DetailIf(line.Section != output.Warnings && line.Audience == output.Everyone)
+	}
+	lines = slices.DeleteFunc(lines, func(line output.Line) bool { return line.Audience == output.Summary })
+	lines.Add(output.Line{Label: "dry run", Text: name + ": " + plan.Verdict(dryrun.Host{}), Audience: output.Summary, Section: output.Result})
+	return lines
 }

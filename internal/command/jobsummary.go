@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -17,11 +19,11 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// noteWriter takes whole lines, and shows them as notes.
-type noteWriter struct{ *printer }
+// infoWriter takes whole lines, and sends them as events for every reader.
+type infoWriter struct{ events event.Sink }
 
-func (w noteWriter) Write(lines []byte) (int, error) {
-	w.note("%s", lines)
+func (w infoWriter) Write(lines []byte) (int, error) {
+	w.events.Infof("%s", lines)
 	return len(lines), nil
 }
 
@@ -35,7 +37,7 @@ func (p *printer) jobState(text string) {
 }
 
 // conclude prints the summaries or the table of Jobs that have ended, and how to go on. Its error names the Jobs that have failed.
-func (o *jobOptions) conclude(cmd *cobra.Command, say *printer) error {
+func (o *jobOptions) conclude(cmd *cobra.Command, view *printer) error {
 	var failed []string
 	for _, j := range o.Jobs {
 		if j.Failure != "" {
@@ -49,23 +51,23 @@ func (o *jobOptions) conclude(cmd *cobra.Command, say *printer) error {
 	if len(failed) == len(o.Runs) || failure != nil && !o.Order.Sweeps() {
 		return failure
 	}
-	err := o.summarize(cmd, say)
+	err := o.summarize(cmd, view)
 	switch {
 	case o.Fetches() && err != nil:
 		return errors.Join(failure, err)
 	case err != nil:
-		say.note("\nThe scores are in each run's result.json, which cannot be read from here: %v", err)
+		view.events().Infof("\nThe scores are in each run's result.json, which cannot be read from here: %v", err)
 	}
-	o.advise(say)
+	o.advise(view)
 	return failure
 }
 
 // advise names the reports of runs that are on this machine, or else the command that fetches them.
-func (o *jobOptions) advise(say *printer) {
+func (o *jobOptions) advise(view *printer) {
 	if o.Fetches() {
 		for _, r := range o.Runs {
 			if r.Row == nil && !r.Twin {
-				say.field("report", rundir.ReportFile(r.Out))
+				view.Send(event.Field("report", rundir.ReportFile(r.Out)))
 			}
 		}
 		return
@@ -83,24 +85,23 @@ func (o *jobOptions) advise(say *printer) {
 	if o.Mounted(from) || kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace { // the default is metrix only if the chart is there
 		next = append(next, "--namespace", o.Namespace)
 	}
-	say.line("")
-	say.next(next...)
+	_ = view.Show(output.Line{Audience: output.Detail}, view.next(next...)) // The Jobs' own error matters more.
 }
 
 // summarize prints the results. If only workers can read the output, a pod does.
-func (o *jobOptions) summarize(cmd *cobra.Command, say *printer) error {
+func (o *jobOptions) summarize(cmd *cobra.Command, view *printer) error {
 	ctx, out := cmd.Context(), o.Order.Out
 	if o.Fetches() {
-		return say.results(ctx, out, o.Runs)
+		return view.results(ctx, out, o.Runs)
 	}
 	if stop, err := reachSmallStore(cmd, o.Namespace, out); err == nil {
-		read := !o.Mounted(out) && say.results(ctx, out, o.Runs) == nil
+		read := !o.Mounted(out) && view.results(ctx, out, o.Runs) == nil
 		stop()
 		if read {
 			return nil
 		}
 	}
-	return o.Summarize(ctx, say.out)
+	return o.Summarize(ctx, view.out)
 }
 
 // results prints the table of the runs of a sweep, which it also writes to their folder, and the summaries of other runs.
@@ -108,11 +109,11 @@ func (p *printer) results(ctx context.Context, out string, runs []kube.Planned) 
 	if runs[0].Row == nil {
 		return p.summaries(ctx, runs)
 	}
-	table, err := kube.Table(ctx, out, runs, p.note)
+	table, err := kube.Table(ctx, out, runs, p.Send)
 	if err != nil {
 		return err
 	}
-	return p.sweepTable(table, vfs.Join(out, report.TableFile("", "md")))
+	return p.Show(sweepReport(table, vfs.Join(out, report.TableFile("", "md")))...)
 }
 
 // summaries prints what metrix train does at its end, for each run with its twin.
@@ -132,18 +133,18 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 			return err
 		}
 		own.Result = amended(own.Result, ran)
-		p.note("\n%s: %s", r.ID, r.Title)
+		p.events().Infof("\n%s: %s", r.ID, r.Title)
 		s := report.Summarize(ran)
-		if p.brief {
-			p.attention(s)
-			p.result(own, s)
-		} else if err := p.summary(own, r.Outline, ran); err != nil {
+		lines, err := runReport(own, r.Outline, ran, s)
+		if err != nil {
 			return err
 		}
 		if r.Finished {
-			p.note("%s", job.Earlier{}.NothingTrained(r.Out))
+			lines.Add(output.Line{Text: job.Earlier{}.NothingTrained(r.Out), Section: output.Scores})
 		}
-		p.logResult(s.Verdict)
+		if err := p.Show(append(lines, verdictLine(s))...); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -128,9 +129,9 @@ func (o *encoding) thresholdFlag(f *pflag.FlagSet) {
 
 // sayPlacement names the engine and the device on standard error, since standard output is for the results.
 func sayPlacement(cmd *cobra.Command, at devices.Placement) {
-	warn(cmd, at.String())
+	inform(cmd, at.String())
 	if note := at.Note(); note != "" {
-		warn(cmd, "Note: "+note)
+		stderrEvents(cmd).Send(event.Notice(note))
 	}
 }
 

@@ -5,40 +5,37 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
 
-	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/message/console"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// printer writes messages and progress: to standard output, or to standard error where that is kept for
-// one JSON object.
+// printer is where a command's output goes. It has three kinds: Show takes the lines of a report, Send takes the events that arise
+// while the command works, and live takes its progress.
 type printer struct {
+	output.Renderer
 	out     io.Writer
-	console *console.Console // nil unless out is a terminal, where progress is drawn in place
-	program string           // the name of a program that extends metrix, or empty
+	console *console.Console // console is nil unless out is a terminal, where progress is drawn in place.
+	program string           // program is the name of a program that extends metrix, or empty.
 
-	brief  bool          // the terminal gets only warnings and events with a topic
-	tagged bool          // lines end with their codes, for metrix job
-	notes  *rundir.Notes // for the report; may be nil
-	told   sync.Map      // the texts that a brief printer has shown
-
-	inSweep bool // a brief printer gives each run one line
-	noLive  bool // there is no live line, because several runs share the terminal
+	tagged bool          // tagged ends the lines of events with their codes, for metrix job.
+	notes  *rundir.Notes // notes keeps the events for the run's report; it may be nil.
+	noLive bool          // noLive suppresses the live line, because several runs share the terminal.
 }
 
-func newPrinter(cmd *cobra.Command, jsonOnly bool) *printer {
+// newPrinter writes to standard output, or to standard error where standard output is kept for data, such as a JSON object.
+func newPrinter(cmd *cobra.Command, toStderr bool) *printer {
 	out := cmd.OutOrStdout()
-	if jsonOnly {
+	if toStderr {
 		out = cmd.ErrOrStderr()
 	}
 	p := printerTo(out)
@@ -46,92 +43,46 @@ func newPrinter(cmd *cobra.Command, jsonOnly bool) *printer {
 	return p
 }
 
+// printerTo writes all details, and also draws a live line if out is a terminal.
 func printerTo(out io.Writer) *printer {
-	if screen := console.Open(out); screen != nil {
-		return &printer{out: screen, console: screen}
+	screen := console.Open(out)
+	if screen == nil {
+		return logPrinter(out)
 	}
-	return &printer{out: out}
-}
-
-// briefly makes the printer brief on a terminal, unless the user has asked for all details.
-func (p *printer) briefly(verbose bool) *printer {
-	p.brief = p.console != nil && !verbose
+	p := logPrinter(screen)
+	p.console = screen
 	return p
 }
 
-// note is line for what a brief printer shows too, wrapped.
-func (p *printer) note(format string, args ...any) {
-	if !p.brief {
-		p.line(format, args...)
-		return
+// logPrinter writes all details, and no live line.
+func logPrinter(out io.Writer) *printer { return &printer{Renderer: output.Pipe(out), out: out} }
+
+// fitToScreen selects the renderer for terminals if the printer writes to one, unless the user has asked for all details.
+func (p *printer) fitToScreen(verbose bool) *printer {
+	if p.console != nil && !verbose {
+		p.Renderer = output.Terminal(p.console)
 	}
-	for line := range strings.Lines(strings.TrimSpace(fmt.Sprintf(format, args...))) {
-		labelled(p.console, line)
-	}
+	return p
 }
 
-// fieldName matches the name that begins a line of printer.field, if it fits a terminal's margin.
-var fieldName = regexp.MustCompile(`^[a-z]{1,9}$`)
-
-// labelled shows a line of piped output on a terminal: wrapped, and with its prefix as the label.
-func labelled(screen *console.Console, line string) {
-	style, label, text := console.Plain, "", strings.Join(strings.Fields(line), " ")
-	if rest, found := strings.CutPrefix(text, "Warning: "); found {
-		style, label, text = console.Warning, "warning", usertext.Capital(rest)
-	} else if rest, found := strings.CutPrefix(text, "Note: "); found {
-		label, text = "note", usertext.Capital(rest)
-	} else if name, _, found := strings.Cut(line, "  "); found && fieldName.MatchString(name) {
-		label, text = name, strings.TrimPrefix(text, name+" ")
-	}
-	screen.Paragraph(style, label, text)
-}
-
-// line writes a detail.
-func (p *printer) line(format string, args ...any) {
-	if !p.brief {
-		fmt.Fprintf(p.out, format+"\n", args...)
-	}
-}
-
-// field writes a named value, also briefly.
-func (p *printer) field(name, value string) {
-	p.Tell(event.Event{Topic: name, Prefix: fmt.Sprintf("%-12s", name), Text: value})
-}
-
-// logResult ends a log with the result that a terminal ends with.
-func (p *printer) logResult(text string) { p.line("result      %s", usertext.Line(text)) }
-
-// Line, Tell and Progress implement local.Screen.
-func (p *printer) Line(format string, args ...any) { p.line(format, args...) }
-
-func (p *printer) Tell(e event.Event) {
+// Send shows an event, and keeps it for the run's report. It implements local.Screen.
+func (p *printer) Send(e event.Event) {
 	p.notes.Add(e)
-	switch {
-	case p.brief:
-		p.tellBriefly(e)
-	case p.tagged:
-		if e.Kind != event.Detail {
-			e.Code = cmp.Or(e.Code, event.SetupNote)
-		}
-		p.line("%s", e.Tagged())
-	default:
-		p.line("%s", e.Line())
+	if p.tagged && e.Kind != event.Detail {
+		e.Code = cmp.Or(e.Code, event.SetupNote)
 	}
+	line := output.FromEvent(e)
+	if p.tagged {
+		line = output.Line{Text: e.Tagged()}
+	}
+	_ = p.Show(line) // The work goes on if nobody reads about it.
 }
 
+// events returns Send as a sink.
+func (p *printer) events() event.Sink { return p.Send }
+
+// Progress implements local.Screen.
 func (p *printer) Progress() (_ launch.Screen, end func()) { return p.progress(), p.clear }
-
-// tellBriefly shows an event once, although the twin, the refit and the summary may repeat it.
-func (p *printer) tellBriefly(e event.Event) {
-	_, again := p.told.LoadOrStore(usertext.Sentence(e.Text), true)
-	switch {
-	case again:
-	case e.Kind == event.Warning:
-		p.console.Paragraph(console.Warning, "warning", usertext.Capital(e.Sentence()))
-	case e.Topic != "":
-		p.console.Paragraph(console.Plain, e.Topic, e.Text)
-	}
-}
 
 // live sets the live line of a terminal, and clear removes it.
 func (p *printer) live(s progress.Status, figures ...string) {
@@ -146,13 +97,11 @@ func (p *printer) clear() {
 	}
 }
 
-// next names the command that most people want after this one.
-func (p *printer) next(args ...string) {
-	if p.brief { // a command stays in one piece
-		p.console.Lines(console.Plain, "next", p.command(args...))
-		return
-	}
-	p.field("next", p.command(args...))
+// next returns the line with the command that most people want after this one.
+func (p *printer) next(args ...string) output.Line {
+	line := output.Field("next", p.command(args...))
+	line.Verbatim = true
+	return line
 }
 
 // command writes a call of this program as a shell takes it.
@@ -167,20 +116,23 @@ func (p *printer) command(args ...string) string {
 // quote writes an argument as a shell takes it.
 func quote(word string) string { return usertext.Quote(word) }
 
-// warn writes what one should know, if there is anything, and keeps it from what a command prints for other programs.
-func warn(cmd *cobra.Command, text string) {
-	screen := console.Open(cmd.ErrOrStderr())
-	switch {
-	case text == "":
-	case screen != nil:
-		screen.Blank()
-		for line := range strings.Lines(text) {
-			labelled(screen, line)
+// stderrEvents returns a sink on standard error, which keeps events apart from what a command prints for other programs. It drops
+// events without a text.
+func stderrEvents(cmd *cobra.Command) event.Sink {
+	return func(e event.Event) {
+		if e.Text == "" {
+			return
 		}
-	default:
-		fmt.Fprintln(cmd.ErrOrStderr(), text)
+		p := newPrinter(cmd, true).fitToScreen(false)
+		if p.console != nil {
+			p.console.Blank() // Another printer may have drawn a live line.
+		}
+		p.Send(e)
 	}
 }
+
+// inform writes a text to standard error, unless it is empty.
+func inform(cmd *cobra.Command, text string) { stderrEvents(cmd).Send(event.Info(text)) }
 
 // printJSON writes v as one indented JSON object.
 func printJSON(w io.Writer, v any) error {
@@ -198,38 +150,13 @@ func show(cmd *cobra.Command, asJSON bool, report fmt.Stringer) error {
 	return err
 }
 
-// faults are the problems that the workers of a run report.
-func faults(r *api.RunStatus) (all []string) {
-	for _, m := range r.Members {
-		if m.Progress.Fault != "" {
-			all = append(all, m.Worker+": "+m.Progress.Fault)
-		}
-	}
-	return all
-}
-
-// modelWarning is what the workers of a run say is wrong with its model or its network, or "". One that has just joined may not know yet.
-func modelWarning(r *api.RunStatus) (text string) {
-	for _, m := range r.Members {
-		text = cmp.Or(text, m.Progress.Warning)
-	}
-	return text
-}
-
-// once returns note without repetitions, for the many recipes of a sweep.
-func (p *printer) once() func(format string, args ...any) {
-	said := map[string]bool{}
-	return func(format string, args ...any) {
-		if text := fmt.Sprintf(format, args...); !said[text] {
-			said[text] = true
-			p.note("%s", text)
-		}
-	}
-}
-
-// beside returns a printer for one of several goroutines, which writes whole lines behind a prefix.
+// beside returns a printer for one of several goroutines, which writes whole lines behind a prefix. They can share the renderer for
+// terminals, which leaves out the details that a prefix would tell apart.
 func (p *printer) beside(screen *sync.Mutex, prefix string) *printer {
-	return &printer{out: &prefixed{to: p.out, screen: screen, prefix: prefix}}
+	if !p.Shows(output.Detail) {
+		return p
+	}
+	return logPrinter(&prefixed{to: p.out, screen: screen, prefix: prefix})
 }
 
 type prefixed struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/models/hub"
@@ -30,7 +31,7 @@ const (
 
 // counter shows how much of some work is done: in place on a terminal, otherwise in a line now and then.
 type counter struct {
-	say   *printer
+	view  *printer
 	what  string // is counted, such as "images"
 	stage string // of a run, which stays in the live line between two phases; may be empty
 
@@ -45,7 +46,7 @@ func (c *counter) watch(ctx context.Context) context.Context { return progress.W
 
 // watching is the context of a command, whose phases are shown on standard error.
 func watching(cmd *cobra.Command) context.Context {
-	return (&counter{say: newPrinter(cmd, true)}).watch(cmd.Context())
+	return (&counter{view: newPrinter(cmd, true)}).watch(cmd.Context())
 }
 
 // Count shows work that does not report through a context.
@@ -67,21 +68,21 @@ func (c *counter) show(s progress.Status) {
 	s.Stage = c.stage
 	switch {
 	case s.Finished() && c.stage != "":
-		c.say.live(progress.Status{Stage: c.stage})
+		c.view.live(progress.Status{Stage: c.stage})
 	case s.Finished():
-		c.say.clear()
-	case c.say.console != nil:
-		c.say.live(s)
+		c.view.clear()
+	case c.view.console != nil:
+		c.view.live(s)
 	case !time.Now().Before(c.due):
 		c.due = time.Now().Add(lineInterval)
-		c.say.Tell(event.Event{Code: event.Progress, Prefix: "  ", Text: s.String()})
+		c.view.Send(event.Event{Code: event.Progress, Prefix: "  ", Text: s.String()})
 	}
 }
 
 // stage shows a stage of a run that this process does itself, until end is called. On a terminal that includes the phases without a
 // context, which would otherwise be logged across the live line.
 func (p *printer) stage(ctx context.Context, name string) (_ context.Context, end func()) {
-	c := &counter{say: p, stage: name}
+	c := &counter{view: p, stage: name}
 	if p.console == nil {
 		return c.watch(ctx), func() {}
 	}
@@ -100,7 +101,7 @@ func (p *printer) stage(ctx context.Context, name string) (_ context.Context, en
 func (c *counter) Line(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.say.line("%s", usertext.Line(fmt.Sprintf(format, args...)))
+	c.view.events().Detailf("%s", usertext.Line(fmt.Sprintf(format, args...)))
 }
 
 // interrupted says how to go on if err is that of a command that a signal ended while it embedded images.
@@ -114,7 +115,7 @@ func (c *counter) interrupted(err error) error {
 
 // fetching shows on standard error how much of a pretrained model has arrived, and the notes on it.
 func fetching() hub.Progress {
-	return &download{counter: counter{say: printerTo(usertext.NewWriter(os.Stderr))}}
+	return &download{counter: counter{view: printerTo(usertext.NewWriter(os.Stderr))}}
 }
 
 type download struct {
@@ -128,11 +129,11 @@ func (d *download) Arrived(file string, done, total int64) {
 		return
 	}
 	if file != d.file {
-		d.file, d.counter = file, counter{say: d.say, what: "MB"}
-		if d.say.brief {
+		d.file, d.counter = file, counter{view: d.view, what: "MB"}
+		if d.view.Shows(output.Summary) {
 			d.what = "MB of " + file + " downloaded"
 		}
-		d.say.line("fetching %s, %d MB", file, total/1e6)
+		d.view.events().Detailf("fetching %s, %d MB", file, total/1e6)
 	}
 	d.Count(int(done/1e6), int(total/1e6))
 }
@@ -141,7 +142,7 @@ func (d *download) Arrived(file string, done, total int64) {
 func (d *download) Note(text string) {
 	e := event.Note(usertext.Line(text))
 	e.Topic = "model"
-	d.say.Tell(e)
+	d.view.Send(e)
 }
 
 // rankOf says why a run's status shows a score: it is the best, or the last of a run that selects none.

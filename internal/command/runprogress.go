@@ -17,7 +17,7 @@ import (
 
 // bar shows one run: in the live line of a terminal, or else in a line now and then. It implements launch.Screen.
 type bar struct {
-	say     *printer
+	view    *printer
 	begin   time.Time
 	last    time.Time
 	shown   int64 // step of the last line, which is not written again during an evaluation
@@ -30,7 +30,7 @@ type bar struct {
 
 func (p *printer) progress() *bar {
 	p.live(progress.Status{Stage: progress.Starting})
-	return &bar{say: p, begin: time.Now(), logged: map[string]bool{}}
+	return &bar{view: p, begin: time.Now(), logged: map[string]bool{}}
 }
 
 // Update shows what the coordinator knows. total is the number of steps of the run.
@@ -42,7 +42,7 @@ func (b *bar) Update(s *api.RunStatus, total int64) {
 		b.noteScore(s.Last)
 	}
 	b.noteProblems(s)
-	if b.say.console != nil {
+	if b.view.console != nil {
 		b.draw(s)
 	} else if time.Since(b.last) >= firstLine {
 		b.log(s, total)
@@ -94,7 +94,7 @@ func (b *bar) draw(s *api.RunStatus) {
 		}
 		figures = append(figures, stepFigures(s)...)
 	}
-	b.say.live(now, figures...)
+	b.view.live(now, figures...)
 }
 
 // log writes a line if there is news.
@@ -131,7 +131,7 @@ func (b *bar) logLine(work, text string) {
 // Note writes a line of its own above the live line.
 func (b *bar) Note(e event.Event) {
 	e.Prefix = "  " + e.Prefix
-	b.say.Tell(e)
+	b.view.Send(e)
 }
 
 // stepFigures are the loss and the throughput, as far as they are known. A run that has just begun or resumed has neither.

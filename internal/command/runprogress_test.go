@@ -15,8 +15,8 @@ import (
 func TestALogHasProgressOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		say := printerTo(&log)
-		run, packing := say.progress(), &counter{say: say, what: "images packed"}
+		view := printerTo(&log)
+		run, packing := view.progress(), &counter{view: view, what: "images packed"}
 		for second := range 600 {
 			run.Update(&api.RunStatus{Members: []api.MemberStatus{{Progress: api.Progress{Doing: fmt.Sprint(second, " of 600 images embedded")}}}}, 20)
 			packing.Count(second, 600)

@@ -2,7 +2,6 @@ package command
 
 import (
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/numeric/random"
@@ -51,7 +51,7 @@ func resaved(t *testing.T, folder string) string {
 // initialModel resolves a run that starts from a model, and saves what it has before its first step. It also returns the notes.
 func initialModel(t *testing.T, file, from string, set []string) (folder, said string, err error) {
 	q, err := job.Resolve(t.Context(), job.Request{File: file, From: from, Set: set, Datasets: new(split.Opener),
-		Say: func(format string, args ...any) { said += fmt.Sprintf(format, args...) }})
+		Events: func(e event.Event) { said += e.Line() }})
 	if err != nil {
 		return "", said, err
 	}

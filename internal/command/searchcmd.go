@@ -8,7 +8,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
-	"github.com/metrixml/metrix/internal/message/console"
 )
 
 // searchOptions are the flags of metrix search.
@@ -61,9 +60,9 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 		return err
 	}
 	defer e.Close()
-	warn(cmd, index.Outdated(o.index))
+	inform(cmd, index.Outdated(o.index))
 	prepared := serve.NewIndex(index, e.Recipe.Eval.Prediction)
-	warn(cmd, prepared.SimilarLabels())
+	inform(cmd, prepared.SimilarLabels())
 	if err := prepared.CheckThreshold(o.threshold); err != nil {
 		return err
 	}
@@ -98,16 +97,11 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
-	p := newPrinter(cmd, false)
-	next := []string{"serve", folder, "--index", o.index}
-	if p.console != nil {
-		drawResults(p.console, r, prepared.ColumnNames(), o.query)
-		p.console.Lines(console.Plain, "next", p.command(next...))
-		return nil
+	view := newPrinter(cmd, false).fitToScreen(false)
+	for _, lines := range searchReport(r, prepared.ColumnNames(), o.query) {
+		if err := view.Show(lines...); err != nil {
+			return err
+		}
 	}
-	if err := printResults(cmd.OutOrStdout(), r, prepared.ColumnNames()); err != nil {
-		return err
-	}
-	p.next(next...)
-	return nil
+	return view.Show(view.next("serve", folder, "--index", o.index))
 }

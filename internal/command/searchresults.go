@@ -2,15 +2,14 @@ package command
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/message/console"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/message/usertext"
-	"github.com/metrixml/metrix/internal/results/report"
 )
 
 // hitTable has a header and a row for each hit: path, similarity, class, the box if any has one, and some of the index's columns.
@@ -37,68 +36,67 @@ func hitTable(header string, hits []serve.Hit, columns []string) [][]string {
 	return rows
 }
 
-// printResults writes the results of a search in full, for a pipe or a file.
-func printResults(out io.Writer, r serve.Results, columns []string) error {
-	fmt.Fprintf(out, "%d images in %s\n", r.Images, r.Root)
-	for _, f := range r.Results {
-		if err := report.Print(out, hitTable(f.Picture, f.Hits, columns)); err != nil {
-			return err
-		}
-		if f.Prediction != nil {
-			fmt.Fprintf(out, "  %s\n", usertext.Line(f.Prediction.String()))
-		}
-	}
-	return nil
-}
+// shownColumns is how many of an index's columns a terminal shows.
+const shownColumns = 2
 
-// drawnColumns is how many of an index's columns a terminal shows.
-const drawnColumns = 2
-
-// drawResults shows the results of a search on a terminal, each answer above its hits.
-func drawResults(screen *console.Console, r serve.Results, columns []string, q serve.Query) {
+// searchReport has the hits and the answer of each query. A terminal shows the answer above the hits, and prefers the columns that the
+// query names. The queries are separate reports, so that their sections stay apart.
+func searchReport(r serve.Results, columns []string, q serve.Query) []output.Report {
 	named := func(column string) bool {
 		return column == q.GroupBy || slices.ContainsFunc(q.Filters, func(filter string) bool { return strings.HasPrefix(filter, column+"=") })
 	}
 	others := slices.DeleteFunc(slices.Clone(columns), named)
-	columns = append(slices.DeleteFunc(slices.Clone(columns), func(column string) bool { return !named(column) }), others...)
-	shown := columns[:min(len(columns), drawnColumns)]
-	screen.Paragraph(console.Plain, "index", fmt.Sprintf("%d images in %s", r.Images, r.Root))
+	preferred := append(slices.DeleteFunc(slices.Clone(columns), func(column string) bool { return !named(column) }), others...)
+	shown := preferred[:min(len(preferred), shownColumns)]
+
+	parts := []output.Report{{{Label: "index", Text: fmt.Sprintf("%d images in %s", r.Images, r.Root)}}}
 	for _, f := range r.Results {
-		fmt.Fprintln(screen)
-		screen.Paragraph(console.Plain, "query", f.Picture)
-		drawPrediction(screen, f.Prediction)
+		lines := output.Report{output.Gap(output.Facts), {Label: "query", Text: f.Picture, Audience: output.Summary}}
+		hits := &output.Table{Rows: hitTable(f.Picture, f.Hits, columns), Short: pathsLast(f.Hits, shown)}
+		lines.Add(output.Line{Label: "hits", Section: output.Scores, Table: hits}.DetailIf(len(f.Hits) == 0))
+		lines.Add(answerLines(f.Prediction)...)
 		if len(f.Hits) == 0 {
-			screen.Paragraph(console.Warning, "hits", "no image passes the filters")
-			continue
+			lines.Add(output.Line{Label: "hits", Style: console.Warning, Text: "no image passes the filters", Audience: output.Summary})
 		}
-		rows := hitTable("path", f.Hits, shown)
-		labelled := slices.ContainsFunc(f.Hits, func(h serve.Hit) bool { return h.Label != "" })
-		for i, row := range rows {
-			rows[i] = []string{row[1], row[2], row[0]}
-			if !labelled {
-				rows[i] = []string{row[1], row[0]}
-			}
-			rows[i] = append(rows[i], row[3:]...)
-		}
-		screen.Columns(console.Plain, "hits", rows)
+		parts = append(parts, lines)
 	}
-	fmt.Fprintln(screen)
-	if len(shown) < len(columns) {
-		screen.Paragraph(console.Plain, "note", "--json also has the columns "+strings.Join(columns[len(shown):], ", "))
+	end := output.Report{output.Gap(output.Facts)}
+	if hidden := preferred[len(shown):]; len(hidden) > 0 {
+		end.Add(output.Line{Label: "note", Text: "--json also has the columns " + strings.Join(hidden, ", "), Audience: output.Summary})
 	}
+	return append(parts, end)
 }
 
-func drawPrediction(screen *console.Console, p *serve.Prediction) {
-	switch {
-	case p == nil:
-	case p.Class == nil:
-		screen.Paragraph(console.Warning, "answer", "unknown")
-		screen.Paragraph(console.Plain, "", fmt.Sprintf("the nearest class, %s, has a similarity of %.3f; the threshold is %.3f", p.Nearest, p.Similarity, *p.Threshold))
-	case p.Threshold == nil:
-		screen.Paragraph(console.Good, "answer", p.Nearest)
-		screen.Paragraph(console.Plain, "", fmt.Sprintf("similarity %.3f; %s", p.Similarity, p.Note))
-	default:
-		screen.Paragraph(console.Good, "answer", p.Nearest)
-		screen.Paragraph(console.Plain, "", fmt.Sprintf("similarity %.3f, threshold %.3f", p.Similarity, *p.Threshold))
+// pathsLast is hitTable with the similarity first, and without the class if no hit has one.
+func pathsLast(hits []serve.Hit, columns []string) [][]string {
+	rows := hitTable("path", hits, columns)
+	labelled := slices.ContainsFunc(hits, func(h serve.Hit) bool { return h.Label != "" })
+	for i, row := range rows {
+		rows[i] = []string{row[1], row[2], row[0]}
+		if !labelled {
+			rows[i] = []string{row[1], row[0]}
+		}
+		rows[i] = append(rows[i], row[3:]...)
 	}
+	return rows
+}
+
+// answerLines have the predicted class, which may be nil. A terminal gives the class a line of its own, above the reason.
+func answerLines(p *serve.Prediction) output.Report {
+	if p == nil {
+		return nil
+	}
+	answer := output.Line{Label: "answer", Style: console.Good, Prefix: "  ", Text: usertext.Line(p.String()), Short: p.Nearest}
+	reason := output.Line{Audience: output.Summary}
+	switch {
+	case p.Class == nil:
+		answer.Style = console.Warning
+		answer.Short = "unknown"
+		reason.Text = fmt.Sprintf("the nearest class, %s, has a similarity of %.3f; the threshold is %.3f", p.Nearest, p.Similarity, *p.Threshold)
+	case p.Threshold == nil:
+		reason.Text = fmt.Sprintf("similarity %.3f; %s", p.Similarity, p.Note)
+	default:
+		reason.Text = fmt.Sprintf("similarity %.3f, threshold %.3f", p.Similarity, *p.Threshold)
+	}
+	return output.Report{answer, reason}
 }

@@ -144,8 +144,8 @@ func (o *serveOptions) announce(cmd *cobra.Command, shelf *serve.Shelf, address 
 	cli.Announce("dimensions", strconv.Itoa(e.Dim))
 	cli.Announce(map[bool]string{false: "checkpoint", true: "pretrained"}[e.Published], e.Path)
 	if index != nil {
-		warn(cmd, index.Outdated(o.index))
-		warn(cmd, index.SimilarLabels())
+		inform(cmd, index.Outdated(o.index))
+		inform(cmd, index.SimilarLabels())
 	}
 	scheme := "http"
 	if o.cert != "" {
@@ -159,7 +159,7 @@ func (o *serveOptions) announce(cmd *cobra.Command, shelf *serve.Shelf, address 
 		fmt.Fprintf(cmd.OutOrStdout(), "%s answers on %s\n", e.Name, url)
 	}
 	if o.config.TokenInPath {
-		warn(cmd, "The address ends in a generated token, since this system cannot tell which user calls. To choose the token, set METRIX_TOKEN.")
+		inform(cmd, "The address ends in a generated token, since this system cannot tell which user calls. To choose the token, set METRIX_TOKEN.")
 	}
 }
 

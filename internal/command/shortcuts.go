@@ -25,7 +25,7 @@ func shortcutFlags(f *pflag.FlagSet, set *[]string) {
 	})
 }
 
-// verboseFlag adds the flag that turns off the brief output of a terminal.
+// verboseFlag adds the flag that gives a terminal all details, as a pipe gets them.
 func verboseFlag(f *pflag.FlagSet, verbose *bool) {
 	f.BoolVarP(verbose, "verbose", "v", false, "print all details on a terminal, as when the output is piped")
 }

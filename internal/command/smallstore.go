@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 
@@ -39,7 +38,7 @@ func reachSmallStore(cmd *cobra.Command, namespace string, urls ...string) (stop
 	namespace = findNamespace(ctx, namespace)
 	variables, unforward, err := kube.ForwardStore(ctx, namespace)
 	if errors.Is(err, kube.ErrNoStore) {
-		warn(cmd, fmt.Sprintf("Note: %v in the namespace %s.", err, namespace))
+		stderrEvents(cmd).Noticef("%v in the namespace %s.", err, namespace)
 		return func() {}, nil
 	} else if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -33,7 +34,7 @@ func TestStatusNamesTheSlowestWorker(t *testing.T) {
 	r := timedRun(60, workers...)
 	r.Members = append(r.Members, api.MemberStatus{Member: api.Member{Worker: "spare", Rank: api.NoRank}})
 	var out strings.Builder
-	require.NoError(t, printMembers(&out, r))
+	require.NoError(t, output.Pipe(&out).Show(statusReport(api.Status{Runs: []api.RunStatus{r}})...))
 	require.Regexp(t, `w0 .* 60 % `, out.String())
 	require.Contains(t, out.String(), "the others wait for w1;")
 	require.Contains(t, out.String(), "the ring waits most between rank 1 (w1) and rank 2 (w2): 70 % of the time")
@@ -57,12 +58,12 @@ func TestStatusBlamesNoWorkerOfAHealthyRun(t *testing.T) {
 func TestAnUnreachableCoordinatorIsShown(t *testing.T) {
 	s := api.Status{Nodes: []api.Node{{ID: "c0", Address: "a:1", Leader: true}, {ID: "c1", Address: "b:1"}, {ID: "c2", Address: "c:1"}}}
 	var status, rows, notes strings.Builder
-	require.NoError(t, printStatus(&status, s))
+	require.NoError(t, output.Pipe(&status).Show(statusReport(s)...))
 	require.Contains(t, status.String(), "3 node(s)\n3 of 3 coordinator(s) answer; 1 more may fail\nno runs")
 
 	s.Nodes[2].Unreachable = true
 	s.Nodes[1].Fault = "its disk has stalled"
-	require.NoError(t, printStatus(&status, s))
+	require.NoError(t, output.Pipe(&status).Show(statusReport(s)...))
 	require.Contains(t, status.String(), "0 more may fail\nWarning: coordinator c2 is unreachable")
 	require.Contains(t, status.String(), "Warning: coordinator c1 says that its disk has stalled")
 	require.NoError(t, printNodes(&rows, &notes, s.Nodes))

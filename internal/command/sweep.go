@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
@@ -99,16 +100,16 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if sweep.HasTable(paths, o.Data) && !cmd.Flags().Changed("seeds") {
 		o.Seeds = 1
 	}
-	say := newPrinter(cmd, o.json).briefly(o.verbose)
-	say.inSweep = true
-	if say.brief {
-		o.Tell = say.Tell
-		say.noLive = o.Parallel > 1
+	view := newPrinter(cmd, o.json).fitToScreen(o.verbose)
+	if view.Shows(output.Summary) { // The renderer for terminals drops what a run repeats.
+		o.RunEvents = view.Send
+		view.noLive = o.Parallel > 1
 	}
-	o.Datasets, o.Fetching, o.Say, o.Board = new(split.Opener), fetching(), say.once(), new(watch.Board)
+	o.Events = view.events().Once()
+	o.Datasets, o.Fetching, o.Board = new(split.Opener), fetching(), new(watch.Board)
 	defer o.Datasets.Close()
 	if skipped != "" {
-		o.Say("Note: %s", skipped)
+		o.Events.Noticef("%s", skipped)
 	}
 	if o.dryRun {
 		o.Purpose = job.DryRun
@@ -120,9 +121,6 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	rows, err := o.Rows(watching(cmd), paths, stored)
 	if err != nil {
 		return cli.Usage(err)
-	}
-	if say.brief { // the details of each row
-		o.Say = say.line
 	}
 	var jobs []*job.Job
 	for _, row := range rows {
@@ -138,27 +136,24 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 		return err
 	}
 	if other != nil {
-		say.note("Note: %s", other.Note())
+		view.events().Noticef("%s", other.Note())
 	}
-	o.Told = append(report.Confounds(rows), o.Advice(watching(cmd), rows, jobs)...)
+	o.Shown = append(report.Confounds(rows), o.Advice(watching(cmd), rows, jobs)...)
 	if o.dryRun {
 		estimate := o.Estimate(watching(cmd), rows, jobs)
-		estimate.Advice = append(estimate.Advice, o.Told...)
-		if say.brief && !o.json {
-			say.estimate(estimate)
+		estimate.Advice = append(estimate.Advice, o.Shown...)
+		if o.json {
+			err = printJSON(cmd.OutOrStdout(), estimate)
 		} else {
-			err = show(cmd, o.json, estimate)
+			err = view.Show(estimate.Report()...)
 		}
 		for _, j := range jobs {
 			err = cmp.Or(err, cli.Usage(j.Fault))
 		}
 		return err
 	}
-	if say.brief {
-		say.warnings(o.Told)
-	}
-	for _, note := range o.Told {
-		say.line("Note: %s", note)
+	for _, text := range o.Shown {
+		_ = view.Show(output.Warning("Note: ", text)) // The sweep goes on if nobody reads about it.
 	}
 	if at := slices.IndexFunc(rows, func(r *report.Row) bool { return r.OfTable }); at >= 0 && !rundir.Holds(rows[at].Runs[0].Out) {
 		if err := o.Verify(watching(cmd), rows[at]); err != nil {
@@ -175,18 +170,15 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	}
 	ctx, stop, release := cli.Interrupts(cmd.Context())
 	defer release()
-	defer openPage(o.Board, say)()
+	defer openPage(o.Board, view)()
 	var screen sync.Mutex
-	o.Say = say.beside(&screen, "").line
-	if say.brief {
-		o.Say = say.note
-	}
+	o.Events = view.beside(&screen, "").Send
 	left := o.Left(rows)
 	switch all := len(rows) * o.Seeds; {
 	case left == 0:
-		say.note("\nNothing was trained: every run in %s had already finished, and these are the results.", stored.Address(o.Out))
+		view.events().Infof("\nNothing was trained: every run in %s had already finished, and these are the results.", stored.Address(o.Out))
 	case left < all:
-		say.note("\n%d of the %d runs had already finished, and are not trained again.", all-left, all)
+		view.events().Infof("\n%d of the %d runs had already finished, and are not trained again.", all-left, all)
 	}
 	if o.NATS != "" {
 		o.TryNATS = o.tryNATS
@@ -194,13 +186,13 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	var trained sync.Map // of the runs' names, since an outage repeats a run
 	table, err := o.Train(ctx, stop, rows, stored, o.Settings, func(j *job.Job, name string, share launch.Settings) error {
 		trained.Store(name, true)
-		runner, say := o.Runner, say
+		runner, view := o.Runner, view
 		runner.Settings = share
-		if share.Beside && !say.brief {
-			say = say.beside(&screen, "["+name+"] ")
+		if share.Beside {
+			view = view.beside(&screen, "["+name+"] ")
 		}
-		runs, err := runner.Execute(ctx, stop, j, say)
-		return say.conclude(cmd.Context(), j, runs, err, nil)
+		runs, err := runner.Execute(ctx, stop, j, view)
+		return view.conclude(cmd.Context(), j, runs, err, conclusionStyle{inSweep: true})
 	})
 	if err != nil {
 		return err
@@ -212,12 +204,11 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	}
 	switch {
 	case o.Tasks.Rank > 0 && own < left: // task 0 prints the table of a shared sweep
-		say.note("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, own, page)
+		view.events().Infof("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, own, page)
 	case o.json:
-		say.logResult(table.Result)
-		err = printJSON(cmd.OutOrStdout(), table)
+		err = errors.Join(view.Show(output.Conclusion(table.Result).For(output.Detail)), printJSON(cmd.OutOrStdout(), table))
 	default:
-		err = say.sweepTable(table, page)
+		err = view.Show(sweepReport(table, page)...)
 	}
 	if n := table.Failed(); err == nil && n > 0 {
 		err = fmt.Errorf("%d of %d runs failed; %s says why; repeat the command to try them again", n, len(rows)*o.Seeds, page)

@@ -66,20 +66,21 @@ func TestThePseudoTerminalOfOpenMPIIsALog(t *testing.T) {
 	drawn(t, func(terminal *os.File) {
 		require.False(t, printerTo(terminal).intoLaunchersLog(), "a shell in a pod")
 		t.Setenv("OMPI_COMM_WORLD_SIZE", "1")
-		say := printerTo(terminal)
-		require.Nil(t, say.console)
-		require.True(t, say.intoLaunchersLog())
+		view := printerTo(terminal)
+		require.Nil(t, view.console)
+		require.True(t, view.intoLaunchersLog())
 	})
 }
 
 func TestTheLinesOfAJobGetLabels(t *testing.T) {
 	raw, lines := drawn(t, func(terminal *os.File) {
-		say := printerTo(terminal).briefly(false)
-		say.note("images      centre-cropped\nNote: the claim is small.")
-		say.jobState("demo: training")
-		fmt.Fprintln(noteWriter{say}, "demo: a worker is pending")
-		say.jobState("demo: refitting")
-		say.jobState("")
+		view := printerTo(terminal).fitToScreen(false)
+		view.events().Fieldf("images", "centre-cropped")
+		view.events().Noticef("the claim is small.")
+		view.jobState("demo: training")
+		fmt.Fprintln(infoWriter{view.Send}, "demo: a worker is pending")
+		view.jobState("demo: refitting")
+		view.jobState("")
 	})
 	require.Contains(t, raw, "job demo: refitting")
 	require.Equal(t, []string{"   images centre-cropped", "     note The claim is small.", "          demo: a worker is pending"}, lines)
@@ -127,7 +128,7 @@ func TestOtherCommandsFitOneScreenWithTheirResultLast(t *testing.T) {
 	}{
 		{[]string{"compare", "a", long}, `(?s)train.steps .*Recall@1.* result .*(leads|are level)`},
 		{[]string{"eval", "a", w.data}, `(?s)R@1.* result Recall@1 is`},
-		{[]string{"eval", "--embeddings", "a.npy"}, `(?s)embedded.*R@1.* result Recall@1 is`},
+		{[]string{"eval", "--embeddings", "a.npy"}, `(?s)queries.*R@1.* result Recall@1 is`},
 		{[]string{"eval", "a", w.data, "--index", "a.npy"}, `(?s)R@1.* result .* get their class`},
 		{[]string{"doctor"}, `(?s)CPU .* result engine.name: auto`},
 		{[]string{"train", w.recipe, "--data", w.data, "--dry-run"}, `(?s)dry run .*batch .* result It .*takes `},

@@ -14,7 +14,9 @@ import (
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -100,114 +102,172 @@ Without a launcher, start the command on each machine with --tasks N (docs/guide
 	return cmd
 }
 
-// train does the work of the command. stop is nil unless the caller listens to signals.
-func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, out io.Writer, say *printer) (err error) {
+// train prepares a job, and then prints its plan or runs it. stop is nil unless the caller listens to signals. A JSON object goes to
+// stdout, and all else to view.
+//
+// The receiver is a copy, since a task of a launcher calls train again each time that it becomes the leader.
+func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, stdout io.Writer, view *printer) (err error) {
 	if o.Explain && (!o.dryRun || o.Resume) {
 		return cli.Usage(errors.New("--explain goes with --dry-run of a new run; a run that has begun takes every value from its recipe.yaml"))
 	}
-	if o.Datasets, o.Fetching, o.Say = new(split.Opener), fetching(), say.line; o.dryRun {
-		o.Purpose = job.DryRun
-	}
+	o.Datasets = new(split.Opener)
 	defer o.Datasets.Close()
-	release := func() {}
-	defer func() { release() }() // A signal must not cut off the last upload.
-	if say.console != nil || say.tagged {
-		o.Fetching = &download{counter: counter{say: say}}
-	}
-	o.Notes = say.notes
-	preparing, cancel := cli.Until(ctx, stop)
+
+	// Signals are caught until the job is closed, or one would cut off the last upload of its output.
+	releaseSignals := func() {}
+	defer func() { releaseSignals() }()
+
+	untilStop, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	j, err := o.prepare(preparing, say)
-	if err != nil && preparing.Err() != nil {
-		return cli.ErrInterrupted
-	} else if err != nil {
+	j, err := o.prepare(untilStop, view)
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, j.Close(ctx)) }()
-	if o.inPod && !j.Earlier.Changes.None() { // a complete Job would pass the old model off as one of these images
+
+	// A Kubernetes Job that completes would pass the stored model off as one of the changed images.
+	if o.inPod && !j.Earlier.Changes.None() {
 		return cli.Usage(j.Earlier.Changes.Refusal(j.Data, j.Stored.Address(j.Out), job.AnotherName))
 	}
-	if o.Cluster == nil { // the recipe says how many workers start here
+	expected := forecastOf(untilStop, j, o.assignGPUs(j), view)
+	if o.dryRun {
+		return o.printPlan(j, expected, stdout, view)
+	}
+	o.announce(expected, view)
+	if stop == nil {
+		ctx, stop, releaseSignals = cli.Interrupts(ctx)
+	}
+	return o.run(ctx, stop, j, stdout, view)
+}
+
+// prepare resolves the recipe and reads the dataset.
+func (o *trainOptions) prepare(ctx context.Context, view *printer) (*job.Job, error) {
+	if o.dryRun {
+		o.Purpose = job.DryRun
+	}
+	o.Fetching = fetching()
+	if view.console != nil || view.tagged { // A download then shares the live line, or the log that metrix job reads.
+		o.Fetching = &download{counter: counter{view: view}}
+	}
+
+	// A terminal introduces the data and the model before the warnings about them, so it holds these back.
+	var held []event.Event
+	o.Events = view.Send
+	if view.Shows(output.Summary) {
+		o.Events = func(e event.Event) { held = append(held, e) }
+	}
+	defer func() { view.events().Send(held...) }()
+
+	reading, end := view.stage(ctx, progress.ReadingData)
+	j, err := job.Prepare(reading, o.Request)
+	end()
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return nil, cli.ErrInterrupted
+	case err != nil:
+		return nil, err
+	}
+	j.Events = view.Send
+	if !o.dryRun {
+		_ = view.Show(introduction(j)...) // The run goes on if nobody reads about it.
+	}
+	return j, nil
+}
+
+// assignGPUs chooses the GPUs of the workers that start here, and returns what the job has of this machine.
+func (o *trainOptions) assignGPUs(j *job.Job) job.Machine {
+	isTask := o.Cluster != nil
+	if !isTask { // A task has taken its GPUs before it met the others.
 		o.takeGPUs(j.Recipe.Workers)
 	}
 	if j.WorkerPerGPU {
 		o.SplitsGPUs = true
 		o.devices = 1
 	}
-	machine := job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: o.Cluster != nil, Shared: o.FirstGPUs != nil}
-	measuring, end := say.stage(preparing, estimating)
-	advice, expected := j.Advice(measuring, machine), j.Duration(measuring, machine)
-	nodes := j.PlannedNodes(measuring)
-	end()
-	if plan := *j.Needs; o.dryRun {
-		plan.Time, plan.Nodes = expected, nodes
-		if plan.Advice = slices.Concat(plan.Advice, advice); o.json {
-			return errors.Join(printJSON(out, plan), cli.Usage(j.Fault))
-		}
-		if say.brief {
-			say.plan(&plan, j.Host(machine))
-			return cli.Usage(j.Fault)
-		}
-		return errors.Join(plan.Print(out), cli.Usage(j.Fault))
+	return job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: isTask, Shared: o.FirstGPUs != nil}
+}
+
+// forecast is what a job can expect on a machine.
+type forecast struct {
+	machine  job.Machine
+	advice   []string         // advice names the settings that suit the machine badly.
+	duration *dryrun.Duration // duration is nil if it cannot be estimated.
+	nodes    *dryrun.Nodes    // nodes is nil unless GPUs of several nodes train.
+}
+
+// estimating is the live line while the speed of this machine is measured.
+const estimating = "estimating the time"
+
+func forecastOf(ctx context.Context, j *job.Job, machine job.Machine, view *printer) forecast {
+	ctx, end := view.stage(ctx, estimating)
+	defer end()
+	return forecast{machine: machine, advice: j.Advice(ctx, machine), duration: j.Duration(ctx, machine), nodes: j.PlannedNodes(ctx)}
+}
+
+// printPlan ends a dry run. That fails after the plan if the run could not begin.
+func (o *trainOptions) printPlan(j *job.Job, expected forecast, stdout io.Writer, view *printer) error {
+	plan := *j.Needs
+	plan.Time = expected.duration
+	plan.Nodes = expected.nodes
+	plan.Advice = slices.Concat(plan.Advice, expected.advice)
+	var err error
+	if o.json {
+		err = printJSON(stdout, plan)
+	} else {
+		err = view.Show(plan.Report(j.Host(expected.machine), view.Terms())...)
 	}
-	if expected != nil {
-		say.field("time", expected.String())
+	return errors.Join(err, cli.Usage(j.Fault))
+}
+
+// announce shows how long the run will take, and the advice on this machine.
+func (o *trainOptions) announce(expected forecast, view *printer) {
+	if expected.duration != nil {
+		view.Send(event.Field("time", expected.duration.String()))
 	}
-	for _, note := range advice {
-		say.Tell(event.Advice(note))
+	for _, text := range expected.advice {
+		view.Send(event.Advice(text))
 	}
-	o.Told = advice
-	if stop == nil {
-		ctx, stop, release = cli.Interrupts(ctx)
+	o.Shown = expected.advice // The workers may give the same advice.
+}
+
+// run trains a prepared job, with a dashboard beside it, and reports the result.
+func (o *trainOptions) run(ctx context.Context, stop <-chan struct{}, j *job.Job, stdout io.Writer, view *printer) error {
+	o.Notes = view.notes
+	o.Board = new(watch.Board)
+	if !o.InProcess {
+		closePage := openPage(o.Board, view)
+		defer closePage()
 	}
-	if o.Board = new(watch.Board); !o.InProcess {
-		defer openPage(o.Board, say)()
-	}
-	o.Board.ContinueWith(o.continuation())
-	for _, e := range say.notes.Warnings() {
-		o.Board.Warn(usertext.Capital(e.Sentence()))
-	}
-	if machine.Tasks {
-		o.Assembled = func(gpus int) {
-			for _, note := range j.AdviceForTasks(gpus) {
-				e := event.Advice(note)
-				say.Tell(e)
-				o.Board.Warn(usertext.Capital(e.Sentence()))
-			}
-		}
-	}
-	o.Recorded = func(out string) { o.Board.ContinueWith(o.continuation(o.resuming(out)...)) }
-	runs, err := o.Execute(ctx, stop, j, say)
+	o.feedDashboard(j, view)
+
+	runs, err := o.Execute(ctx, stop, j, view)
 	if len(runs) > 0 {
 		defer o.Board.Finish(rundir.ReportFile(runs[len(runs)-1].Out))
 	}
-	if o.inPod && errors.Is(err, launch.ErrFailed) { // so the Job does not try again
-		err = cli.Usage(err)
+	if o.inPod && errors.Is(err, launch.ErrFailed) {
+		err = cli.Usage(err) // Kubernetes does not repeat a pod that ends with this exit code.
 	}
-	if !o.json {
-		out = nil
+	var style conclusionStyle
+	if o.json {
+		style.json = stdout
 	}
-	return say.conclude(context.WithoutCancel(ctx), j, runs, err, out)
+	return view.conclude(context.WithoutCancel(ctx), j, runs, err, style)
 }
 
-// prepare is job.Prepare. A brief printer shows the data and the model before the warnings about them.
-func (o trainOptions) prepare(ctx context.Context, say *printer) (*job.Job, error) {
-	var held []event.Event
-	o.Tell = say.Tell
-	if say.brief {
-		o.Tell = func(e event.Event) { held = append(held, e) }
+// feedDashboard gives the dashboard the warnings and the command that continues the run, and updates both when more is known.
+func (o *trainOptions) feedDashboard(j *job.Job, view *printer) {
+	warn := func(e event.Event) { o.Board.Warn(usertext.Capital(e.Sentence())) }
+	for _, e := range view.notes.Warnings() {
+		warn(e)
 	}
-	ctx, end := say.stage(ctx, progress.ReadingData)
-	j, err := job.Prepare(ctx, o.Request)
-	end()
-	if err == nil {
-		j.Tell = say.Tell
+	if o.Cluster != nil { // The number of GPUs is known only when all tasks have arrived.
+		o.Assembled = func(gpus int) {
+			for _, e := range event.Advice("").Each(j.AdviceForTasks(gpus)...) {
+				view.Send(e)
+				warn(e)
+			}
+		}
 	}
-	if err == nil && !o.dryRun {
-		say.introduce(j)
-	}
-	for _, e := range held {
-		say.Tell(e)
-	}
-	return j, err
+	o.Board.ContinueWith(o.continuation())
+	o.Recorded = func(out string) { o.Board.ContinueWith(o.continuation(o.resuming(out)...)) }
 }

@@ -35,14 +35,14 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		}
 		defer end()
 	}
-	say, aside := o.printers(cmd)
+	view, aside := o.printers(cmd)
 	o.File = arg
 	o.Planned.Transport = cmp.Or(string(o.Transport), os.Getenv("METRIX_TRANSPORT")) // which the workers inherit
 	if cli.Transport(o.Planned.Transport) == cli.TransportNCCL {
 		o.NCCLInterface = rendezvous.Interface(cmd.Context(), o.address)
 	}
 	if tasks.Elastic && !o.inPod && (o.Out == "" || bucket.Is(o.Out) || o.NATS != "") {
-		aside.Tell(event.Advice("this pod trains alone; the pods of a job meet only in a folder --out that they share, and without --nats."))
+		aside.Send(event.Advice("this pod trains alone; the pods of a job meet only in a folder --out that they share, and without --nats."))
 		tasks.Elastic = false
 	}
 	o.joinGPUs(cmd.Context(), tasks)
@@ -62,12 +62,12 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	}
 	switch {
 	case tasks.Idle > 0:
-		aside.Tell(event.Advice(fmt.Sprintf("the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1)))
+		aside.Send(event.Advice(fmt.Sprintf("the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1)))
 	case o.dryRun && tasks.Rank > 0:
 		return nil
 	case tasks.Size > 1, tasks.Elastic && !bucket.Is(o.Out), tasks.Launcher != "" && o.Out != "" && !bucket.Is(o.Out) && o.NATS == "" && o.workersOf(tasks) > max(1, o.Workers):
 		if !o.dryRun {
-			return o.asTask(cmd, tasks, mustBeNew, say, aside)
+			return o.asTask(cmd, tasks, mustBeNew, view, aside)
 		}
 		o.Planned.Tasks, o.Planned.Workers = tasks.Size, o.workersOf(tasks)
 		o.Planned.NodeTasks = tasks.LocalSize
@@ -76,7 +76,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	if o.dryRun && o.devices != 0 {
 		o.Planned.GPUs = o.devices.GPUs()
 	}
-	return o.train(cmd.Context(), nil, cmd.OutOrStdout(), say)
+	return o.train(cmd.Context(), nil, cmd.OutOrStdout(), view)
 }
 
 // startOfJob tells a restart from a new command.
@@ -102,7 +102,7 @@ func (o *trainOptions) takeShare(tasks rendezvous.Job, aside *printer) {
 	o.takeGPUs(max(1, o.Workers))
 	o.Cores = tasks.Cores(runtime.GOMAXPROCS(0))
 	if tasks.Confined() && tasks.LocalRank == 0 {
-		aside.Tell(event.Advice(fmt.Sprintf("mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores)))
+		aside.Send(event.Advice(fmt.Sprintf("mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores)))
 	}
 }
 
@@ -135,15 +135,18 @@ func (o *trainOptions) continueRequeued() error {
 
 // printers returns the printer of the run, and one for what this task says beside it. That goes to standard error, unless there is a
 // live line to keep intact.
-func (o *trainOptions) printers(cmd *cobra.Command) (say, aside *printer) {
-	say = newPrinter(cmd, o.json)
-	say.tagged = o.inPod
-	say.briefly(o.verbose || o.Explain || o.inPod || o.dryRun && o.json)
-	say.notes = new(rundir.Notes)
-	if say.console != nil {
-		return say, say
+func (o *trainOptions) printers(cmd *cobra.Command) (view, aside *printer) {
+	view = newPrinter(cmd, o.json)
+	view.tagged = o.inPod
+	view.fitToScreen(o.verbose || o.Explain || o.inPod || o.dryRun && o.json)
+	view.notes = new(rundir.Notes)
+	if view.console != nil {
+		return view, view
 	}
-	return say, &printer{out: cmd.ErrOrStderr(), tagged: o.inPod, notes: say.notes}
+	aside = logPrinter(cmd.ErrOrStderr())
+	aside.tagged = view.tagged
+	aside.notes = view.notes
+	return view, aside
 }
 
 // detect finds out of which job this process is a task.
@@ -159,14 +162,14 @@ func (o *trainOptions) detect(cmd *cobra.Command) (rendezvous.Job, error) {
 }
 
 // asTask takes part in a job of several tasks.
-func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNew bool, say, aside *printer) error {
+func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNew bool, view, aside *printer) error {
 	switch {
 	case o.Out == "" || bucket.Is(o.Out):
 		return cli.Usage(fmt.Errorf("the %d tasks of this job find each other in their output folder: give --out a folder on a file system that they share, or train alone with --tasks 1", tasks.Size))
 	case o.NATS != "":
 		return cli.Usage(errors.New("the tasks of a job start their own NATS server: leave out --nats, or use metrix worker with yours"))
 	}
-	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: aside.Tell}
+	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: aside.Send}
 	task.Flexible = !o.statesGPUs() && tasks.GPUs == 0
 	task.AwaitsPods = mustBeNew && cmd.Flags().Changed("timeout")
 	o.Workers = 0 // they are not the recipe's
@@ -182,7 +185,7 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 		if !o.Repeated && ownRun.Load() {
 			own.Resume = rundir.Holds(o.Out)
 		}
-		return own.train(ctx, stop, cmd.OutOrStdout(), say)
+		return own.train(ctx, stop, cmd.OutOrStdout(), view)
 	}
 	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) {
 		ownRun.Store(true) // for a task that joins later

@@ -14,9 +14,9 @@ import (
 
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/models/weights"
-	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/testenv"
 )
@@ -71,7 +71,7 @@ func TestEveryWayToTrainDeliversTheSameModel(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(page), "test: ")
 	require.Contains(t, string(page), fmt.Sprintf(" %d test queries, the nearest image", want.Test.Queries))
-	require.Contains(t, string(page), report.InGlossaryTerms(want.Tested.Description))
+	require.Contains(t, string(page), storedtext.InGlossaryTerms(want.Tested.Description, want.Tested.Description))
 }
 
 // stopAt cancels a context when a text is written.
@@ -187,7 +187,7 @@ func TestFromKeepsTheSplitOfARefittedRunHoweverItIsNamed(t *testing.T) {
 	t.Chdir("first")
 	for _, from := range []string{".", "../first/", "best", "refit", "refit/checkpoints", "../link"} {
 		var said strings.Builder
-		q := job.Request{File: w.recipe, Data: w.data, From: from, Set: []string{"seed=9"}, Datasets: new(split.Opener), Say: (&printer{out: &said}).line}
+		q := job.Request{File: w.recipe, Data: w.data, From: from, Set: []string{"seed=9"}, Datasets: new(split.Opener), Events: logPrinter(&said).Send}
 		j, err := job.Prepare(t.Context(), q)
 		require.NoError(t, err)
 		require.True(t, j.Split.Inherited, from)

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/models/trained"
@@ -34,17 +35,17 @@ func (p *preparation) announce(ctx context.Context) error {
 		return nil
 	}
 	r, plan := p.Recipe, p.Split
-	p.each("data       ", plan.Contents(p.Images))
+	p.sendDetails("data", plan.Contents(p.Images))
 	if r.Data.Protocol != recipe.ProtocolAll {
-		p.each("test       ", plan.String())
+		p.sendDetails("test", plan.String())
 	}
-	p.each("grouped    ", plan.Grouped...)
-	p.tell(event.Event{Topic: "sampled", Prefix: "sampled    "}, plan.Sampled()...)
-	p.each("stages     ", strings.Join(split.Stages(r, plan), ", "))
+	p.sendDetails("grouped", plan.Grouped...)
+	p.send(event.Event{Topic: "sampled", Prefix: "sampled    "}, plan.Sampled()...)
+	p.sendDetails("stages", strings.Join(split.Stages(r, plan), ", "))
 	p.tellOfData()
 	if !r.Searches() {
-		p.each("schedule   ", p.Needs.Schedule())
-		p.each("delivers   ", p.Needs.Delivers())
+		p.sendDetails("schedule", p.Needs.Schedule(output.ScriptTerms))
+		p.sendDetails("delivers", p.Needs.Delivers())
 	}
 	p.tellInitialModel(ctx)
 	if err := p.sayStart(); err != nil {
@@ -84,7 +85,7 @@ func (p *preparation) sayStart() error {
 	if begun.Proxies(r, split.Trained(p.Images, p.Split, r), p.Needs.Proxies) != nil {
 		kept = "; the proxies are kept"
 	}
-	p.Say("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
+	p.Events.Detailf("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
 	return nil
 }
 
@@ -108,13 +109,22 @@ func (p *preparation) checkEngine() error {
 	return devices.Check(p.Recipe)
 }
 
-// each says those of some texts that are not empty.
-func (p *preparation) each(label string, texts ...string) {
+// sendDetails sends those of some texts that are not empty, each as a named value that a terminal leaves out.
+func (p *preparation) sendDetails(name string, texts ...string) {
 	for _, text := range texts {
 		if text != "" {
-			p.Say("%s %s", label, text)
+			p.Events.Detailf("%s", event.Field(name, text).Line())
 		}
 	}
+}
+
+// sendFit says how the images are fitted to the model's input. A terminal shows it for a submission, whose report is written elsewhere.
+func (p *preparation) sendFit(text string) {
+	if p.Purpose == Submit {
+		p.send(event.Field("images", ""), text)
+		return
+	}
+	p.sendDetails("images", text)
 }
 
 // tryPretrained makes sure that a new run can start from the weights of a model.

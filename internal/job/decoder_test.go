@@ -1,7 +1,6 @@
 package job
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,14 +9,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
 
 // resolveOn resolves a request on a machine with or without libjpeg-turbo, and reports whether the library was missed.
 func resolveOn(t *testing.T, q Request, hasTurbo bool) (r *recipe.Recipe, missed bool) {
-	q.Say = func(format string, args ...any) {
-		missed = missed || strings.Contains(fmt.Sprintf(format, args...), "apt-get install libturbojpeg0")
+	q.Events = func(e event.Event) {
+		missed = missed || strings.Contains(e.Line(), "apt-get install libturbojpeg0")
 	}
 	p := newPreparation(q)
 	p.hasTurbo = func() bool { return hasTurbo }

@@ -60,7 +60,7 @@ func CheckFinished(ctx context.Context, q Request, out string) (err error) {
 	if !earlier.Changes.None() {
 		return p.blame(earlier.Changes.Refusal(p.Data, out, AnotherName))
 	}
-	p.tell(event.Note(""), earlier.Note)
+	p.send(event.Note(""), earlier.Note)
 	return nil
 }
 
@@ -81,7 +81,7 @@ func (p *preparation) recall(ctx context.Context) error {
 		return p.blame(earlier.Changes.Refusal(p.Data, p.Stored.Address(p.Out), split.RestoreOrRestart))
 	}
 	p.Earlier = earlier
-	p.tell(event.Note(""), earlier.Note)
+	p.send(event.Note(""), earlier.Note)
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/vfs"
@@ -18,7 +19,7 @@ import (
 
 // findImages returns where the images of a recipe are: at path, if it is given, where the recipe says, or in the user's cache, in which they
 // are generated if they are not there yet.
-func findImages(ctx context.Context, path string, r *recipe.Recipe, say func(string, ...any)) (string, error) {
+func findImages(ctx context.Context, path string, r *recipe.Recipe, events event.Sink) (string, error) {
 	switch path = cmp.Or(path, r.Data.Path); {
 	case path != "":
 		return vfs.Abs(path), nil
@@ -29,7 +30,7 @@ func findImages(ctx context.Context, path string, r *recipe.Recipe, say func(str
 	if err != nil {
 		return "", err
 	}
-	say("Images: %d classes for training and %d for testing, generated in %s", cfg.Classes, cmp.Or(cfg.TestClasses, cfg.Classes), dir)
+	events.Detailf("Images: %d classes for training and %d for testing, generated in %s", cfg.Classes, cmp.Or(cfg.TestClasses, cfg.Classes), dir)
 	return dir, dataset.Synth(ctx, dir, cfg)
 }
 

@@ -15,19 +15,17 @@ import (
 // that of the workers which the recipe asks for.
 func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string {
 	fit := j.fit(count)
-	var all []string
-	for _, text := range r.GPUAdvice(fit.GPUs) {
-		if strings.HasPrefix(text, "shards of ") && j.Needs != nil {
-			text = j.largerShards(text, fit.GPUs)
-		}
-		if text != "" {
-			all = append(all, text)
-		}
+	all := r.AdviceOnGPUSpeed()
+	shards := r.ShardAdvice(fit.GPUs)
+	if shards.TooSmall && j.Needs != nil {
+		shards.Remedy = j.largerShards(fit.GPUs)
+	}
+	if shards.Remedy != "" && shards.Problem != fit.Idle { // Idle GPUs get their remedy below.
+		all = append(all, shards.String())
 	}
 	if fit.Idle == "" {
 		return all
 	}
-	all = slices.DeleteFunc(all, func(text string) bool { return strings.HasPrefix(text, fit.Idle) })
 	caveat, set := j.toFit(fit, max(1, j.Planned.GPUs))
 	if set != nil && r.Batch.Shards < fit.GPUs {
 		j.planRemedy(nil, set)
@@ -46,8 +44,8 @@ func (j *Job) planRemedy(flags, set []string) {
 	j.Needs.ForIdleGPUs = &dryrun.Remedy{Flags: strings.Join(flags, " "), ChangesResult: len(set) > 0}
 }
 
-// largerShards gives the recipe's advice on small shards a remedy that fits the GPUs. It returns "" if there is none.
-func (j *Job) largerShards(advice string, gpus int) string {
+// largerShards returns a remedy for small shards that fits the memory of the GPUs, or "" if there is none.
+func (j *Job) largerShards(gpus int) string {
 	shards := j.Needs.FewerShards(j.Recipe, gpus, max(1, j.Planned.GPUs), j.smallestCard())
 	if shards == 0 {
 		return ""
@@ -56,8 +54,7 @@ func (j *Job) largerShards(advice string, gpus int) string {
 	if j.Recipe.Batch.Micro > 0 {
 		remedy = fmt.Sprint("raise batch.micro to ", j.Needs.Batch.Rows/shards)
 	}
-	problem, _, _ := strings.Cut(advice, ";")
-	return problem + "; " + remedy + ", which fits its memory but changes the result"
+	return remedy + ", which fits its memory but changes the result"
 }
 
 // smallestCard is that of this machine, or of the common ones.

@@ -60,7 +60,7 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	isImages := IsImages(path) || p.isUnread(path)
 	switch _, err := os.Stat(path); {
 	case err != nil && builtIn && (!strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")): // it could be meant as a folder or a file
-		p.Say("Using the built-in recipe %s.", file)
+		p.Events.Detailf("Using the built-in recipe %s.", file)
 		return nil
 	case errors.Is(err, fs.ErrNotExist) && p.Data == "" && !builtIn && filepath.Ext(path) == "" && !isImages:
 		return fmt.Errorf("there is no folder of images, recipe file or built-in recipe %s%s; 'metrix help recipe' explains recipes", path, recipe.Suggestion(path, namesBeside(path)))
@@ -72,7 +72,7 @@ func (p *preparation) takeImages(ctx context.Context) error {
 		return fmt.Errorf("%s is the folder of a run; repeat its command with --resume to continue it, or begin another with `metrix train IMAGES --from %s`",
 			path, usertext.Quote(path))
 	case builtIn:
-		p.tell(event.About("data", ""), fmt.Sprintf("Training on the images in %s. %s is the recipe of that name.", path, file))
+		p.send(event.About("data", ""), fmt.Sprintf("Training on the images in %s. %s is the recipe of that name.", path, file))
 	}
 	p.Data, p.File, p.Set = path, allLayers, append([]string{"name=" + strconv.Quote(RunName(path))}, p.Set...)
 	p.namedByImages = true

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // What can stand for a recipe is told apart: images of this folder, a file, and a recipe of the program.
@@ -24,7 +24,7 @@ func TestWhatTrainTakes(t *testing.T) {
 	require.NoError(t, os.MkdirAll("done/checkpoints", 0o755))
 	require.NoError(t, os.WriteFile("demo", []byte("name: own"), 0o644))
 	take := func(arg, data string) (p *preparation, said string, err error) {
-		p = newPreparation(Request{File: arg, Data: data, Datasets: new(split.Opener), Say: func(f string, args ...any) { said = fmt.Sprintf(f, args...) }})
+		p = newPreparation(Request{File: arg, Data: data, Datasets: new(split.Opener), Events: func(e event.Event) { said = e.Line() }})
 		err = p.takeImages(t.Context())
 		return p, said, err
 	}

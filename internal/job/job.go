@@ -76,7 +76,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 		return nil, err
 	}
 	if !j.IsFinished() {
-		j.tell(event.Note(""), earlier.ResumeNote(j.Recipe))
+		j.send(event.Note(""), earlier.ResumeNote(j.Recipe))
 	}
 	wasCalibrated := j.noteCalibration(ctx)
 	for i := range runs {

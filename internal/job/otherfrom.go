@@ -68,7 +68,7 @@ func (p *preparation) tellInitialModel(ctx context.Context) {
 		p.advise("For a run from that model, choose another folder with --out.", "this run is continued, although "+difference+".")
 	}
 	if m := p.Begun.Model; m.Pretrained != "" && m.Parent != "" {
-		p.Say("The run began from %s (weights %.12s)", usertext.Line(m.Pretrained), m.Parent)
+		p.Events.Detailf("The run began from %s (weights %.12s)", usertext.Line(m.Pretrained), m.Parent)
 	}
 }
 

@@ -59,8 +59,8 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	if result == nil || result.Best == nil || !result.Finished {
 		return nil, nil
 	}
-	if q.Say != nil && q.Recipe.Eval.Geometry == "yes" && result.Final != nil && result.Final.Geometry == nil {
-		q.Say("Note: eval.geometry has no effect, since the run had no evaluation left; `metrix eval --geometry` measures a finished model.")
+	if q.Recipe.Eval.Geometry == "yes" && result.Final != nil && result.Final.Geometry == nil {
+		q.Events.Noticef("eval.geometry has no effect, since the run had no evaluation left; `metrix eval --geometry` measures a finished model.")
 	}
 	const failed = "the run is finished, but the keys of eval cannot be stored in its model: %w"
 	n, err := trained.Open(ctx, out, nil)
@@ -84,10 +84,10 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	}
 	note := event.Event{Topic: "threshold", Prefix: "Note: "}
 	if rule != before {
-		q.tell(note, fmt.Sprintf("the model now predicts classes by the rule %s, instead of %s, and %s", rule, before, describeThreshold(n)))
+		q.send(note, fmt.Sprintf("the model now predicts classes by the rule %s, instead of %s, and %s", rule, before, describeThreshold(n)))
 	}
 	if isCalibrated(n.ThresholdSource()) {
-		q.tell(note, fmt.Sprintf("search and serve use %.4f, which metrix eval --calibrate has stored, instead of the run's own threshold", *n.Threshold()))
+		q.send(note, fmt.Sprintf("search and serve use %.4f, which metrix eval --calibrate has stored, instead of the run's own threshold", *n.Threshold()))
 	}
 	return n, nil
 }
@@ -116,7 +116,7 @@ func (j *Job) noteCalibration(ctx context.Context) bool {
 	e := event.Note("")
 	e.Code = event.Calibrated
 	e.Lasting = true
-	j.tell(e, fmt.Sprintf("the threshold %.4f was %v", *a.Threshold, a.Source("")))
+	j.send(e, fmt.Sprintf("the threshold %.4f was %v", *a.Threshold, a.Source("")))
 	return true
 }
 
@@ -138,7 +138,7 @@ func (j *Job) deliverEval(ctx context.Context, own Run, wasCalibrated bool) erro
 	}
 	e := event.Warn("")
 	e.Code = event.CalibrationLost
-	j.tell(e, fmt.Sprintf("%s, but no longer applies, since the model, eval.prediction or eval.threshold has changed. The model now %s. "+
+	j.send(e, fmt.Sprintf("%s, but no longer applies, since the model, eval.prediction or eval.threshold has changed. The model now %s. "+
 		"To calibrate it again, rebuild the index of a new model, and run `metrix eval %s QUERIES --index INDEX --calibrate`.", lost, describeThreshold(n), usertext.Quote(out)))
 	return nil
 }

@@ -66,9 +66,9 @@ func (p *preparation) findOwnRun(ctx context.Context) error {
 	if len(passedOver) > 1 {
 		note += ", nor any earlier one of that name"
 	}
-	p.tell(outputNote(), note+".")
+	p.send(outputNote(), note+".")
 	return nil
 }
 
 // outputNote is the event that says why a run has its output folder.
-func outputNote() event.Event { return event.Event{Topic: "note", Prefix: "Note: "} }
+func outputNote() event.Event { return event.Event{Topic: event.NoteTopic, Prefix: "Note: "} }

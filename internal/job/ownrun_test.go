@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -22,7 +23,7 @@ import (
 func auto(t *testing.T, q Request, set ...string) (*Job, string) {
 	t.Helper()
 	var said strings.Builder
-	q.Say = func(format string, args ...any) { fmt.Fprintf(&said, format+"\n", args...) }
+	q.Events = func(e event.Event) { fmt.Fprintln(&said, e.Line()) }
 	q.Set = slices.Concat(q.Set, set)
 	q.Purpose = DryRun
 	q.Repeated = true

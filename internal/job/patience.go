@@ -23,10 +23,10 @@ func (p *preparation) keepValidation(context.Context) error {
 		r.Train.Patience = 0
 		warning := event.Warn("")
 		warning.Remedy = "For early stopping, start a new run."
-		p.tell(warning, "train.patience stays 0, since the run began without validation images")
+		p.send(warning, "train.patience stays 0, since the run began without validation images")
 	case asked && !asks:
 		r.Train.Patience = endlessPatience
-		p.tell(event.Note(""), fmt.Sprintf("train.patience is %d instead of 0, so the run keeps its validation images and does not stop early.", endlessPatience))
+		p.send(event.Note(""), fmt.Sprintf("train.patience is %d instead of 0, so the run keeps its validation images and does not stop early.", endlessPatience))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -18,7 +19,7 @@ import (
 
 // resolved returns the recipe of a request with some overrides, and what was said of it.
 func resolved(t *testing.T, q Request, set ...string) (_ *recipe.Recipe, said string) {
-	q.Set, q.Say = set, func(format string, args ...any) { said += fmt.Sprintf(format, args...) }
+	q.Set, q.Events = set, func(e event.Event) { said += e.Line() }
 	q, err := Resolve(t.Context(), q)
 	require.NoError(t, err)
 	return q.Recipe, said

@@ -29,22 +29,22 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	if stored == nil {
 		return resolveOwn(ctx, q, defaults)
 	}
-	held, sayFresh := q.holdingNotes()
+	held, releaseFresh := q.holdingEvents()
 	held.OnlyChecks = true // Near-duplicates seldom change a recipe, so a resume first does without them.
 	fresh, failed := resolveOwn(ctx, held, defaults)
 	if stored.GroupsNearDuplicates() && (failed != nil || !fresh.isThatOf(stored)) {
-		held, sayFresh = q.holdingNotes()
+		held, releaseFresh = q.holdingEvents()
 		fresh, failed = resolveOwn(ctx, held, defaults)
 	}
 	fresh.OnlyChecks = q.OnlyChecks
-	fresh.Say, fresh.Tell = q.Say, q.Tell
+	fresh.Events = q.Events
 	name := q.namedModel(ctx) // A resume would ignore it.
 	namesOtherModel := name != "" && (failed != nil || !fresh.mayBeginLike(stored)) && !q.keepsModel(ctx, name, stored, out)
 	if namesOtherModel || failed == nil && fresh.isThatOf(stored) {
-		sayFresh()
+		releaseFresh()
 		return fresh, failed
 	}
-	held, sayKept := q.holdingNotes()
+	held, releaseKept := q.holdingEvents()
 	held.Begun = new(*stored)
 	held.Begun.Engine.ISA = "auto" // Each run fixes its own, and records its engine.
 	held.Begun.Engine.Used = ""
@@ -53,11 +53,11 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	}
 	kept, err := resolveOwn(ctx, held, nil)
 	if err != nil { // The command is that of another run, which the output folder refuses.
-		sayFresh()
+		releaseFresh()
 		return fresh, cmp.Or(failed, ctx.Err())
 	}
-	sayKept()
-	kept.Say, kept.Tell = q.Say, q.Tell
+	releaseKept()
+	kept.Events = q.Events
 	if failed == nil {
 		kept.Kept = DifferingKeys(kept.Recipe, fresh.Recipe)
 	}
@@ -88,21 +88,12 @@ func keysOf(set []string) (keys []string) {
 	return keys
 }
 
-// holdingNotes returns the request with its notes held back until say is called.
-func (q Request) holdingNotes() (held Request, say func()) {
-	var notes []func()
+// holdingEvents returns the request with its events held back until release is called.
+func (q Request) holdingEvents() (held Request, release func()) {
+	var events []event.Event
 	held = q
-	if q.Say != nil {
-		held.Say = func(format string, args ...any) { notes = append(notes, func() { q.Say(format, args...) }) }
-	}
-	if q.Tell != nil {
-		held.Tell = func(e event.Event) { notes = append(notes, func() { q.Tell(e) }) }
-	}
-	return held, func() {
-		for _, note := range notes {
-			note()
-		}
-	}
+	held.Events = func(e event.Event) { events = append(events, e) }
+	return held, func() { q.Events.Send(events...) }
 }
 
 // mayBeginLike reports whether a stored run may have begun from the initial model of a new one. Not every run has the hash of its model.
@@ -145,7 +136,7 @@ func DifferingKeys(a, b *recipe.Recipe) (keys []string) {
 // SayKept names the settings that the run in a folder keeps, unless the user's own settings keep it from going on.
 func (r Resolved) SayKept(out string) {
 	if len(r.Kept) > 0 && len(r.Recipe.Hindrances(r.Begun)) == 0 {
-		r.tell(event.Note(""), "the run in "+out+" keeps the settings with which it began, where a new run would have others: "+
+		r.send(event.Note(""), "the run in "+out+" keeps the settings with which it began, where a new run would have others: "+
 			strings.Join(r.Recipe.Settings(r.Kept...), ", ")+". For those, choose another folder with --out.")
 	}
 }

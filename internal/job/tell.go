@@ -2,28 +2,18 @@ package job
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// tell tells an event like e for each text that is not empty.
-func (q Request) tell(e event.Event, texts ...string) {
-	for _, e := range e.Each(texts...) {
-		switch {
-		case q.Tell != nil:
-			q.Tell(e)
-		case q.Say != nil:
-			q.Say("%s", e.Line())
-		}
-	}
-}
+// send sends an event like e for each text that is not empty.
+func (q Request) send(e event.Event, texts ...string) { q.Events.Send(e.Each(texts...)...) }
 
-// advise tells warnings. The remedy is empty if their texts say what to do.
+// advise sends warnings. The remedy is empty if their texts say what to do.
 func (p *preparation) advise(remedy string, texts ...string) {
 	e := event.Advice("")
 	e.Remedy = remedy
-	p.tell(e, texts...)
+	p.send(e, texts...)
 }
 
 // tellOfData says how the dataset was read. A terminal shows all of that, since only the user knows whether it was meant so.
@@ -36,14 +26,15 @@ func (p *preparation) tellOfData() {
 	readable.Unread = nil
 	readable.Denied = nil
 	choices, ofSet := readable.Notes(), set.Notes()
+	doubts := set.NotesWith(event.Uncertain)
 	remark := event.Note("")
 	remark.Topic = "data"
 	for _, text := range p.Split.Notes() {
 		switch {
-		case strings.Contains(text, event.Uncertain):
+		case slices.Contains(doubts, text):
 			p.advise("", text)
 		case slices.Contains(choices, text):
-			p.tell(remark, text)
+			p.send(remark, text)
 		case slices.Contains(ofSet, text):
 			p.advise("To use these images, make them readable as JPEG or PNG.", text)
 		default:
@@ -51,5 +42,5 @@ func (p *preparation) tellOfData() {
 		}
 	}
 	p.advise("Convert them to 8-bit images.", p.Images.Faint())
-	p.tell(remark, p.Split.ChangesSinceParent())
+	p.send(remark, p.Split.ChangesSinceParent())
 }

@@ -23,7 +23,7 @@ func (p *preparation) tellWarnings(ctx context.Context) {
 		ofPlan = p.Needs.Warnings
 	}
 	for _, e := range slices.Concat(ofPlan, p.warningsBesidePlan(ctx)) {
-		p.tell(e, e.Text)
+		p.send(e, e.Text)
 	}
 }
 

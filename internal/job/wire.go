@@ -65,7 +65,7 @@ func (p *preparation) keepWire(ctx context.Context) error {
 		return nil
 	}
 	used := p.Begun.Train.Wire
-	p.tell(event.Note(""), fmt.Sprintf("train.wire stays %s, since the run has no step left. For %s, start a new run in another folder with --out.", used, p.Recipe.Train.Wire))
+	p.send(event.Note(""), fmt.Sprintf("train.wire stays %s, since the run has no step left. For %s, start a new run in another folder with --out.", used, p.Recipe.Train.Wire))
 	p.Recipe.Train.Wire = used
 	return nil
 }

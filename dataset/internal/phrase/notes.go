@@ -3,9 +3,9 @@ package phrase
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
 // Notes is what one should know of a dataset. What many shards say alike is one note.
@@ -18,23 +18,30 @@ type Note struct {
 	// Count precedes the text unless it is 0, with the words One, or with those of Topic for several.
 	Count int
 	One   string
+	Code  event.Code `json:",omitempty"` // Code is empty unless other code treats the note specially.
 }
 
 // Add adds a note, unless it is empty or there already.
-func (n *Notes) Add(format string, args ...any) {
+func (n *Notes) Add(format string, args ...any) { n.AddWith("", format, args...) }
+
+// AddWith is Add for a note with a code.
+func (n *Notes) AddWith(code event.Code, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	n.Join(Note{Topic: text, Text: text})
+	n.Join(Note{Topic: text, Text: text, Code: code})
+}
+
+// With returns the sentences of the notes that have a code.
+func (n Notes) With(code event.Code) []string {
+	return slices.DeleteFunc(slices.Clone(n), func(note Note) bool { return note.Code != code }).Texts()
 }
 
 // Doubt adds a warning: what a name suggests, and then what is done instead of guessing.
 func (n *Notes) Doubt(suggested, format string, args ...any) {
-	n.Add("%s%s%s", suggested, event.Uncertain, fmt.Sprintf(format, args...))
+	n.AddWith(event.Uncertain, "%s%s%s", suggested, storedtext.Uncertain, fmt.Sprintf(format, args...))
 }
 
 // Doubts returns the sentences that Doubt has added.
-func (n Notes) Doubts() []string {
-	return slices.DeleteFunc(n.Texts(), func(text string) bool { return !strings.Contains(text, event.Uncertain) })
-}
+func (n Notes) Doubts() []string { return n.With(event.Uncertain) }
 
 // Tally adds to the count of a note, which keeps its first ending.
 func (n *Notes) Tally(things int, one, several, ending string) {

@@ -10,13 +10,12 @@ import (
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
 // Labels that differ only by case, width or punctuation may be typing errors. They stay apart, as a and A can be two classes.
 // Sorting their entries brings them together, also in an external sort.
-
-// SimilarLabels begins the note on such labels.
-const SimilarLabels = "labels that differ only by case or punctuation are different classes; spell them alike if they mean one: "
 
 // loose returns a label without what people type in several ways: case, punctuation, blanks and the width of letters. A
 // separator between two digits stays, as 1-12 is not 11-2, and so does the sign of a number.
@@ -88,7 +87,7 @@ func NoteSimilar(entries iter.Seq[string]) string {
 	for _, labels := range groups {
 		texts = append(texts, fmt.Sprintf("%q", labels))
 	}
-	note := SimilarLabels + strings.Join(texts, ", ")
+	note := storedtext.SimilarLabels + strings.Join(texts, ", ")
 	if more > 0 {
 		note += fmt.Sprintf(" and %d more", more)
 	}

@@ -140,7 +140,7 @@ func TestAConnectedTaskSeldomReadsTheFolder(t *testing.T) {
 func TestPlacementsAreRelayed(t *testing.T) {
 	var notes []string
 	told, fallback := devices.NoGPU+": no plugin", devices.NoGPU+`: "x" is broken`
-	w := &workers{run: &Run{Settings: Settings{Told: []string{told}}}, note: func(e event.Event) { notes = append(notes, e.Line()) }}
+	w := &workers{run: &Run{Settings: Settings{Shown: []string{told}}}, note: func(e event.Event) { notes = append(notes, e.Line()) }}
 	log := workerLog(&tailWriter{to: full{}, relay: w.relay})
 	for _, unused := range []string{"", told, fallback, fallback} {
 		devices.Placement{Engine: "onednn", Precision: "f32", Unused: unused}.Log(log)

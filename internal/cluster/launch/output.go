@@ -8,8 +8,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/machine/crash"
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/message/progress"
-	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
 // longestLine bounds what is kept of a line that does not end.
@@ -46,19 +44,17 @@ func (t *tailWriter) flush() {
 	t.partial = t.partial[:0]
 	switch e.Code {
 	case event.Device, event.GPUProblem, event.WrongPeerCopy, event.WrongSum, event.Telemetry, event.Network, event.FasterNetwork,
-		event.SlowTransport, event.Bandwidth, event.Incident:
+		event.SlowTransport, event.Bandwidth, event.Incident, event.Progress:
 		t.relay(e)
+	case event.CacheFreed:
+		t.relay(event.About("cache", e.Text))
+	case event.PeakGPUMemory, event.KeepsActivations:
+		_, _ = io.WriteString(t.to, e.Tagged()+"\n") // A full disk must not end the process.
 	case event.Unsaved:
 		t.unsaved, _ = strconv.ParseInt(e.Subject, 10, 64)
 	case event.OtherHardware:
 		t.misplaced = e.Text
 	default:
-		if progress.IsLine(e.Text) {
-			t.relay(event.Event{Code: event.Progress})
-		}
-		if note := scratch.FreedNote(e.Text); note != "" {
-			t.relay(event.About("cache", note))
-		}
 		if e.Code != "" {
 			t.failure = e
 		}

@@ -48,8 +48,8 @@ type Settings struct {
 	Cards []int
 	// FirstGPUs are those at which the workers of a task begin, in turn. Without them, their local ranks decide.
 	FirstGPUs []int
-	// Told is what the user has been told already, and need not hear from the workers again.
-	Told []string
+	// Shown is the advice that the user has seen already, and need not get from the workers again.
+	Shown []string
 
 	InJob         bool // a launcher or scheduler has started this process
 	GPUs          int  // that this task adds to those of its job

@@ -162,7 +162,7 @@ func (w *workers) relay(e event.Event) {
 	}
 	_, again := w.relayed.LoadOrStore(e.Text, true)
 	switch {
-	case again || slices.Contains(w.run.Told, e.Text):
+	case again || slices.Contains(w.run.Shown, e.Text):
 	case slices.Contains([]event.Code{event.GPUProblem, event.WrongPeerCopy, event.WrongSum, event.FasterNetwork, event.SlowTransport}, e.Code):
 		w.note(event.Advice(e.Text))
 	case e.Code == event.Telemetry:

@@ -30,8 +30,8 @@ const (
 	reportInterval = 200 * time.Millisecond
 )
 
-// tell logs an event, and keeps it for the report. It is the Tell of a standalone worker's job.
-func (p *Process) tell(e event.Event) {
+// logEvent logs an event, and keeps it for the report. It is the sink of a standalone worker's job.
+func (p *Process) logEvent(e event.Event) {
 	p.notes.Add(e)
 	if e.Kind == event.Warning {
 		p.log.Warn(e.Sentence())

@@ -1,7 +1,6 @@
 package selfcheck
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -61,7 +60,7 @@ func (c *checker) recompute(ctx context.Context) (string, error) {
 		return "", err
 	}
 	logs, err := c.readLogs("recompute")
-	if bytes.Contains(logs, []byte("the gradient cache is skipped")) {
+	if _, kept := findEvent(logs, event.KeepsActivations); kept {
 		return "", errors.New("the run has not recomputed its activations, although it was asked to")
 	}
 	return text, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -35,5 +36,5 @@ echo "{\"parameter_hash\": \"$hash\"}" >%[2]s
 	requireErrors("", "*level=input*--devices=2", "other instead of usual", "<nil>")
 	requireErrors("", "1*gradient_cache=on", "<nil>", "other instead of usual")
 	requireErrors(`2027/01/04 19:11:56 WARN it has arrived wrong event=wrong_peer_copy`, "", "^it has arrived wrong$", "<nil>")
-	requireErrors("the gradient cache is skipped", "", "<nil>", "has not recomputed")
+	requireErrors(event.Event{Code: event.KeepsActivations, Text: "all fits"}.Tagged(), "", "<nil>", "has not recomputed")
 }

@@ -166,6 +166,16 @@ func (c *checker) readLogs(name string) (logs []byte, err error) {
 	return logs, nil
 }
 
+// findEvent returns the first event with a code that a supervisor has kept in a worker's log.
+func findEvent(log []byte, code event.Code) (_ event.Event, found bool) {
+	for line := range strings.Lines(string(log)) {
+		if e := event.Parse(line); e.Code == code {
+			return e, true
+		}
+	}
+	return event.Event{}, false
+}
+
 // logged returns the message of the first event with a code in a worker's log, or is empty. The worker's own logger quotes its messages,
 // and the default one, which engines use, does not.
 func logged(log []byte, code event.Code) string {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
@@ -50,8 +50,8 @@ func (c *checker) speed(ctx context.Context) (string, error) {
 	}
 	c.report.Speed, c.speedHash = s, hash
 	worker, _ := os.ReadFile(filepath.Join(rundir.Logs(filepath.Join(c.dir, "speed")), "worker-0.log"))
-	_, peak, _ := strings.Cut(string(worker), " peak_bytes=")
-	_, _ = fmt.Sscan(peak, &s.GPUBytes) // which stays 0 without that line
+	peak, _ := findEvent(worker, event.PeakGPUMemory)
+	_, _ = fmt.Sscan(peak.Subject, &s.GPUBytes) // The figure stays 0 without that event.
 	text := fmt.Sprintf("ResNet-50, batch %d, %d px: %.1f images/s, peak memory %s", s.BatchSize, s.ImageSize, s.ImagesPerSecond, usertext.Bytes(s.HostBytes))
 	if s.GPUBytes > 0 {
 		text += " on the host and " + usertext.Bytes(s.GPUBytes) + " on the GPU"

@@ -44,7 +44,7 @@ func (q *Queries) Search(ctx context.Context, embedded retrieval.Rows, index *ve
 		return s, err
 	}
 	near, err := nearCopies(ctx, q.Network, test, s.Queries, s.Gallery, threads)
-	q.note(near)
+	q.warn(near)
 	return s, err
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -34,7 +35,7 @@ type Notes struct {
 	Cameras    bool     // the rows have cameras
 	Gallery    string   // says what the queries are searched in
 	// Remarks say which rows are not scored, and why the scores may be too high.
-	Remarks []string
+	Remarks []event.Event
 	// Network has made the embeddings. It is nil if that is unknown, not on this machine, or no longer the same.
 	Network *trained.Network
 
@@ -44,7 +45,7 @@ type Notes struct {
 // remark adds a remark, unless it is empty.
 func (n *Notes) remark(text string) {
 	if text != "" {
-		n.Remarks = append(n.Remarks, text)
+		n.Remarks = append(n.Remarks, event.Info(text))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -148,7 +149,7 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 		return queries, gallery, err
 	}
 	near, err := nearCopies(ctx, n.Network, test, queries, gallery, s.threads)
-	n.remark(near)
+	n.Remarks = append(n.Remarks, event.Warn("").Each(near)...)
 	return queries, gallery, err
 }
 

@@ -136,13 +136,13 @@ func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, thread
 	}
 	queries, gallery := evaluate.Queries(c.Split, rows)
 	text, err := nearCopies(ctx, c.Network, c.Split, queries, gallery, threads)
-	c.note(text)
+	c.warn(text)
 	if err != nil || c.pool == nil {
 		return err
 	}
 	near, err := split.NearTraining(ctx, c.pool, c.fold)
 	if len(near) > 0 {
-		c.note("Warning: " + sentence(evaluate.NearTraining(len(near), c.Queries())))
+		c.warn(sentence(evaluate.NearTraining(len(near), c.Queries())))
 	}
 	return err
 }
@@ -157,7 +157,7 @@ func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, qu
 	if len(pairs) == 0 {
 		return "", err
 	}
-	return "Warning: " + sentence(evaluate.NearCopies(test, pairs)), nil
+	return sentence(evaluate.NearCopies(test, pairs)), nil
 }
 
 // checkScorable refuses a test on which every model scores the same, as a run does. Each dataset of a combined pack must give a score.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
@@ -41,7 +41,7 @@ func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces)
 		err = w.writeWhole(ctx)
 	default:
 		err = w.scanAndJoin(ctx, shards, job)
-		if err == nil || !strings.HasSuffix(err.Error(), dataset.ErrWhole.Error()) { // The error of another task arrives as text.
+		if err == nil || !event.WholeShards.In(err.Error()) { // The error of another task arrives as text.
 			return err
 		}
 		w.faint = map[string]faintImages{}

@@ -17,7 +17,6 @@ import (
 	"github.com/metrixml/metrix/internal/engine/enginetest"
 	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -143,7 +142,7 @@ func TestAFirstSumThatHangsEndsTheCheck(t *testing.T) {
 			require.Regexp(t, string(last)+" has hung.*ACS.*set NCCL_P2P_DISABLE=1", err.Error())
 		}
 	}
-	require.True(t, progress.IsLine(log.String()), "a supervisor waits for a worker that reports")
+	require.Contains(t, log.String(), "working done=", "a supervisor waits for a worker that reports")
 
 	t.Setenv("NCCL_P2P_DISABLE", "1")
 	_, err := hangIn(t, patience{}, 0, firstSum)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -151,7 +152,7 @@ func (r *replica) Fetch() (err error) {
 // Close implements engine.Replica.
 func (r *replica) Close() error {
 	if peak := r.memoryFigure(peakBytes); peak > 0 && r.training != nil {
-		slog.Info("GPU memory", "peak_bytes", peak) // metrix doctor --train reads it
+		slog.Info("GPU memory", "peak_bytes", peak, event.PeakGPUMemory.QuietAttr(fmt.Sprint(peak)))
 	}
 	r.drop()
 	r.forget()

@@ -102,7 +102,7 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 		t.AtValidation = append(t.AtValidation, *f.Searches.Effect(best.TradeOff[i].Threshold))
 	}
 	t.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
-	warn(t, caveats("not_comparable", "Compare only with runs on the same data.", split.NotComparable(plan.Notes()))...)
+	warn(t, caveats("not_comparable", "Compare only with runs on the same data.", plan.NotComparable())...)
 	warn(t, f.copiesInTest(plan)...)
 	warn(t, slices.Concat(f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), doubts(t.Threshold))...)
 	if t.SelectedOnTest {

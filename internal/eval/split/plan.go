@@ -3,7 +3,6 @@ package split
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/message/event"
@@ -221,10 +220,8 @@ func (p *Plan) Notes() []string {
 	return notes
 }
 
-// NotComparable returns those of some notes or warnings that say that a copy of a benchmark differs from the published one.
-func NotComparable(notes []string) []string {
-	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return !strings.Contains(note, event.NotComparable) })
-}
+// NotComparable returns those of Notes that say that a copy of a benchmark differs from the published one.
+func (p *Plan) NotComparable() []string { return p.Described().NotesWith(event.NotComparable) }
 
 // given returns the splits of the set, and those of its training images that are for validation.
 func (p *Plan) given(set *dataset.Set) (f Fold, validation []int) {

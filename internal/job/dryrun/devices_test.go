@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -53,7 +54,7 @@ func TestThePlanOfAHeadSearchCountsThePlugin(t *testing.T) {
 func TestThePlanSaysWhichCardsFit(t *testing.T) {
 	fit := func(gpus int, set ...string) string {
 		d, r := planOnSOP(t, "sop/vit_l14_8gpu", append(set, "engine.precision=bf16")...)
-		require.Contains(t, d.Schedule(), "1e-05 for the trunk", "as published")
+		require.Contains(t, d.Schedule(output.ScriptTerms), "1e-05 for the trunk", "as published")
 		require.NoError(t, d.OnGPUs(r, gpus))
 		return strings.Join(d.GPUFit, "\n")
 	}

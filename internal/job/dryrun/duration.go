@@ -130,7 +130,7 @@ func (t *Duration) onCPU() string {
 	case t.cached && t.Seconds >= 60:
 		text += ", unless the features are cached"
 	case t.RefitSeconds >= 60:
-		text += ", and then at most " + strings.TrimPrefix(timeText(t.RefitSeconds), "about ") + " for the refit"
+		text += ", and then at most " + roundedTime(t.RefitSeconds) + " for the refit"
 	}
 	return text
 }
@@ -143,15 +143,21 @@ func (t *Duration) Total() string { return timeText(t.Seconds + t.RefitSeconds) 
 
 // timeText writes a time with two digits at most.
 func timeText(seconds float64) string {
-	switch minutes := math.Round(seconds / 60); {
-	case seconds < 60:
+	if seconds < 60 {
 		return "less than a minute"
-	case minutes == 1:
-		return "about a minute"
-	case minutes < 100:
-		return fmt.Sprintf("about %.0f minutes", minutes)
-	case minutes < 48*60:
-		return fmt.Sprintf("about %.2g hours", seconds/3600)
 	}
-	return fmt.Sprintf("about %.0f days", seconds/86400)
+	return "about " + roundedTime(seconds)
+}
+
+// roundedTime writes a time of a minute or more.
+func roundedTime(seconds float64) string {
+	switch minutes := math.Round(seconds / 60); {
+	case minutes == 1:
+		return "a minute"
+	case minutes < 100:
+		return fmt.Sprintf("%.0f minutes", minutes)
+	case minutes < 48*60:
+		return fmt.Sprintf("%.2g hours", seconds/3600)
+	}
+	return fmt.Sprintf("%.0f days", seconds/86400)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job/throughput"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -151,7 +152,7 @@ func TestNoEvaluationIsPlannedBeforeTheFirstStepIfTheRecipeHasNone(t *testing.T)
 	require.Equal(t, with.Evaluations-1, without.Evaluations)
 	for plan, says := range map[*Plan]bool{with: true, without: false} {
 		var text strings.Builder
-		require.NoError(t, plan.Print(&text))
+		require.NoError(t, output.Pipe(&text).Show(plan.Report(Host{}, output.ScriptTerms)...))
 		require.Equal(t, says, strings.Contains(text.String(), "before the first step"))
 	}
 }

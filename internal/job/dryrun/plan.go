@@ -3,15 +3,11 @@ package dryrun
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
-	"text/tabwriter"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/train/headsearch"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -186,83 +182,6 @@ func trainable(r *recipe.Recipe, n *model.Network) (count int, err error) {
 		}
 	}
 	return count, err
-}
-
-// Print writes the plan for people.
-func (d *Plan) Print(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	line := func(what, format string, args ...any) { fmt.Fprintf(w, what+"\t"+format+"\n", args...) }
-	fmt.Fprintf(w, "%s: %s (dry run, nothing is trained)\n", d.Recipe, strings.Join(d.Runs, ", then "))
-	line("data", "%s", d.Data)
-	if d.Data.Contents != "" {
-		line("classes", "%s", d.Data.Contents)
-		line("test", "%s", d.Data.Protocol)
-	}
-	for _, clause := range d.Data.Sampled {
-		line("sampled", "%s", clause)
-	}
-	for _, note := range d.Data.Notes {
-		line("note", "%s", note)
-	}
-	line("model", "%s, %d parameters (%d trainable), and %d of the proxies", d.Network, d.Parameters, d.trainable, d.Proxies)
-	if b := d.Batch; d.searches {
-		line("steps", "a head search on cached features; validation selects the head and its number of steps")
-	} else {
-		line("batch", "%d classes x %d images = %d rows, in %d shards; a worker owns at most %d", b.Classes, b.Images, b.Rows, b.Shards, b.Own)
-		if d.Loss != "" {
-			line("loss", "%s", d.Loss)
-		}
-		if d.Mixup != "" {
-			line("mixup", "%s", d.Mixup)
-		}
-		line("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps)
-		line("schedule", "%s", d.Schedule())
-		line("evaluations", "%d%s", d.Evaluations, d.firstEvaluation)
-		line("delivers", "%s", d.Delivers())
-	}
-	if d.Data.validated.Images > 0 {
-		line("search", "for validation, %v", d.Search)
-	} else {
-		line("search", "%v", d.Search)
-	}
-	for _, stage := range d.Stages {
-		line("stage", "%v", stage)
-	}
-	line("checkpoint", "%s each; at most %s on disk for all of them, including the best model", usertext.Bytes(d.Checkpoint), usertext.Bytes(d.Disk))
-	if d.gpu == nil {
-		line("memory", "a worker needs about %s: %s", usertext.Bytes(d.MemoryBytes), partsText(d.Memory))
-	} else {
-		line("memory", "a worker needs about %s on the host: %s", usertext.Bytes(d.MemoryBytes), partsText(d.Memory))
-		line("GPU memory", "each GPU needs about %s: %s", usertext.Bytes(Total(d.gpu)), partsText(d.gpu))
-	}
-	for _, fit := range d.GPUFit {
-		line("GPU fit", "%s", fit)
-	}
-	if d.Files > 0 {
-		line("files", "a worker writes at most %s during a step", usertext.Bytes(d.Files))
-	}
-	if len(d.Sent) > 0 {
-		line("traffic", "a worker sends about %s in a step%s: %s", usertext.Bytes(Total(d.Sent)), d.way(), partsText(d.Sent))
-		if d.mixesSent > 0 {
-			line("", "the embeddings include those of %d mixes for each image, and the gradients of all", d.mixesSent)
-		}
-	}
-	for _, field := range d.Nodes.Fields() {
-		line(field[0], "%s", field[1])
-	}
-	if d.Time != nil {
-		line("time", "%v", d.Time)
-	}
-	for _, advice := range d.Advice {
-		line("advice", "%s", advice)
-	}
-	if len(d.Origins) > 0 {
-		fmt.Fprintln(w, "\nkey\tvalue\tfrom")
-	}
-	for _, o := range d.Origins {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", o.Key, o.Value, usertext.Line(o.From))
-	}
-	return w.Flush()
 }
 
 func (d Data) String() string {

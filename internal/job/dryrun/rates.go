@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/recipe"
@@ -92,11 +93,11 @@ func followers(r *recipe.Recipe) (text string) {
 }
 
 // Schedule states the learning rates, the warm-up and the number of steps.
-func (d *Plan) Schedule() string {
+func (d *Plan) Schedule(terms output.Terms) string {
 	r := d.Rates
 	text := fmt.Sprintf("learning rate %.3g for the head", r.Head)
 	if r.Backbone > 0 {
-		text += fmt.Sprintf(", %.3g for the trunk", r.Backbone)
+		text += fmt.Sprintf(", %.3g for the %s", r.Backbone, terms.Backbone)
 	}
 	if r.Proxies > 0 {
 		text += fmt.Sprintf(", %.3g for the proxies", r.Proxies)

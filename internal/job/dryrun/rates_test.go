@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/optim"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -24,7 +25,7 @@ func planOnSOP(t *testing.T, name string, set ...string) (*Plan, *recipe.Recipe)
 func TestThePlanStatesTheScaledRates(t *testing.T) {
 	d, _ := planOnSOP(t, "sop/metrix_32gpu")
 	require.Equal(t, "learning rate 0.0024 for the head, 0.0006 for the trunk (auto scaling of 0.0006 from a batch of 100 to 4000); "+
-		"1400 steps, 100 of them warm-up; the rate drops at steps 280, 560, 840 and 1120; betas 0.8 and 0.96077; negatives in 40 groups; one lambda per class", d.Schedule())
+		"1400 steps, 100 of them warm-up; the rate drops at steps 280, 560, 840 and 1120; betas 0.8 and 0.96077; negatives in 40 groups; one lambda per class", d.Schedule(output.ScriptTerms))
 	d, _ = planOnSOP(t, "sop/metrix_vit_s16_32gpu")
 	require.InEpsilon(t, 4e-5, d.Rates.Backbone, 1e-3)
 }

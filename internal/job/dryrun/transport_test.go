@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/message/output"
 )
 
 func TestTheDryRunAdvisesTheFasterTransport(t *testing.T) {
@@ -35,7 +36,7 @@ func TestTheTrafficFollowsTheTransport(t *testing.T) {
 		d.AsksForNCCL = asks
 		require.NoError(t, d.OnGPUs(r, 8))
 		var text strings.Builder
-		require.NoError(t, d.Print(&text))
+		require.NoError(t, output.Pipe(&text).Show(d.Report(Host{}, output.ScriptTerms)...))
 		return d, text.String()
 	}
 	ring, text := plan(false)

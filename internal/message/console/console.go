@@ -30,6 +30,9 @@ const (
 	Failure Style = "1;31"
 )
 
+// LabelWidth is the most columns that a label may have.
+const LabelWidth = margin - 1
+
 const (
 	margin       = 10  // columns before the text of a paragraph
 	assumedWidth = 100 // of a terminal that does not tell its own

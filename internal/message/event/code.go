@@ -19,6 +19,7 @@ const (
 	ModelUnreachable  Code = "model_unreachable"  // Subject names a model that cannot be downloaded
 	LeaderUnreachable Code = "leader_unreachable" // a run is active, but does not answer on this machine
 	SumHung           Code = "sum_hung"           // the first sum or copy among a worker's GPUs has not ended
+	WholeShards       Code = "whole_shards"       // a task has found that shards cannot be embedded one by one
 	NoImages          Code = "no_images"          // a worker has left because it cannot read its images
 )
 
@@ -28,6 +29,7 @@ const (
 	GPUProblem    Code = "gpu_problem"     // why it uses no GPU, or should not
 	WrongPeerCopy Code = "wrong_peer_copy" // copies and sums between its GPUs go through the host
 	WrongSum      Code = "wrong_sum"       // the sums among its GPUs go through the host
+	CacheFreed    Code = "cache_freed"     // what it has deleted from its cache, and why
 	Telemetry     Code = "telemetry"       // why metrics or spans are lost
 	Network       Code = "network"         // the interface that its gradients take
 	FasterNetwork Code = "faster_network"  // another interface is faster
@@ -53,9 +55,18 @@ const (
 	CalibrationLost Code = "calibration_lost" // its model no longer has it
 )
 
-// NotComparable begins the notes on a copy of a benchmark that differs from the published one. Results store such notes as plain
-// text, so these words are their code.
-const NotComparable = "scores are not comparable with published ones: "
+// The codes of notes on a dataset.
+const (
+	NotComparable Code = "not_comparable" // a copy of a benchmark differs from the published one
+	Uncertain     Code = "uncertain"      // the name of a column, folder or file only suggests something; a run warns of that
+	SimilarLabels Code = "similar_labels" // some labels may be typing errors
+)
+
+// The codes of what metrix doctor --train looks for in a worker's log.
+const (
+	PeakGPUMemory    Code = "peak_gpu_memory"   // Subject is the number of bytes
+	KeepsActivations Code = "keeps_activations" // the worker skips the gradient cache
+)
 
 // Tagged returns the event's line, with its code at the end if it has one.
 func (e Event) Tagged() string {
@@ -113,6 +124,3 @@ func OfError(err error) Event {
 	errors.As(err, &coded)
 	return Event{Code: coded.code, Subject: coded.subject, Text: usererror.Sentence(err)}
 }
-
-// Uncertain is in the notes on what the name of a column, folder or file only suggests. A run shows these as warnings.
-const Uncertain = ", but that is not certain"

@@ -1,10 +1,12 @@
-// Package event gives types to what metrix tells people, so that no program has to read a sentence.
+// Package event gives types to what metrix tells people, so that no program has to read a sentence. Code that works sends its events to a
+// Sink; package output shows them.
 //
 // The Kind of an event decides where it is shown. Its Code decides what another process does about it, and travels as a tag at the end of
 // a line: through pipes, the logs of pods, and coordinators of any version. Texts may be reworded at any time; codes may not.
 package event
 
 import (
+	"fmt"
 	"strings"
 )
 
@@ -29,6 +31,23 @@ type Event struct {
 
 	Prefix string `json:"-"` // of its line in the detailed output
 	Topic  string `json:"-"` // if not empty, a terminal shows it under this word, although it is no warning
+	Always bool   `json:"-"` // Always makes a terminal show the event even without a topic, and each time that it is sent.
+}
+
+// NoteTopic is the topic of a note that a terminal shows.
+const NoteTopic = "note"
+
+// Info returns what a command is doing, for every reader.
+func Info(text string) Event { return Event{Text: text, Always: true} }
+
+// Notice returns a note for every reader, which no report keeps.
+func Notice(text string) Event {
+	return Event{Topic: NoteTopic, Prefix: "Note: ", Text: text, Always: true}
+}
+
+// Field returns a named value for every reader. The detailed output has it in the 13th column.
+func Field(name, value string) Event {
+	return Event{Topic: name, Prefix: fmt.Sprintf("%-12s", name), Text: value, Always: true}
 }
 
 // Note returns a remark.

@@ -20,6 +20,14 @@ func (l logged) String() string { return string(l.Code) }
 // Attr makes a log record an event with this code, for Forward.
 func (c Code) Attr(subject string) slog.Attr { return slog.Any("event", logged{c, subject}) }
 
+// QuietAttr is Attr for a record whose text in the log does not show the code.
+func (c Code) QuietAttr(subject string) slog.Attr { return slog.Any("event", quiet{c, subject}) }
+
+type quiet logged
+
+// LogValue returns an empty group, which handlers leave out.
+func (quiet) LogValue() slog.Value { return slog.GroupValue() }
+
 // Forward returns a handler that passes all records to next, and also writes those with an Attr to w, each as one tagged line.
 func Forward(next slog.Handler, w io.Writer) slog.Handler { return forwarder{next, w} }
 
@@ -39,9 +47,16 @@ type forwarder struct {
 
 func (f forwarder) Handle(ctx context.Context, r slog.Record) error {
 	for a := range r.Attrs {
-		if l, ok := a.Value.Any().(logged); ok {
-			fmt.Fprintln(f.to, Event{Code: l.Code, Subject: l.Subject, Text: strings.ReplaceAll(r.Message, "\n", " ")}.Tagged())
+		var l logged
+		switch value := a.Value.Any().(type) {
+		case logged:
+			l = value
+		case quiet:
+			l = logged(value)
+		default:
+			continue
 		}
+		fmt.Fprintln(f.to, Event{Code: l.Code, Subject: l.Subject, Text: strings.ReplaceAll(r.Message, "\n", " ")}.Tagged())
 	}
 	return f.Handler.Handle(ctx, r)
 }

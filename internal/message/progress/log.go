@@ -4,8 +4,9 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"strings"
 	"time"
+
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // A phase gets its first line after firstLine, and further ones every logEvery. A supervisor takes these lines for a sign of life, for
@@ -21,13 +22,10 @@ func Log(log *slog.Logger) func(Status) {
 	return func(s Status) {
 		if !s.Finished() && s.Elapsed >= firstLine && time.Since(last) >= min(logEvery, s.Elapsed) {
 			last = time.Now()
-			log.Info("working", "done", s.String())
+			log.Info("working", "done", s.String(), event.Progress.QuietAttr(""))
 		}
 	}
 }
-
-// IsLine reports whether Log has written a line of a text log.
-func IsLine(line string) bool { return strings.Contains(line, `working done="`) }
 
 // Logged is Begin for functions that have no context: a long phase is written to the default log, unless its handler is a Display.
 func Logged(what string, total int) (add func(n int)) {

@@ -13,6 +13,7 @@ import (
 	"text/template"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/models/pretrained"
 	"github.com/metrixml/metrix/internal/models/trained"
@@ -102,7 +103,7 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, of strin
 		run.Name = report.Title(run.Recipe)
 		run.HideCalibrationPaths()
 		var sentences []string
-		table, sentences = report.AllScores([]report.Ran{run})
+		table, sentences = report.AllScores([]report.Ran{run}, output.ScriptTerms)
 		of = strings.ReplaceAll(strings.Join(sentences, "\n\n"), "<", "&lt;")
 		if refit || run.RefitsHead() {
 			of += "\n\nWhere images were held out, the exported model was then refitted on all of them."

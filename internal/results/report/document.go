@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/history"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -49,10 +51,10 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	scores, _ := AllScores(runs)
-	d := &document{Run: s, AllScores: TableInGlossaryTerms(Telling(scores)), Page: page}
+	scores, _ := AllScores(runs, output.GlossaryTerms)
+	d := &document{Run: s, AllScores: Telling(scores), Page: page}
 	for _, remark := range s.Remarks {
-		d.Remarks = append(d.Remarks, strings.Replace(remark, s.Data.Description, InGlossaryTerms(s.Data.Description), 1))
+		d.Remarks = append(d.Remarks, storedtext.InGlossaryTerms(remark, s.Data.Description))
 	}
 	if samples := page.Runs[len(runs)-1].Neighbours; len(samples) > 0 {
 		d.Sample = &samples[0]
@@ -109,7 +111,7 @@ func (d *document) Subtitle() string {
 
 // Heads is the table of the candidates of a head search; nil if none was validated.
 func (d *document) Heads() *watch.Table {
-	t := watch.NewTable(candidateTable(d.Candidates, summary.Seen, summary.Unseen))
+	t := watch.NewTable(CandidateTable(d.Candidates, output.GlossaryTerms))
 	if len(t.Header) == 1 {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
@@ -50,7 +51,7 @@ func WriteOwn(ctx context.Context, stored *rundir.Mirror, out string, folders []
 		return "", nil, err
 	}
 	page = rundir.ReportFile(out)
-	table, _ = AllScores(runs)
+	table, _ = AllScores(runs, output.ScriptTerms)
 	text, err := renderOwn(runs)
 	if err != nil {
 		return "", nil, err

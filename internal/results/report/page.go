@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/watch"
@@ -115,8 +116,7 @@ func (r *Ran) show() (*watch.Run, error) {
 	c.Images = r.kind()
 	c.Kept = r.keptModel()
 	out := &watch.Run{Name: r.Name, Finished: r.result.Ended(), History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
-	out.SizesCaption, out.Sizes = SizeTable(r.result)
-	out.Sizes = TableInGlossaryTerms(out.Sizes)
+	out.SizesCaption, out.Sizes = SizeTable(r.result, output.GlossaryTerms)
 	out.TradeOffCaption, out.TradeOff = TradeOff(r.result)
 	out.TradeOffIsOpen = rateGap(r.result) != ""
 	switch n, err := rundir.ReadNeighbours(r.out); {

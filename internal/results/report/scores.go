@@ -2,13 +2,11 @@ package report
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
-	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/recipe"
@@ -17,7 +15,7 @@ import (
 
 // ResultTable is the scores of the runs in percent, below the untrained network's: of the model that other commands take and, if that is
 // of an earlier step, of the last.
-func ResultTable(runs []Ran) [][]string {
+func ResultTable(runs []Ran, terms output.Terms) [][]string {
 	var rows [][]string
 	add := func(title string, e *scoring.Evaluation) {
 		if e == nil {
@@ -26,7 +24,7 @@ func ResultTable(runs []Ran) [][]string {
 		if rows == nil {
 			rows = append(rows, Header(e.Metrics))
 		}
-		rows = append(rows, Rows(title, e)...)
+		rows = append(rows, Rows(title, e, terms)...)
 	}
 	first := runs[0].initial()
 	if best := runs[len(runs)-1].result.Best; best != nil && best.Step == 0 {
@@ -53,29 +51,29 @@ func ResultTable(runs []Ran) [][]string {
 func (r Ran) initial() string { return summary.Baseline(r.Recipe, r.result) }
 
 // TestTable is the test scores of the best models of the runs whose evaluations were for validation; nil if there are none.
-func TestTable(runs []Ran) (rows [][]string) {
+func TestTable(runs []Ran, terms output.Terms) (rows [][]string) {
 	for _, r := range runs {
 		if test := r.result.TestScores(); test != nil && r.result.Tested.Validated {
 			if rows == nil {
 				rows = append(rows, Header(test.Metrics))
 			}
 			if initial := r.result.Tested.Initial; initial != nil && len(rows) == 1 {
-				rows = append(rows, Rows(r.initial(), initial)...)
+				rows = append(rows, Rows(r.initial(), initial, terms)...)
 			}
 			name := r.Name
 			if best := r.result.Best; best != nil && best.Step == 0 && len(runs) == 1 && !r.Recipe.DeliversLast() {
 				name = r.initial()
 			}
-			rows = append(rows, Rows(name, test)...)
+			rows = append(rows, Rows(name, test, terms)...)
 		}
 	}
 	return rows
 }
 
 // AllScores is ResultTable and TestTable in one, and the sentences that say what they are of.
-func AllScores(runs []Ran) (rows [][]string, of []string) {
+func AllScores(runs []Ran, terms output.Terms) (rows [][]string, of []string) {
 	own := runs[len(runs)-1]
-	rows, test, tested, kind := ResultTable(runs), TestTable(runs), own.result.Tested, "test: "
+	rows, test, tested, kind := ResultTable(runs, terms), TestTable(runs, terms), own.result.Tested, "test: "
 	switch {
 	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
 		return rows, []string{"These are scores of images that were trained on."}
@@ -105,13 +103,13 @@ func AllScores(runs []Ran) (rows [][]string, of []string) {
 }
 
 // Rows are the scores of an evaluation: one row, or one for known classes and one for new ones.
-func Rows(title string, e *scoring.Evaluation) [][]string {
+func Rows(title string, e *scoring.Evaluation, terms output.Terms) [][]string {
 	rows := [][]string{Scores(title, e.Metrics)}
 	if title != "" {
 		title += ", "
 	}
 	if e.Known != nil && e.New != nil {
-		rows = [][]string{Scores(title+"known classes", *e.Known), Scores(title+"new classes", *e.New)}
+		rows = [][]string{Scores(title+terms.Seen+" classes", *e.Known), Scores(title+terms.Unseen+" classes", *e.New)}
 	}
 	for _, d := range e.Datasets {
 		rows = append(rows, Scores(title+d.Name, d.Metrics))
@@ -151,9 +149,7 @@ func Scores(title string, m retrieval.Metrics) []string {
 }
 
 // CandidateTable is the scores of heads in validation, for known and new classes, as far as they have queries.
-func CandidateTable(all []scoring.Candidate) [][]string { return candidateTable(all, "known", "new") }
-
-func candidateTable(all []scoring.Candidate, seen, unseen string) [][]string {
+func CandidateTable(all []scoring.Candidate, terms output.Terms) [][]string {
 	rows := [][]string{{""}}
 	for _, c := range all {
 		title := "  "
@@ -165,7 +161,7 @@ func candidateTable(all []scoring.Candidate, seen, unseen string) [][]string {
 			if t.Queries == 0 {
 				continue
 			}
-			if kind := []string{seen, unseen}[i]; len(rows) == 1 {
+			if kind := []string{terms.Seen, terms.Unseen}[i]; len(rows) == 1 {
 				rows[0] = append(rows[0], kind+" R@1", kind+" MAP@R")
 			}
 			row = append(row, Percent(t.RecallAt1), Percent(t.MAPAtR))
@@ -176,7 +172,7 @@ func candidateTable(all []scoring.Candidate, seen, unseen string) [][]string {
 }
 
 // SizeTable is the scores of a run's last model with fewer dimensions, and what they are of; nil if it has none.
-func SizeTable(r *scoring.Result) (caption string, rows [][]string) {
+func SizeTable(r *scoring.Result, terms output.Terms) (caption string, rows [][]string) {
 	if r.Final == nil || len(r.Final.Sizes) == 0 {
 		return "", nil
 	}
@@ -190,7 +186,7 @@ func SizeTable(r *scoring.Result) (caption string, rows [][]string) {
 			}
 			kind := ""
 			if both {
-				kind = []string{"known ", "new "}[i]
+				kind = []string{terms.Seen, terms.Unseen}[i] + " "
 			}
 			if len(rows) == 1 {
 				rows[0] = append(rows[0], kind+"R@1", kind+"MAP@R")
@@ -207,23 +203,6 @@ func SizeTable(r *scoring.Result) (caption string, rows [][]string) {
 		of = "Training scores"
 	}
 	return of + " of the last model with fewer dimensions (PCA). A new run with --set model.dim=N delivers that size.", rows
-}
-
-// Print aligns columns, the first to the left.
-func Print(out io.Writer, rows [][]string) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	width := 0
-	for _, r := range rows {
-		width = max(width, len(usertext.Line(r[0])))
-	}
-	for _, r := range rows {
-		cells := make([]string, len(r))
-		for i, text := range r {
-			cells[i] = usertext.Line(text)
-		}
-		fmt.Fprintf(w, "  %-*s\t%s\t\n", width, cells[0], strings.Join(cells[1:], "\t"))
-	}
-	return w.Flush()
 }
 
 // Telling returns a table of scores without the columns, such as R@1000 of a small set, in which every row has 100.

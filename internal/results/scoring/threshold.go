@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
 // Where a threshold for "unknown" can be from.
@@ -131,9 +132,7 @@ func (t *Tested) dropThresholdWarnings() {
 	t.Advice = slices.DeleteFunc(slices.Clone(t.Advice), func(w Warning) bool {
 		return w.Code == ThresholdRejects || w.Code == ThresholdAccepts || w.Code == FewImpostorClasses || w.Code == CalibratedOnTest
 	})
-	t.Warnings = slices.DeleteFunc(slices.Clone(t.Warnings), func(clause string) bool {
-		return strings.HasPrefix(clause, "the threshold ") || strings.HasPrefix(clause, "the impostors are ") || strings.HasPrefix(clause, "the strangers are ")
-	})
+	t.Warnings = slices.DeleteFunc(slices.Clone(t.Warnings), storedtext.IsAboutThreshold)
 }
 
 // Describe completes "search answers unknown ...", with the rates of the threshold as far as they are known. source may be nil.

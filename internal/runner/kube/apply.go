@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 )
-
-// immutable finds a Job that exists and cannot become what was asked for. kubectl words that differently for one Job and for several.
-var immutable = regexp.MustCompile(`(?:The Job|Job\.batch) "([^"]*)" is invalid: .*field is immutable`)
 
 // apply makes the Jobs, or changes the number of their workers.
 func (f *Follower) apply(ctx context.Context, manifests string, jobs []*Job) error {

@@ -5,13 +5,9 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 )
 
 // GKE Autopilot makes a node for what a pod selects, and its admission webhook refuses pods whose selectors and requests disagree.
-
-// gpuRule is the name of the webhook's rule for GPUs, as its refusals quote it.
-const gpuRule = "autogke-gpu-limitation"
 
 // machineLabel finds the labels that select a kind of machine or GPU.
 var machineLabel = regexp.MustCompile(`(cloud\.google|nvidia)\.com/`)
@@ -32,10 +28,10 @@ func leaveGPUNodes(spec fields) {
 
 // withAutopilotRemedy adds the flag that helps to a refusal of the webhook. Other errors stay as they are.
 func withAutopilotRemedy(err error) error {
-	switch text := err.Error(); {
-	case strings.Contains(text, gpuRule) && strings.Contains(text, "must specify"):
+	switch {
+	case lacksGPUModel(err):
 		return fmt.Errorf("%w; name the GPU, as in --node-selector cloud.google.com/gke-accelerator=nvidia-l4", err)
-	case strings.Contains(text, "autogke-pod-limit-constraints") && strings.Contains(text, "ephemeral-storage"):
+	case exceedsDiskLimit(err):
 		return fmt.Errorf("%w; give --disk 10", err)
 	}
 	return err

@@ -90,7 +90,7 @@ func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error)
 		return q, nil
 	}
 	silent := q
-	silent.Say, silent.Tell = nil, nil // Prepare resolves it again.
+	silent.Events = nil // Prepare resolves it again.
 	resolved, err := job.ResolveStored(ctx, silent, nil, stored, o.folder(name))
 	if err == nil {
 		err = job.CheckOmitted(ctx, silent, nil, resolved, o.folder(name), nil)
@@ -98,7 +98,7 @@ func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error)
 	if err != nil {
 		return q, err
 	}
-	resolved.Say, resolved.Tell = q.Say, q.Tell
+	resolved.Events = q.Events
 	resolved.SayKept(o.folder(name))
 	q.Begun = resolved.Begun
 	return q, nil

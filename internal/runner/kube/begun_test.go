@@ -18,7 +18,7 @@ import (
 func planWith(t *testing.T, o Order, set ...string) []Planned {
 	t.Helper()
 	o.Set = slices.Concat(o.Set, set)
-	runs, err := o.Plan(t.Context(), job.Request{Say: func(string, ...any) {}})
+	runs, err := o.Plan(t.Context(), job.Request{})
 	require.NoError(t, err)
 	return runs
 }
@@ -122,7 +122,7 @@ func TestAFinishedRehearsalDoesNotPassForTheRealRun(t *testing.T) {
 		rehearsal := planWith(t, order, "train.steps=2")[0]
 		store(t, rehearsal.Out, inPod(t, rehearsal, nil))
 		require.NoError(t, os.WriteFile(filepath.Join(rehearsal.Out, "result.json"), []byte(`{"finished": true}`), 0o644))
-		_, err := order.Plan(t.Context(), job.Request{Say: t.Logf})
+		_, err := order.Plan(t.Context(), job.Request{})
 		require.ErrorContains(t, err, "train.steps is 0 instead of 2")
 	}
 }

@@ -60,7 +60,7 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 		s.Namespace = FindNamespace(ctx)
 	}
 	if s.DryRun && Configured(ctx) && controlPlane(ctx, s.Namespace) == unknown {
-		s.Say("Note: kubectl cannot look at the namespace %s, so this plan is made without the cluster.", s.Namespace)
+		s.Events.Noticef("kubectl cannot look at the namespace %s, so this plan is made without the cluster.", s.Namespace)
 		return offline(ctx), nil
 	}
 	if !s.Wait || s.DryRun && !Configured(ctx) {
@@ -96,7 +96,7 @@ func (s *Submission) followBookmark(ctx context.Context) (context.Context, error
 		return ctx, nil
 	}
 	s.Namespace = b.Namespace
-	s.Say("Note: this command continues where it began, not in kubectl's current context. To begin anew there instead, first run: %s", deletion(begun, b.Namespace, b.Objects))
+	s.Events.Noticef("this command continues where it began, not in kubectl's current context. To begin anew there instead, first run: %s", deletion(begun, b.Namespace, b.Objects))
 	return begun, nil
 }
 
@@ -108,7 +108,7 @@ func (s *Submission) saveBookmark(ctx context.Context) {
 	}
 	text, _ := json.Marshal(b) // of texts
 	if err := disk.WriteFile(s.bookmarkFile(), text); err != nil {
-		s.Say("Warning: a repeated command will use kubectl's current context, since this one cannot be recorded: %v", err)
+		s.Events.Warnf("a repeated command will use kubectl's current context, since this one cannot be recorded: %v", err)
 	}
 }
 

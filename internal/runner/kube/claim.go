@@ -82,7 +82,7 @@ func (s *Submission) sayBound(claim *object) {
 		return
 	}
 	s.capacity = claim.Status.Capacity.Storage
-	s.Say("volume      %s, bound to the claim %s", s.capacity, s.claim)
+	s.Events.Fieldf("volume", "%s, bound to the claim %s", s.capacity, s.claim)
 }
 
 // findClaim returns the command's own claim, or nil. It waits for one that is being deleted.
@@ -167,6 +167,6 @@ func (s *Submission) createClaim(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("a claim of %s cannot be made in the namespace %s; choose another --storage-class or --namespace, or put --out on a --volume: %w", size, s.Namespace, err)
 	}
-	s.Say("claim       %s, %s, %s", s.claim, size, mode)
+	s.Events.Fieldf("claim", "%s, %s, %s", s.claim, size, mode)
 	return nil
 }

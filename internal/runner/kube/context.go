@@ -36,7 +36,7 @@ func pinned(ctx context.Context) string {
 // sayCluster names the pinned context.
 func (p *Pods) sayCluster(ctx context.Context) {
 	if name := pinned(ctx); name != "" {
-		p.Say("cluster     %s", name)
+		p.Events.Fieldf("cluster", "%s", name)
 	}
 }
 

@@ -1,12 +1,13 @@
 package kube
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // A repeated command returns to the cluster in which it has left something, and only then.
@@ -22,7 +23,7 @@ esac`)
 	submission := func(out string) *Submission {
 		s := &Submission{Wait: true, Order: Order{Out: out}, Jobs: []*Job{{Name: "demo"}}}
 		s.Namespace = "team"
-		s.Say = func(format string, args ...any) { notes += fmt.Sprintf(format+"\n", args...) }
+		s.Events = func(e event.Event) { notes += e.Line() + "\n" }
 		return s
 	}
 	t.Setenv("CURRENT", "my first")

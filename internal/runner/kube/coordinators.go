@@ -73,7 +73,7 @@ func standing(runs []api.RunStatus, name, run string, started time.Time) jobStat
 		}
 		for _, m := range r.Members {
 			if m.Progress.Fault != "" {
-				return jobState{text: faulty + m.Worker + ": " + m.Progress.Fault}
+				return jobState{faulty: true, text: "FAULT: " + m.Worker + ": " + m.Progress.Fault}
 			}
 		}
 		if now := runstage.Of(&r); now.Stage != progress.Starting && now.Total > 0 && now.What != progress.Steps {

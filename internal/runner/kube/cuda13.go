@@ -32,7 +32,7 @@ func (s *Submission) adviseOnCUDA(ctx context.Context) {
 		gpu = needsCUDA13.FindString(labels)
 	}
 	if gpu != "" {
-		s.Say("Warning: the workers can get nodes with %s, where CUDA 12 can silently corrupt results. Unless %s has CUDA 13, build such an image with "+
+		s.Events.Warnf("the workers can get nodes with %s, where CUDA 12 can silently corrupt results. Unless %s has CUDA 13, build such an image with "+
 			"'make images IMAGES=worker-gpu CUDA=13 TAG=cuda13 REGISTRY=HOST/PATH PUSH=yes', and add --image HOST/PATH/metrix-worker-gpu:cuda13.", gpu, s.Image)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 func TestAJobSaysHowToGetCUDA13(t *testing.T) {
@@ -28,7 +30,7 @@ func TestAJobSaysHowToGetCUDA13(t *testing.T) {
 		var said strings.Builder
 		s := &Submission{configured: true}
 		s.GPUs, s.Image, s.Pool = 8, c.image, map[string]string{"gpu": c.pool}
-		s.Say = func(format string, args ...any) { fmt.Fprintf(&said, format, args...) }
+		s.Events = func(e event.Event) { fmt.Fprint(&said, e.Line()) }
 		s.adviseOnCUDA(t.Context())
 		require.Equal(t, c.warns, strings.Contains(said.String(), "CUDA=13"), "%+v", c)
 	}

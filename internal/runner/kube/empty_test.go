@@ -36,5 +36,5 @@ func TestAnOlderImageDoesNotPassForHavingEmptiedTheClaim(t *testing.T) {
 	scripted(t, `case $1 in get) echo '{"status": {"phase": "Bound"}}' ;; exec) echo '{"Protocol": 1}'; cat >/dev/null ;; esac`)
 	s := Submission{claim: "mine"}
 	require.NoError(t, s.emptyClaim(t.Context()))
-	require.Contains(t, s.Left(t.Context()), "the files of the deleted claim mine")
+	require.Contains(t, s.Left(t.Context())[0].Text, "the files of the deleted claim mine")
 }

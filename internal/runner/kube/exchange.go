@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"strings"
 	"sync"
 	"time"
 
@@ -59,18 +58,17 @@ func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, 
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		reached := strings.Contains(err.Error(), "command terminated with exit code")
 		switch {
 		case advanced:
 			tries = 0
-		case tries >= podTries && reached:
+		case tries >= podTries && commandFailed(err):
 			return fmt.Errorf("the temporary pod has failed; it needs an image of this version of metrix, and enough --memory: %w", err)
-		case tries >= podTries && strings.Contains(err.Error(), "(Forbidden)"):
+		case tries >= podTries && isForbidden(err):
 			return fmt.Errorf("metrix needs the right to exec into pods, which the role edit has: %w", err)
 		case tries >= linkTries:
 			return fmt.Errorf("the connection to the cluster has failed %d times in a row (%w); repeat the command to continue", tries, err)
 		default:
-			t.job.Say("The temporary pod does not answer; trying again.")
+			t.job.Events.Infof("The temporary pod does not answer; trying again.")
 			if err := pause(ctx, t.job.interval()*time.Duration(min(1<<(tries-1), 30))); err != nil {
 				return err
 			}

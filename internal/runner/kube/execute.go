@@ -36,10 +36,10 @@ func (s *Submission) Execute(ctx context.Context, out io.Writer) error {
 // sayRemedy adds to the failure of a Job what its pods cannot know.
 func (s *Submission) sayRemedy(ctx context.Context, failure string) {
 	if _, missing := missingModel(failure); missing {
-		s.Say("Note: %s.", hubRemedy)
+		s.Events.Noticef("%s.", hubRemedy)
 	}
 	if s.fetches && event.Parse(failure).Code == event.OtherRun {
-		s.Say("Note: that run is on the claim %s, from an earlier command; %s", s.claim, s.anotherRun(ctx))
+		s.Events.Noticef("that run is on the claim %s, from an earlier command; %s", s.claim, s.anotherRun(ctx))
 	}
 }
 
@@ -64,7 +64,7 @@ func (s *Submission) train(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
-	f := Follower{Namespace: s.Namespace, Every: 3 * time.Second, Timeout: s.Timeout, Out: out, Told: s.Told, Live: s.Live}
+	f := Follower{Namespace: s.Namespace, Every: 3 * time.Second, Timeout: s.Timeout, Out: out, Shown: s.Shown, Live: s.Live}
 	err = f.apply(ctx, manifests, s.Jobs)
 	s.applied = err == nil || ctx.Err() != nil // an interrupted request may have arrived
 	if err != nil {

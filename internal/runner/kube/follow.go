@@ -21,7 +21,7 @@ type Follower struct {
 	Every     time.Duration // between two looks
 	Timeout   time.Duration // how long to wait while no Job has a running worker; 0 for no limit
 	Out       io.Writer
-	Told      []string // the notes on the runs that the command has shown, and that are left out if pods tell them
+	Shown     []string // the notes on the runs that the command has shown, and that are left out if pods tell them
 	// Live, if not nil, takes the states that need no attention in place of Out. Each text replaces the one before; the last is empty.
 	Live func(text string)
 
@@ -130,16 +130,14 @@ func (f *Follower) showLive(states []string) {
 type jobState struct {
 	text, figures string
 	running, over bool
+	faulty        bool // A worker reports a fault.
 	failure       string
 }
 
 // isRoutine reports whether a Job is on its way, with nothing to attend to.
 func (s jobState) isRoutine() bool {
-	return s.running && !strings.HasPrefix(s.text, faulty) || s.text == starting || s.text == trainingOver || s.over && s.failure == ""
+	return s.running && !s.faulty || s.text == starting || s.text == trainingOver || s.over && s.failure == ""
 }
-
-// faulty begins the state of a Job one of whose workers reports a fault.
-const faulty = "FAULT: "
 
 // tell writes a line when the state is new, and new figures now and then.
 func (f *Follower) tell(name string, s jobState) {
@@ -248,10 +246,7 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 	if err != nil || why == "" {
 		why = starting
 	}
-	if _, reason, named := strings.Cut(why, " is forbidden: "); named { // of pods with ever new names
-		why = reason
-	}
-	return jobState{text: why}
+	return jobState{text: withoutPodName(why)}
 }
 
 const starting = "workers are being started"
@@ -262,7 +257,7 @@ func (f *Follower) lastWords(ctx context.Context, name string, objects []object,
 	slices.SortStableFunc(failed, func(a, b object) int { return b.Status.StartTime.Compare(a.Status.StartTime) })
 	for _, o := range failed {
 		line, err := query(ctx, f.Namespace, "logs", o.Metadata.Name, "--tail=1")
-		if err == nil && complaint(line) != "" && !strings.HasPrefix(line, "unable to retrieve") { // the log of a deleted pod
+		if err == nil && complaint(line) != "" && !isMissingLog(line) {
 			return strings.TrimSpace(line)
 		}
 	}

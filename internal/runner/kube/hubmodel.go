@@ -138,7 +138,7 @@ func (s *Submission) askForPlan(ctx context.Context, pod *Temporary, order Order
 
 // lend copies a model to the cache of a temporary pod.
 func (s *Submission) lend(ctx context.Context, pod *Temporary, name hub.Name) error {
-	s.Say("The pods cannot download %s, so they get it from this machine.", name)
+	s.Events.Infof("The pods cannot download %s, so they get it from this machine.", name)
 	n, err := pretrained.Find(ctx, name.String(), nil)
 	if err != nil {
 		return err

@@ -55,7 +55,7 @@ func TestAPlanningPodIsLentAModel(t *testing.T) {
 		afterwards, says string
 	}{{true, "echo {}", ""}, {true, offline, "hf download"}, {false, "", "only with --wait"}} {
 		pod := linked(t, `head -n 1 >question$call; case $call in 1) `+offline+` ;; 2) echo {} ;; *) `+test.afterwards+` ;; esac`)
-		s := Submission{Wait: test.wait, Pods: Pods{Say: t.Logf}}
+		s := Submission{Wait: test.wait}
 		_, err := s.askForPlan(t.Context(), pod, Order{})
 		if test.says != "" {
 			require.ErrorContains(t, err, test.says)

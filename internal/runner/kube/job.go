@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
@@ -47,7 +48,7 @@ type Pods struct {
 	Unused             bool          // the output volume has no files of others, so Kubernetes may give it to the pods' group
 	Caller             string        // the same in a repeated command, and in no other; see Identify
 
-	Say func(format string, args ...any) `json:"-"` // takes notes for people
+	Events event.Sink `json:"-"` // takes notes for people
 
 	haste time.Duration // shortens interval in tests
 }
@@ -72,7 +73,7 @@ func (p *Pods) Validate() error {
 func (p *Pods) transport() string {
 	flag, patched := string(p.Transport), p.Patch.variable("METRIX_TRANSPORT")
 	if flag != "" && patched != "" && patched != flag {
-		p.Say("Warning: the patch sets METRIX_TRANSPORT to %s, which overrides --transport %s.", patched, flag)
+		p.Events.Warnf("the patch sets METRIX_TRANSPORT to %s, which overrides --transport %s.", patched, flag)
 	}
 	return cmp.Or(patched, flag)
 }
@@ -125,7 +126,7 @@ func (p Pods) Job(ctx context.Context, r Planned) (*Job, error) {
 		return nil, fmt.Errorf("workers on a cluster cannot read %s; add --wait, which copies it, or copy the dataset to object storage, as 'metrix data pack %s s3://BUCKET/NAME' does, and give its URL, "+
 			"or mount it with --volume CLAIM:PATH", j.Data, usertext.Quote(j.Data))
 	case r.Unreadable != "":
-		p.Say("Warning: the recipe and the resources are not fitted to the data, so the result can differ from that of metrix train: %s", r.Unreadable)
+		p.Events.Warnf("the recipe and the resources are not fitted to the data, so the result can differ from that of metrix train: %s", r.Unreadable)
 	}
 	j.warnOfEngine()
 	return j, cmp.Or(checkUnicode(j.Data, j.Out, j.Pretrained), j.oneStore(ctx), j.size())
@@ -141,7 +142,7 @@ func (j *Job) warnOfEngine() {
 	if j.SelfContained && ownArguments || !j.SelfContained && j.Patch.variable("METRIX_ENGINE") != "" {
 		return
 	}
-	j.Say("Warning: pods with GPUs train with the engine xla, which replaces the recipe's engine %s (metrix help docs/guides/kubernetes.md).", r.Engine.Name)
+	j.Events.Warnf("pods with GPUs train with the engine xla, which replaces the recipe's engine %s (metrix help docs/guides/kubernetes.md).", r.Engine.Name)
 }
 
 // TmpGiB is the most that a worker may write to its disk.

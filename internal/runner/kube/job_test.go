@@ -14,12 +14,13 @@ import (
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/recipe"
 )
 
 func manifestOf(t *testing.T, p Pods, r Planned) string {
 	t.Helper()
-	p.Say, r.ID = t.Logf, "run"
+	r.ID = "run"
 	j, err := p.Job(t.Context(), r)
 	require.NoError(t, err)
 	text, err := Manifests([]*Job{j})
@@ -46,13 +47,13 @@ func TestResourcesFollowTheEstimate(t *testing.T) {
 // A pod may use the idle cores of its node for its data loader, and NCCL has shared memory.
 func TestGPUPodsGetCoresAndSharedMemory(t *testing.T) {
 	var notes strings.Builder
-	say := func(format string, args ...any) { fmt.Fprintf(&notes, format+"\n", args...) }
+	say := func(e event.Event) { fmt.Fprintln(&notes, e.Line()) }
 	manifest := func(set ...string) string {
 		notes.Reset()
 		o := Order{Paths: []string{"sop/metrix_8gpu"}, Set: append(set, "model.pretrained="), Data: "file:///none", Out: "s3://b", GPUs: 8}
-		runs, err := o.Plan(t.Context(), job.Request{Say: say})
+		runs, err := o.Plan(t.Context(), job.Request{Events: say})
 		require.NoError(t, err)
-		j, err := Pods{GPUs: 8, Say: say}.Job(t.Context(), runs[0])
+		j, err := Pods{GPUs: 8, Events: say}.Job(t.Context(), runs[0])
 		require.NoError(t, err)
 		text, err := j.manifest()
 		require.NoError(t, err)
@@ -72,7 +73,7 @@ func TestGPUPodsGetCoresAndSharedMemory(t *testing.T) {
 func TestTheGPUDecidesThePrecision(t *testing.T) {
 	plan := func(o Order) Planned {
 		o.Paths, o.Out, o.GPUs = []string{"demo"}, "s3://b", 1
-		runs, err := o.Plan(t.Context(), job.Request{Say: t.Logf})
+		runs, err := o.Plan(t.Context(), job.Request{})
 		require.NoError(t, err)
 		return runs[len(runs)-1]
 	}
@@ -97,9 +98,9 @@ func TestScalingKeepsTheSettings(t *testing.T) {
 	var jobs []*Job
 	for _, workers := range []int{1, 4} {
 		o := Order{Paths: []string{"demo"}, Set: []string{"data.size=448", "data.resize=448"}, Out: "s3://b", Workers: workers}
-		runs, err := o.Plan(t.Context(), job.Request{Say: t.Logf})
+		runs, err := o.Plan(t.Context(), job.Request{})
 		require.NoError(t, err)
-		j, err := Pods{Say: t.Logf}.Job(t.Context(), runs[0])
+		j, err := Pods{}.Job(t.Context(), runs[0])
 		require.NoError(t, err)
 		jobs = append(jobs, j)
 	}
@@ -112,10 +113,10 @@ func TestTheRequestOfAGPUPodDoesNotGrowWithTheirNumber(t *testing.T) {
 	for _, pods := range []int{8, 32} {
 		set := []string{"model.pretrained=", "model.arch=vit_l14", "data.size=336", "data.synth.classes=600", "data.synth.images=4", fmt.Sprint("batch.gpus=", pods)}
 		o := Order{Paths: []string{"finetune"}, Set: set, Out: "s3://b", Workers: pods, GPUs: 1}
-		runs, err := o.Plan(t.Context(), job.Request{Say: t.Logf})
+		runs, err := o.Plan(t.Context(), job.Request{})
 		require.NoError(t, err)
 		var said strings.Builder
-		j, err := Pods{GPUs: 1, Say: func(format string, args ...any) { fmt.Fprintf(&said, format+"\n", args...) }}.Job(t.Context(), runs[0])
+		j, err := Pods{GPUs: 1, Events: func(e event.Event) { fmt.Fprintln(&said, e.Line()) }}.Job(t.Context(), runs[0])
 		require.NoError(t, err)
 		require.Regexp(t, `24 GB: does not fit.*batch.micro=\d+\n.*40 GB: does not fit.*\n.*80 GB: fits\n`, said.String())
 		require.Regexp(t, `requests: .*memory: "`+j.Memory+`".*\n.*limits: .*memory: "`+j.MemoryLimit+`"`, manifestOf(t, Pods{GPUs: 1}, runs[0]))
@@ -170,7 +171,7 @@ func TestTheSmallStoreInARecipe(t *testing.T) {
 	t.Setenv("AWS_ENDPOINT_URL", "")
 	r := Planned{ID: "run", Pretrained: "s3://metrix/w", Out: "s3://b/run"}
 	scripted(t, "")
-	_, err := Pods{Say: t.Logf}.Job(t.Context(), r)
+	_, err := Pods{}.Job(t.Context(), r)
 	require.ErrorContains(t, err, "one object store")
 	scripted(t, "echo aHR0cDovL21pbmlv") // the Secret storage names a store with both buckets
 	require.Contains(t, manifestOf(t, Pods{}, r), "secretName: s3,")
@@ -182,7 +183,7 @@ func TestTheSmallStoreInARecipe(t *testing.T) {
 func TestAJobRunsIfBatchNormLimitsItsGPUs(t *testing.T) {
 	o := Order{Paths: []string{"demo"}, Set: []string{"model.norm=batch", "data.synth.classes=16", "batch.gpus=8"}, Out: "s3://b", GPUs: 8}
 	said := ""
-	_, err := o.Plan(t.Context(), job.Request{Say: func(format string, args ...any) { said += fmt.Sprintf(format, args...) }})
+	_, err := o.Plan(t.Context(), job.Request{Events: func(e event.Event) { said += e.Line() }})
 	require.NoError(t, err)
 	require.Contains(t, said, "live batch norm needs")
 }
@@ -190,20 +191,20 @@ func TestAJobRunsIfBatchNormLimitsItsGPUs(t *testing.T) {
 // Several pods with GPUs also need cores for the all-reduce. Their request stays that of one, since workers may be added to a Job.
 func TestSeveralGPUPodsAreToldTheirCores(t *testing.T) {
 	var notes strings.Builder
-	say := func(format string, args ...any) { fmt.Fprintf(&notes, format+"\n", args...) }
+	say := func(e event.Event) { fmt.Fprintln(&notes, e.Line()) }
 	o := Order{Paths: []string{"sop/metrix_32gpu"}, Set: []string{"model.pretrained="}, Data: "file:///none", Out: "s3://b", GPUs: 8, Workers: 4}
-	runs, err := o.Plan(t.Context(), job.Request{Say: say})
+	runs, err := o.Plan(t.Context(), job.Request{Events: say})
 	require.NoError(t, err)
 	nodes := runs[0].Nodes
 	require.Equal(t, runs[0].Needs.BusyCores+nodes.AllReduceCores, nodes.Cores)
 
-	j, err := Pods{GPUs: 8, Say: say}.Job(t.Context(), runs[0])
+	j, err := Pods{GPUs: 8, Events: say}.Job(t.Context(), runs[0])
 	require.NoError(t, err)
 	require.Equal(t, "64", j.CPU)
 	require.Regexp(t, fmt.Sprintf("(?s)Give --cpu %d,.*GPU busy .* at 100 Gbit/s", nodes.Cores), notes.String())
 
 	notes.Reset()
-	_, err = Pods{GPUs: 8, Say: say, CPU: fmt.Sprint(nodes.Cores)}.Job(t.Context(), runs[0])
+	_, err = Pods{GPUs: 8, Events: say, CPU: fmt.Sprint(nodes.Cores)}.Job(t.Context(), runs[0])
 	require.NoError(t, err)
 	require.NotContains(t, notes.String(), "may wait")
 }
@@ -214,7 +215,7 @@ func TestTheFirstPodDecidesTheDecoder(t *testing.T) {
 	set := []string{"data.synth.classes=0", "batch.classes=2", "batch.images=2", "batch.shards=1", "compare=none"}
 	plan := func(more ...string) string {
 		o := Order{Paths: []string{"demo"}, Data: photos, Out: "s3://b", Set: slices.Concat(set, more)}
-		runs, err := o.Plan(t.Context(), job.Request{Say: t.Logf})
+		runs, err := o.Plan(t.Context(), job.Request{})
 		require.NoError(t, err)
 		return runs[0].Recipe + runs[0].OwnKeys
 	}
@@ -227,7 +228,7 @@ func TestTheFirstPodDecidesTheDecoder(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(class, fmt.Sprintf("x%dx.jpg", i)), fmt.Append(nil, i), 0o666))
 	}
 	resolve := func(file string, begun *recipe.Recipe, set ...string) *recipe.Recipe {
-		q, err := job.Resolve(t.Context(), job.Request{File: file, Set: set, Data: photos, Begun: begun, Datasets: new(split.Opener), Say: t.Logf})
+		q, err := job.Resolve(t.Context(), job.Request{File: file, Set: set, Data: photos, Begun: begun, Datasets: new(split.Opener)})
 		require.NoError(t, err)
 		return q.Recipe
 	}
@@ -257,10 +258,10 @@ func TestAReplacedEngineIsNamed(t *testing.T) {
 		{engine: "onednn"},
 	} {
 		o := Order{Paths: []string{"demo"}, Set: []string{"engine.name=" + test.engine}, Out: "s3://b", GPUs: test.gpus}
-		runs, err := o.Plan(t.Context(), job.Request{Say: t.Logf})
+		runs, err := o.Plan(t.Context(), job.Request{})
 		require.NoError(t, err)
 		var notes strings.Builder
-		p := Pods{GPUs: test.gpus, SelfContained: test.selfContained, Say: func(format string, args ...any) { fmt.Fprintf(&notes, format, args...) }}
+		p := Pods{GPUs: test.gpus, SelfContained: test.selfContained, Events: func(e event.Event) { fmt.Fprint(&notes, e.Line()) }}
 		require.NoError(t, p.Patch.Read(file(t, "spec: {containers: [{name: worker, "+test.patch+"}]}")))
 		_, err = p.Job(t.Context(), runs[0])
 		require.NoError(t, err)
@@ -269,7 +270,7 @@ func TestAReplacedEngineIsNamed(t *testing.T) {
 }
 
 func TestPathsStayTextInAManifest(t *testing.T) {
-	p := Pods{SelfContained: true, Volumes: []Volume{{Claim: "a", Path: "/$v"}}, Say: t.Logf}
+	p := Pods{SelfContained: true, Volumes: []Volume{{Claim: "a", Path: "/$v"}}}
 	text := manifestOf(t, p, Planned{Data: "/$v/price $$", Out: "/$v/$(HOME)", HubCache: "/$v/hub"})
 	for _, want := range []string{`value: "/$$v/price $$$$"`, `value: "/$$v/$$(HOME)"`, `"HF_HUB_CACHE=/$$v/hub"`, `mountPath: "/$v"`} {
 		require.Contains(t, text, want)

@@ -120,12 +120,12 @@ func (s *Submission) obstacleToSelfContained(ctx context.Context) error {
 func (s *Submission) usePlane(reason string) {
 	switch {
 	case s.plane == installed && s.DryRun:
-		s.Say("namespace   %s; the Jobs use its control plane", s.Namespace)
+		s.Events.Fieldf("namespace", "%s; the Jobs use its control plane", s.Namespace)
 	case s.plane == installed:
 	case s.plane == absent && !s.hasOwnNATS():
-		s.Say("Warning: these Jobs wait for a control plane in the namespace %s, which has none (%s). They need it, since %s.", s.Namespace, planeGuide, reason)
+		s.Events.Warnf("these Jobs wait for a control plane in the namespace %s, which has none (%s). They need it, since %s.", s.Namespace, planeGuide, reason)
 	default:
-		s.Say("Note: these Jobs need the control plane in the namespace %s (%s), since %s.", s.Namespace, planeGuide, reason)
+		s.Events.Noticef("these Jobs need the control plane in the namespace %s (%s), since %s.", s.Namespace, planeGuide, reason)
 	}
 }
 
@@ -134,11 +134,11 @@ func (s *Submission) usePlane(reason string) {
 func (s *Submission) useOwnCoordinator() {
 	s.SelfContained = true
 	if s.configured || s.named || s.usesSmallStore() {
-		s.Say("namespace   %s; each Job brings its own coordinator", s.Namespace)
+		s.Events.Fieldf("namespace", "%s; each Job brings its own coordinator", s.Namespace)
 		return
 	}
 	s.Namespace = ""
-	s.Say("namespace   that of kubectl's context; each Job brings its own coordinator")
+	s.Events.Fieldf("namespace", "that of kubectl's context; each Job brings its own coordinator")
 }
 
 // needs is the comment of a manifest on what must be installed for its Job, or is empty.

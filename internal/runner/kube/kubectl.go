@@ -95,7 +95,7 @@ func (p *Pods) FindImage(ctx context.Context) {
 	p.Image = cmp.Or(p.Image, cli.Image(name))
 	if p.Image == "" {
 		p.Image = name + ":dev"
-		p.Say("Note: no image for workers is known, so they get %s, which nodes cannot pull; --image names another", p.Image)
+		p.Events.Noticef("no image for workers is known, so they get %s, which nodes cannot pull; --image names another", p.Image)
 	}
 }
 

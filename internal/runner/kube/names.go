@@ -54,7 +54,7 @@ func (s *Submission) renew(ctx context.Context) (attached bool, err error) {
 	if err != nil || len(stale) == 0 {
 		return attached, err
 	}
-	s.Say("Replacing the Job(s) that have ended: %s.", strings.Join(stale, ", "))
+	s.Events.Infof("Replacing the Job(s) that have ended: %s.", strings.Join(stale, ", "))
 	return false, remove(ctx, s.Namespace, "job", stale...)
 }
 

@@ -76,7 +76,7 @@ func (p *Pods) writeTo(out Permissions) error {
 	case !p.choosesUser(), out.allows(p.User()), out.Empty && p.Unused:
 	case out.Owner.UID != 0 && out.allows(out.Owner):
 		p.Owner, p.Unused = &out.Owner, false
-		p.Say("Note: the pods run as user %d and group %d, who own %s.", out.Owner.UID, out.Owner.GID, out.Folder)
+		p.Events.Noticef("the pods run as user %d and group %d, who own %s.", out.Owner.UID, out.Owner.GID, out.Folder)
 	default:
 		return fmt.Errorf("pods cannot write to %s, which has the owner %d:%d and the mode %v, and metrix does not change that; choose a folder that "+
 			"another user than root may write to, or name a user in a --patch: {spec: {securityContext: {runAsUser: UID, runAsGroup: GID}}}",
@@ -89,7 +89,7 @@ func (p *Pods) writeTo(out Permissions) error {
 func (p *Pods) readFrom(folder Permissions) error {
 	if p.choosesUser() && folder.Owner.UID != 0 && folder.Owner.UID != imageUser && folder.Mode&0o005 != 0o005 {
 		p.Owner = &folder.Owner
-		p.Say("Note: the pod runs as user %d and group %d, who own %s.", folder.Owner.UID, folder.Owner.GID, folder.Folder)
+		p.Events.Noticef("the pod runs as user %d and group %d, who own %s.", folder.Owner.UID, folder.Owner.GID, folder.Folder)
 	}
 	return nil
 }

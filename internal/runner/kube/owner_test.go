@@ -26,7 +26,7 @@ func TestFilesOfOthersKeepTheirOwner(t *testing.T) {
 		"a read-only folder":       {out: Permissions{Owner: colleague, Mode: 0o555}, refusal: "-r-xr-xr-x"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := Pods{Volumes: []Volume{{Claim: "runs", Path: "/runs"}}, Say: t.Logf}
+			p := Pods{Volumes: []Volume{{Claim: "runs", Path: "/runs"}}}
 			err := p.writeTo(test.out)
 			if test.refusal != "" {
 				require.ErrorContains(t, err, test.refusal)
@@ -48,7 +48,7 @@ func TestFilesOfOthersKeepTheirOwner(t *testing.T) {
 func TestTheTemporaryPodOnlyReads(t *testing.T) {
 	made := filepath.Join(t.TempDir(), "pod.json")
 	scripted(t, `[ $1 != create ] || cat >`+made)
-	p := Pods{Volumes: []Volume{{Claim: "runs", Path: "/runs"}}, Unused: true, GPUs: 2, Say: t.Logf}
+	p := Pods{Volumes: []Volume{{Claim: "runs", Path: "/runs"}}, Unused: true, GPUs: 2}
 	require.NoError(t, p.temporary(t.Context(), "key", Visit{}).start(t.Context()))
 	pod, err := os.ReadFile(made)
 	require.NoError(t, err)

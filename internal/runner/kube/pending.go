@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 )
 
 const claimKind = "PersistentVolumeClaim"
@@ -67,7 +66,7 @@ func whyPending(pod *object, volumes []Volume, obstacles func() []object) (why s
 	switch {
 	case !unscheduled:
 		return "", placed
-	case strings.Contains(why, "unbound immediate PersistentVolumeClaims"):
+	case waitsForClaim(why):
 		return "its claim has no volume yet; a cluster without a default storage class needs --storage-class, or for a --volume a claim that names one: " + why, false
 	}
 	return "no node has room: " + why, false

@@ -70,7 +70,7 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 		p, err := o.plan(ctx, j, r, leavesPrecision(j, r.Recipe, older[r.Out]))
 		if o.GPUs > 0 && err == nil {
 			for _, text := range o.gpuAdvice(j, r.Recipe) {
-				q.Say("Note: %s", text)
+				q.Events.Noticef("%s", text)
 			}
 		}
 		p.Row = row
@@ -141,7 +141,7 @@ func nearDuplicates(j *job.Job) string {
 		return line
 	}
 	if j.Images.Layout != dataset.LayoutPack {
-		j.Say("Note: the images have too many near-duplicates to list in a Job. Unless they are packed, the pods decode them before the first step.")
+		j.Events.Noticef("the images have too many near-duplicates to list in a Job. Unless they are packed, the pods decode them before the first step.")
 	}
 	return ""
 }
@@ -174,14 +174,14 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 		return err
 	case earlier.Changes.None():
 	case earlier.Result == nil && earlier.Changes.OnlyAdded():
-		j.Say("Note: since the run in %s began, %v; it cannot train on them.", p.Out, earlier.Changes)
+		j.Events.Noticef("since the run in %s began, %v; it cannot train on them.", p.Out, earlier.Changes)
 		p.Outline.All = "all"
 	default:
 		return earlier.Changes.Refusal(j.Data, p.Out, job.AnotherName)
 	}
 	p.compare(ctx, j, r, earlier.Result != nil)
 	if earlier.Note != "" {
-		j.Say("Note: %s.", earlier.Note)
+		j.Events.Noticef("%s.", earlier.Note)
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func (p *Planned) compare(ctx context.Context, j *job.Job, r *recipe.Recipe, fin
 		p.Finished = p.Differs == ""
 	}
 	if p.Finished {
-		j.Say("Note: the run in %s has already finished, so nothing will be trained.", p.Out)
+		j.Events.Noticef("the run in %s has already finished, so nothing will be trained.", p.Out)
 	}
 }
 
@@ -292,7 +292,7 @@ func (o *Order) eachOfSweep(ctx context.Context, q job.Request, use visit) error
 		return err
 	}
 	for _, text := range report.Confounds(rows) {
-		q.Say("Note: %s.", text)
+		q.Events.Noticef("%s.", text)
 	}
 	for _, row := range rows {
 		for _, r := range row.Runs {

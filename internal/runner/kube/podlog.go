@@ -49,7 +49,7 @@ func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState
 	f.stories[job] = s
 	for _, e := range s.notes {
 		switch {
-		case slices.Contains(f.Told, e.Text):
+		case slices.Contains(f.Shown, e.Text):
 		case e.Code == event.SetupNote: // the runs of a sweep have the same ones
 			f.once("", e.Text)
 		default:

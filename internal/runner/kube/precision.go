@@ -19,7 +19,12 @@ func (o *Order) withoutBF16(ctx context.Context, q job.Request) (map[string]*rec
 		return nil, nil
 	}
 	q.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return true, false }
-	q.Tell = func(event.Event) {} // The warnings are those of the recipes that the pods get.
+	events := q.Events
+	q.Events = func(e event.Event) {
+		if e.Kind == event.Detail { // The warnings and remarks are those of the recipes that the pods get.
+			events.Send(e)
+		}
+	}
 	recipes := map[string]*recipe.Recipe{}
 	return recipes, o.eachRun(ctx, q, func(_ *job.Job, r job.Run, _ *Row) error {
 		recipes[r.Out] = r.Recipe

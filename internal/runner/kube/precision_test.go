@@ -16,7 +16,7 @@ func TestTheFirstPodsProcessorDecidesThePrecision(t *testing.T) {
 		o.Paths = []string{"finetune"}
 		o.Out = "s3://b"
 		o.Set = append(set, model, "data.synth.classes=32")
-		runs, err := o.Plan(t.Context(), job.Request{Say: t.Logf})
+		runs, err := o.Plan(t.Context(), job.Request{})
 		require.NoError(t, err)
 		return runs[0]
 	}

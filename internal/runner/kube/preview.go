@@ -47,7 +47,7 @@ func (s *Submission) isUnread(path string) bool {
 func (s *Submission) sayUnread() {
 	for _, path := range slices.Concat(s.Order.inputs(), s.Order.Paths) {
 		if s.isUnread(path) {
-			s.Say("Note: a dry run starts no pod, so it cannot read %s, and plans without it.", path)
+			s.Events.Noticef("a dry run starts no pod, so it cannot read %s, and plans without it.", path)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,13 +18,6 @@ import (
 
 // classlessLooks is how often a claim without a class is looked at. Only a volume that exists can be bound to it, and that takes a moment.
 const classlessLooks = 5
-
-var (
-	// missingClass and refusedMode find messages of the event ProvisioningFailed. Any other failure may pass, as that of a new node whose
-	// driver has not registered yet. CSI calls the access mode a volume capability.
-	missingClass = regexp.MustCompile(`storageclass\.storage\.k8s\.io ".*" not found`)
-	refusedMode  = regexp.MustCompile(`(?i)access.?mode|capabilit|multi.?(node|writer)|ReadWrite(Once|Many)`)
-)
 
 // errNoClass says that a claim can never get a volume.
 var errNoClass = errors.New("name a storage class with --storage-class; 'kubectl get storageclass' lists them, or the cluster's administrator knows them")
@@ -47,7 +39,7 @@ func (s *Submission) provideClaim(ctx context.Context) (created bool, err error)
 	err = s.provision(ctx, found != nil)
 	var why unshared
 	if errors.As(err, &why) {
-		s.Say("Note: the storage class %s gives no ReadWriteMany volume: %s", s.StorageClass, why)
+		s.Events.Noticef("the storage class %s gives no ReadWriteMany volume: %s", s.StorageClass, why)
 		own := s.volumeOf(ownMount)
 		own.OneNode = true // also for the Jobs, which share the slice
 		s.sayOneNode(*own)
@@ -136,7 +128,7 @@ func (s *Submission) bind(ctx context.Context) error {
 			reason, _ := whyPending(pod, s.Volumes, func() []object { return events })
 			why = cmp.Or(reason, why)
 		}
-		s.Say("%s: %s", s.claim, why)
+		s.Events.Infof("%s: %s", s.claim, why)
 	}
 	return fmt.Errorf("the claim %s has had no volume for %v (--timeout): %s", s.claim, s.Timeout, why)
 }
@@ -156,7 +148,7 @@ func refusalOf(claim, pod *object, events []object) error {
 	if pod == nil || !shared {
 		return nil
 	}
-	if why, _ := pod.condition("PodScheduled", "False"); strings.Contains(why, "didn't find available persistent volumes") {
+	if why, _ := pod.condition("PodScheduled", "False"); findsNoVolume(why) {
 		return unshared("it has no free one")
 	}
 	return nil
@@ -177,7 +169,7 @@ func (s *Submission) checkVolume(ctx context.Context, pod *Temporary) error {
 	if a.Error != "" && a.Protocol != copyProtocol {
 		return errOtherVersion
 	}
-	if err == nil || !strings.Contains(err.Error(), "permission denied") {
+	if !deniesFileAccess(err) {
 		return err
 	}
 	class := "its storage class"

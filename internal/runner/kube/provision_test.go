@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // provisioner is a kubectl with one claim, the file "claim". A class binds it only once a pod exists, and after it has been looked at twice.
@@ -55,7 +56,7 @@ func TestTheClaimIsSharedIfItsClassAllowsThat(t *testing.T) {
 			var notes string
 			s := Submission{StorageClass: test.class, Order: Order{Out: "runs"}, pods: 2}
 			s.GPUs, s.Timeout, s.haste = 1, time.Minute, time.Millisecond
-			s.Say = func(format string, args ...any) { notes += fmt.Sprintf(format+"\n", args...) }
+			s.Events = func(e event.Event) { notes += e.Line() + "\n" }
 			require.NoError(t, s.addClaim(t.Context()))
 			job := Job{Pods: new(s.Pods)}
 
@@ -81,15 +82,15 @@ func TestTheClaimIsSharedIfItsClassAllowsThat(t *testing.T) {
 
 // Of the events of claims, only those count whose claim still waits for its volume.
 func TestAPendingClaimIsExplained(t *testing.T) {
-	event := func(kind, reason, uid string) string {
+	eventJSON := func(kind, reason, uid string) string {
 		return fmt.Sprintf(`{"type": %q, "reason": %q, "message": "...", "involvedObject": {"kind": %q, "name": "data", "uid": %q}}`, kind, reason, claimKind, uid)
 	}
-	handed := event("Normal", "ExternalProvisioning", "new")
+	handed := eventJSON("Normal", "ExternalProvisioning", "new")
 	for _, test := range []struct{ phase, events, want string }{
 		{"Pending", handed, "ExternalProvisioning: ..."},
-		{"Pending", event("Normal", "Provisioning", "new") + "," + handed, "Provisioning: ..."},
-		{"Pending", event("Warning", "ProvisioningFailed", "new") + "," + handed, "ProvisioningFailed: ..."},
-		{"Pending", event("Warning", "ProvisioningFailed", "old") + "," + event("Normal", "WaitForFirstConsumer", "new"), ""},
+		{"Pending", eventJSON("Normal", "Provisioning", "new") + "," + handed, "Provisioning: ..."},
+		{"Pending", eventJSON("Warning", "ProvisioningFailed", "new") + "," + handed, "ProvisioningFailed: ..."},
+		{"Pending", eventJSON("Warning", "ProvisioningFailed", "old") + "," + eventJSON("Normal", "WaitForFirstConsumer", "new"), ""},
 		{"Bound", handed, ""},
 	} {
 		scripted(t, fmt.Sprintf(`case $2 in pvc) echo '{"items": [{"metadata": {"uid": "new"}, "status": {"phase": %q}}]}' ;; events) echo '{"items": [%s]}' ;; esac`,

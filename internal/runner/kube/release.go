@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 // Release ends a command whose Execute has succeeded. Unless a Job has failed, it deletes the Jobs on the command's own claim, and the
@@ -67,7 +69,7 @@ func (s *Submission) releaseClaim(ctx context.Context) error {
 		needed = needed || run.Hash == "" || run.Hash != finishedHash(path.Join(s.Order.Out, name))
 	}
 	if needed {
-		s.Say("Note: the claim %s stays, because it has runs that this command has not fetched.", s.claim)
+		s.Events.Noticef("the claim %s stays, because it has runs that this command has not fetched.", s.claim)
 		return nil
 	}
 	if err := s.emptyClaim(ctx); err != nil {
@@ -114,7 +116,7 @@ func deletion(ctx context.Context, namespace string, objects []string) string {
 }
 
 // Left names what the command has left in the cluster, and how to delete it. It is empty if there is nothing.
-func (s *Submission) Left(ctx context.Context) string {
+func (s *Submission) Left(ctx context.Context) []event.Event {
 	var sentences []string
 	switch jobs := len(s.jobsLeft(false)); {
 	case jobs > 0 && s.fetches:
@@ -131,14 +133,14 @@ func (s *Submission) Left(ctx context.Context) string {
 		sentences = append(sentences, "the copies of local files in "+s.inputFolder())
 	}
 	if len(sentences) == 0 {
-		return ""
+		return nil
 	}
-	text := fmt.Sprintf("left        in the namespace %s: %s", s.Namespace, strings.Join(sentences, "; "))
+	left := []event.Event{event.Field("left", fmt.Sprintf("in the namespace %s: %s", s.Namespace, strings.Join(sentences, "; ")))}
 	if objects := s.objects(false); len(objects) > 0 {
-		text += "\nto delete   " + deletion(ctx, s.Namespace, objects)
+		left = append(left, event.Field("to delete", deletion(ctx, s.Namespace, objects)))
 	}
 	if s.claimed && s.capacity != "" {
-		text += "\nNote: EFS, and a class with the reclaim policy Retain, keep the files of a claim that is deleted in this way."
+		left = append(left, event.Notice("EFS, and a class with the reclaim policy Retain, keep the files of a claim that is deleted in this way."))
 	}
-	return text
+	return left
 }

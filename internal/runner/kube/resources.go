@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
@@ -45,21 +46,21 @@ func (j *Job) size() error {
 	case memory < 0.75*float64(needs.Share): // the estimate is up to 15 % too high
 		return fmt.Errorf("--memory is %s, but a worker of %s needs about %s; give --memory %s", j.Memory, j.Run, usertext.Bytes(needs.Share), enough)
 	case memory < float64(needs.Alone):
-		j.Say("Note: a worker that trains alone, as the first one does, needs about %s; --memory %s is safe", usertext.Bytes(needs.Alone), enough)
+		j.Events.Noticef("a worker that trains alone, as the first one does, needs about %s; --memory %s is safe", usertext.Bytes(needs.Alone), enough)
 	}
 	switch cores := amount(j.CPU); {
 	case j.Nodes != nil && cores < float64(j.Nodes.Cores):
-		j.Say("Note: fast GPUs may wait for the data loader and the all-reduce; a worker requests %s cores and may use %s. Give --cpu %d, or as many as a node has",
+		j.Events.Noticef("fast GPUs may wait for the data loader and the all-reduce; a worker requests %s cores and may use %s. Give --cpu %d, or as many as a node has",
 			j.CPU, j.CPULimit, j.Nodes.Cores)
 	case j.GPUs > 0 && cores < float64(needs.BusyCores):
-		j.Say("Note: fast GPUs may wait for the data loader, which needs an estimated %d cores for %d H100; a worker requests %s and may use %s. Raise --cpu%s",
+		j.Events.Noticef("fast GPUs may wait for the data loader, which needs an estimated %d cores for %d H100; a worker requests %s and may use %s. Raise --cpu%s",
 			needs.BusyCores, j.GPUs, j.CPU, j.CPULimit, needs.FasterLoader)
 	}
 	switch {
 	case j.AnyPrecision && j.GPUs > 0:
-		j.Say("precision   bf16 if the GPUs have it, and otherwise f32")
+		j.Events.Fieldf("precision", "bf16 if the GPUs have it, and otherwise f32")
 	case j.AnyPrecision:
-		j.Say("precision   bf16 if the first pod's processor has avx512_bf16 and no AMX, and otherwise f32")
+		j.Events.Fieldf("precision", "bf16 if the first pod's processor has avx512_bf16 and no AMX, and otherwise f32")
 	}
 
 	pack, rest := gib(j.Pack), gib(needs.Disk)
@@ -71,23 +72,23 @@ func (j *Job) size() error {
 		j.DiskGiB, j.CacheGiB = j.Disk, max(1, j.Disk/2, min(pack, j.Disk-rest))
 	}
 	if j.DiskGiB < pack+rest {
-		j.Say("Note: a worker's disk of %d GiB holds only a part of its images and checkpoints; --disk %d holds all", j.DiskGiB, pack+rest)
+		j.Events.Noticef("a worker's disk of %d GiB holds only a part of its images and checkpoints; --disk %d holds all", j.DiskGiB, pack+rest)
 	}
-	j.Say("worker      --cpu %s --memory %s, %d GiB of disk, %d GPU(s), %s", j.CPU, j.Memory, j.DiskGiB, j.GPUs, j.Image)
+	j.Events.Fieldf("worker", "--cpu %s --memory %s, %d GiB of disk, %d GPU(s), %s", j.CPU, j.Memory, j.DiskGiB, j.GPUs, j.Image)
 	if j.MemoryLimit != "" {
-		j.Say("            it may use %s while it trains without the others", j.MemoryLimit)
+		j.Events.Fieldf("", "it may use %s while it trains without the others", j.MemoryLimit)
 	}
 	if needs.GPU > 0 {
-		j.Say("GPU memory  about %s on each", usertext.Bytes(needs.GPU))
+		j.Events.Fieldf("GPU memory", "about %s on each", usertext.Bytes(needs.GPU))
 	}
 	for _, fit := range needs.GPUFit {
-		j.Say("GPU fit     %s", fit)
+		j.Events.Fieldf("GPU fit", "%s", fit)
 	}
 	for _, field := range j.Nodes.Fields() {
-		j.Say("%-12s%s", field[0], field[1])
+		j.Events.Send(event.Field(field[0], field[1]))
 	}
 	if j.Time != nil {
-		j.Say("time        %v", j.Time)
+		j.Events.Fieldf("time", "%v", j.Time)
 	}
 	return nil
 }

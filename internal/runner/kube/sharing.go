@@ -12,7 +12,7 @@ import (
 func (s *Submission) share(runs []Planned) error {
 	for i, r := range runs {
 		if s.SelfContained && bucket.Is(r.Out) && r.Workers > 1 {
-			s.Say("Note: a run has one pod instead of %d, because pods without a control plane cannot share a bucket; the result is the same.", r.Workers)
+			s.Events.Noticef("a run has one pod instead of %d, because pods without a control plane cannot share a bucket; the result is the same.", r.Workers)
 			runs[i].Workers = 1
 		}
 		s.pods += runs[i].Workers
@@ -23,7 +23,7 @@ func (s *Submission) share(runs []Planned) error {
 		case v.OnePod && slices.ContainsFunc(runs, func(r Planned) bool { return r.Workers > 1 }):
 			return fmt.Errorf("the claim %s is ReadWriteOncePod, so the pods of a run cannot share it; give --workers 1, or a claim with ReadWriteMany", v.Claim)
 		case v.OnePod:
-			s.Say("Note: the claim %s is ReadWriteOncePod, so the runs train one after the other.", v.Claim)
+			s.Events.Noticef("the claim %s is ReadWriteOncePod, so the runs train one after the other.", v.Claim)
 		default:
 			s.sayOneNode(v)
 		}
@@ -38,7 +38,7 @@ func (s *Submission) sayOneNode(v Volume) {
 		remedy = "give --storage-class a class that offers ReadWriteMany, such as one of NFS, EFS, Filestore or NFS shares of Azure Files"
 	}
 	if s.pods > 1 {
-		s.Say("Note: the claim %s is ReadWriteOnce, so all %d pods run on one node, as far as it has room. For several nodes, %s.", v.Claim, s.pods, remedy)
+		s.Events.Noticef("the claim %s is ReadWriteOnce, so all %d pods run on one node, as far as it has room. For several nodes, %s.", v.Claim, s.pods, remedy)
 	}
 }
 

@@ -29,9 +29,9 @@ type Submission struct {
 	StorageClass string            // of the command's own claim; empty for the cluster's default
 	Live         func(text string) // as in Follower
 
-	Runs []Planned // with the paths that the user has given
-	Jobs []*Job    // that are to run
-	Told []string  // the lines of the notes on the runs so far, which their pods may repeat
+	Runs  []Planned // with the paths that the user has given
+	Jobs  []*Job    // that are to run
+	Shown []string  // the lines of the notes on the runs so far, which their pods may repeat
 
 	fetches    bool // the output is a folder of this machine
 	configured bool // kubectl knows a cluster
@@ -81,7 +81,7 @@ func (s *Submission) Locate(ctx context.Context) error {
 	s.adviseOnCUDA(ctx)
 	if !s.configured {
 		if s.Mounted(s.Order.Out) && s.choosesUser() {
-			s.Say("Note: no cluster is asked, so it is not checked whether user %d may write to %s. An empty volume of root needs a --patch with {spec: {securityContext: {fsGroup: %[1]d}}}.", imageUser, s.Order.Out)
+			s.Events.Noticef("no cluster is asked, so it is not checked whether user %d may write to %s. An empty volume of root needs a --patch with {spec: {securityContext: {fsGroup: %[1]d}}}.", imageUser, s.Order.Out)
 		}
 		return nil
 	}
@@ -99,7 +99,7 @@ func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (
 		s.sayUnread()
 	}
 	if s.readsVolumes && !s.DryRun {
-		s.Say("Reading the volumes in a temporary pod.")
+		s.Events.Infof("Reading the volumes in a temporary pod.")
 		visit := Visit{Small: s.Order.ReadsSmallStore() || InSmallStore(s.Order.Out), Computes: s.plannedInPod}
 		err = s.read(ctx, s.Order.Out, visit, s.writeTo, func(pod *Temporary) error {
 			if err := s.findBegun(ctx, pod); err != nil || !s.plannedInPod {
@@ -139,8 +139,8 @@ func (s *Submission) planIn(ctx context.Context, pod *Temporary) error {
 		a, err = s.askForPlan(ctx, pod, order)
 	}
 	if text := strings.TrimSpace(a.Text); text != "" {
-		s.Say("%s", text)
-		s.Told = strings.Split(text, "\n")
+		s.Events.Infof("%s", text)
+		s.Shown = strings.Split(text, "\n")
 	}
 	s.Runs = a.Runs
 	for i, r := range s.Runs {
@@ -173,7 +173,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 			return err
 		}
 	} else if s.StorageClass != "" {
-		s.Say("Note: --storage-class has no effect, because this command makes no claim.")
+		s.Events.Noticef("--storage-class has no effect, because this command makes no claim.")
 	}
 	for i, r := range s.Runs {
 		if s.SelfContained && r.Unchecked { // metrix train may continue it
@@ -181,7 +181,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 		}
 	}
 	if note := decoderNote(s.Runs, dataset.HasTurbo()); note != "" {
-		s.Say("Note: %s", note)
+		s.Events.Noticef("%s", note)
 	}
 	runs := s.Runs
 	if s.SelfContained { // metrix train trains the twin, too

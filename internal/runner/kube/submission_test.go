@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
 )
 
 func TestTheNamespaceIsThatOfTheContextUnlessTheChartIsInMetrix(t *testing.T) {
@@ -44,9 +45,9 @@ func prepared(t *testing.T, s *Submission, installed bool, jobs ...fields) (_ *S
 *) exit 1 ;;
 esac`, installed, file(t, string(text))))
 	s.Namespace, s.Place, s.Order.Paths = "team", "spread", []string{"demo"}
-	s.Say = func(format string, args ...any) { notes += fmt.Sprintf(format+"\n", args...) }
+	s.Events = func(e event.Event) { notes += e.Line() + "\n" }
 	require.NoError(t, s.Locate(t.Context()))
-	s.Runs, err = s.Order.Plan(t.Context(), job.Request{Say: s.Say})
+	s.Runs, err = s.Order.Plan(t.Context(), job.Request{Events: s.Events})
 	require.NoError(t, err)
 	err = s.Prepare(t.Context())
 	return s, notes, err

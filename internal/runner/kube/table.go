@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/runner/sweep"
@@ -41,13 +41,13 @@ func rowOf(j *job.Job, row *report.Row, seed uint64) *Row {
 		r.Baseline = row.Baseline.Name
 	}
 	if j.Split != nil {
-		r.Warnings = append(r.Warnings, split.NotComparable(j.Split.Notes())...)
+		r.Warnings = append(r.Warnings, j.Split.NotComparable()...)
 	}
 	return r
 }
 
 // Table writes the table of metrix sweep to the folder of some runs, which may be in an object store.
-func Table(ctx context.Context, out string, runs []Planned, say func(format string, args ...any)) (_ *report.Table, err error) {
+func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (_ *report.Table, err error) {
 	stored, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func Table(ctx context.Context, out string, runs []Planned, say func(format stri
 	}
 	other, err := report.FindOtherTable(ctx, stored, out, rows)
 	if other != nil {
-		say("Note: %s", other.Note())
+		events.Noticef("%s", other.Note())
 		err = other.Keep(ctx)
 	}
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -71,11 +70,11 @@ func (t *Temporary) cannotStart(err error) error {
 // create makes the pod, in place of one that a killed command has left.
 func (t *Temporary) create(ctx context.Context) error {
 	err := t.submit(ctx)
-	if err != nil && t.job.Idle && strings.Contains(err.Error(), gpuRule) {
+	if t.job.Idle && breaksGPURule(err) {
 		t.offGPUNodes = true
 		err = t.submit(ctx)
 	}
-	if err == nil || !strings.Contains(err.Error(), "(AlreadyExists)") && !strings.Contains(err.Error(), "exceeded quota") { // which the old pod may use up
+	if !oldPodIsInTheWay(err) {
 		return err
 	}
 	if err := remove(ctx, t.job.Namespace, "pod", t.name); err != nil {
@@ -125,7 +124,7 @@ func (t *Temporary) await(ctx context.Context) error {
 		if err := pause(ctx, time.Until(next)); err != nil {
 			return err
 		}
-		j.Say("%s: %s", t.name, why)
+		j.Events.Infof("%s: %s", t.name, why)
 	}
 	return fmt.Errorf("it has been pending for %v (--timeout): %s", j.Timeout, why)
 }
@@ -136,7 +135,7 @@ func (t *Temporary) revive(ctx context.Context) error {
 	if err != nil || pod != nil && pod.Metadata.DeletionTimestamp == "" {
 		return nil
 	}
-	t.job.Say("The temporary pod has ended; starting another.")
+	t.job.Events.Infof("The temporary pod has ended; starting another.")
 	return t.start(ctx)
 }
 

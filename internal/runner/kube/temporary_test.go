@@ -59,7 +59,7 @@ func TestTheTemporaryPodKeepsNoNodeWithGPUs(t *testing.T) {
 func TestCommandsTakeTurnsAndDeleteOnlyAbandonedPacks(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	p := Pods{Timeout: time.Millisecond, Say: t.Logf}
+	p := Pods{Timeout: time.Millisecond}
 	live, killed := keyOf("live"), keyOf("killed")
 	end, err := p.takeTurn(t.Context(), live)
 	require.NoError(t, err)

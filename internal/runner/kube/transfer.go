@@ -100,7 +100,7 @@ func (t *Temporary) meter(ctx context.Context, what string, files []File, lackin
 	}
 	rest := bytesOf(lacking)
 	if total-rest >= 1<<20 {
-		t.job.Say("Continuing the copy, of which %d of %d MiB have arrived.", (total-rest)>>20, total>>20)
+		t.job.Events.Infof("Continuing the copy, of which %d of %d MiB have arrived.", (total-rest)>>20, total>>20)
 	}
 	return progress.Mebibytes(progress.Begin(ctx, what, int(rest>>20)))
 }

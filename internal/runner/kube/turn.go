@@ -71,7 +71,7 @@ func (p *Pods) takeTurn(ctx context.Context, key string) (end func(), err error)
 				unlock()
 			}, nil
 		}
-		p.Say("Waiting for another command of this machine, which works on the same files in the cluster.")
+		p.Events.Infof("Waiting for another command of this machine, which works on the same files in the cluster.")
 		if err := pause(ctx, 200*time.Millisecond); err != nil {
 			return nil, err
 		}

@@ -67,7 +67,7 @@ func (s *Submission) upload(ctx context.Context, pod *Temporary) error {
 		if _, copied := there[in.name]; copied {
 			continue
 		}
-		s.Say("Copying %s to the cluster.", in.source)
+		s.Events.Infof("Copying %s to the cluster.", in.source)
 		if err := in.pack(ctx, packFolder(s.key())); err != nil {
 			return err
 		}

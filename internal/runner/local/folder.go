@@ -22,7 +22,7 @@ func (o Runner) awaitFolder(ctx context.Context, stop <-chan struct{}, out strin
 		return nil
 	}
 	limit := cmp.Or(o.Timeout, launch.Timeout)
-	show.Tell(event.Advice(fmt.Sprintf("%v (%v). Free space there; the job waits for up to %v.", errUnwritable, err, limit)))
+	show.Send(event.Advice(fmt.Sprintf("%v (%v). Free space there; the job waits for up to %v.", errUnwritable, err, limit)))
 	expired := time.After(limit)
 	for err != nil {
 		select {

@@ -64,8 +64,7 @@ func TestMain(m *testing.M) {
 
 type silence struct{}
 
-func (silence) Line(string, ...any)               {}
-func (silence) Tell(event.Event)                  {}
+func (silence) Send(event.Event)                  {}
 func (silence) Progress() (launch.Screen, func()) { return nil, func() {} }
 
 // train begins a run, or resumes the one that the output has.

@@ -38,9 +38,7 @@ type Runner struct {
 
 // Screen shows how a job goes.
 type Screen interface {
-	// Line is for details, which a terminal may leave out.
-	Line(format string, args ...any)
-	Tell(event.Event)
+	Send(event.Event)
 	// Progress shows one run until end is called.
 	Progress() (_ launch.Screen, end func())
 }
@@ -63,10 +61,10 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		defer rundir.GiveBack(j.Out)
 		if o.Named != nil {
 			if err := o.Named(j.Out); err != nil {
-				show.Tell(event.Advice(fmt.Sprintf("if this job is requeued, it begins a new run (%v); give --out to prevent that.", err)))
+				show.Send(event.Advice(fmt.Sprintf("if this job is requeued, it begins a new run (%v); give --out to prevent that.", err)))
 			}
 		}
-		show.Tell(event.Event{Topic: "output", Prefix: "output      ", Text: j.Out})
+		show.Send(event.Event{Topic: "output", Prefix: "output      ", Text: j.Out})
 	}
 	cli.Announce("out", j.Out)
 	if o.Cluster == nil {
@@ -86,7 +84,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	}
 	waiting, release := cli.Until(ctx, stop)
 	defer release()
-	workers, err := o.Cluster.Assemble(waiting, j.Recipe, stageOf(&j), func(text string) { show.Tell(event.About("job", text)) })
+	workers, err := o.Cluster.Assemble(waiting, j.Recipe, stageOf(&j), func(text string) { show.Send(event.About("job", text)) })
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +92,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		o.Assembled(o.Cluster.GPUs(ctx))
 	}
 	if spares := j.Spares(workers); spares != "" {
-		show.Tell(event.Advice(spares))
+		show.Send(event.Advice(spares))
 	}
 	if old, err := rundir.Begun(j.Out); old == nil && err == nil { // its twin may train first
 		if err := rundir.WriteRecipe(j.Out, j.Recipe); err != nil {
@@ -126,10 +124,10 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		if r.Begins == event.TwinBegins { // or the live line would seem to start over
 			begins.Topic = "first run"
 		}
-		show.Tell(begins)
+		show.Send(begins)
 		heading(t, j.ImageSize(), workers, show)
 		if o.Cluster.Inherits(r.ID) {
-			show.Tell(resumeEvent("the remaining workers go on from the step that they have reached"))
+			show.Send(resumeEvent("the remaining workers go on from the step that they have reached"))
 		} else if err := sayStart(ctx, t, show); err != nil {
 			return nil, err
 		}
@@ -150,7 +148,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	})
 	if err == nil && j.Recipe.KeepsFeatures() {
 		if err := featurecache.Trim(featurecache.Folder(), featurecache.Most); err != nil {
-			show.Tell(event.Event{Kind: event.Warning, Text: fmt.Sprint("Old cached features cannot be deleted: ", err), Remedy: "Delete them by hand."})
+			show.Send(event.Event{Kind: event.Warning, Text: fmt.Sprint("Old cached features cannot be deleted: ", err), Remedy: "Delete them by hand."})
 		}
 	}
 	repeat := "repeat the command"
@@ -159,10 +157,10 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	}
 	switch {
 	case errors.Is(err, launch.ErrStopped):
-		show.Tell(event.About("next", "Stopped. To continue, "+repeat+"."))
+		show.Send(event.About("next", "Stopped. To continue, "+repeat+"."))
 		err = cli.ErrInterrupted
 	case errors.Is(err, launch.ErrNoRestarts), errors.Is(err, errUnwritable):
-		show.Tell(event.About("next", "To continue once the cause is fixed, "+repeat+"."))
+		show.Send(event.About("next", "To continue once the cause is fixed, "+repeat+"."))
 	}
 	return runs, err
 }
@@ -204,10 +202,10 @@ func recordEngine(ctx context.Context, t *launch.Run, result *scoring.Result) er
 // heading says what begins.
 func heading(t *launch.Run, size string, workers int, show Screen) {
 	r := t.Recipe
-	show.Line("  %s, %s px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
+	event.Sink(show.Send).Detailf("  %s, %s px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
 		r.Model.Arch, size, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, t.Data)
 	if r.KeepsFeatures() {
-		show.Line("  extracting features, which are cached for later runs")
+		event.Sink(show.Send).Detailf("  extracting features, which are cached for later runs")
 	}
 }
 
@@ -223,11 +221,11 @@ func sayStart(ctx context.Context, t *launch.Run, show Screen) error {
 	path, skipped, err := t.Stored.ResumeFrom(ctx, t.Out)
 	if path != "" {
 		for _, s := range skipped {
-			show.Tell(resumeEvent(fmt.Sprint(s.Reason)))
+			show.Send(resumeEvent(fmt.Sprint(s.Reason)))
 		}
-		show.Tell(resumeEvent("continuing from " + path))
+		show.Send(resumeEvent("continuing from " + path))
 	} else if err == nil {
-		show.Line("  there is no checkpoint yet, so the run starts from the beginning")
+		event.Sink(show.Send).Detailf("  there is no checkpoint yet, so the run starts from the beginning")
 	}
 	return cli.Usage(err)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
@@ -82,7 +83,7 @@ func TestNewSeedsCopyTheirRowAndNewRowsTakeTheDefaults(t *testing.T) {
 	require.NoError(t, err)
 
 	var said string
-	o.Say = func(format string, args ...any) { said += fmt.Sprintf(format, args...) }
+	o.Events = func(e event.Event) { said += e.Line() }
 	o.Seeds = 2
 	o.Values = []string{"optimizer.lr=1e-3,2e-3"}
 	rows := rowsIn(t, o)

@@ -31,7 +31,7 @@ func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 	}
 	MatchPublished(row, j)
 	if j.Split != nil { // A dry run may lack its dataset.
-		row.Warn(split.NotComparable(j.Split.Notes())...)
+		row.Warn(j.Split.NotComparable()...)
 		for _, r := range row.Runs {
 			if err := checkData(ctx, j, row, r); err != nil {
 				return nil, cli.Usage(err)

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/job"
@@ -139,7 +138,7 @@ func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]stri
 	models := alike(slots)
 	machine := gpusFor(runs)
 	if len(slices.Compact(slices.Clone(machine.kinds))) > 1 { // only then does it matter which are free
-		o.Say = func(string, ...any) {}
+		o.Events = nil
 		own := machine.modelsOf(o.slots(launch.Settings{}, runs, machine))
 		if len(own) == slots {
 			models = own
@@ -185,23 +184,6 @@ func forRows(rows []*report.Row, jobs []*job.Job, sentences func(*dryrun.Plan) [
 		}
 	}
 	return fits
-}
-
-func (e *Estimate) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "Dry run, nothing is trained: %v.\n", e.Data)
-	for _, note := range slices.Concat(e.Data.Notes, e.Advice) {
-		fmt.Fprintln(&b, "Note:", note)
-	}
-	for _, fit := range e.GPUFit {
-		fmt.Fprintln(&b, "GPU fit:", fit)
-	}
-	for _, sentence := range e.Summary {
-		fmt.Fprintln(&b, "Estimate:", sentence)
-	}
-	b.WriteString("\n")
-	_ = report.Print(&b, e.Cells()) // to memory
-	return b.String() + "\nHours are estimated for one GPU per worker unless stated, with the evaluations (see 'metrix help docs/guides/scaling.md'). Memory is that of the host.\n"
 }
 
 // Cells is the table of the estimate, its header first.

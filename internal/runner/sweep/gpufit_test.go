@@ -19,5 +19,5 @@ func TestTheEstimateNamesTheRowsThatDoNotFit(t *testing.T) {
 		jobs = append(jobs, &job.Job{Needs: plan})
 	}
 	e := Estimate{GPUFit: gpuFit(rows, jobs)}
-	require.Contains(t, e.String(), "GPU fit: 24 GB: does not fit (large)\nGPU fit: 24 GB: fits (small and 1 more)\nGPU fit: 80 GB: fits\n")
+	require.Contains(t, e.Report().String(), "GPU fit: 24 GB: does not fit (large)\nGPU fit: 24 GB: fits (small and 1 more)\nGPU fit: 80 GB: fits\n")
 }

@@ -39,6 +39,9 @@ type Grid struct {
 	defaults        []string // overrides that a table gives its new runs, below those of the user
 	mayTakeOneShard bool     // see withOneShard
 	keepsF32        bool     // see hasBegunInF32
+
+	// RunEvents takes the events of each run as it is prepared, most of which Check has sent to Events already. It may be nil.
+	RunEvents event.Sink
 }
 
 // Rows lists what the command line asks for, with every recipe checked. No two runs share a folder.
@@ -75,8 +78,7 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 
 // silent returns the grid without its notes.
 func (o Grid) silent() Grid {
-	o.Say = func(string, ...any) {}
-	o.Tell = func(event.Event) {}
+	o.Events = nil
 	return o
 }
 

@@ -34,7 +34,7 @@ func TestSweepFolderNames(t *testing.T) {
 
 // grid is a sweep of one seed in a folder of its own, whose recipes need no pretrained model.
 func grid(t *testing.T, set ...string) Grid {
-	q := job.Request{Purpose: job.DryRun, Out: t.TempDir(), Datasets: new(split.Opener), Say: t.Logf}
+	q := job.Request{Purpose: job.DryRun, Out: t.TempDir(), Datasets: new(split.Opener)}
 	q.Set = append([]string{"model.pretrained=", "engine.name=gorgonia"}, set...)
 	return Grid{Request: q, Seeds: 1}
 }

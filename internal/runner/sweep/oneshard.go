@@ -35,7 +35,7 @@ func (o Grid) withShards(ctx context.Context, q job.Request, point []report.Sett
 	if !one {
 		return o.defaults, err
 	}
-	o.Say("Note: the paper's rows with live batch norm take one shard, as its authors did.")
+	o.Events.Noticef("the paper's rows with live batch norm take one shard, as its authors did.")
 	return slices.Concat([]string{"batch.shards=1"}, o.defaults), err
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/results/claim"
@@ -42,7 +43,7 @@ var errOutage = errors.New("the sweep cannot go on")
 // patience waits for outages to end. The zero value has nothing to probe, and so never waits.
 type patience struct {
 	limit  time.Duration // of one outage; 0 for none
-	say    func(format string, args ...any)
+	events event.Sink
 	shared []probe                 // of what all runs need
 	own    map[*report.Row][]probe // of what the runs of one row need
 
@@ -50,7 +51,7 @@ type patience struct {
 	since time.Time // when the outage began, so that the runs of a queue do not each wait for it; zero if there is none
 }
 
-// newPatience keeps the probes that succeed now, for some runs. The probes repeat what Check has said, unless o.Say is nil.
+// newPatience keeps the probes that succeed now, for some runs. The probes repeat what Check has said, unless o.Events is nil.
 func (o Grid) newPatience(ctx context.Context, runs []pending, stored *rundir.Mirror, limit time.Duration) *patience {
 	p := &patience{limit: limit, own: map[*report.Row][]probe{}}
 	if len(runs) == 0 {
@@ -204,7 +205,7 @@ func (p *patience) lasted(cause error) time.Duration {
 		if p.limit > 0 {
 			limit = fmt.Sprint("for up to ", p.limit)
 		}
-		p.say("Note: the sweep waits %s (--timeout): %s", limit, usererror.Sentence(cause))
+		p.events.Noticef("the sweep waits %s (--timeout): %s", limit, usererror.Sentence(cause))
 	}
 	return time.Since(p.since)
 }

@@ -52,7 +52,7 @@ func TestASweepWaitsForAnOutageOnce(t *testing.T) {
 					}}
 				}
 				s := scheduleOf(t, gpus{}, nil)
-				s.patience = &patience{limit: limit, say: t.Logf, shared: probeOf("output"), own: map[*report.Row][]probe{}}
+				s.patience = &patience{limit: limit, shared: probeOf("output"), own: map[*report.Row][]probe{}}
 				for _, row := range s.queue.rows {
 					s.patience.own[row] = probeOf("data")
 				}

@@ -124,7 +124,7 @@ func (o Grid) Verify(ctx context.Context, row *report.Row) error {
 		return usererror.Mark(fmt.Errorf("%d images are missing or damaged; `metrix data verify %s` lists them. Download them again, or add --set data.broken=replace",
 			bad, usertext.Quote(j.Data)))
 	}
-	o.Say("verified    %d images, of which %d are missing or damaged", len(j.Split.Pool.Images), bad)
+	o.Events.Detailf("verified    %d images, of which %d are missing or damaged", len(j.Split.Pool.Images), bad)
 	return nil
 }
 

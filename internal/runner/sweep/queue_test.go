@@ -74,7 +74,6 @@ func TestTasksOfANodeShareNeitherGPUsNorCores(t *testing.T) {
 		r.Recipe.Workers = 1
 	}
 	o := Grid{Parallel: 3, Tasks: rendezvous.Job{Size: 4, LocalSize: 2, LocalRank: 1}}
-	o.Say = t.Logf
 	require.Equal(t, []launch.Settings{{Beside: true, Cores: 2, FirstRank: 2, Cards: []int{2}}, {Beside: true, Cores: 2, FirstRank: 3, Cards: []int{3}}},
 		o.slots(launch.Settings{}, runs, gpus{count: 4}))
 }
@@ -111,7 +110,6 @@ func TestATakenRunHasNotFailed(t *testing.T) {
 		})
 		var tried []int
 		s := &schedule{queue: q, patience: new(patience)}
-		s.Say = t.Logf
 		s.train = func(r *turn, _ launch.Settings) (_ *scoring.Result, err error) {
 			tried = append(tried, r.number)
 			if r.Out == out {

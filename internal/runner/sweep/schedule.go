@@ -144,7 +144,7 @@ func (s *schedule) one(ctx, waiting context.Context, r *turn, slots []int) endin
 	var taken *claim.Taken
 	switch {
 	case errors.As(err, &taken):
-		s.Say("Run %d is left to %s, which trains it.", r.number, taken.By)
+		s.Events.Infof("Run %d is left to %s, which trains it.", r.number, taken.By)
 		s.queue.leaveToOther(r)
 		return ending{free: slots}
 	case errors.Is(err, errOutage):
@@ -168,20 +168,20 @@ func (s *schedule) one(ctx, waiting context.Context, r *turn, slots []int) endin
 		return ending{err: cli.ErrInterrupted}
 	case len(slots) > 1: // only a failure on one GPU says whether the run or the GPU is to blame
 		s.narrowed.Store(true)
-		s.Say("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, devices.GPUsText(share.Cards), failure)
+		s.Events.Infof("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, devices.GPUsText(share.Cards), failure)
 		s.queue.giveBack(r)
 		return ending{free: slots}
 	case fault != "":
 		s.working.Add(-1)
-		s.Say("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
-		s.Say("Note: the sweep goes on without %s: %s", devices.GPUsText(share.Cards), fault)
+		s.Events.Infof("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
+		s.Events.Noticef("the sweep goes on without %s: %s", devices.GPUsText(share.Cards), fault)
 		s.queue.giveBack(r)
 		return ending{}
 	default:
-		s.Say("Run %d failed: %s", r.number, failure)
+		s.Events.Infof("Run %d failed: %s", r.number, failure)
 	}
 	if err := s.queue.end(ctx, r, result, failure); err != nil {
-		s.Say("Note: the table could not be stored, which the sweep tries again: %s", usererror.Sentence(err))
+		s.Events.Noticef("the table could not be stored, which the sweep tries again: %s", usererror.Sentence(err))
 	}
 	return ending{free: slots}
 }

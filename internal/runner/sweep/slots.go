@@ -69,7 +69,7 @@ func (o Grid) slots(all launch.Settings, runs []pending, machine gpus) []launch.
 	}
 	if len(cards) > 0 && count > 1 && count*workers > len(cards) {
 		count = max(1, len(cards)/workers)
-		o.Say("Note: the sweep has %d GPU(s) and a run takes %d, so --parallel is lowered to %d.", len(cards), workers, count)
+		o.Events.Noticef("the sweep has %d GPU(s) and a run takes %d, so --parallel is lowered to %d.", len(cards), workers, count)
 	}
 	slots := slices.Repeat([]launch.Settings{all}, count)
 	for i := range slots {
@@ -115,11 +115,11 @@ func (o Grid) freeGPUs(machine gpus, wanted, needed int) []int {
 		return free
 	}
 	if len(free) >= needed {
-		o.Say("Note: the sweep leaves out %s, which other processes use or which cannot be opened; see nvidia-smi.", devices.GPUsText(busy))
+		o.Events.Noticef("the sweep leaves out %s, which other processes use or which cannot be opened; see nvidia-smi.", devices.GPUsText(busy))
 		return free
 	}
 	shared := busy[:min(len(busy), needed-len(free))]
-	o.Say("Note: too few GPUs are free, so the sweep shares %s with other processes, and may run out of memory; see nvidia-smi.", devices.GPUsText(shared))
+	o.Events.Noticef("too few GPUs are free, so the sweep shares %s with other processes, and may run out of memory; see nvidia-smi.", devices.GPUsText(shared))
 	return append(free, shared...)
 }
 

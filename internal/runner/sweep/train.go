@@ -11,7 +11,6 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
-	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -26,11 +25,11 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
 	q, quiet := o.newQueue(rows, stored), o
-	quiet.Say, quiet.Tell = nil, func(event.Event) {} // Check has said it
+	quiet.Events = nil // Check has sent them.
 	s := &schedule{Grid: o, queue: q, gpus: gpusFor(q.waiting)}
 	s.patience = quiet.newPatience(waiting, q.waiting, stored, machine.Timeout)
-	s.patience.say = o.Say
-	quiet.Tell = o.Tell
+	s.patience.events = o.Events
+	quiet.Events = o.RunEvents
 	once := func(r *turn, share launch.Settings) error {
 		j, err := quiet.Prepare(waiting, r.row, r.Run)
 		if err != nil {
@@ -39,7 +38,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 		return errors.Join(execute(j, fmt.Sprint("run ", r.number), share), j.Close(ctx))
 	}
 	s.train = func(r *turn, share launch.Settings) (result *scoring.Result, err error) {
-		o.Say("\nRun %d of %d: %s, seed %d, in %s", r.number, len(rows)*o.Seeds, r.row.Name, r.Seed, r.Place)
+		o.Events.Infof("\nRun %d of %d: %s, seed %d, in %s", r.number, len(rows)*o.Seeds, r.row.Name, r.Seed, r.Place)
 		share.Cores = coresOf(r.Recipe, share, o.taskCores(machine))
 		err = s.patience.do(waiting, r.row, func() error {
 			if err := removeOwnClaims(waiting, stored.Claims(r.Out)); err != nil {
@@ -61,7 +60,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 		s.widths = o.widen(q.waiting, s.gpus.modelsOf(slots))
 	}
 	if text := s.widths.sentence(rows); text != "" {
-		o.Say("Note: %s.", text)
+		o.Events.Noticef("%s.", text)
 	}
 	stopRetrying := q.retryTable(ctx)
 	err := s.all(ctx, waiting, slots)

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
-	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
@@ -50,7 +50,7 @@ func TestNoMoreRunsAtOnceThanTheGPUsTake(t *testing.T) {
 	r := recipe.Default()
 	r.Workers = 2
 	runs := slices.Repeat([]pending{{Run: &report.Run{Recipe: r}}}, 8)
-	o := Grid{Parallel: 6, Request: job.Request{Say: t.Logf}}
+	o := Grid{Parallel: 6}
 	for count, want := range map[int]int{0: 6, 1: 1, 5: 2, 8: 4, 16: 6} {
 		require.Len(t, o.slots(launch.Settings{}, runs, machineWith(count)), want, "%d GPUs", count)
 	}
@@ -77,7 +77,7 @@ func TestRunsTakeFreeGPUs(t *testing.T) {
 		r, said := recipe.Default(), ""
 		r.Workers = c.workers
 		o := Grid{Parallel: c.parallel}
-		o.Say = func(format string, args ...any) { said += fmt.Sprintf(format, args...) }
+		o.Events = func(e event.Event) { said += e.Line() }
 		var got [][]int
 		for _, slot := range o.slots(launch.Settings{}, slices.Repeat([]pending{{Run: &report.Run{Recipe: r}}}, 8), c.machine) {
 			got = append(got, slot.Cards)
@@ -130,6 +130,6 @@ func TestRunsKeepWaitingIfAllGPUsFail(t *testing.T) {
 // scheduleOf is that of a process which trains three runs alone, and whose trials of GPUs all end alike.
 func scheduleOf(t *testing.T, machine gpus, trial error) *schedule {
 	o := Grid{Seeds: 1, TryGPU: func(context.Context, string, int) error { return trial }}
-	o.Out, o.Say = t.TempDir(), t.Logf
+	o.Out = t.TempDir()
 	return &schedule{Grid: o, queue: o.newQueue(queueOf(o.Out, 0).rows, nil), gpus: machine, patience: new(patience)}
 }

@@ -180,12 +180,12 @@ func TestThePlanOfThePublishedTableWidensItsLongestRow(t *testing.T) {
 		jobs = append(jobs, j)
 	}
 	wide := o.Estimate(t.Context(), rows, jobs)
-	require.Regexp(t, `sop_oml_vit_s16 gets [2-8] GPUs`, wide.String())
+	require.Regexp(t, `sop_oml_vit_s16 gets [2-8] GPUs`, wide.Report().String())
 	require.Equal(t, 8, wide.Total.GPUs)
 
 	o.Workers = 1
 	narrow := o.Estimate(t.Context(), rows, jobs)
-	require.NotContains(t, narrow.String(), " gets ")
+	require.NotContains(t, narrow.Report().String(), " gets ")
 	require.Less(t, wide.Total.H100, 0.7*narrow.Total.H100)
 	require.Greater(t, wide.Total.Busy, narrow.Total.Busy)
 

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
@@ -66,22 +66,10 @@ func emptyPacks(copies string) (bytes int64) {
 	return bytes
 }
 
-// freedWords begin the note of SayFreed.
-const freedWords = "the cache has freed "
-
 // SayFreed writes to the default log what has left a folder of the cache, if anything has.
 func SayFreed(bytes int64, what, folder, why string) {
 	if bytes == 0 {
 		return
 	}
-	slog.Info(fmt.Sprintf("%s%s of %s in %q, since %s", freedWords, usertext.Bytes(bytes), what, folder, why))
-}
-
-// FreedNote returns the note of SayFreed in a line of another process's log, or "".
-func FreedNote(line string) string {
-	_, rest, found := strings.Cut(line, " INFO "+freedWords)
-	if !found {
-		return ""
-	}
-	return freedWords + rest
+	slog.Info(fmt.Sprintf("the cache has freed %s of %s in %q, since %s", usertext.Bytes(bytes), what, folder, why), event.CacheFreed.QuietAttr(""))
 }

@@ -140,7 +140,7 @@ func TestTheCacheDeletesNoFileOfTheUserAndSaysWhatItFrees(t *testing.T) {
 	cached := put(t, cache, Features, hexName, hexName)
 	Free(cache)
 	require.NoFileExists(t, cached)
-	require.Regexp(t, `^the cache has freed \d+ B of features in ".*/metrix/features", since a disk or quota is full\n$`, FreedNote(logged.String()))
+	require.Regexp(t, ` INFO the cache has freed \d+ B of features in ".*/metrix/features", since a disk or quota is full\n$`, logged.String())
 	for _, file := range own {
 		info, err := os.Stat(file)
 		require.NoError(t, err)

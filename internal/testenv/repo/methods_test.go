@@ -59,7 +59,7 @@ func TestTrainingKnowsScoresButNotTheOutputFolder(t *testing.T) {
 			assert.NotContains(t, p.imports, "internal/results/rundir", name)
 		}
 	}
-	assert.ElementsMatch(t, []string{"recipe", "retrieval", "run", "gonum.org/v1/gonum/stat"}, all["internal/results/scoring"].imports)
+	assert.ElementsMatch(t, []string{"internal/message/storedtext", "recipe", "retrieval", "run", "gonum.org/v1/gonum/stat"}, all["internal/results/scoring"].imports)
 	for _, s := range sources(t) {
 		for _, imported := range s.tree.Imports {
 			if !s.test && path.Dir(s.path) == "internal/results/scoring" {

@@ -104,7 +104,8 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 	case !reserve(run.Shards):
 		return cached(limit > 0 || reserve(1))
 	}
-	slog.Info("the activations of all own shards fit into device memory; the gradient cache is skipped", "shards", place.Own.Count)
+	slog.Info("the activations of all own shards fit into device memory; the gradient cache is skipped", "shards", place.Own.Count,
+		event.KeepsActivations.QuietAttr(""))
 	return residence{onDevice: true}
 }
 

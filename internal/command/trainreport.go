@@ -10,24 +10,22 @@ import (
 	"text/tabwriter"
 
 	"github.com/metrixml/metrix/internal/job"
+	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/message/console"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 )
 
-// This file has what only a brief printer shows of metrix train. A default run must fit 100 columns and 30 lines.
+// This file builds the report of a run that has ended. On a terminal, a default run must fit 100 columns and 30 lines. The details are
+// in traindetails.go.
 
-// estimating is the live line while the speed of this machine is measured.
-const estimating = "estimating the time"
-
-// introduce shows the data and the model of a job.
-func (p *printer) introduce(j *job.Job) {
-	if !p.brief {
-		return
-	}
+// introduction names the data and the model of a job. It sums up the details that job.Prepare has sent.
+func introduction(j *job.Job) output.Report {
 	r, plan := j.Recipe, j.Split
 	data := fmt.Sprintf("%d images of %d classes", len(plan.Pool.Images), len(plan.Pool.Classes))
 	switch {
@@ -38,7 +36,6 @@ func (p *printer) introduce(j *job.Job) {
 	case r.Data.Protocol != recipe.ProtocolAll:
 		data += fmt.Sprintf(": %d for %s, %d test queries", len(plan.Test.Train), plan.UseOfTrain(), len(plan.Test.Queries))
 	}
-	p.Tell(event.About("data", data))
 
 	start, _, _ := strings.Cut(r.Model.Pretrained, "@") // without its commit
 	model := fmt.Sprintf("%s, %s px, %d dimensions; %s", cmp.Or(j.From, relative(start), r.Model.Arch), j.ImageSize(), r.Model.Dim, summary.Method(r))
@@ -48,73 +45,96 @@ func (p *printer) introduce(j *job.Job) {
 	if r.Workers > 1 {
 		model += fmt.Sprintf(" on %d workers", r.Workers)
 	}
-	p.Tell(event.About("model", model))
+	return output.Report{{Label: "data", Text: data}, {Label: "model", Text: model}}.Only(output.Summary)
 }
 
-// outcome shows what needs attention, the files, the next commands, and last the result. page is the report, if there is one.
-func (p *printer) outcome(ctx context.Context, j *job.Job, own job.Run, s *summary.Run, page string) {
-	if p.inSweep {
-		p.console.Paragraph(console.Plain, "done", j.Stored.Address(own.Out)+": "+scoreLine(s))
-		return
+// runReport has the warnings, the scores and the models of a run. runs has what was read of its twin, if any, and last of itself.
+func runReport(own job.Run, plan job.Outline, runs []report.Ran, s *summary.Run) (lines output.Report, err error) {
+	lines, err = runDetails(own, plan, runs)
+	if err != nil {
+		return nil, err
 	}
-	next := p.nextCommands(ctx, j, own)
-	p.attention(s)
-	fmt.Fprintln(p.out)
-	if page != "" {
-		p.field("report", page)
-	}
-	p.console.Lines(console.Plain, "next", next...)
-	p.result(own, s)
+	lines.Add(runDigest(own, s)...)
+	return lines, nil
 }
 
-// attention shows the warnings of a run.
-func (p *printer) attention(s *summary.Run) {
+// runDigest is what a terminal shows in place of runDetails.
+func runDigest(own job.Run, s *summary.Run) (lines output.Report) {
 	if len(s.Warnings) > 0 {
-		fmt.Fprintln(p.out)
+		lines.Add(output.Gap(output.Warnings))
 	}
 	for _, w := range s.Warnings {
-		p.tellBriefly(event.Event{Kind: event.Warning, Text: w.Text, Remedy: w.Remedy})
+		lines.Add(output.FromEvent(event.Event{Kind: event.Warning, Text: w.Text, Remedy: w.Remedy}))
 	}
-}
-
-// result shows the scores of a run, and its verdict.
-func (p *printer) result(own job.Run, s *summary.Run) {
-	fmt.Fprintln(p.out)
+	lines.Add(output.Gap(output.Scores))
 	if text := selection(own, s); text != "" {
-		p.Tell(event.About("selected", text))
+		lines.Add(scoreLine("selected", "%s", text))
 	}
-	p.console.Lines(console.Plain, "scores", scoreTable(s)...)
+	label := "scores"
+	for _, row := range scoreTable(s) {
+		lines.Add(output.Line{Label: label, Text: row, Section: output.Scores, Verbatim: true})
+		label = ""
+	}
 	if test := own.Result.TestScores(); test != nil {
 		for _, d := range test.Datasets {
 			recall, _ := d.Metrics.RecallAt(1)
-			p.console.Paragraph(console.Plain, "dataset", fmt.Sprintf("%s: Recall@1 %.1f %%, MAP@R %.1f %%", d.Name, 100*recall, 100*d.Metrics.MAPAtR))
+			lines.Add(scoreLine("dataset", "%s: Recall@1 %s %%, MAP@R %s %%", d.Name, report.Percent(recall), report.Percent(d.Metrics.MAPAtR)))
 		}
 	}
-	style := console.Good
-	if slices.ContainsFunc(s.Scores, lacksGain) {
-		style = console.Plain
+	return lines.Only(output.Summary)
+}
+
+// verdictLine ends the report of a run. Its label is green if training has improved every score.
+func verdictLine(s *summary.Run) output.Line {
+	line := output.Conclusion(s.Verdict)
+	if !slices.ContainsFunc(s.Scores, lacksGain) {
+		line.Style = console.Good
 	}
-	p.console.Paragraph(style, "result", s.Verdict)
+	return line
 }
 
 func lacksGain(q summary.QueryScores) bool {
 	return q.TrainingGain == nil || q.TrainingGain.Verdict != scoring.Better
 }
 
-// nextCommands are those of advise, as lines for a shell.
-func (p *printer) nextCommands(ctx context.Context, j *job.Job, own job.Run) []string {
-	out, images := j.Stored.Address(own.Out), relative(j.Data)
-	commands := []string{p.command("embed", out, images, "--out", job.RunName(images)+".npy")}
-	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) || j.Outline().Catalogue {
-		return commands
+// nextSteps names the report page, unless that is empty, and what one would do with the model now.
+func (p *printer) nextSteps(ctx context.Context, j *job.Job, own job.Run, page string) (lines output.Report) {
+	lines.Add(output.Gap(output.Files))
+	if page != "" {
+		lines.Add(output.Field("report", page).In(output.Files))
 	}
-	tune := p.command("train", images, "--from", out) + "  # fine-tunes all layers"
+	out, images := j.Stored.Address(own.Out), relative(j.Data)
+	lines.Detailf("")
+	lines.Add(p.next("embed", out, images, "--out", job.RunName(images)+".npy").In(output.Files))
+	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) || j.Outline().Catalogue {
+		return lines
+	}
+	tune := output.Line{
+		Prefix:   "or train all layers: ",
+		Text:     fmt.Sprintf("metrix train %s --from %s", quote(images), quote(out)),
+		Short:    p.command("train", images, "--from", out) + "  # fine-tunes all layers",
+		Section:  output.Files,
+		Verbatim: true,
+	}
+	expected := p.timeFineTuning(ctx, j, own)
+	if expected != nil && expected.Seconds > 0 { // The time is measured only on a CPU.
+		tune.Short += " in " + expected.Total()
+	}
+	lines.Add(tune)
+	if expected != nil {
+		lines.Detailf("that takes  %v", expected)
+	}
+	return lines
+}
+
+// timeFineTuning estimates how long it takes to fine-tune all layers of a run's model.
+func (p *printer) timeFineTuning(ctx context.Context, j *job.Job, own job.Run) *dryrun.Duration {
+	if p.console == nil {
+		return j.FineTuning(ctx, own.Out)
+	}
 	ctx, end := p.stage(ctx, estimating)
 	defer end()
-	if expected := j.FineTuning(ctx, own.Out); expected != nil && expected.Seconds > 0 { // it is measured only on a CPU
-		tune += " in " + expected.Total()
-	}
-	return append(commands, tune)
+	return j.FineTuning(ctx, own.Out)
 }
 
 // selection says which model the scores are of.
@@ -157,11 +177,11 @@ func scoreTable(s *summary.Run) []string {
 			row := []string{name, "", "", "", ""}
 			for i, score := range []*summary.Score{c.Before, c.WithoutMixup, c.After} {
 				if score != nil {
-					row[1+i] = fmt.Sprintf("%.1f", 100*metric(score))
+					row[1+i] = report.Percent(metric(score))
 				}
 			}
 			if standardError > 0 {
-				row[4] = fmt.Sprintf("%.1f", 100*standardError)
+				row[4] = report.Percent(standardError)
 			}
 			rows = append(rows, row)
 		}
@@ -190,4 +210,27 @@ func align(rows [][]string) []string {
 	}
 	_ = w.Flush() // to memory
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
+}
+
+// recallClause is what a sweep says of a run that is done: its Recall@1, beside that of its initial model.
+func recallClause(s *summary.Run) string {
+	if len(s.Scores) == 0 {
+		return s.Verdict
+	}
+	var clauses []string
+	for _, q := range s.Scores {
+		clause := report.Percent(q.After.RecallAt1) + " %"
+		if len(s.Scores) > 1 {
+			clause += " on " + q.Classes + " classes"
+		}
+		if q.Before != nil {
+			clause += fmt.Sprintf(" (%s %s %%)", s.Baseline, report.Percent(q.Before.RecallAt1))
+		}
+		clauses = append(clauses, clause)
+	}
+	text := s.ScoresOf + " Recall@1 " + strings.Join(clauses, " and ")
+	if s.SelectedOnTest {
+		text += ", selected on the test images"
+	}
+	return text
 }

@@ -6,21 +6,34 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// This file has what a terminal shows of an Estimate.
+// This file has the report of a sweep's dry run.
 
-// Outline returns the lines above the table, each as a label and a text.
-func (e *Estimate) Outline() [][2]string {
-	fields := [][2]string{{"data", e.Data.String()}}
-	for _, caveat := range e.caveats {
-		fields = append(fields, [2]string{"GPU fit", caveat})
+// Report returns the estimate for people.
+func (e *Estimate) Report() (lines output.Report) {
+	lines.Add(dryrun.Heading(fmt.Sprintf("Dry run, nothing is trained: %v.", e.Data)))
+	lines.Add(output.Line{Label: "data", Text: e.Data.String(), Audience: output.Summary})
+	for _, note := range e.Data.Notes {
+		lines.Detailf("Note: %s", note)
 	}
-	if e.wide != "" {
-		fields = append(fields, [2]string{"GPUs", e.wide})
+	for _, advice := range e.Advice {
+		lines.Add(output.Warning("Note: ", advice))
 	}
-	return fields
+	for _, fit := range e.GPUFit {
+		lines.Add(output.Line{Label: "GPU fit", Prefix: "GPU fit: ", Text: fit}.DetailIf(!slices.Contains(e.caveats, fit)))
+	}
+	for _, sentence := range e.Summary {
+		lines.Add(output.Line{Label: "GPUs", Prefix: "Estimate: ", Text: sentence}.DetailIf(sentence != e.wide))
+	}
+	short, minor := e.shortCells()
+	table := &output.Table{Rows: e.Cells(), Short: short, Wrapped: true, Minor: minor}
+	lines.Add(output.Line{Section: output.Scores}, output.Line{Label: "estimate", Section: output.Scores, Table: table})
+	lines.Detailf("\nHours are estimated for one GPU per worker unless stated, with the evaluations (see 'metrix help docs/guides/scaling.md'). Memory is that of the host.")
+	lines.Add(output.Conclusion(e.Verdict()).For(output.Summary))
+	return lines
 }
 
 // The columns of Cells.
@@ -35,9 +48,9 @@ const (
 	coresColumn
 )
 
-// BriefCells is Cells without the beginning that all names share. It also returns the headings of the columns that a narrow terminal does without, the
+// shortCells is Cells without the beginning that all names share. It also returns the headings of the columns that a narrow terminal does without, the
 // least important first. The memory of a plan for CPUs does not stand beside hours on GPUs.
-func (e *Estimate) BriefCells() (cells [][]string, minor []string) {
+func (e *Estimate) shortCells() (cells [][]string, minor []string) {
 	cells = e.Cells()
 	cells[0][nameColumn] = "one run of"
 	cells[0][runsColumn] = "runs"

@@ -18,7 +18,7 @@ func TestBriefNamesLoseOnlyWholeWordsThatAllShare(t *testing.T) {
 		for _, name := range names {
 			e.Rows = append(e.Rows, Needs{Name: name.whole})
 		}
-		cells, _ := e.BriefCells()
+		cells, _ := e.shortCells()
 		for i, name := range names {
 			require.Equal(t, name.brief, cells[1+i][0])
 		}
@@ -27,12 +27,12 @@ func TestBriefNamesLoseOnlyWholeWordsThatAllShare(t *testing.T) {
 
 func TestTheMemoryOfCPUsDoesNotStandBesideHoursOnGPUs(t *testing.T) {
 	e := &Estimate{Total: Needs{Runs: 2, GPUs: 2, H100: 0.5, Cores: 14, Memory: 3 << 30, Disk: 1 << 30}}
-	cells, _ := e.BriefCells()
+	cells, _ := e.shortCells()
 	require.NotContains(t, cells[0], "memory")
 	require.Regexp(t, `^On CPUs, .* 3.00 GiB of memory.* about 30 minutes on 2 H100s, with 14 cores\.$`, e.Verdict())
 
 	e.fit = "fits the GPUs (80 GB)"
-	cells, _ = e.BriefCells()
+	cells, _ = e.shortCells()
 	require.Contains(t, cells[0], "memory")
 	require.Regexp(t, `^The sweep fits the GPUs \(80 GB\), .* 3.00 GiB on the host`, e.Verdict())
 

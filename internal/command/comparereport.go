@@ -1,0 +1,64 @@
+package command
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/results/report"
+)
+
+// mostDifferences is how many keys of the recipes a terminal lists.
+const mostDifferences = 8
+
+// alsoCSVAndLaTeX follows the path of table.md.
+const alsoCSVAndLaTeX = " (also as .csv and .tex)"
+
+// differenceLines list the keys in which the recipes of some runs differ.
+func differenceLines(runs []report.Ran) (lines output.Report) {
+	keys := report.Differences("recipe", runs)
+	if keys == nil {
+		return output.Report{{Label: "recipe", Text: "The runs have the same recipe.", Audience: output.Summary}}
+	}
+	first := slices.Clone(keys[:min(len(keys), 1+mostDifferences)])
+	first[0] = slices.Concat([]string{""}, keys[0][1:]) // The label takes the place of the first heading.
+	lines.Add(output.Line{Label: "recipe", Table: &output.Table{Rows: keys, Short: first}})
+	if more := len(keys) - len(first); more > 0 {
+		lines.Add(output.Line{Text: fmt.Sprintf("%d more keys differ; --verbose lists them.", more), Audience: output.Summary})
+	}
+	lines.Detailf("")
+	return lines
+}
+
+// tableLines have the scores of metrix compare or of a sweep, with the columns, the caption and the notes of table.md. A terminal gets
+// the main columns, and the notes that need attention.
+func tableLines(t *report.Table) (lines output.Report) {
+	main := t.Ranking()
+	for _, text := range main.Warnings {
+		lines.Add(output.Warning("", text).For(output.Summary))
+	}
+	lines.Add(output.Gap(output.Files), output.Gap(output.Scores))
+	if main.Models != nil {
+		models := output.Line{Label: "models", Table: &output.Table{Rows: main.Models}, Audience: output.Summary}
+		lines.Add(models.In(output.Scores), output.Gap(output.Scores))
+	}
+	lines.Add(output.Line{Label: "scores", Section: output.Scores, Table: &output.Table{Rows: t.Cells(), Short: main.Cells}})
+	if main.Legend != "" {
+		lines.Add(output.Line{Text: main.Legend, Section: output.Scores, Audience: output.Summary})
+	}
+	lines.Detailf("\n%s", t.Caption())
+	for _, note := range t.Notes() {
+		lines.Detailf("%s", usertext.Line(note))
+	}
+	return lines
+}
+
+// sweepReport has the table of a sweep, which is also in a file.
+func sweepReport(t *report.Table, file string) (lines output.Report) {
+	lines.Detailf("")
+	lines.Add(tableLines(t)...)
+	saved := output.Field("table", file+" (also as .csv, .tex, .json, .svg and .png)")
+	lines.Add(saved.Abridged(file+alsoCSVAndLaTeX).In(output.Files), output.Conclusion(t.Result))
+	return lines
+}

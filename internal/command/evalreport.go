@@ -1,0 +1,236 @@
+package command
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/embeddings/evalset"
+	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/results/report"
+	"github.com/metrixml/metrix/internal/results/scoring"
+)
+
+// This file builds the reports of metrix eval: for a dataset's own images, for stored embeddings, and for searches in an index.
+
+// show reports a search among a dataset's own images.
+func (e evalReport) show(view output.Renderer, next output.Line) error {
+	if err := e.showRanking(view, e.heading()); err != nil {
+		return err
+	}
+	lines := e.closingLines(view.Terms())
+	if g := e.Geometry; g != nil {
+		const figures = "alignment %.4f, uniformity %.4f, utilisation %.4f"
+		lines.Add(scoreLine("geometry", figures, g.Alignment, g.Uniformity, g.Utilisation))
+		lines.Add(scoreLine("", "with mixed embeddings: "+figures, *g.AlignmentMixed, *g.UniformityMixed, *g.UtilisationMixed))
+	}
+	lines.Add(next.In(output.Scores))
+	return view.Show(lines...)
+}
+
+// heading says which images a model was scored on.
+func (e evalReport) heading() (lines output.Report) {
+	part := "all"
+	if e.Split != evalset.SplitAll {
+		part = e.Split + " split"
+	}
+	model := func(path string) string { return fmt.Sprintf("%s (step %d)", path, e.Step) }
+	data := func(path string) string {
+		return fmt.Sprintf("%d images of %d classes, %s of %s", e.Images, e.Classes, part, path)
+	}
+	lines.Add(
+		output.Line{Label: "model", Text: model(e.Checkpoint), Short: model(relative(e.Checkpoint))},
+		output.Line{Label: "data", Text: data(e.Data), Short: data(relative(e.Data))},
+		galleryLine(e.Gallery),
+	)
+	for _, note := range e.notes {
+		lines.Add(output.FromEvent(note).In(output.Facts))
+	}
+	return lines
+}
+
+func galleryLine(text string) output.Line {
+	return output.Line{Label: "gallery", Prefix: "gallery: ", Text: text}
+}
+
+// show reports a search among stored embeddings.
+func (e embeddingsReport) show(view output.Renderer) error {
+	contents := fmt.Sprintf("%d rows of %d values, %d classes", e.Rows, e.Dim, e.Classes)
+	if e.Gallery != "" {
+		contents += ", searched in " + e.Gallery
+	}
+	lines := output.Report{{Label: "queries", Text: e.Embeddings}, {Text: contents}, galleryLine(e.scores.Gallery)}
+	for _, path := range e.Normalised {
+		lines.Add(output.Line{Label: "note", Text: "the rows of " + path + " were not of unit length and have been normalised"})
+	}
+	if err := e.showRanking(view, lines); err != nil {
+		return err
+	}
+	return view.Show(e.closingLines(view.Terms())...)
+}
+
+// show reports what the searches of queries in an index have answered.
+func (r *indexReport) show(view output.Renderer) error {
+	var err error
+	if r.Accuracy == nil {
+		err = view.Show(r.heading()...)
+	} else {
+		ranking := r.scores
+		ranking.Metrics.Skipped = max(0, ranking.Metrics.Skipped-r.Strangers) // These queries count as impostors below.
+		err = ranking.showRanking(view, r.heading())
+	}
+	if err != nil {
+		return err
+	}
+	return view.Show(r.thresholdLines()...)
+}
+
+// thresholdLines have the errors at the model's threshold and at others.
+func (r *indexReport) thresholdLines() (lines output.Report) {
+	if e := r.Errors; e != nil {
+		lines.Detailf("at the threshold %.4f:", e.Threshold)
+		if e.Rejected.Of > 0 {
+			lines.Detailf("  queries of known classes rejected  %v\n  correct matches rejected           %v", e.Rejected, e.Lost)
+		}
+		lines.Detailf("  strangers accepted                 %v", e.Accepted)
+	} else {
+		lines.Detailf("The model has no threshold, so every query gets a class, even a stranger.")
+	}
+	if r.Strangers == 0 {
+		lines.Detailf("The index has the classes of all queries, so each was also searched without its class, as a stranger. " +
+			"These impostors are simulated, and real ones may be accepted more often.")
+	}
+	if len(r.TradeOff) > 0 {
+		lines.Detailf("other thresholds, with rates in percent:")
+		lines.Add(output.Line{Label: "others", Section: output.Result, Table: &output.Table{Rows: report.ThresholdTable(r.TradeOff)}})
+	}
+	lines.Add(r.rateLines()...)
+	source := output.Line{Label: "threshold", Prefix: "The threshold ", Section: output.Scores}
+	switch {
+	case r.Calibrated != "":
+		source.Text = fmt.Sprintf("%.4f was calibrated on these queries, and is stored in %s. Repeat exports to use it.", r.Errors.Threshold, r.Calibrated)
+		lines.Add(source)
+	case r.ThresholdSource != nil:
+		source.Text = fmt.Sprintf("%.4f is %v.", r.Errors.Threshold, r.ThresholdSource)
+		lines.Add(source)
+	}
+	if r.Report != "" {
+		lines.Detailf("The report %s has it, too.", r.Report)
+	}
+	lines.Add(output.Conclusion(r.verdict()).For(output.Summary))
+	return lines
+}
+
+// verdict sums up the accuracy and the errors at the threshold.
+func (r *indexReport) verdict() string {
+	text := "The index has the class of no query."
+	if a := r.Accuracy; a != nil {
+		text = fmt.Sprintf("%s %% of the queries get their class.", report.Percent(a.Share()))
+	}
+	e := r.Errors
+	if e == nil {
+		return text + " The model has no threshold, so an impostor gets a class too."
+	}
+	text += " The threshold"
+	if e.Lost.Of > 0 {
+		text += fmt.Sprintf(" rejects %s %% of the correct matches, and", report.Percent(e.Lost.Share()))
+	}
+	return text + fmt.Sprintf(" accepts %s %% of the %s.", report.Percent(e.Accepted.Share()), r.impostors())
+}
+
+// scoreLine returns a line for the section of the scores.
+func scoreLine(label, format string, args ...any) output.Line {
+	return output.Line{Label: label, Section: output.Scores, Text: fmt.Sprintf(format, args...)}
+}
+
+// showRanking shows a heading and the retrieval metrics. Only then does it compute the NMI, which takes far longer, and shows that too.
+func (s scores) showRanking(view output.Renderer, heading output.Report) error {
+	if err := view.Show(slices.Concat(heading, s.metricLines(view.Terms()))...); err != nil {
+		return err
+	}
+	if err := s.finishNMI(); err != nil {
+		return err
+	}
+	var lines output.Report
+	if s.NMI != nil {
+		lines.Add(output.Line{Label: "NMI", Prefix: "NMI ", Text: fmt.Sprintf("%.2f%%", 100**s.NMI)})
+	}
+	if s.Metrics.Skipped > 0 {
+		lines.Detailf("%d embeddings were not used as queries, because no other one has their class", s.Metrics.Skipped)
+	}
+	if s.Accuracy != nil {
+		accuracy := fmt.Sprintf("of the predicted class: %v, without a threshold (eval.prediction: %s)", s.Accuracy, s.Prediction)
+		lines.Add(output.Line{Label: "accuracy", Prefix: "accuracy ", Text: accuracy})
+	}
+	return view.Show(lines...)
+}
+
+// metricLines have the table of the retrieval metrics, and the mean over classes where large classes decide Recall@1.
+func (s scores) metricLines(terms output.Terms) (lines output.Report) {
+	table := append([][]string{report.Header(s.Metrics)}, s.rows("", terms)...)
+	if s.Reranked != nil {
+		table = append(table, s.Reranked.rows("re-ranked", terms)...)
+	}
+	lines.Add(output.Gap(output.Scores))
+	lines.Add(output.Line{Label: "scores", Section: output.Scores, Table: &output.Table{Rows: report.Telling(table), Transposed: true}})
+	imbalances := []string{scoring.Imbalance(&s.Metrics, "queries")}
+	if s.Known != nil {
+		imbalances = []string{scoring.Imbalance(s.Known, "queries of seen classes"), scoring.Imbalance(s.New, "queries of unseen classes")}
+	}
+	for _, clause := range imbalances {
+		if clause != "" {
+			lines.Add(scoreLine("note", "%s", usertext.Sentence(clause)))
+		}
+	}
+	return lines
+}
+
+func (s scores) rows(title string, terms output.Terms) [][]string {
+	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets}, terms)
+}
+
+// closingLines follow the ranking of a search among images or stored embeddings.
+func (s scores) closingLines(terms output.Terms) (lines output.Report) {
+	if t := s.Threshold; t != nil {
+		effect := fmt.Sprintf("%.3f; in these searches it has %s", t.Threshold, rates(*t, s.Impostors))
+		lines.Add(output.Line{Label: "threshold", Prefix: `the model's threshold for "unknown" is `, Text: effect, Section: output.Result})
+		lines.Detailf("that threshold is %v", s.ThresholdSource)
+	}
+	lines.Add(s.rateLines()...)
+	lines.Detailf("the search took %.1f s", s.SearchSeconds)
+	lines.Add(output.Conclusion(s.recallSentence(terms)).For(output.Summary))
+	return lines
+}
+
+// recallSentence repeats the first Recall@K of the table, for each kind of classes that has a row there.
+func (s scores) recallSentence(terms output.Terms) string {
+	text := fmt.Sprintf("%d queries were scored.", s.Metrics.Queries)
+	if len(s.Metrics.Recall) > 0 {
+		first := s.Metrics.Recall[0]
+		clauses := []string{fmt.Sprintf("%s %% on %d queries", report.Percent(first.Value), s.Metrics.Queries)}
+		if s.Known != nil && s.New != nil {
+			clauses = []string{
+				fmt.Sprintf("%s %% on %s classes", report.Percent(s.Known.Recall[0].Value), terms.Seen),
+				fmt.Sprintf("%s %% on %s classes", report.Percent(s.New.Recall[0].Value), terms.Unseen),
+			}
+		}
+		text = fmt.Sprintf("Recall@%d is %s.", first.K, strings.Join(clauses, " and "))
+	}
+	if s.Metrics.Skipped > 0 {
+		text += fmt.Sprintf(" %d more queries have no other image of their class.", s.Metrics.Skipped)
+	}
+	return text
+}
+
+// rateLines have the table of true and false accept rates, without those that the queries cannot show.
+func (s scores) rateLines() (lines output.Report) {
+	if len(s.TARAtFAR) == 0 {
+		return nil
+	}
+	lines.Add(output.Line{Label: "rates", Section: output.Scores, Table: &output.Table{Rows: s.rateTable()}})
+	if slices.ContainsFunc(s.TARAtFAR, func(p tarAtFAR) bool { return p.TooFewPairs || p.TooFewQueries }) {
+		lines.Detailf("a dash means too few queries: these cannot show a FAR below 1 in %d for pairs, or 1 in %d for searches", s.ImpostorPairs, s.Impostors)
+	}
+	return lines
+}

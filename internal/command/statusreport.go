@@ -1,0 +1,156 @@
+package command
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/results/stage"
+)
+
+// statusReport says what the runs are doing, and what needs attention. The leader and each worker's figures are details.
+func statusReport(s api.Status) (lines output.Report) {
+	lines.Detailf("group %s: leader %s, term %d, %d node(s)", s.Group, s.Leader, s.Term, len(s.Nodes))
+	if len(s.Nodes) > 1 {
+		lines.Add(output.Line{Label: "group", Text: api.QuorumSummary(s.Nodes)})
+	}
+	for _, text := range api.NodeWarnings(s.Nodes) {
+		lines.Add(output.Warning("Warning: ", text))
+	}
+	if len(s.Runs) == 0 {
+		lines.Add(output.Line{Label: "run", Text: "no runs"})
+	}
+	for i, r := range s.Runs {
+		lines.Add(output.Line{}.DetailIf(i == 0))
+		lines.Add(runLines(&r)...)
+		lines.Add(memberTable(&r)...)
+		abridged := runWarnings(withShortNames(r))
+		for k, line := range runWarnings(&r) {
+			lines.Add(line.Abridged(abridged[k].Short).In(output.Facts)) // The warnings stay with their run.
+		}
+	}
+	return lines
+}
+
+// runLines say how far a run is.
+func runLines(r *api.RunStatus) (lines output.Report) {
+	now := stage.Of(r)
+	doing := cmp.Or(now.Stage, string(r.Phase))
+	if progress := now.String(); progress != "" {
+		doing += ": " + progress
+	}
+	heading := fmt.Sprintf("%s: %s since %s, generation %d (%s)", r.Run, r.Phase, r.Since.Format(time.DateTime), r.Generation, r.Reason)
+	lines.Add(output.Line{Label: "run", Prefix: "run ", Text: heading, Short: fmt.Sprintf("%s, %s", r.Run, doing)})
+	if now.Stage != "" {
+		lines.Detailf("  %s", doing)
+	}
+	if r.Phase.Over() {
+		lines.Add(output.Line{Label: "reason", Text: r.Reason, Audience: output.Summary})
+	} else {
+		lines.Add(output.Line{Label: "workers", Text: workersText(r), Audience: output.Summary})
+	}
+	figures := strings.Join(append([]string{fmt.Sprint(r.Step)}, stepFigures(r)...), ", ")
+	lines.Add(output.Line{Label: "step", Prefix: "  step ", Text: figures}.DetailIf(r.Step == 0))
+	if best := r.Best; best != nil {
+		score := fmt.Sprintf("Recall@1 %.2f%% at step %d%s", 100*best.RecallAt1, best.Step, onImages(best))
+		lines.Add(output.Line{Label: rankOf(best), Prefix: "  " + rankOf(best) + " ", Text: score})
+	}
+	if c := r.Checkpoint; c != nil {
+		step := fmt.Sprint("step ", c.Step)
+		lines.Add(output.Line{Label: "saved", Prefix: "  checkpoint of ", Text: step + ": " + c.Path, Short: step})
+	}
+	return lines
+}
+
+// memberTable has the figures of each worker, as details.
+func memberTable(r *api.RunStatus) (lines output.Report) {
+	if len(r.Members) == 0 {
+		return nil
+	}
+	lines.Add(output.Aligned("  rank", "worker\thost\tshards\tstep\timages/s\twaiting\tlast heartbeat"))
+	for _, m := range r.Members {
+		rank := "spare"
+		if m.Rank != api.NoRank {
+			rank = fmt.Sprint(m.Rank)
+		}
+		lines.Add(output.Aligned("  "+rank, "%s\t%s\t%d of %d\t%d\t%.0f\t%.0f %%\t%.1f s ago",
+			m.Worker, m.Host, m.Shards.Count, r.Shards, m.Progress.Step, m.Progress.ImagesPerSecond, 100*waiting(m), m.Silence))
+	}
+	return lines.Only(output.Detail)
+}
+
+// runWarnings name the workers that are slow, faulty or left out.
+func runWarnings(r *api.RunStatus) (lines output.Report) {
+	if slow := slowest(r.Members); slow != "" {
+		lines.Add(output.Warning("  ", "the others wait for "+slow+"; with a lower --weight it would get fewer shards"))
+	}
+	if text := hop(r.Members); text != "" {
+		lines.Add(output.Warning("  ", text))
+	}
+	for _, fault := range faults(r) {
+		lines.Add(output.Warning("  FAULT: ", fault))
+	}
+	if text := modelWarning(r); text != "" {
+		lines.Add(output.Warning("  Warning: ", text))
+	}
+	for _, a := range r.Absent {
+		text := fmt.Sprintf("LEFT OUT for %.0f s more: worker %s on %s: %s", a.Seconds, a.Worker, a.Host, a.Reason)
+		lines.Add(output.Warning("  ", text))
+	}
+	return lines
+}
+
+// startTime matches the end of a worker's default name, which its host and process id make redundant for people.
+var startTime = regexp.MustCompile(`-\d{19}\b`)
+
+// withShortNames returns a copy of a run's status in which the names of the workers lack their start time.
+func withShortNames(r api.RunStatus) *api.RunStatus {
+	r.Members = slices.Clone(r.Members)
+	for i, m := range r.Members {
+		r.Members[i].Worker = startTime.ReplaceAllString(m.Worker, "")
+	}
+	r.Absent = slices.Clone(r.Absent)
+	for i, a := range r.Absent {
+		r.Absent[i].Worker = startTime.ReplaceAllString(a.Worker, "")
+	}
+	return &r
+}
+
+// workersText counts the workers of a run and their hosts.
+func workersText(r *api.RunStatus) string {
+	hosts, spares := map[string]bool{}, 0
+	for _, m := range r.Members {
+		hosts[m.Host] = true
+		if m.Rank == api.NoRank {
+			spares++
+		}
+	}
+	text := fmt.Sprintf("%d on %d host(s), for %d shard(s)", len(r.Members), len(hosts), r.Shards)
+	if spares > 0 && r.Phase == api.Running {
+		text += fmt.Sprintf("; %d of them are spares", spares)
+	}
+	return text
+}
+
+// faults are the problems that the workers of a run report.
+func faults(r *api.RunStatus) (all []string) {
+	for _, m := range r.Members {
+		if m.Progress.Fault != "" {
+			all = append(all, m.Worker+": "+m.Progress.Fault)
+		}
+	}
+	return all
+}
+
+// modelWarning is what the workers of a run say is wrong with its model or its network, or "". One that has just joined may not know yet.
+func modelWarning(r *api.RunStatus) (text string) {
+	for _, m := range r.Members {
+		text = cmp.Or(text, m.Progress.Warning)
+	}
+	return text
+}

@@ -1,0 +1,204 @@
+package dryrun
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/usertext"
+)
+
+// Heading is the line with which a dry run begins. text is its wording for a pipe.
+func Heading(text string) output.Line {
+	return output.Line{Label: "dry run", Text: text, Short: "nothing is trained; --verbose adds the details"}
+}
+
+// Report returns the plan for people. Its verdict is for a run on the host.
+func (d *Plan) Report(host Host, terms output.Terms) (lines output.Report) {
+	lines.Add(Heading(fmt.Sprintf("%s: %s (dry run, nothing is trained)", d.Recipe, strings.Join(d.Runs, ", then "))))
+	lines.Add(d.dataLines()...)
+	lines.Add(d.trainingLines(terms)...)
+	lines.Add(d.resourceLines()...)
+	lines.Add(d.speedLines()...)
+	for _, advice := range d.Advice {
+		lines.Add(output.Warning("advice\t", advice))
+	}
+	if len(d.Origins) > 0 {
+		lines.Detailf("")
+		lines.Add(detail("key", "value\tfrom"))
+	}
+	for _, o := range d.Origins {
+		lines.Add(detail(o.Key, "%s\t%s", o.Value, usertext.Line(o.From)))
+	}
+	lines.Add(output.Conclusion(d.Verdict(host)).For(output.Summary))
+	return lines
+}
+
+// detail returns a named value that a terminal leaves out.
+func detail(label, format string, args ...any) output.Line {
+	return output.Aligned(label, format, args...).For(output.Detail)
+}
+
+// summary returns a named value with which a terminal sums up some details.
+func summary(label, format string, args ...any) output.Line {
+	return output.Aligned(label, format, args...).For(output.Summary)
+}
+
+func (d *Plan) dataLines() (lines output.Report) {
+	lines.Add(output.Aligned("data", "%s", d.Data))
+	if d.Data.Contents != "" {
+		lines.Add(detail("classes", "%s", d.Data.Contents), detail("test", "%s", d.Data.Protocol))
+	}
+	for _, clause := range d.Data.Sampled {
+		lines.Add(output.Aligned("sampled", "%s", clause))
+	}
+	for _, note := range d.Data.Notes {
+		lines.Add(detail("note", "%s", note))
+	}
+	return lines
+}
+
+// trainingLines say what is trained, and how.
+func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
+	lines.Add(output.Aligned("model", "%s, %d parameters (%d trainable), and %d of the proxies", d.Network, d.Parameters, d.trainable, d.Proxies))
+	if d.searches {
+		lines.Add(output.Aligned("steps", "a head search on cached features; validation selects the head and its number of steps"))
+	} else {
+		b := d.Batch
+		shape := fmt.Sprintf("%d classes x %d images", b.Classes, b.Images)
+		batch := output.Aligned("batch", "%s = %d rows, in %d shards; a worker owns at most %d", shape, b.Rows, b.Shards, b.Own)
+		lines.Add(batch.Abridged(fmt.Sprintf("%s, in %d shard(s)", shape, b.Shards)))
+		if d.Loss != "" {
+			lines.Add(detail("loss", "%s", d.Loss))
+		}
+		if d.Mixup != "" {
+			lines.Add(detail("mixup", "%s", d.Mixup))
+		}
+		lines.Add(
+			output.Aligned("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps),
+			output.Aligned("schedule", "%s", d.Schedule(terms)),
+			detail("evaluations", "%d%s", d.Evaluations, d.firstEvaluation),
+			output.Aligned("delivers", "%s", d.Delivers()),
+		)
+	}
+	if d.Data.validated.Images > 0 {
+		lines.Add(detail("search", "for validation, %v", d.Search))
+	} else {
+		lines.Add(detail("search", "%v", d.Search))
+	}
+	for _, stage := range d.Stages {
+		lines.Add(detail("stage", "%v", stage))
+	}
+	return lines
+}
+
+// resourceLines say how much memory, disk space and network traffic a run needs.
+func (d *Plan) resourceLines() (lines output.Report) {
+	memory := usertext.Bytes(d.MemoryBytes)
+	lines.Add(detail("checkpoint", "%s each; at most %s on disk for all of them, including the best model", usertext.Bytes(d.Checkpoint), usertext.Bytes(d.Disk)))
+	if d.gpu == nil {
+		host := output.Aligned("memory", "a worker needs about %s: %s", memory, partsText(d.Memory))
+		lines.Add(host.Abridged(fmt.Sprintf("about %s for a worker", memory)))
+	} else {
+		gpu := usertext.Bytes(Total(d.gpu))
+		host := output.Aligned("memory", "a worker needs about %s on the host: %s", memory, partsText(d.Memory))
+		lines.Add(host.Abridged(fmt.Sprintf("about %s on each GPU, and %s on the host for a worker", gpu, memory)))
+		lines.Add(detail("GPU memory", "each GPU needs about %s: %s", gpu, partsText(d.gpu)))
+	}
+	caveats := d.FitCaveats()
+	for _, fit := range d.GPUFit {
+		lines.Add(output.Aligned("GPU fit", "%s", fit).DetailIf(!slices.Contains(caveats, fit)))
+	}
+	lines.Add(summary("disk", "at most %s for checkpoints", usertext.Bytes(d.Disk)))
+	if d.Files > 0 {
+		lines.Add(detail("files", "a worker writes at most %s during a step", usertext.Bytes(d.Files)))
+	}
+	if len(d.Sent) > 0 {
+		lines.Add(detail("traffic", "a worker sends about %s in a step%s: %s", usertext.Bytes(Total(d.Sent)), d.way(), partsText(d.Sent)))
+		if d.mixesSent > 0 {
+			lines.Add(detail("", "the embeddings include those of %d mixes for each image, and the gradients of all", d.mixesSent))
+		}
+	}
+	return lines
+}
+
+// speedLines say how long a run takes, and how busy its GPUs are.
+func (d *Plan) speedLines() (lines output.Report) {
+	for _, field := range d.Nodes.Fields() {
+		lines.Add(detail(field[0], "%s", field[1]))
+	}
+	if d.Time != nil {
+		lines.Add(detail("time", "%v", d.Time))
+	}
+	lines.Add(output.Gap(output.Scores))
+	if d.Nodes != nil {
+		lines.Add(
+			summary("cores", "%s", d.Nodes.cores()),
+			output.Line{Label: "estimate", Table: &output.Table{Rows: d.Nodes.Cells(), Wrapped: true}, Audience: output.Summary, Section: output.Scores},
+			summary("", "%s", d.Nodes.Caption()).In(output.Scores),
+		)
+	} else if d.Time != nil && d.Time.OnGPUs != nil {
+		lines.Add(summary("GPU busy", "about %d %% of the whole run, %s", d.Time.OnGPUs.Busy, d.Time.OnGPUs.cores()))
+	}
+	return lines
+}
+
+// FitCaveats is GPUFit without the cards that simply fit.
+func (d *Plan) FitCaveats() (all []string) {
+	for _, card := range d.cards {
+		if card.text != plainFit {
+			all = append(all, card.String())
+		}
+	}
+	return all
+}
+
+// cores says how many a node needs, and for how many the table is.
+func (e *Nodes) cores() string {
+	text := fmt.Sprintf("a node with H100s needs about %d", e.Cores)
+	switch {
+	case e.MoreCores != "":
+		return text + "; " + e.MoreCores
+	case e.GivenCores > 0:
+		return fmt.Sprintf("%s; the table is for the %g that it is given", text, e.GivenCores)
+	}
+	return text + ", which the table assumes"
+}
+
+// Cells is the table of the links, its header first.
+func (e *Nodes) Cells() [][]string {
+	cells := [][]string{{"link, Gbit/s", "speed-up", "busy, %", "remedy", "busy then, %"}}
+	for _, l := range e.Links {
+		row := []string{fmt.Sprint(l.Gbit), fmt.Sprintf("%.2f", l.Speed), fmt.Sprint(l.Busy), "–", "–"}
+		if l.Remedy != nil {
+			row[3] = l.Remedy.Flags
+			row[4] = fmt.Sprint(l.Remedy.Busy)
+		}
+		cells = append(cells, row)
+	}
+	return cells
+}
+
+// Caption says how to read the table, and what its model leaves out.
+func (e *Nodes) Caption() string {
+	sentences := []string{"The speed-up is over one node."}
+	if i := slices.IndexFunc(e.Links, Link.isSlower); i >= 0 {
+		sentences = append(sentences, fmt.Sprintf("At %d Gbit/s or less, one node is faster.", e.Links[i].Gbit))
+	}
+	if slices.ContainsFunc(e.Links, func(l Link) bool { return l.Remedy != nil && l.Remedy.ChangesResult }) {
+		sentences = append(sentences, "A remedy with --set changes the result.")
+	}
+	if e.OnHost != "" {
+		sentences = append(sentences, "The GPUs are less busy than this, since they also wait for "+e.OnHost+".")
+	}
+	if e.NoNCCL != "" {
+		sentences = append(sentences, "Gradients will pass through the hosts, and not NCCL: "+e.NoNCCL+".")
+	}
+	for _, f := range e.Fabrics {
+		if f.Gbit == usualFabric && f.isFaster() && !e.usesNCCL {
+			sentences = append(sentences, fmt.Sprintf("On InfiniBand or RoCE at %d Gbit/s, --transport nccl keeps the GPUs %d %% busy.", f.Gbit, f.NCCL))
+		}
+	}
+	return strings.Join(sentences, " ")
+}

@@ -1,0 +1,100 @@
+package output
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/metrixml/metrix/internal/message/console"
+)
+
+// Terminal returns the renderer for a person at a terminal.
+func Terminal(c *console.Console) Renderer { return &terminal{console: c} }
+
+type terminal struct {
+	console *console.Console
+	shown   sync.Map // It has the keys of the lines that are shown once.
+}
+
+func (*terminal) Shows(a Audience) bool { return a != Detail }
+
+func (*terminal) Terms() Terms { return GlossaryTerms }
+
+func (t *terminal) Show(lines ...Line) error {
+	lines = Report(lines).Only(Summary)
+	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.Section, b.Section) })
+	for _, l := range lines {
+		switch {
+		case t.repeats(l):
+		case l.loose:
+			t.drawLoose(l)
+		default:
+			t.draw(l)
+		}
+	}
+	return nil
+}
+
+// repeats reports whether a line that is shown once has come before.
+func (t *terminal) repeats(l Line) bool {
+	if l.onceKey == "" {
+		return false
+	}
+	_, again := t.shown.LoadOrStore(l.onceKey, true)
+	return again
+}
+
+func (t *terminal) draw(l Line) {
+	style, text := cmp.Or(l.Style, console.Plain), cmp.Or(l.Short, l.Text)
+	switch {
+	case l.Table != nil:
+		t.drawTable(style, l.Label, l.Table)
+	case l.Label == "" && text == "":
+		fmt.Fprintln(t.console)
+	case l.Verbatim:
+		t.console.Lines(style, l.Label, text)
+	case len(l.Label) > console.LabelWidth:
+		t.console.Paragraph(style, "", l.Label+" "+text)
+	default:
+		t.console.Paragraph(style, l.Label, text)
+	}
+}
+
+// drawLoose draws each line of a text as a paragraph.
+func (t *terminal) drawLoose(l Line) {
+	for text := range strings.Lines(strings.TrimSpace(cmp.Or(l.Short, l.Text))) {
+		t.draw(Line{Label: l.Label, Text: strings.Join(strings.Fields(text), " ")})
+		l.Label = ""
+	}
+}
+
+func (t *terminal) drawTable(style console.Style, label string, table *Table) {
+	rows := table.Rows
+	if table.Short != nil {
+		rows = table.Short
+	}
+	if table.Transposed {
+		rows = transposed(rows)
+	}
+	if table.Wrapped {
+		t.console.Table(style, label, rows, table.Minor...)
+	} else {
+		t.console.Columns(style, label, rows)
+	}
+}
+
+// transposed turns columns into rows. A single row without a title needs no line for the titles.
+func transposed(rows [][]string) [][]string {
+	columns := make([][]string, len(rows[0]))
+	for _, row := range rows {
+		for i, cell := range row[:min(len(row), len(columns))] {
+			columns[i] = append(columns[i], cell)
+		}
+	}
+	if len(rows) == 2 && rows[1][0] == "" {
+		return columns[1:]
+	}
+	return columns
+}
