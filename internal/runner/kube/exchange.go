@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
@@ -69,7 +70,7 @@ func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, 
 			return fmt.Errorf("the connection to the cluster has failed %d times in a row (%w); repeat the command to continue", tries, err)
 		default:
 			t.job.Events.Infof("The temporary pod does not answer; trying again.")
-			if err := pause(ctx, t.job.interval()*time.Duration(min(1<<(tries-1), 30))); err != nil {
+			if err := clock.Sleep(ctx, t.job.interval()*time.Duration(min(1<<(tries-1), 30))); err != nil {
 				return err
 			}
 		}

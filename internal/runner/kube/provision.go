@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // The role edit cannot read storage classes, and a class does not say which access modes it offers. The command therefore makes its claim,
@@ -81,7 +82,7 @@ func (s *Submission) provision(ctx context.Context, replace bool) error {
 		case claim.Spec.StorageClassName != "":
 			return s.bind(ctx)
 		}
-		if err := pause(ctx, s.interval()); err != nil {
+		if err := clock.Sleep(ctx, s.interval()); err != nil {
 			return err
 		}
 	}
@@ -105,7 +106,7 @@ func (s *Submission) bind(ctx context.Context) error {
 	}
 	why := "it is being provisioned"
 	for began := time.Now(); s.Timeout == 0 || time.Since(began) < s.Timeout; {
-		if err := pause(ctx, s.interval()); err != nil {
+		if err := clock.Sleep(ctx, s.interval()); err != nil {
 			return err
 		}
 		claim, err := getClaim(ctx, s.Namespace, s.claim)

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/metrixml/metrix/internal/clock"
 )
 
 // Temporary is an idle pod with the workers' image, identity, placement and volumes, which does what this machine cannot.
@@ -121,7 +123,7 @@ func (t *Temporary) await(ctx context.Context) error {
 			reason, _ := whyPending(pod, j.Volumes, func() []object { return obstacles(ctx, j.Namespace) })
 			why = cmp.Or(reason, "it is starting")
 		}
-		if err := pause(ctx, time.Until(next)); err != nil {
+		if err := clock.Sleep(ctx, time.Until(next)); err != nil {
 			return err
 		}
 		j.Events.Infof("%s: %s", t.name, why)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/metrixml/metrix/internal/clock"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/vfs"
@@ -72,7 +73,7 @@ func (p *Pods) takeTurn(ctx context.Context, key string) (end func(), err error)
 			}, nil
 		}
 		p.Events.Infof("Waiting for another command of this machine, which works on the same files in the cluster.")
-		if err := pause(ctx, 200*time.Millisecond); err != nil {
+		if err := clock.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
@@ -93,13 +94,4 @@ func removeAbandonedPacks() {
 			unlock()
 		}
 	}
-}
-
-// pause waits for a time, or returns the error of a context that ends before.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }
