@@ -125,9 +125,12 @@ func TestEvalAndAnIndexAgreeOnCamerasGroupsAndRefusals(t *testing.T) {
 		file := table(column+".csv", "label,"+column, func(class, number int) string { return fmt.Sprintf("%d,%d", class, 2*class+min(class, number/2)) })
 		e := answers[evalReport](t, "eval", "run", file, "--recall=1")
 		require.Equal(t, 12, e.Metrics.Queries, "the first class has one %s", column)
+		require.Contains(t, says(t, "eval", "run", file), "no other one has their class outside their camera or group")
 		require.Equal(t, e.Metrics, answers[embeddingsReport](t, "eval", "--embeddings", file+".npy", "--recall=1").Metrics)
 		require.Equal(t, e.Metrics.MAPAtR, answers[indexReport](t, "eval", "run", file, "--index", file+".npy").Metrics.MAPAtR)
 	}
+	alone := table("alone.csv", "label", func(class, number int) string { return fmt.Sprint(class + 4*max(0, class+number-5)) })
+	require.Contains(t, says(t, "eval", "run", alone), "no other one has their class\n")
 	part := func(number int) string { return []string{"query", "gallery"}[min(number, 1)] }
 	for want, cells := range map[string]func(class, number int) string{
 		"has a single class":  func(_, number int) string { return fmt.Sprintf("7,%s,%d", part(number), number) },

@@ -157,13 +157,21 @@ func (s scores) showRanking(view output.Renderer, heading output.Report) error {
 		lines.Add(output.Line{Label: "NMI", Prefix: "NMI ", Text: fmt.Sprintf("%.2f%%", 100**s.NMI)})
 	}
 	if s.Metrics.Skipped > 0 {
-		lines.Detailf("%d embeddings were not used as queries, because no other one has their class", s.Metrics.Skipped)
+		lines.Detailf("%d embeddings were not used as queries, because no other one has their class%s", s.Metrics.Skipped, s.apartFromHidden())
 	}
 	if s.Accuracy != nil {
 		accuracy := fmt.Sprintf("of the predicted class: %v, without a threshold (eval.prediction: %s)", s.Accuracy, s.Prediction)
 		lines.Add(output.Line{Label: "accuracy", Prefix: "accuracy ", Text: accuracy})
 	}
 	return view.Show(lines...)
+}
+
+// apartFromHidden completes a clause which says that some queries are alone in their classes. It is empty if that is true as it stands.
+func (s scores) apartFromHidden() string {
+	if s.hidesMatches {
+		return " outside their camera or group"
+	}
+	return ""
 }
 
 // metricLines have the table of the retrieval metrics, and the mean over classes where large classes decide Recall@1.
@@ -218,7 +226,7 @@ func (s scores) recallSentence(terms output.Terms) string {
 		text = fmt.Sprintf("Recall@%d is %s.", first.K, strings.Join(clauses, " and "))
 	}
 	if s.Metrics.Skipped > 0 {
-		text += fmt.Sprintf(" %d more queries have no other image of their class.", s.Metrics.Skipped)
+		text += fmt.Sprintf(" %d more queries have no other image of their class%s.", s.Metrics.Skipped, s.apartFromHidden())
 	}
 	return text
 }

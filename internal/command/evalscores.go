@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
@@ -39,6 +40,9 @@ type scores struct {
 	ImpostorPairs int64 `json:"impostor_pairs,omitempty"`
 
 	computeNMI func() (float64, error) // nil without --nmi; see finishNMI
+
+	// hidesMatches says that a query is not scored although the gallery has another image of its class.
+	hidesMatches bool
 }
 
 // scored are rows to be scored.
@@ -76,7 +80,29 @@ func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s sco
 	if rows.datasetOf != nil {
 		e.Datasets = scoring.ByDataset(results, rows.queries, rows.datasetOf, o.recall)
 	}
-	return scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, Datasets: e.Datasets, SearchSeconds: time.Since(start).Seconds()}, nil
+	s = scores{Metrics: e.Metrics, StandardError: e.Metrics.StandardError(), Known: e.Known, New: e.New, Datasets: e.Datasets}
+	s.SearchSeconds = time.Since(start).Seconds()
+	s.hidesMatches = rows.hidesMatches(results)
+	return s, nil
+}
+
+// hidesMatches reports whether a camera or a group has taken all matches from a query. A row with the query's own embedding is no other image.
+func (rows scored) hidesMatches(results []retrieval.Result) bool {
+	embedding := func(r retrieval.Rows, i int) []float32 { return r.X[i*r.Dim:][:r.Dim] }
+	unscored := map[int32][]int{}
+	for q, result := range results {
+		if !result.Valid {
+			label := rows.queries.Labels[q]
+			unscored[label] = append(unscored[label], q)
+		}
+	}
+	for g, label := range rows.gallery.Labels {
+		differs := func(q int) bool { return !slices.Equal(embedding(rows.queries, q), embedding(rows.gallery, g)) }
+		if slices.ContainsFunc(unscored[label], differs) {
+			return true
+		}
+	}
+	return false
 }
 
 // measure fills the scores.
