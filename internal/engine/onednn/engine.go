@@ -86,8 +86,12 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 	for range e.shared - threads {
 		net.spare = append(net.spare, &worker{wrapper: wrapper})
 	}
+	mode := engine.Frozen
+	if mem.Grads == nil { // A network that is not trained needs no primitives for a backward pass.
+		mode = engine.Eval
+	}
 	for _, s := range []model.Stage{model.Backbone, model.Head} { // makes every convolution once
-		if _, err := net.newGraph(s, engine.Frozen, false); err != nil {
+		if _, err := net.newGraph(s, mode, false); err != nil {
 			net.Close()
 			return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)
 		}

@@ -54,6 +54,9 @@ func CanJoin(e engine.Engine) bool {
 // JoinRows is OpenRows for a pretrained model without a run, whose network is cut after the pooling, on an engine for which CanJoin holds.
 // It is nil unless a run has cached features of that backbone.
 func JoinRows(folder string, r *recipe.Recipe, b *engine.Blocks, e engine.Engine) *Rows {
+	if _, err := os.Stat(folder); err != nil { // No run has cached anything, so the weights need not be hashed.
+		return nil
+	}
 	searched := *r
 	searched.Model.Features = "keep"
 	searched.Model.Head = "residual" // It also fits the features with inner blocks.

@@ -50,7 +50,13 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	name := engines[0].Name()
 	e := &Encoder{Dim: network.Dim, Decode: decode, BatchInvariant: engine.Has(name, engine.BatchInvariant)}
 	e.evenly = e.BatchInvariant && !engine.Has(name, engine.Compiles) // Each size of a block would need a program.
+	caches := map[string]*featurecache.Rows{}                         // by the engine's description; opening one hashes the weights
 	for _, eng := range engines {
+		cache, opened := caches[eng.Description()]
+		if !opened {
+			cache = n.openCache(network, blocks, eng)
+			caches[eng.Description()] = cache
+		}
 		replica, err := eng.Open(engine.Config{Network: network, Blocks: blocks, Threads: threads})
 		if err != nil {
 			return nil, errors.Join(err, e.Close())
@@ -58,7 +64,7 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 		e.accelerated = len(engine.Accelerators(replica)) > 0
 		e.Embedders = append(e.Embedders, &evaluate.Embedder{
 			Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads,
-			Cache: n.openCache(network, blocks, eng),
+			Cache: cache, Pixels: new([]float32),
 		})
 	}
 	return e, nil
