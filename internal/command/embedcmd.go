@@ -128,6 +128,7 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	if err := o.shareNode(cmd); err != nil {
 		return err
 	}
+	defer cli.SpareProcessor(o.threads)()
 	e, err := o.open(ctx, cmd, folder, followed)
 	if err != nil {
 		return err

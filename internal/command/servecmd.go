@@ -77,6 +77,7 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 	if err := cli.FromEnvironment(cmd); err != nil {
 		return err
 	}
+	defer cli.SpareProcessor(o.threads)()
 	host, _ := os.Hostname() // only tells replicas apart
 	measuring := telemetry.Install(ctx, "serve", host, func(text string) { slog.Warn(text) })
 	defer measuring.Shutdown()
