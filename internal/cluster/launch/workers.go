@@ -14,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/nccl"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
@@ -83,16 +84,16 @@ func (w *workers) describe(task *claim.Holder) {
 // newWorkers starts none yet; begin does. note is called from other goroutines.
 func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers {
 	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, min(max(1, t.cores()/own.count), cli.MaxThreads)))
-	engine := t.Recipe.Engine.Name
+	engineName := t.Recipe.Engine.Name
 	if len(t.Cards) > 0 && devices.OnGPU(t.Recipe) {
-		engine = "xla"
+		engineName = engine.ForGPUs(engineName)
 	}
 	w := &workers{
 		share: own, run: t, cluster: c, restarts: t.Restarts, note: note,
 		exits: make(chan *process), dismissed: make(chan struct{}), done: make(chan struct{}),
 		args: []string{
 			"worker", "--group", c.group, "--run", string(t.ID), "--data", t.Data, "--out", t.Stored.Address(t.Out),
-			"--threads", threads, "--engine", engine, "--address", "", // or METRIX_ENGINE and METRIX_ADDRESS would count
+			"--threads", threads, "--engine", engineName, "--address", "", // or METRIX_ENGINE and METRIX_ADDRESS would count
 			"--timeout", t.Timeout.String(), "--checkpoint-every", t.CheckpointEvery.String(),
 		},
 		env: []string{"OMP_NUM_THREADS=" + threads, "METRIX_NATS=" + c.url}, // everybody can read arguments

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/train/headsearch"
@@ -153,7 +154,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Data.plan = nil // A sweep keeps a Plan for each row, and a split has the size of the dataset.
 	run, refit := d.work()
 	d.Search.CoreSeconds = d.searchSeconds(run.Pairs+refit.Pairs, network.Dim)
-	d.Search.forGPUs = run.pairsForGPUs > 0 && r.Engine.Name == "xla"
+	d.Search.forGPUs = run.pairsForGPUs > 0 && engine.Has(r.Engine.Name, engine.DeviceRanking)
 	d.Warnings = d.warnings(r, train)
 	for _, e := range d.Warnings {
 		d.Advice = append(d.Advice, e.Text)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
@@ -135,7 +136,7 @@ func (p Pods) Job(ctx context.Context, r Planned) (*Job, error) {
 // warnOfEngine says if pods with GPUs train with xla although their recipe names another engine.
 func (j *Job) warnOfEngine() {
 	r, err := j.recipe()
-	if err != nil || j.GPUs == 0 || r.Engine.Name == "auto" || r.Engine.Name == "xla" {
+	if err != nil || j.GPUs == 0 || devices.MayTakeXLA(r.Engine.Name) {
 		return
 	}
 	_, ownArguments := j.Patch.worker()["args"]

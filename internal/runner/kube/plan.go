@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
@@ -213,8 +214,8 @@ func (p *Planned) changes(j *job.Job, r, old *recipe.Recipe) string {
 	if old.Model.Parent != "" {
 		old.Model.Pretrained = r.Model.Pretrained
 	}
-	if gpus, _ := j.Target(r); gpus && old.Engine.Name == "xla" {
-		old.Engine.Name = r.Engine.Name
+	if gpus, _ := j.Target(r); gpus {
+		old.Engine.Name = devices.UndoGPUChoice(old.Engine.Name, r.Engine.Name)
 	}
 	if p.AnyPrecision {
 		old.Engine.Precision = r.Engine.Precision
