@@ -52,7 +52,7 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 	data.guessed = plan.Guessed
 	data.kind = kindOf(test.Images[test.Gallery():])
 	if embedsOnce(r) {
-		data.repeated = len(test.Images) - len(evaluate.DistinctOf(test).Images)
+		data.duplicateImages = len(test.Images) - len(evaluate.DistinctOf(test).Images)
 	}
 	data.Sampled = plan.Sampled()
 	if !plan.Given && plan.Featured == nil {

@@ -49,15 +49,15 @@ type Plan struct {
 	// ForIdleGPUs would use the GPUs that have no shard. It is nil if there are none, or no known change gives them work.
 	ForIdleGPUs *Remedy `json:"-"`
 
-	sampled   int64   // of Proxies, in a step
-	whitened  int     // training images that a whitening embeds
-	averaged  int     // and those for the class means
-	trainable int     // of Parameters
-	elastic   bool    // further workers may join at any time
-	searches  bool    // the run is a head search
-	usesNCCL  bool    // Sent goes from GPU to GPU
-	mixesSent int64   // mixed embeddings that workers gather for each row
-	gpu       []Bytes // memory of each GPU; none on CPUs
+	sampled         int64   // of Proxies, in a step
+	whiteningImages int     // the number of training images that a whitening embeds
+	classMeanImages int     // the number of training images that are embedded to compute the class means
+	trainable       int     // of Parameters
+	elastic         bool    // further workers may join at any time
+	searches        bool    // the run is a head search
+	usesNCCL        bool    // Sent goes from GPU to GPU
+	mixesSent       int64   // mixed embeddings that workers gather for each row
+	gpu             []Bytes // memory of each GPU; none on CPUs
 
 	cards []cardFit // GPUFit, from the smallest card to the largest
 
@@ -86,8 +86,8 @@ type Data struct {
 
 	kind galleryKind // of the evaluations
 
-	singleBySplit int // training classes that have one image because their others are held out
-	repeated      int // of Test, the images that take the embedding of an earlier place
+	singleBySplit   int // training classes that have one image because their others are held out
+	duplicateImages int // the number of images in Test that occur a second time, and are not embedded again
 }
 
 type Batch struct {
@@ -125,9 +125,10 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Loss = sumText(r)
 	d.Selection = selectionOf(r, data)
 	d.Steps = r.Steps(d.PerEpoch)
-	d.Rates, d.whitened = d.rates(r), len(headsearch.WhiteningSample(train.ByClass()))
+	d.Rates = d.rates(r)
+	d.whiteningImages = len(headsearch.WhiteningSample(train.ByClass()))
 	if headsearch.StartsAtClassMeans(r) {
-		d.averaged = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
+		d.classMeanImages = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
 	}
 	d.Evaluations = 2 // before the first step and after the last
 	d.firstEvaluation = ", including one before the first step"
@@ -138,7 +139,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	if _, last := r.Whitening(); last && !r.DeliversLast() {
 		d.Evaluations++ // of the trained head, before the whitening
 	}
-	d.Evaluations += evaluationsBetween(r, d.Steps, d.PerEpoch)
+	d.Evaluations += periodicEvaluations(r, d.Steps, d.PerEpoch)
 	if d.trainable, err = trainable(r, network); err != nil {
 		return nil, err
 	}

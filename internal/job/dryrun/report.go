@@ -82,7 +82,7 @@ func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
 			output.Aligned("delivers", "%s", d.Delivers()),
 		)
 	}
-	if d.Data.validated.Images > 0 {
+	if d.validates() {
 		lines.Add(detail("search", "for validation, %v", d.Search))
 	} else {
 		lines.Add(detail("search", "%v", d.Search))
