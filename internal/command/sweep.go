@@ -43,7 +43,7 @@ the test scores of the final models, as mean and standard deviation over seeds: 
 table.json, table.svg and table.png. Where the runs validate, the validation Recall@1 chooses the best row.
 
 paper/sop, paper/cub, paper/cars and paper/inshop each stand for the 12 recipes of a table of the Metrix paper, and
-published/sop for ten published methods on Stanford Online Products. These built-in sweeps verify the images first.
+published/sop for ten published recipes on Stanford Online Products. These built-in sweeps verify the images first.
 A recipe's published scores are printed beside its own, if the dataset is the one that they were published for.
 
 Ctrl-C saves a checkpoint and stops. Repeat the command to resume, optionally with more seeds, recipes or grid values;
