@@ -39,7 +39,9 @@ func (l Library) Train(ctx context.Context) (*scoring.Result, error) {
 	}
 	stoppable, cancel := context.WithCancel(ctx) // whose Done is never nil
 	defer cancel()
-	if err := o.train(context.WithoutCancel(ctx), stoppable.Done(), nil, &printer{out: cmp.Or(l.Log, io.Discard), notes: new(rundir.Notes)}); err != nil {
+	view := logPrinter(cmp.Or(l.Log, io.Discard))
+	view.notes = new(rundir.Notes)
+	if err := o.train(context.WithoutCancel(ctx), stoppable.Done(), nil, view); err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	return rundir.FetchResult(context.WithoutCancel(ctx), l.Out)
