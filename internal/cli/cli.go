@@ -41,16 +41,22 @@ func Main(cmd *cobra.Command) int {
 		followParent()
 	}
 	scratch.Tidy()
-	Prepare(cmd)
-	found, err := cmd.ExecuteContextC(context.Background())
-	if found.CalledAs() == "" { // Cobra has not found the command that the arguments name.
-		err = Usage(err)
-	}
+	err := Execute(cmd)
 	code := ExitCode(err)
 	if code != ExitOK && code != ExitInterrupted && !Announce("error", usererror.Sentence(err)) {
 		printError(cmd, event.OfError(err))
 	}
 	return code
+}
+
+// Execute prepares a command and runs it. An unknown subcommand is a usage error.
+func Execute(cmd *cobra.Command) error {
+	Prepare(cmd)
+	found, err := cmd.ExecuteContextC(context.Background())
+	if found.CalledAs() == "" { // Cobra has not found the command that the arguments name.
+		return Usage(err)
+	}
+	return err
 }
 
 // printError writes an error for a person at a terminal, or else with its code, for the process that reads the output.
@@ -73,6 +79,7 @@ func Prepare(cmd *cobra.Command) {
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return Usage(fmt.Errorf("%w; see '%s --help'", err, c.CommandPath()))
 	})
+	cmd.InitDefaultCompletionCmd() // Cobra would add it too late for the checks below.
 	explainArgs(cmd)
 	requireFlags(cmd)
 	wrapHelp(cmd)

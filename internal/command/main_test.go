@@ -2,7 +2,6 @@ package command
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -108,8 +107,7 @@ func execute(cmd *cobra.Command, args ...string) (stdout, stderr string, code in
 	cmd.SetOut(&out)
 	cmd.SetErr(&errs)
 	cmd.SetArgs(args)
-	cli.Prepare(cmd)
-	err = cmd.ExecuteContext(context.Background())
+	err = cli.Execute(cmd)
 	return out.String(), errs.String(), cli.ExitCode(err), err
 }
 
@@ -159,6 +157,7 @@ func TestErrorsAreOneSentenceWithARemedy(t *testing.T) {
 		{[]string{"train"}, []string{"metrix train RECIPE"}},
 		{[]string{"nonsense"}, []string{"nonsense"}},
 		{[]string{"trian"}, []string{`unknown command "trian" for "metrix"; Did you mean this? train`}},
+		{[]string{"completion", "bash", "more"}, []string{"usage: metrix completion bash"}},
 		{[]string{"help", "trian"}, []string{"Did you mean this? train; usage: metrix help"}},
 		{[]string{"eval", "--checkpoint", "nowhere", "--data", w.data}, []string{"nowhere"}},
 		{[]string{"eval", "--checkpoint", full, "--data", w.data}, []string{full, "no checkpoint"}},
