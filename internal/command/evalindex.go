@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -77,7 +78,8 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	}
 	defer q.Set.Close()
 	inform(cmd, q.Set.LeftOut())
-	if similar := dataset.SimilarLabels(slices.Concat(index.Labels, q.Classes)); !slices.Contains(q.Set.Notes(), usertext.Line(similar)) {
+	similar := dataset.SimilarLabels(slices.Concat(index.Labels, q.Classes))
+	if !slices.ContainsFunc(q.Set.Notes(), func(note string) bool { return strings.HasSuffix(note, usertext.Line(similar)) }) { // A pack's notes have a prefix.
 		inform(cmd, similar)
 	}
 	sayCrop(cmd, n, rebuildSqueeze, q.Split)

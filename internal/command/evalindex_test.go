@@ -32,6 +32,20 @@ func TestAnIndexAndItsQueriesMaySpellAClassDifferently(t *testing.T) {
 	}
 }
 
+func TestEvalInAnIndexNamesSimilarLabelsOnce(t *testing.T) {
+	network, _ := savedNetwork(t)
+	inFolder(t)
+	tiled(t, "shelf/red_tea%d/%d.png", 0, 2, 0, 2)
+	tiled(t, "shelf/red-tea%d/%d.png", 0, 2, 2, 4)
+	says(t, "data", "pack", "shelf", "packed")
+	says(t, "embed", network, "shelf", "--out", "shelf.npy")
+	for _, queries := range []string{"shelf", "packed"} {
+		_, notes, _, err := execute(NewMetrix(), "eval", network, queries, "--index", "shelf.npy", "--split", "all")
+		require.NoError(t, err)
+		require.Equal(t, 1, strings.Count(notes, "labels that differ only by case"), notes)
+	}
+}
+
 func TestEvalInAnIndexCountsWhatSearchAnswers(t *testing.T) {
 	inFolder(t)
 	tiled(t, "photos/c%02d/%d.png", 0, 12, 0, 8)
