@@ -31,7 +31,7 @@ func statusReport(s api.Status) (lines output.Report) {
 		lines.Add(memberTable(&r)...)
 		abridged := runWarnings(withShortNames(r))
 		for k, line := range runWarnings(&r) {
-			lines.Add(line.Abridged(abridged[k].Short).In(output.Facts)) // The warnings stay with their run.
+			lines.Add(line.Abridged(abridged[k].Short).In(output.Facts).EachTime()) // Each run has its own warnings.
 		}
 	}
 	return lines

@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/metrixml/metrix/coordinator/api"
 )
 
 const screenColumns, screenRows = 100, 30
@@ -84,6 +86,15 @@ func TestTheLinesOfAJobGetLabels(t *testing.T) {
 	})
 	require.Contains(t, raw, "job demo: refitting")
 	require.Equal(t, []string{"   images centre-cropped", "     note The claim is small.", "          demo: a worker is pending"}, lines)
+}
+
+func TestStatusShowsTheSameWarningForEachRunThatHasIt(t *testing.T) {
+	members := []api.MemberStatus{{Progress: api.Progress{Warning: "the embeddings have collapsed"}}}
+	status := api.Status{Runs: []api.RunStatus{{Run: "a", Members: members}, {Run: "b", Members: members}}}
+	raw, _ := drawn(t, func(terminal *os.File) {
+		require.NoError(t, printerTo(terminal).fitToScreen(false).Show(statusReport(status)...))
+	})
+	require.Equal(t, 2, strings.Count(raw, "warning The embeddings have collapsed."), raw)
 }
 
 func TestARunFitsOneScreenWithItsResultLast(t *testing.T) {

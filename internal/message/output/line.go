@@ -142,6 +142,12 @@ func (l Line) Abridged(short string) Line {
 	return l
 }
 
+// EachTime returns the line as one that a terminal shows even if it has shown the same text before.
+func (l Line) EachTime() Line {
+	l.onceKey = ""
+	return l
+}
+
 // Report is the lines of a command, in the order of a pipe.
 type Report []Line
 
