@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/raster"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // maxBytes is the largest size of an image file.
@@ -67,7 +68,7 @@ func (s *Split) Eval(dst []float32, i int, t *Transform) error {
 // decodeFile returns image i as it is delivered, and the bytes of its file if they are stored.
 func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data []byte, err error) {
 	if i < 0 || i >= len(s.Images) {
-		return nil, nil, fmt.Errorf("dataset: decode image %d: the split has images 0 to %d", i, len(s.Images)-1)
+		return nil, nil, errprefix.Dataset.Errorf("decode image %d: the split has images 0 to %d", i, len(s.Images)-1)
 	}
 	if pixels, ok := s.origin.(pixelSource); ok {
 		err = pixels.view(s, i, func(p raster.Pixels) { img = p.RGBA() })

@@ -2,11 +2,11 @@ package dataset
 
 import (
 	"cmp"
-	"fmt"
 	"image"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The decoders that a Delivery names. They give different pixels, so a recipe must say which one
@@ -46,12 +46,12 @@ const maxStore = 4096
 func (d Delivery) Validate() error {
 	switch {
 	case d.Store < 0 || d.Store > maxStore:
-		return fmt.Errorf("dataset: store is %d; it must be a side of 1 to %d pixels, or 0 to leave images as "+
+		return errprefix.Dataset.Errorf("store is %d; it must be a side of 1 to %d pixels, or 0 to leave images as "+
 			"large as they are", d.Store, maxStore)
 	case !slices.Contains([]string{"", DecoderGo, DecoderTurbo}, d.Decoder):
-		return fmt.Errorf("dataset: unknown decoder %q; use %s or %s", d.Decoder, DecoderGo, DecoderTurbo)
+		return errprefix.Dataset.Errorf("unknown decoder %q; use %s or %s", d.Decoder, DecoderGo, DecoderTurbo)
 	case !slices.Contains([]string{"", RotationOn, RotationOff, RotationAuto}, d.ExifRotation):
-		return fmt.Errorf("dataset: EXIF rotation is %q; use %s, %s or %s", d.ExifRotation, RotationOn, RotationOff, RotationAuto)
+		return errprefix.Dataset.Errorf("EXIF rotation is %q; use %s, %s or %s", d.ExifRotation, RotationOn, RotationOff, RotationAuto)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (m Delivery) agrees(root string, d Delivery) error {
 		{"data.exif_rotation", "exif-rotation", m.ExifRotation, d.ExifRotation},
 	} {
 		if c.packed != c.asked {
-			return fmt.Errorf("dataset: %s is packed with %s %v, but the recipe says %s: %v; set %s: %v, or pack the files again "+
+			return errprefix.Dataset.Errorf("%s is packed with %s %v, but the recipe says %s: %v; set %s: %v, or pack the files again "+
 				"with `metrix data pack --%s %v`", root, c.flag, c.packed, c.key, c.asked, c.key, c.packed, c.flag, c.asked)
 		}
 	}

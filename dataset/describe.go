@@ -3,7 +3,6 @@ package dataset
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,11 +12,12 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-var errNoSet = errors.New("dataset: the set is nil; open one with Open")
+var errNoSet = errprefix.Dataset.Errorf("the set is nil; open one with Open")
 
 // Info describes a set without decoding more than a few of its images.
 type Info struct {
@@ -138,7 +138,7 @@ func Describe(ctx context.Context, set *Set) (*Info, error) {
 	}
 	files, err := measure(ctx, everyImage(set.Train, set.Test))
 	if err != nil {
-		return nil, fmt.Errorf("dataset: describe %s: %w", set.Root, err)
+		return nil, errprefix.Dataset.Errorf("describe %s: %w", set.Root, err)
 	}
 	info.Train = describeSplit(set.Train, files[:len(set.Train.Images)])
 	info.Test = describeSplit(set.Test, files[len(set.Train.Images):])

@@ -1,9 +1,8 @@
 package dataset
 
 import (
-	"fmt"
-
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // HoldOut returns a set that is tested on a share of its own training classes, which it does not train on, so that
@@ -13,7 +12,7 @@ func (s *Set) HoldOut(share float64) (*Set, error) {
 	held := func(class int) bool { return int(float64(class+1)*share) > int(float64(class)*share) }
 	if s.Validates() {
 		if share > 0 {
-			return nil, fmt.Errorf("dataset: data.validation is %g, but %s has %s: set data.validation to 0", share, s.Root, phrase.Count(s.Train.validation, "class for validation", "classes for validation"))
+			return nil, errprefix.Dataset.Errorf("data.validation is %g, but %s has %s: set data.validation to 0", share, s.Root, phrase.Count(s.Train.validation, "class for validation", "classes for validation"))
 		}
 		held = s.Train.validates
 	}
@@ -27,7 +26,7 @@ func (s *Set) HoldOut(share float64) (*Set, error) {
 	}
 	out := s.HoldOutImages(train, test)
 	if n := len(out.Test.Classes); n < 2 {
-		return nil, fmt.Errorf("dataset: validation holds out %d of %d training classes; hold out at least 2, by data.validation, in a folder val or as split val of a table", n, len(s.Train.Classes))
+		return nil, errprefix.Dataset.Errorf("validation holds out %d of %d training classes; hold out at least 2, by data.validation, in a folder val or as split val of a table", n, len(s.Train.Classes))
 	}
 	return out, nil
 }

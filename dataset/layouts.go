@@ -1,9 +1,8 @@
 package dataset
 
 import (
-	"fmt"
-
 	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/registry"
 )
 
@@ -50,7 +49,7 @@ func openRegistered(l Layout, root string, o layouts.Reader, v viewer) (*Set, er
 	}
 	set.own(o.FS)
 	if len(set.Train.Images) == 0 {
-		set.refusal = fmt.Errorf("dataset: %s has no training images; unpack them beside the others", set.Root)
+		set.refusal = errprefix.Dataset.Errorf("%s has no training images; unpack them beside the others", set.Root)
 	}
 	return set, v.ofSet(set)
 }

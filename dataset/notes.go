@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/message/usertext"
@@ -73,7 +74,7 @@ func (s *Set) checkLabels() error {
 			continue
 		}
 		if _, taken := slices.BinarySearch(labels, text); taken {
-			return fmt.Errorf("dataset: %s has a label that is not UTF-8 and is written as %s, and another label with this very text; rename one", s.Root, text)
+			return errprefix.Dataset.Errorf("%s has a label that is not UTF-8 and is written as %s, and another label with this very text; rename one", s.Root, text)
 		}
 		undecoded = append(undecoded, text)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/raster"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/archive"
@@ -95,7 +96,7 @@ func openPackFiles(path string) (*Set, error) {
 	}
 	for _, name := range []string{packfile.AboutFile, packfile.ImagesFile, packfile.ListFile, packfile.RecordsFile} {
 		if file := filepath.Join(path, name); disk.IsLFSPointer(disk.Head(file)) {
-			return nil, fmt.Errorf("dataset: %w", disk.CheckPlain(file))
+			return nil, errprefix.Dataset.Errorf("%w", disk.CheckPlain(file))
 		}
 	}
 	x, err := readPackIndex(path)
@@ -107,17 +108,17 @@ func openPackFiles(path string) (*Set, error) {
 		err = whyNoPack(path, err)
 	}
 	if errors.Is(err, parts.ErrUnfinished) || errors.Is(err, errShardsInBucket) {
-		return nil, fmt.Errorf("dataset: %w", err)
+		return nil, errprefix.Dataset.Errorf("%w", err)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("dataset: %s is not a pack, or an old or incomplete one; a pack is a folder with %s and %s, made by `metrix data pack`", path, packfile.AboutFile, packfile.ImagesFile)
+		return nil, errprefix.Dataset.Errorf("%s is not a pack, or an old or incomplete one; a pack is a folder with %s and %s, made by `metrix data pack`", path, packfile.AboutFile, packfile.ImagesFile)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("dataset: open pack %s: %w", path, err)
+		return nil, errprefix.Dataset.Errorf("open pack %s: %w", path, err)
 	}
 	set, err := x.open(path, src, size)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("dataset: open pack %s: %w; copy it again, or pack the files again", path, err), src.Close())
+		return nil, errors.Join(errprefix.Dataset.Errorf("open pack %s: %w; copy it again, or pack the files again", path, err), src.Close())
 	}
 	return set, nil
 }
@@ -150,10 +151,10 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		packedPrefixes: x.Prefixes(), pattern: x.Pattern,
 	}
 	if x.Untrainable {
-		set.refusal = fmt.Errorf("dataset: %s was packed from images without the labels or splits that training needs, so it can only be embedded", path)
+		set.refusal = errprefix.Dataset.Errorf("%s was packed from images without the labels or splits that training needs, so it can only be embedded", path)
 	}
 	if x.Undrawable != "" {
-		set.undrawable = fmt.Errorf("dataset: when %s was packed: %s; then pack it again", path, x.Undrawable)
+		set.undrawable = errprefix.Dataset.Errorf("when %s was packed: %s; then pack it again", path, x.Undrawable)
 		if x.TestRows {
 			set.undrawable = layouts.WithTestRows(set.undrawable)
 		}

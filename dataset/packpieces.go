@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
@@ -38,7 +39,7 @@ func (x *packIndex) openPieces(dir string) (Pieces, error) {
 		return nil, images.Close()
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("dataset: open pack %s: %w", dir, err), images.Close())
+		return nil, errors.Join(errprefix.Dataset.Errorf("open pack %s: %w", dir, err), images.Close())
 	}
 	p := &PackPieces{packIndex: x, dir: dir, pieces: pieces, images: images, imageBytes: imageBytes}
 	err = p.damaged(errors.New("it is not that of " + packfile.AboutFile))
@@ -57,14 +58,14 @@ func (p *PackPieces) Summary() RowSummary { return p.summary }
 func (p *PackPieces) Close() error        { return errors.Join(p.pieces.Close(), p.images.Close()) }
 
 func (p *PackPieces) damaged(why error) error {
-	return fmt.Errorf("dataset: %s is damaged: %w; copy the pack again, or pack the files again", p.pieces.Name(), why)
+	return errprefix.Dataset.Errorf("%s is damaged: %w; copy the pack again, or pack the files again", p.pieces.Name(), why)
 }
 
 // decode reads one stream of packfile.PiecesFile.
 func (p *PackPieces) decode(start, end int64, decode func(*record.Reader)) error {
 	data := make([]byte, end-start)
 	if _, err := p.pieces.ReadAt(data, start); err != nil {
-		return fmt.Errorf("dataset: %w", err)
+		return errprefix.Dataset.Errorf("%w", err)
 	}
 	r := record.NewReader(bytes.NewReader(data))
 	decode(r)

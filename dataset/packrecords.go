@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/record"
@@ -78,7 +79,7 @@ type packedCells struct{ dir, sum string }
 func (c packedCells) read(splits []*Split) error {
 	err := readRecords(c.dir, packfile.ColumnsFile, c.sum, func(r *record.Reader) { decodeColumns(r, splits) })
 	if err != nil {
-		return fmt.Errorf("dataset: open pack %s: %w", c.dir, err)
+		return errprefix.Dataset.Errorf("open pack %s: %w", c.dir, err)
 	}
 	return nil
 }

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
 	"sort"
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/scratch"
@@ -71,7 +71,7 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	empty := func() error {
 		files, err := to.List(ctx, "")
 		if err == nil && len(files) > 0 {
-			err = fmt.Errorf("dataset: pack: %s already exists; remove it or give another folder", address)
+			err = errprefix.Dataset.Errorf("pack: %s already exists; remove it or give another folder", address)
 		}
 		return err
 	}
@@ -162,7 +162,7 @@ func (w *packWriter) reload(image int) (data []byte, err error) {
 		data, _, err = w.load(image)
 	}
 	if err != nil || !w.images[image].Matches(data) {
-		return nil, cmp.Or(err, fmt.Errorf("dataset: %s has changed while it was packed; repeat the command", s.File(i)))
+		return nil, cmp.Or(err, errprefix.Dataset.Errorf("%s has changed while it was packed; repeat the command", s.File(i)))
 	}
 	w.recent[w.reloads.Add(1)%uint32(len(w.recent))].Store(&reloaded{image, data})
 	return data, nil

@@ -3,12 +3,12 @@ package dataset
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
@@ -53,7 +53,7 @@ func (p *pack) readThumbnails(ctx context.Context, images pass, found []thumbnai
 			err = readThumbnailsFile(dir, take)
 		}
 		if err != nil {
-			return fmt.Errorf("dataset: the thumbnails of the pack %s cannot be read: %w; if they are damaged, copy it again, or pack the files again", dir, err)
+			return errprefix.Dataset.Errorf("the thumbnails of the pack %s cannot be read: %w; if they are damaged, copy it again, or pack the files again", dir, err)
 		}
 		return nil
 	})

@@ -20,6 +20,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -95,7 +96,7 @@ func Pack(ctx context.Context, dir string, set *Set, opt PackOptions) error {
 // contents returns those of the pack of a set, whose images are yet to be stored.
 func (opt PackOptions) contents(set *Set) (packContents, error) {
 	if from, packed := set.Packed(); packed {
-		return packContents{}, fmt.Errorf("dataset: pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
+		return packContents{}, errprefix.Dataset.Errorf("pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
 	}
 	set, err := set.With(opt.delivery())
 	if err == nil {
@@ -117,14 +118,14 @@ func (c packContents) writeWhole(ctx context.Context, dir string) error {
 		return packToStore(ctx, dir, w)
 	}
 	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("dataset: pack: %s already exists; remove it or give another folder", dir)
+		return errprefix.Dataset.Errorf("pack: %s already exists; remove it or give another folder", dir)
 	}
 	err := listing.WriteFolder(dir, func(temp string) error {
 		err := writeSynced(filepath.Join(temp, packfile.ImagesFile), func(out io.Writer) error { return w.write(ctx, out, temp) })
 		return cmp.Or(err, w.spool.remove(), disk.Sync(temp))
 	})
 	if err != nil {
-		return fmt.Errorf("dataset: pack %s: %w", c.set.Root, err)
+		return errprefix.Dataset.Errorf("pack %s: %w", c.set.Root, err)
 	}
 	return disk.Sync(filepath.Dir(filepath.Clean(dir)))
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -43,7 +43,7 @@ func (r Reading) OpenPieces(ctx context.Context, path string) (Pieces, error) {
 	case err == nil:
 		return x.openPieces(path)
 	case bucket.Is(path) && !errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("dataset: open pack %s: %w", path, err)
+		return nil, errprefix.Dataset.Errorf("open pack %s: %w", path, err)
 	case r.Layout == LayoutPack:
 		return nil, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // Count is a number of images and of the classes they have.
@@ -47,7 +48,7 @@ func PublishedCounts(layout string) (Published, error) {
 		}
 		names = append(names, p.Layout)
 	}
-	return Published{}, fmt.Errorf("dataset: %q is not a public benchmark whose counts are known; use %s", layout, strings.Join(names, ", "))
+	return Published{}, errprefix.Dataset.Errorf("%q is not a public benchmark whose counts are known; use %s", layout, strings.Join(names, ", "))
 }
 
 // IsBenchmark reports whether a layout is that of a published set whose counts are known.

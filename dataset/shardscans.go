@@ -17,6 +17,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/internal/storage/parts"
@@ -191,7 +192,7 @@ type heldFiles struct {
 
 func (h *heldFiles) read(s *Split, i int) ([]byte, error) {
 	if h.files == nil {
-		return nil, fmt.Errorf("dataset: the scan of its shard has nothing for %s; repeat the command with another --out", s.File(i))
+		return nil, errprefix.Dataset.Errorf("the scan of its shard has nothing for %s; repeat the command with another --out", s.File(i))
 	}
 	return slices.Clone(h.files[i]), nil
 }
@@ -215,12 +216,12 @@ func (*heldFiles) Close() error { return nil }
 func (r Reading) openCopies(ctx context.Context, address string) (*Set, error) {
 	f, err := r.findShards(ctx, address)
 	if f == nil {
-		return nil, cmp.Or(err, fmt.Errorf("dataset: %s holds no shards in the layout %q", address, r.Layout))
+		return nil, cmp.Or(err, errprefix.Dataset.Errorf("%s holds no shards in the layout %q", address, r.Layout))
 	}
 	defer f.Close()
 	copies, err := f.CopyToCache(ctx, slices.Concat(f.Shards, f.Notes), f.Others)
 	if err != nil {
-		return nil, fmt.Errorf("dataset: %w", err)
+		return nil, errprefix.Dataset.Errorf("%w", err)
 	}
 	set, err := r.OpenImagesContext(ctx, filepath.Join(copies, f.Single))
 	if err != nil {

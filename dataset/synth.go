@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/synth"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // SynthConfig says what Synth makes. The same config gives the same set.
@@ -109,7 +110,7 @@ func Synth(ctx context.Context, dir string, cfg SynthConfig) error {
 	if there, other := holds(dir, m); there || other != nil { // another process was faster; its set is as good
 		return other
 	}
-	return fmt.Errorf("dataset: synth %s: %w", dir, err)
+	return errprefix.Dataset.Errorf("synth %s: %w", dir, err)
 }
 
 // holds reports whether dir is the finished set of m; it is an error if it is anything else but
@@ -120,7 +121,7 @@ func holds(dir string, m manifest) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("dataset: synth: %s is not a folder that can be used: %w", dir, err)
+		return false, errprefix.Dataset.Errorf("synth: %s is not a folder that can be used: %w", dir, err)
 	}
 	var old manifest
 	b, err := os.ReadFile(filepath.Join(dir, synthManifest))
@@ -128,11 +129,11 @@ func holds(dir string, m manifest) (bool, error) {
 		b, err = os.ReadFile(filepath.Join(dir, hiddenSynthManifest))
 	}
 	if err != nil || json.Unmarshal(b, &old) != nil || old.Generator != m.Generator {
-		return false, fmt.Errorf("dataset: synth: %s holds files other than a synthetic dataset; give an "+
+		return false, errprefix.Dataset.Errorf("synth: %s holds files other than a synthetic dataset; give an "+
 			"empty or new folder", dir)
 	}
 	if old != m {
-		return false, fmt.Errorf("dataset: synth: %s holds another synthetic dataset (%+v, version %d); "+
+		return false, errprefix.Dataset.Errorf("synth: %s holds another synthetic dataset (%+v, version %d); "+
 			"remove it or give another folder", dir, old.Config, old.Version)
 	}
 	return true, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -63,7 +64,7 @@ func (r Reading) listAll(ctx context.Context, path string) (all *layouts.AllRows
 	defer func() { err = errors.Join(err, end(), o.Close()) }()
 	switch {
 	case bucket.Is(path):
-		return nil, fmt.Errorf("dataset: a table cannot name the images in %s; copy them to a disk first", path)
+		return nil, errprefix.Dataset.Errorf("a table cannot name the images in %s; copy them to a disk first", path)
 	case o.IsTable(path):
 	case isPack(o.FS, path):
 		return nil, errPackHasNoFiles(path)
@@ -75,7 +76,7 @@ func (r Reading) listAll(ctx context.Context, path string) (all *layouts.AllRows
 	}
 	all, err = o.ListAll(path)
 	if err == nil && len(all.Rows) == 0 {
-		return nil, fmt.Errorf("dataset: %s holds no image in a supported format; give the folder of the images", path)
+		return nil, errprefix.Dataset.Errorf("%s holds no image in a supported format; give the folder of the images", path)
 	}
 	return all, err
 }

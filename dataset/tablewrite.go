@@ -1,12 +1,12 @@
 package dataset
 
 import (
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
 
 	"github.com/metrixml/metrix/dataset/internal/columns"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -47,7 +47,7 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 }
 
 func errPackHasNoFiles(path string) error {
-	return fmt.Errorf("dataset: %s is a pack, whose images have no files that a table could name; give the folder that it was made from", path)
+	return errprefix.Dataset.Errorf("%s is a pack, whose images have no files that a table could name; give the folder that it was made from", path)
 }
 
 // faulty returns the paths of the images that cannot be used.

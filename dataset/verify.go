@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -106,7 +107,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	bySum := map[string][]FileRef{}
 	all, err := checkImages(ctx, set.rows())
 	if err != nil {
-		return nil, fmt.Errorf("dataset: verify %s: %w", set.Root, err)
+		return nil, errprefix.Dataset.Errorf("verify %s: %w", set.Root, err)
 	}
 	for _, part := range []struct {
 		name   string

@@ -1,9 +1,9 @@
 package metrix
 
 import (
-	"fmt"
 	"math"
 
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 )
 
@@ -79,9 +79,9 @@ func checkUnit(what string, x []float32, dim int) (err error) {
 		switch norm := math.Sqrt(squared); {
 		case err != nil:
 		case math.IsNaN(norm):
-			err = fmt.Errorf("metrix: %s row %d is not a number; training has diverged, lower the learning rate or clip gradients", what, i)
+			err = errprefix.Metrix.Errorf("%s row %d is not a number; training has diverged, lower the learning rate or clip gradients", what, i)
 		case math.Abs(norm-1) > unitTolerance:
-			err = fmt.Errorf("metrix: %s row %d has norm %v; rows must have unit length, call Normalize first", what, i, norm)
+			err = errprefix.Metrix.Errorf("%s row %d has norm %v; rows must have unit length, call Normalize first", what, i, norm)
 		}
 	})
 	return err
@@ -91,7 +91,7 @@ func checkUnit(what string, x []float32, dim int) (err error) {
 func (b Batch) checkProxies() (err error) {
 	squaredNorms(dense(b.Proxies, b.Classes(), b.Dim), func(c int, _ []float32, squared float64) {
 		if err == nil && (!(squared > 0) || math.IsInf(squared, 1)) {
-			err = fmt.Errorf("metrix: proxy %d has squared norm %v; it must be positive and finite", c, squared)
+			err = errprefix.Metrix.Errorf("proxy %d has squared norm %v; it must be positive and finite", c, squared)
 		}
 	})
 	return err

@@ -2,9 +2,10 @@ package metrix
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"slices"
+
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The checks of this file refuse arguments with which a function would panic, return NaN, or compute another method than the one
@@ -16,7 +17,7 @@ func isLambda(x float64) bool { return x >= 0 && x <= 1 }
 
 func checkWeight(weight float64) error {
 	if weight < 0 || !isFinite(weight) {
-		return fmt.Errorf("metrix: mix weight is %v; it must be a finite number, at least 0", weight)
+		return errprefix.Metrix.Errorf("mix weight is %v; it must be a finite number, at least 0", weight)
 	}
 	return nil
 }
@@ -29,9 +30,9 @@ func (c LevelConfig) knowsPairs() bool {
 func (c LevelConfig) checkLambda() error {
 	switch {
 	case c.Alpha <= 0 || !isFinite(c.Alpha):
-		return fmt.Errorf("metrix: mix alpha is %v, but lambda is drawn from Beta(alpha, alpha); set it above 0, such as to the paper's 2", c.Alpha)
+		return errprefix.Metrix.Errorf("mix alpha is %v, but lambda is drawn from Beta(alpha, alpha); set it above 0, such as to the paper's 2", c.Alpha)
 	case !slices.Contains([]string{"", "step", "class", "pair"}, c.Per):
-		return fmt.Errorf("metrix: mix per is %q; it must be step, class or pair", c.Per)
+		return errprefix.Metrix.Errorf("mix per is %q; it must be step, class or pair", c.Per)
 	}
 	return nil
 }
@@ -42,9 +43,9 @@ func (c LevelConfig) check(level string) error {
 	case c.Weight == 0:
 		return nil
 	case !c.knowsPairs():
-		return fmt.Errorf("metrix: mix pairs is %q; it must be positive_negative, anchor_negative, both or same_class", c.Pairs)
+		return errprefix.Metrix.Errorf("mix pairs is %q; it must be positive_negative, anchor_negative, both or same_class", c.Pairs)
 	case c.Hardest < 0 && level != LevelEmbed:
-		return fmt.Errorf("metrix: mix hardest is %d at level %s; it must be a number of negatives, or 0 for all", c.Hardest, level)
+		return errprefix.Metrix.Errorf("mix hardest is %d at level %s; it must be a number of negatives, or 0 for all", c.Hardest, level)
 	}
 	return errors.Join(checkWeight(c.Weight), c.checkLambda())
 }
@@ -56,7 +57,7 @@ func (c MixConfig) check() error {
 	}
 	mixes := c.Weight != 0 || c.Input != nil || c.Feature != nil || c.Embed != nil
 	if mixes && c.Level != LevelNone && c.levels() == nil {
-		return fmt.Errorf("metrix: mix level is %q; it must be none, input, feature, embed or random", c.Level)
+		return errprefix.Metrix.Errorf("mix level is %q; it must be none, input, feature, embed or random", c.Level)
 	}
 	for _, level := range c.levels() {
 		if err := c.At(level).check(level); err != nil {
@@ -81,11 +82,11 @@ func (m Mix) check(f *Form, b Batch) error {
 		return nil
 	}
 	if m.Draws == nil && !isLambda(m.Lambda) {
-		return fmt.Errorf("metrix: the mix has the lambda %v; it must lie in [0, 1]. If DrawMix has made it, CheckMix names the wrong setting, such as Alpha or Per", m.Lambda)
+		return errprefix.Metrix.Errorf("the mix has the lambda %v; it must lie in [0, 1]. If DrawMix has made it, CheckMix names the wrong setting, such as Alpha or Per", m.Lambda)
 	}
 	for row, draw := range m.Draws {
 		if !isLambda(float64(draw.Lambda)) {
-			return fmt.Errorf("metrix: the mix has the lambda %v for row %d; it must lie in [0, 1]", draw.Lambda, row)
+			return errprefix.Metrix.Errorf("the mix has the lambda %v for row %d; it must lie in [0, 1]", draw.Lambda, row)
 		}
 	}
 	return nil
@@ -97,20 +98,20 @@ func (m Mix) checkLevel() error {
 		return nil
 	case LevelInput, LevelFeature:
 		if m.Rows == nil {
-			return fmt.Errorf("metrix: the mix has the level %s, but no Rows; embed the mixed examples with your network as the example of MixedRows shows, "+
+			return errprefix.Metrix.Errorf("the mix has the level %s, but no Rows; embed the mixed examples with your network as the example of MixedRows shows, "+
 				"or use the level embed", m.Level)
 		}
 		return nil
 	}
-	return fmt.Errorf("metrix: the mix has a weight, and the level %q; it must be input, feature or embed. DrawMix makes the mix of a step", m.Level)
+	return errprefix.Metrix.Errorf("the mix has a weight, and the level %q; it must be input, feature or embed. DrawMix makes the mix of a step", m.Level)
 }
 
 func (m Mix) checkPairs(f *Form) error {
 	switch {
 	case m.Pairs < PositiveNegative || m.Pairs > SameClass:
-		return errors.New("metrix: the mix has an unknown type of pairs. If DrawMix has made it, MixConfig.Pairs must be positive_negative, anchor_negative, both or same_class")
+		return errprefix.Metrix.Errorf("the mix has an unknown type of pairs. If DrawMix has made it, MixConfig.Pairs must be positive_negative, anchor_negative, both or same_class")
 	case f.Virtual && m.Rows != nil:
-		return fmt.Errorf("metrix: loss form %s mixes similarities of the same class only; set mix level to embed, and give no Rows", f.Name)
+		return errprefix.Metrix.Errorf("loss form %s mixes similarities of the same class only; set mix level to embed, and give no Rows", f.Name)
 	case f.Virtual:
 		return nil
 	}
@@ -121,16 +122,16 @@ func (m Mix) checkPairs(f *Form) error {
 func (m *MixedRows) check(b Batch) error {
 	n := len(m.First)
 	if len(m.Second) < n || len(m.Lambda) < n || len(m.Embeddings) < n*b.Dim {
-		return fmt.Errorf("metrix: the mixed rows have %d First, %d Second, %d Lambda and %d floats; each of them needs both partners, a lambda and %d floats",
+		return errprefix.Metrix.Errorf("the mixed rows have %d First, %d Second, %d Lambda and %d floats; each of them needs both partners, a lambda and %d floats",
 			n, len(m.Second), len(m.Lambda), len(m.Embeddings), b.Dim)
 	}
 	for v, first := range m.First {
 		second := m.Second[v]
 		if min(first, second) < 0 || int(max(first, second)) >= b.Size() {
-			return fmt.Errorf("metrix: mixed row %d is made of the rows %d and %d, but the batch has the rows 0 to %d", v, first, second, b.Size()-1)
+			return errprefix.Metrix.Errorf("mixed row %d is made of the rows %d and %d, but the batch has the rows 0 to %d", v, first, second, b.Size()-1)
 		}
 		if !isLambda(float64(m.Lambda[v])) {
-			return fmt.Errorf("metrix: mixed row %d has the lambda %v; it must lie in [0, 1]. If DrawMix has drawn it, CheckMix names the wrong setting", v, m.Lambda[v])
+			return errprefix.Metrix.Errorf("mixed row %d has the lambda %v; it must lie in [0, 1]. If DrawMix has drawn it, CheckMix names the wrong setting", v, m.Lambda[v])
 		}
 	}
 	return nil
@@ -138,7 +139,7 @@ func (m *MixedRows) check(b Batch) error {
 
 func (b Batch) checkDim() error {
 	if b.Dim < 1 {
-		return fmt.Errorf("metrix: Batch.Dim is %d; set it to the length of an embedding", b.Dim)
+		return errprefix.Metrix.Errorf("Batch.Dim is %d; set it to the length of an embedding", b.Dim)
 	}
 	return nil
 }
@@ -147,9 +148,9 @@ func (b Batch) checkDim() error {
 func (b Batch) checkShape() error {
 	switch {
 	case len(b.Embeddings) < b.Size()*b.Dim:
-		return fmt.Errorf("metrix: the batch has %d labels, and %d floats of embeddings; it needs %d for each label", b.Size(), len(b.Embeddings), b.Dim)
+		return errprefix.Metrix.Errorf("the batch has %d labels, and %d floats of embeddings; it needs %d for each label", b.Size(), len(b.Embeddings), b.Dim)
 	case len(b.Memory) < len(b.MemoryLabels)*b.Dim:
-		return fmt.Errorf("metrix: the memory has %d labels, and %d floats; it needs %d for each label", len(b.MemoryLabels), len(b.Memory), b.Dim)
+		return errprefix.Metrix.Errorf("the memory has %d labels, and %d floats; it needs %d for each label", len(b.MemoryLabels), len(b.Memory), b.Dim)
 	}
 	return b.checkDim()
 }
@@ -157,7 +158,7 @@ func (b Batch) checkShape() error {
 // checkHasProxies refuses a batch without the proxies that the form compares with.
 func (b Batch) checkHasProxies(f *Form) error {
 	if f.UsesProxies() && (b.Classes() == 0 || len(b.Proxies)%b.Dim != 0) {
-		return fmt.Errorf("metrix: loss form %s has proxies, and Batch.Proxies has %d floats; it needs %d for each proxy, see Form.NumProxies", f.Name, len(b.Proxies), b.Dim)
+		return errprefix.Metrix.Errorf("loss form %s has proxies, and Batch.Proxies has %d floats; it needs %d for each proxy, see Form.NumProxies", f.Name, len(b.Proxies), b.Dim)
 	}
 	return nil
 }
@@ -168,7 +169,7 @@ func checkShare(f *Form, grad Gradient, b Batch, mix Mix, lo, hi int) error {
 		return nil
 	}
 	if anchors := NumAnchors(*f, b); lo < 0 || lo > hi || hi > anchors {
-		return fmt.Errorf("metrix: the anchors [%d, %d) are asked for, but loss form %s has %d on this batch; see NumAnchors", lo, hi, f.Name, anchors)
+		return errprefix.Metrix.Errorf("the anchors [%d, %d) are asked for, but loss form %s has %d on this batch; see NumAnchors", lo, hi, f.Name, anchors)
 	}
 	err := checkGradient("Embeddings", grad.Embeddings, b.Size()*b.Dim)
 	if f.UsesProxies() {
@@ -182,7 +183,7 @@ func checkShare(f *Form, grad Gradient, b Batch, mix Mix, lo, hi int) error {
 
 func checkGradient(name string, grad []float32, need int) error {
 	if grad != nil && len(grad) < need {
-		return fmt.Errorf("metrix: Gradient.%s has %d floats; it needs %d, for the rows of the whole batch, or must be nil", name, len(grad), need)
+		return errprefix.Metrix.Errorf("Gradient.%s has %d floats; it needs %d, for the rows of the whole batch, or must be nil", name, len(grad), need)
 	}
 	return nil
 }
@@ -191,11 +192,11 @@ func checkGradient(name string, grad []float32, need int) error {
 func (c PairChoice) check(b Batch, first, end int) error {
 	switch {
 	case c.Hardest < 1:
-		return fmt.Errorf("metrix: PairChoice.Hardest is %d; it must be at least 1, and the size of the batch chooses all negatives", c.Hardest)
+		return errprefix.Metrix.Errorf("PairChoice.Hardest is %d; it must be at least 1, and the size of the batch chooses all negatives", c.Hardest)
 	case c.Blocks > 1 && b.Size()%c.Blocks != 0:
-		return fmt.Errorf("metrix: PairChoice.Blocks is %d, which does not divide a batch of %d rows", c.Blocks, b.Size())
+		return errprefix.Metrix.Errorf("PairChoice.Blocks is %d, which does not divide a batch of %d rows", c.Blocks, b.Size())
 	case first < 0 || first > end || end > b.Size():
-		return fmt.Errorf("metrix: negatives of the rows [%d, %d) are asked for, but the batch has %d", first, end, b.Size())
+		return errprefix.Metrix.Errorf("negatives of the rows [%d, %d) are asked for, but the batch has %d", first, end, b.Size())
 	}
 	return b.checkShape()
 }

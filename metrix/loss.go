@@ -3,8 +3,9 @@ package metrix
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
+
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // Loss evaluates one form. It keeps its workspace, O(B^2) floats (or O(C B) with C proxies),
@@ -141,10 +142,10 @@ func (l *Loss) checkRows(b Batch, mix Mix) error {
 		}
 	}
 	if n := l.form.Centers; n > 1 && b.Classes()%n != 0 {
-		return fmt.Errorf("metrix: form %q has %d proxies for each class, and %d in all; see Form.NumProxies", l.form.Name, n, b.Classes())
+		return errprefix.Metrix.Errorf("form %q has %d proxies for each class, and %d in all; see Form.NumProxies", l.form.Name, n, b.Classes())
 	}
 	if b.Sampled != nil && l.form.NumProxies(len(b.Sampled)) != b.Classes() {
-		return fmt.Errorf("metrix: %d classes are sampled, which does not fit %d proxies; see Form.NumProxies", len(b.Sampled), b.Classes())
+		return errprefix.Metrix.Errorf("%d classes are sampled, which does not fit %d proxies; see Form.NumProxies", len(b.Sampled), b.Classes())
 	}
 	return nil
 }

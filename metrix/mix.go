@@ -2,9 +2,9 @@ package metrix
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/run"
 )
@@ -164,7 +164,7 @@ func CheckMix(f Form, c MixConfig, images int) error {
 	}
 	for _, level := range c.levels() {
 		if level == LevelInput && c.At(level).Hardest == 0 {
-			return fmt.Errorf("metrix: mix hardest is 0, all negatives, at level %s, where every pair goes through the whole network; it must be >= 1", level)
+			return errprefix.Metrix.Errorf("mix hardest is 0, all negatives, at level %s, where every pair goes through the whole network; it must be >= 1", level)
 		}
 		if err := cmp.Or(f.validate(), f.checkPairs(level, c.At(level))); err != nil {
 			return err
@@ -174,7 +174,7 @@ func CheckMix(f Form, c MixConfig, images int) error {
 		}
 	}
 	if c.Memory && f.Candidates == Proxy {
-		return fmt.Errorf("metrix: loss form %s compares with proxies and has no memory to mix with; set mix memory to false", f.Name)
+		return errprefix.Metrix.Errorf("loss form %s compares with proxies and has no memory to mix with; set mix memory to false", f.Name)
 	}
 	return nil
 }
@@ -182,16 +182,16 @@ func CheckMix(f Form, c MixConfig, images int) error {
 func (f Form) checkPairs(level string, c LevelConfig) error {
 	switch {
 	case f.Virtual && (level != LevelEmbed || c.Pairs != "same_class" || c.Weight != 1):
-		return fmt.Errorf("metrix: loss form %s mixes similarities of the same class only, and the mixes count as any row; "+
+		return errprefix.Metrix.Errorf("loss form %s mixes similarities of the same class only, and the mixes count as any row; "+
 			"set mix level to embed, pairs to same_class and weight to 1", f.Name)
 	case f.Virtual:
 	case c.Pairs == "same_class":
-		return fmt.Errorf("metrix: mix pairs same_class belongs to loss form recall_at_k; "+
+		return errprefix.Metrix.Errorf("mix pairs same_class belongs to loss form recall_at_k; "+
 			"loss form %s needs positive_negative, anchor_negative or both", f.Name)
 	case f.Listwise != nil && !f.Listwise.Soft:
-		return fmt.Errorf("metrix: loss form %s weighs a positive against a negative and has no meaning for a row that is both; set mix level to none", f.Name)
+		return errprefix.Metrix.Errorf("loss form %s weighs a positive against a negative and has no meaning for a row that is both; set mix level to none", f.Name)
 	case f.UsesProxies() && c.Pairs == "anchor_negative":
-		return fmt.Errorf("metrix: loss form %s mixes positives with negatives only; set mix pairs to positive_negative or both", f.Name)
+		return errprefix.Metrix.Errorf("loss form %s mixes positives with negatives only; set mix pairs to positive_negative or both", f.Name)
 	}
 	return nil
 }

@@ -1,10 +1,10 @@
 package metrix
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/run"
 )
@@ -84,11 +84,11 @@ func (m Mix) checkClasses(b Batch) error {
 		return nil
 	}
 	if m.Draws != nil && len(m.Draws) != len(labels) {
-		return fmt.Errorf("metrix: the mix has %d draws for a batch of %d rows; make it with DrawBatchMix", len(m.Draws), len(labels))
+		return errprefix.Metrix.Errorf("the mix has %d draws for a batch of %d rows; make it with DrawBatchMix", len(m.Draws), len(labels))
 	}
 	blocks := max(m.Blocks, 1)
 	if len(labels)%blocks != 0 {
-		return fmt.Errorf("metrix: the mix has %d blocks, which does not divide a batch of %d rows", blocks, len(labels))
+		return errprefix.Metrix.Errorf("the mix has %d blocks, which does not divide a batch of %d rows", blocks, len(labels))
 	}
 	order, blockRows, firstRank := b.order(), len(labels)/blocks, map[int32]int{}
 	for rank := range labels {
@@ -97,7 +97,7 @@ func (m Mix) checkClasses(b Batch) error {
 		if !seen {
 			firstRank[labels[row]] = rank
 		} else if m.drawOf(row) != m.drawOf(order.Row(first)) || rank/blockRows != first/blockRows {
-			return fmt.Errorf("metrix: rows %d and %d are of one class, but differ in their draw or their block", order.Row(first), row)
+			return errprefix.Metrix.Errorf("rows %d and %d are of one class, but differ in their draw or their block", order.Row(first), row)
 		}
 	}
 	return nil

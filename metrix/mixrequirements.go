@@ -1,9 +1,10 @@
 package metrix
 
 import (
-	"fmt"
 	"math"
 	"slices"
+
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // LeastMix returns the least settings that the form learns from: how often lambda must be drawn, "step" or
@@ -56,11 +57,11 @@ func (f Form) checkUse(level string, c LevelConfig, images int) error {
 	per, mixes := f.LeastMix()
 	switch {
 	case firsts == 0:
-		return fmt.Errorf("metrix: loss form %s has nothing to mix at level %s with one image of each class; set batch images to 2 or more", f.Name, level)
+		return errprefix.Metrix.Errorf("loss form %s has nothing to mix at level %s with one image of each class; set batch images to 2 or more", f.Name, level)
 	case c.Per != per && per == "pair":
-		return fmt.Errorf("metrix: loss form %s learns nothing from mixes that have one lambda; set mix per to pair", f.Name)
+		return errprefix.Metrix.Errorf("loss form %s learns nothing from mixes that have one lambda; set mix per to pair", f.Name)
 	case c.Hardest > 0 && firsts*c.Hardest < mixes:
-		return fmt.Errorf("metrix: loss form %s learns nothing from a single mix, and with mix hardest 1 an anchor has no more at level %s; set it to 2", f.Name, level)
+		return errprefix.Metrix.Errorf("loss form %s learns nothing from a single mix, and with mix hardest 1 an anchor has no more at level %s; set it to 2", f.Name, level)
 	}
 	return nil
 }

@@ -1,8 +1,7 @@
 package metrix
 
 import (
-	"fmt"
-
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 )
 
@@ -18,9 +17,9 @@ func (f Form) validateGroups() error {
 	ownSums := f.Listwise == nil && f.Reduction == MeanOverAnchors && !f.MeanOverPresent && !f.AllInDenominator
 	switch {
 	case f.GroupClasses < 0:
-		return fmt.Errorf("metrix: form %q: GroupClasses is %d; it must be at least 1, or 0 for no groups", f.Name, f.GroupClasses)
+		return errprefix.Metrix.Errorf("form %q: GroupClasses is %d; it must be at least 1, or 0 for no groups", f.Name, f.GroupClasses)
 	case f.GroupClasses > 0 && (!ownSums || f.UsesProxies() || f.Virtual):
-		return fmt.Errorf("metrix: form %q: GroupClasses needs a mean over anchors of sums over examples, as multi_similarity is; set it to 0", f.Name)
+		return errprefix.Metrix.Errorf("form %q: GroupClasses needs a mean over anchors of sums over examples, as multi_similarity is; set it to 0", f.Name)
 	}
 	return nil
 }
@@ -28,7 +27,7 @@ func (f Form) validateGroups() error {
 // checkGroups refuses a memory, whose rows belong to no group.
 func (b Batch) checkGroups(f *Form) error {
 	if f.GroupClasses > 0 && len(b.MemoryLabels) > 0 {
-		return fmt.Errorf("metrix: form %q groups the negatives of the batch, and cannot compare with a memory; set GroupClasses to 0, or give no Memory", f.Name)
+		return errprefix.Metrix.Errorf("form %q groups the negatives of the batch, and cannot compare with a memory; set GroupClasses to 0, or give no Memory", f.Name)
 	}
 	return nil
 }

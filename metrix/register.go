@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/registry"
 )
 
@@ -81,10 +82,10 @@ func NewForm(name string, params map[string]float64) (Form, error) {
 func NewFormReduced(name string, params map[string]float64, reduction string) (Form, error) {
 	row, ok := Find(name)
 	if !ok {
-		return Form{}, fmt.Errorf("metrix: no loss form %q; choose one of %s", name, strings.Join(Forms(), ", "))
+		return Form{}, errprefix.Metrix.Errorf("no loss form %q; choose one of %s", name, strings.Join(Forms(), ", "))
 	}
 	if row.Build == nil {
-		return Form{}, fmt.Errorf("metrix: loss form %s is registered without a Build function; give it one", name)
+		return Form{}, errprefix.Metrix.Errorf("loss form %s is registered without a Build function; give it one", name)
 	}
 	by, err := row.reduction(reduction)
 	if err != nil {
@@ -116,7 +117,7 @@ func (r Row) reduction(name string) (Reduction, error) {
 		}
 		names = append(names, by.String())
 	}
-	return 0, fmt.Errorf("metrix: loss form %s cannot be reduced by %q; it can by %s", r.Name, name, strings.Join(names, ", "))
+	return 0, errprefix.Metrix.Errorf("loss form %s cannot be reduced by %q; it can by %s", r.Name, name, strings.Join(names, ", "))
 }
 
 // constants merges params into the row's defaults.
@@ -131,11 +132,11 @@ func (r Row) constants(params map[string]float64, by Reduction) (map[string]floa
 	for _, name := range slices.Sorted(maps.Keys(params)) {
 		i := slices.IndexFunc(r.Constants, func(c Constant) bool { return c.Name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("metrix: loss form %s has no parameter %q; it has %s", r.Name, name, r.list())
+			return nil, errprefix.Metrix.Errorf("loss form %s has no parameter %q; it has %s", r.Name, name, r.list())
 		}
 		c, v := r.Constants[i], params[name]
 		if math.IsNaN(v) || v < c.Min || v > c.Max {
-			return nil, fmt.Errorf("metrix: parameter %s of loss form %s is %v; it must lie in [%v, %v]", name, r.Name, v, c.Min, c.Max)
+			return nil, errprefix.Metrix.Errorf("parameter %s of loss form %s is %v; it must lie in [%v, %v]", name, r.Name, v, c.Min, c.Max)
 		}
 		values[name] = v
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // maxFloats bounds one row and the whole parameter block: 2^31 floats are 8 GiB.
@@ -27,19 +29,19 @@ type builder struct {
 // head must end in a vector, normally through L2Norm. Errors name the layer.
 func Assemble(name string, input Shape, backbone, head []Layer) (*Network, error) {
 	if input.C < 1 || input.H < 1 || input.W < 1 {
-		return nil, fmt.Errorf("model: %s: the input shape %v must be at least 1 in each extent", name, input)
+		return nil, errprefix.Model.Errorf("%s: the input shape %v must be at least 1 in each extent", name, input)
 	}
 	b := &builder{seen: map[string]bool{}}
 	features, err := b.layers(Backbone, backbone, input)
 	if err != nil {
-		return nil, fmt.Errorf("model: %s: %w", name, err)
+		return nil, errprefix.Model.Errorf("%s: %w", name, err)
 	}
 	out, err := b.layers(Head, head, features)
 	if err != nil {
-		return nil, fmt.Errorf("model: %s: %w", name, err)
+		return nil, errprefix.Model.Errorf("%s: %w", name, err)
 	}
 	if out.H != 1 || out.W != 1 {
-		return nil, fmt.Errorf("model: %s: the head ends in %v, but an embedding is a vector: pool or flatten before", name, out)
+		return nil, errprefix.Model.Errorf("%s: the head ends in %v, but an embedding is a vector: pool or flatten before", name, out)
 	}
 	return &Network{
 		Name: name, Input: input, Features: features, Dim: out.C,

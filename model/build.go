@@ -2,10 +2,10 @@ package model
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/registry"
 )
 
@@ -119,40 +119,40 @@ func (s Spec) Validate() error {
 	s = s.withDefaults()
 	a, ok := Find(s.Arch)
 	if !ok {
-		return fmt.Errorf("model: the architecture %q is unknown: use one of %s", s.Arch, strings.Join(Architectures(), ", "))
+		return errprefix.Model.Errorf("the architecture %q is unknown: use one of %s", s.Arch, strings.Join(Architectures(), ", "))
 	}
 	if err := s.checkRanges(a); err != nil {
 		return err
 	}
 	for _, side := range []int{s.Side, s.input().W} {
 		if side < a.Least || side > 1024 {
-			return fmt.Errorf("model: %s takes images of %d to 1024 pixels a side, not %d", s.Arch, a.Least, side)
+			return errprefix.Model.Errorf("%s takes images of %d to 1024 pixels a side, not %d", s.Arch, a.Least, side)
 		}
 		if a.Patch > 0 && side%a.Patch != 0 {
-			return fmt.Errorf("model: %s takes images whose side is a multiple of %d pixels, not %d", s.Arch, a.Patch, side)
+			return errprefix.Model.Errorf("%s takes images whose side is a multiple of %d pixels, not %d", s.Arch, a.Patch, side)
 		}
 	}
 	switch {
 	case (a.Norm == "layer") != (s.Norm == "layer"):
-		return fmt.Errorf("model: %s has no %s norm: use %s", s.Arch, s.Norm, a.Norm)
+		return errprefix.Model.Errorf("%s has no %s norm: use %s", s.Arch, s.Norm, a.Norm)
 	case a.Patch == 0 && (s.Registers > 0 || s.LoRA > 0 || s.Pool == "both"):
-		return fmt.Errorf("model: %s has no tokens: registers, LoRA and the pooling \"both\" are for vision transformers", s.Arch)
+		return errprefix.Model.Errorf("%s has no tokens: registers, LoRA and the pooling \"both\" are for vision transformers", s.Arch)
 	case a.Norm != "layer" && s.DropPath > 0:
-		return fmt.Errorf("model: %s has no drop path: it is for vision transformers and ConvNeXt", s.Arch)
+		return errprefix.Model.Errorf("%s has no drop path: it is for vision transformers and ConvNeXt", s.Arch)
 	case s.Pool == "both" && s.before() == 0:
-		return fmt.Errorf("model: %s has no class token: use the pooling \"class\", which is its own, or \"mean\"", s.Arch)
+		return errprefix.Model.Errorf("%s has no class token: use the pooling \"class\", which is its own, or \"mean\"", s.Arch)
 	case a.Patch > 0 && (s.Pool == "gem" || s.Pool == "max"):
-		return fmt.Errorf("model: %s has tokens, and the pooling %q is for feature maps: use class, mean or both", s.Arch, s.Pool)
+		return errprefix.Model.Errorf("%s has tokens, and the pooling %q is for feature maps: use class, mean or both", s.Arch, s.Pool)
 	case s.InnerBlocks && s.innerMeans() == nil:
-		return fmt.Errorf("model: %s has no inner blocks to pool: they are for vision transformers and ResNets", s.Arch)
+		return errprefix.Model.Errorf("%s has no inner blocks to pool: they are for vision transformers and ResNets", s.Arch)
 	case s.InnerBlocks && s.Cut != "" && s.Cut != AfterPooling:
-		return fmt.Errorf("model: a trunk whose inner blocks are pooled can be cut only after the pooling, not after %q", s.Cut)
+		return errprefix.Model.Errorf("a trunk whose inner blocks are pooled can be cut only after the pooling, not after %q", s.Cut)
 	case s.Head != "" && !slices.Contains(Heads(), s.Head):
-		return fmt.Errorf("model: the head %q is unknown: use one of %s", s.Head, strings.Join(Heads(), ", "))
+		return errprefix.Model.Errorf("the head %q is unknown: use one of %s", s.Head, strings.Join(Heads(), ", "))
 	case s.keepsFeatures() && s.Dim != s.Pooled():
-		return fmt.Errorf("model: with the head %q the embedding of %s has %d values, not %d", s.Head, s.Arch, s.Pooled(), s.Dim)
+		return errprefix.Model.Errorf("with the head %q the embedding of %s has %d values, not %d", s.Head, s.Arch, s.Pooled(), s.Dim)
 	case s.Cut != "" && s.Cut != AfterPooling && !slices.Contains(s.Cuts(), s.Cut):
-		return fmt.Errorf("model: %s has no layer %q to cut after: use one of %s", s.Arch, s.Cut, strings.Join(s.Cuts(), ", "))
+		return errprefix.Model.Errorf("%s has no layer %q to cut after: use one of %s", s.Arch, s.Cut, strings.Join(s.Cuts(), ", "))
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/metrix"
 )
 
@@ -39,8 +40,8 @@ func allNegativesCanBeMixed(r *Recipe) *problem {
 		return because("engine.name", "is not implemented by the engine %s; use xla, or set mix.hardest to 1 or more", r.Engine.Name)
 	case mixpool.Of(n) == nil:
 		return because("model.cut model.pool", "needs average pooling, max pooling or the class token directly after model.cut; "+
-			"this model would have to materialise %d mixed feature maps of %v, which take %.3g GiB without activations and gradients; "+
-			"set mix.hardest to 1 or more, or model.cut to pool", mixes, n.Features, float64(mixes)*float64(n.Features.Size())*4/(1<<30))
+			"this model would have to materialise %d mixed feature maps of %v, which take %s without activations and gradients; "+
+			"set mix.hardest to 1 or more, or model.cut to pool", mixes, n.Features, usertext.Bytes(4*int64(mixes)*int64(n.Features.Size())))
 	case mixes > maxMixedValues/n.Dim && !(engine.MayHave(r.Engine.Name, engine.DeviceMixup) && mixpool.Place(r.MixupSetup(0)).Fused):
 		return because("batch.classes batch.images mix.partners", "makes %d mixes of %d dimensions, and the limit is %d; "+
 			"set mix.partners to shard and use small shards, or set mix.hardest to 1 or more", mixes, n.Dim, maxMixedValues/n.Dim)

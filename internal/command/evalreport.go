@@ -176,12 +176,12 @@ func (s scores) apartFromHidden() string {
 
 // metricLines have the table of the retrieval metrics, and the mean over classes where large classes decide Recall@1.
 func (s scores) metricLines(terms output.Terms) (lines output.Report) {
-	table := append([][]string{report.Header(s.Metrics)}, s.rows("", terms)...)
+	table := report.ScoreTable{Columns: s.Metrics, Rows: s.rows("", terms)}
 	if s.Reranked != nil {
-		table = append(table, s.Reranked.rows("re-ranked", terms)...)
+		table.Rows = append(table.Rows, s.Reranked.rows("re-ranked", terms)...)
 	}
 	lines.Add(output.Gap(output.Scores))
-	lines.Add(output.Line{Label: "scores", Section: output.Scores, Table: &output.Table{Rows: report.Telling(table), Transposed: true}})
+	lines.Add(output.Line{Label: "scores", Section: output.Scores, Table: &output.Table{Rows: table.Telling(), Transposed: true}})
 	imbalances := []string{scoring.Imbalance(&s.Metrics, "queries")}
 	if s.Known != nil {
 		imbalances = []string{scoring.Imbalance(s.Known, "queries of seen classes"), scoring.Imbalance(s.New, "queries of unseen classes")}
@@ -194,7 +194,7 @@ func (s scores) metricLines(terms output.Terms) (lines output.Report) {
 	return lines
 }
 
-func (s scores) rows(title string, terms output.Terms) [][]string {
+func (s scores) rows(title string, terms output.Terms) []report.ScoreRow {
 	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets}, terms)
 }
 

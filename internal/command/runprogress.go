@@ -116,16 +116,16 @@ func (b *bar) log(s *api.RunStatus, total int64) {
 		figures = append(figures, fmt.Sprintf("%v left", now.Left().Round(time.Second)))
 	}
 	b.shown = int64(s.Step)
-	b.logLine(progress.Steps, fmt.Sprintf("step %d of %d  %s", s.Step, total, strings.Join(figures, "  ")))
+	b.logLine(progress.Steps, append([]string{fmt.Sprintf("step %d of %d", s.Step, total)}, figures...)...)
 }
 
 // isDue reports whether a kind of work gets a line now.
 func (b *bar) isDue(work string) bool { return !b.logged[work] || time.Since(b.last) >= lineInterval }
 
-func (b *bar) logLine(work, text string) {
+func (b *bar) logLine(work string, figures ...string) {
 	b.logged[work] = true
 	b.last = time.Now()
-	b.Note(event.Event{Code: event.Progress, Text: text})
+	b.Note(event.OfProgress(figures...))
 }
 
 // Note writes a line of its own above the live line.

@@ -59,7 +59,7 @@ func testedLines(r *scoring.Result) (lines output.Report) {
 }
 
 // searchDetails say what model.search has validated and tested.
-func searchDetails(own job.Run, plan job.Outline, table [][]string) (lines output.Report) {
+func searchDetails(own job.Run, plan job.Outline, table report.ScoreTable) (lines output.Report) {
 	final := own.Result.Final
 	chosen := final.Chosen()
 	switch queries := chosen.Known.Queries + chosen.New.Queries; {
@@ -78,7 +78,7 @@ func searchDetails(own job.Run, plan job.Outline, table [][]string) (lines outpu
 		return lines
 	}
 	lines.Detailf("\nTest, on held-out images:\n")
-	lines.DetailTable(report.Telling(table))
+	lines.DetailTable(table.Telling())
 	lines.Add(testedLines(own.Result)...)
 	switch {
 	case sourceOf(own).KeepsInitial():
@@ -95,9 +95,9 @@ func searchDetails(own job.Run, plan job.Outline, table [][]string) (lines outpu
 }
 
 // trainingDetails have the scores of the evaluations of a run and, if those were for validation, of the test.
-func trainingDetails(own job.Run, table, test [][]string) (lines output.Report) {
+func trainingDetails(own job.Run, table, test report.ScoreTable) (lines output.Report) {
 	lines.Detailf("")
-	lines.DetailTable(report.Telling(table))
+	lines.DetailTable(table.Telling())
 	source, best, final := sourceOf(own), own.Result.Best, own.Result.Final
 	selects := own.Result.Selects(own.Recipe)
 	switch {
@@ -132,9 +132,9 @@ func trainingDetails(own job.Run, table, test [][]string) (lines output.Report) 
 	if stoppedEarly {
 		lines.Detailf("\nEarly stopping after %d of %d steps: the model did not improve in %d evaluations.", own.Result.Steps, own.Steps, own.Recipe.Train.Patience)
 	}
-	if test != nil {
+	if test.Rows != nil {
 		lines.Detailf("\nThese are validation scores. Test scores of the best models:\n")
-		lines.DetailTable(report.Telling(test))
+		lines.DetailTable(test.Telling())
 	}
 	lines.Add(testedLines(own.Result)...)
 	lines.Detailf("\n%d steps, %.0f images/s; the last checkpoint has the parameters %s", own.Result.Steps, own.Result.ImagesPerSecond, own.Result.ParameterHash[:16])

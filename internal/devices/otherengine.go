@@ -2,31 +2,34 @@ package devices
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
+	"github.com/metrixml/metrix/internal/engine/onednn"
+	"github.com/metrixml/metrix/internal/engine/xla"
 )
 
-// kernelsInDescriptions find the instruction set in the description of an engine, by the variable that selects it.
-var kernelsInDescriptions = map[string]*regexp.Regexp{
-	isaOpenBLAS: regexp.MustCompile(`^(gorgonia: .* OpenBLAS \S+ for )(\w+)()$`),
-	isaOneDNN:   regexp.MustCompile(`^(onednn: .* oneDNN \S+, )(\w+)(,.*)$`),
-}
+// kernelParsers find the kernels in the description of an engine, by the variable that selects them.
+var kernelParsers = map[string]func(description string) engine.Kernels{isaOpenBLAS: gorgonia.KernelsOf, isaOneDNN: onednn.KernelsOf}
+
+// IsEarlierXLA reports whether an earlier revision of the engine xla has computed a checkpoint with this description.
+func IsEarlierXLA(description string) bool { return xla.IsEarlier(description) }
 
 // Remedy says how this machine gets the engine with the description want, in place of got. It is empty if that takes other hardware.
 func Remedy(got, want string) string {
-	own, _, _ := strings.Cut(got, ":")
-	if needed, _, isNamed := strings.Cut(want, ":"); isNamed && own != needed {
+	own, needed := engine.ParseDescription(got).Name, engine.ParseDescription(want).Name
+	if needed != "" && own != needed {
 		return remedyForEngine(own, needed)
 	}
-	for variable, pattern := range kernelsInDescriptions {
-		here, there := pattern.FindStringSubmatch(got), pattern.FindStringSubmatch(want)
+	for variable, parse := range kernelParsers {
+		here, there := parse(got), parse(want)
 		switch {
-		case here == nil && there == nil:
-		case here == nil || there == nil || here[1] != there[1]:
+		case here.Library != there.Library:
 			return "Install the library that the run's engine names"
-		case here[2] != there[2] && !lacksKernels(there[2]):
-			value := there[2]
+		case here.ISA != there.ISA && !lacksKernels(there.ISA):
+			value := there.ISA
 			if variable == isaOneDNN {
 				value = strings.ToUpper(value)
 			}

@@ -74,45 +74,64 @@ func (p Placement) Log(log *slog.Logger) {
 	}
 }
 
+// NonUse says why no GPU is used. It is zero if there is nothing to say.
+type NonUse struct {
+	Reason string // Reason has the cause and the remedy.
+	GPUs   int    // GPUs is the number of those that could be used, or 0 if they do not work.
+}
+
+// String returns the sentence of Placement.Unused.
+func (n NonUse) String() string {
+	switch {
+	case n.Reason == "":
+		return ""
+	case n.GPUs == 0:
+		return NoGPU + ": " + n.Reason
+	}
+	return fmt.Sprintf("%s, although this machine has %d: %s", NoGPU, n.GPUs, n.Reason)
+}
+
 // UnusedGPUs is the Unused of a recipe, as far as that is known without opening an engine.
-func UnusedGPUs(r *recipe.Recipe) string {
+func UnusedGPUs(r *recipe.Recipe) NonUse {
 	e, err := Of(r, "")
 	if err != nil || e.Name == "cuda" || e.Name == "xla" { // which fail rather than fall back
-		return ""
+		return NonUse{}
 	}
 	return whyUnused(r, r.Engine.Name, e.Name, nil)
 }
 
 // whyUnused explains why the engine that was asked for, which Of has made the chosen one, computes on the CPU. skipped is what Find
 // has passed over, if it was called.
-func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) string {
+func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) NonUse {
 	if list, set := os.LookupEnv(EnvVisible); set && (list == "" || list == "-1") {
-		return "" // the user has hidden them
+		return NonUse{} // the user has hidden them
 	}
 	m, present := probe.Driver()
 	plugin, missing := xla.Look()
 	forNVIDIA := missing == nil && isForNVIDIA(plugin)
-	although := fmt.Sprintf("%s, although this machine has %d", NoGPU, len(m.Devices))
+	idle := func(format string, args ...any) NonUse {
+		return NonUse{Reason: fmt.Sprintf(format, args...), GPUs: len(m.Devices)}
+	}
 	switch {
 	case len(m.Devices) == 0 && asked == "auto" && (present || forNVIDIA):
-		return NoGPU + ": " + m.Driver.Problem
+		return NonUse{Reason: m.Driver.Problem}
 	case len(m.Devices) == 0:
 	case isGorgoniaGraph(r):
-		return fmt.Sprintf("%s: the architecture %s is a Gorgonia graph; build it from the layers of package model to use them", although, r.Model.Arch)
+		return idle("the architecture %s is a Gorgonia graph; build it from the layers of package model to use them", r.Model.Arch)
 	case asked != "auto":
-		return fmt.Sprintf("%s: the engine is set to %s; set it to auto to use them", although, asked)
+		return idle("the engine is set to %s; set it to auto to use them", asked)
 	case cuda.Built && chosen == "auto":
 	case missing != nil:
-		return fmt.Sprintf("%s: %v", although, missing)
+		return idle("%v", missing)
 	case !plugin.Accelerates():
-		return fmt.Sprintf("%s: XLA's plugin %s is the one for the CPU; install that for GPUs (see 'metrix help docs/guides/gpu.md'), and unset %s", although, plugin.Path, xla.EnvPlugin)
+		return idle("XLA's plugin %s is the one for the CPU; install that for GPUs (see 'metrix help docs/guides/gpu.md'), and unset %s", plugin.Path, xla.EnvPlugin)
 	}
 	for _, s := range skipped {
 		if IsGPU(s.Name) && !errors.Is(s.Reason, cuda.ErrNotBuilt) {
-			return fmt.Sprintf("%s: %s; run metrix doctor to test the driver and the libraries", NoGPU, usererror.Sentence(s.Reason))
+			return NonUse{Reason: usererror.Sentence(s.Reason) + "; run metrix doctor to test the driver and the libraries"}
 		}
 	}
-	return ""
+	return NonUse{}
 }
 
 // isGorgoniaGraph reports whether the network of a recipe has layers that only gorgonia computes.

@@ -185,7 +185,7 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 	}
 	at := placed(eng.Name(), e.Precision, device)
 	if len(at.GPUs) == 0 {
-		at.Unused = whyUnused(r, cmp.Or(name, r.Engine.Name), e.Name, faster)
+		at.Unused = whyUnused(r, cmp.Or(name, r.Engine.Name), e.Name, faster).String()
 	}
 	for _, s := range faster {
 		if s.Name == "onednn" || s.Name == "xla" && eng.Name() == "cuda" && Accelerated() {

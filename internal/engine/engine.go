@@ -35,7 +35,7 @@ type Engine interface {
 	// Name is what a recipe calls the engine: "gorgonia", "onednn", "cuda", "xla".
 	Name() string
 	// Description says in a line what computes, and with it all that the engine's bits depend on: versions
-	// of libraries, the precision, the kind of processor or GPU. See also Descriptions.
+	// of libraries, the precision, the kind of processor or GPU. See also Descriptions and ParseDescription.
 	Description() string
 	// Open prepares a replica. It refuses, with a sentence that names the layer, what it cannot compute.
 	Open(Config) (Replica, error)

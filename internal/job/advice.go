@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"regexp"
 	"runtime"
 
 	"github.com/metrixml/metrix/internal/devices"
@@ -25,9 +24,6 @@ func (p Planned) target(r *recipe.Recipe) (gpus, bf16 bool) {
 // workers is the number of workers of all tasks.
 func (j *Job) workers() int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, j.Recipe.Workers) }
 
-// earlierXLA matches how earlier versions of that engine describe themselves in a checkpoint.
-var earlierXLA = regexp.MustCompile(`^$|\[revision 2\]$`)
-
 // Machine is what a job has here.
 type Machine struct {
 	Devices devices.Count // of each worker
@@ -41,7 +37,7 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	r, here := j.Recipe, cmp.Or(j.Planned.Workers, j.Recipe.Workers)
 	gpus, _ := j.Target(r)
 	if compiled := gpus || engine.Has(r.Engine.Name, engine.Compiles); compiled && j.Resume {
-		if _, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out)); err == nil && m.Step > 0 && earlierXLA.MatchString(m.Extra[checkpoint.Engine]) {
+		if _, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out)); err == nil && m.Step > 0 && devices.IsEarlierXLA(m.Extra[checkpoint.Engine]) {
 			all = []string{checkpoint.OtherEngine}
 		}
 	}
@@ -58,7 +54,7 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	if slow := devices.SlowPrecision(r); slow != "" && !gpus {
 		all = append(all, slow)
 	}
-	if unused := devices.UnusedGPUs(r); unused != "" {
+	if unused := devices.UnusedGPUs(r).String(); unused != "" {
 		all = append(all, unused)
 	}
 	if !gpus {
@@ -109,7 +105,7 @@ func (j *Job) SweepAdvice(runs int) (all []string) {
 	if slow := devices.SlowPrecision(r); slow != "" {
 		all = append(all, slow)
 	}
-	if unused := devices.UnusedGPUs(r); unused != "" {
+	if unused := devices.UnusedGPUs(r).String(); unused != "" {
 		all = append(all, unused)
 	}
 	if !devices.OnGPU(r) && j.Purpose != DryRun { // which may plan for another machine, and prints the memory anyway

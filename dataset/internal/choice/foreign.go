@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
@@ -39,7 +40,7 @@ func (c *Chooser) checkLake(folder string) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("dataset: %s is %s table, whose files may hold deleted and outdated rows; export it in Python with %s, and give the result", dir, kind, export)
+	return errprefix.Dataset.Errorf("%s is %s table, whose files may hold deleted and outdated rows; export it in Python with %s, and give the result", dir, kind, export)
 }
 
 // CheckLakeAbove refuses a place in a bucket that is the data or a partition of such a table. Its own listing cannot show that.
@@ -119,7 +120,7 @@ func checkFormat(file string) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("dataset: %s is in %s", file, what)
+	return errprefix.Dataset.Errorf("%s is in %s", file, what)
 }
 
 // CheckFormats is checkFormat for all files below a folder.

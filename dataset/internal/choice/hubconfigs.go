@@ -3,7 +3,6 @@ package choice
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The README of a repository on the Hugging Face Hub begins with a YAML header. Its key configs lists the configurations of the
@@ -140,7 +140,7 @@ func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 		configs, err = parseHubConfigs(text)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("dataset: the configs in %s cannot be read: %w; correct them, or give the folder of one configuration", file, err)
+		return nil, errprefix.Dataset.Errorf("the configs in %s cannot be read: %w; correct them, or give the folder of one configuration", file, err)
 	}
 	configs = slices.DeleteFunc(configs, func(c hubConfig) bool { return len(c.choose(shards)) == 0 })
 	if len(configs) == 0 {
@@ -154,7 +154,7 @@ func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 		configs = slices.DeleteFunc(configs, func(c hubConfig) bool { return !c.Default && c.Name != "default" })
 	}
 	if len(configs) != 1 {
-		return nil, fmt.Errorf("dataset: %s has several configurations (%s); give the folder of one, or mark one in %s with `default: true`",
+		return nil, errprefix.Dataset.Errorf("%s has several configurations (%s); give the folder of one, or mark one in %s with `default: true`",
 			s.Dir, phrase.FirstOf(names), HubReadme)
 	}
 	chosen := configs[0].choose(shards)

@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/codec"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -18,7 +19,7 @@ import (
 // WithArchives adds to the error of a folder without images or classes that it holds archives, which cannot be read in place.
 func WithArchives(t listing.FS, err error, dir string) error {
 	if t.InArchive(dir) && !t.Walk(dir, func(file string) bool { return !archive.Is(file) }) {
-		return fmt.Errorf("dataset: %s holds archives or Parquet files, which cannot be read inside it; unpack it, and give the folder", dir)
+		return errprefix.Dataset.Errorf("%s holds archives or Parquet files, which cannot be read inside it; unpack it, and give the folder", dir)
 	}
 	if !t.HoldsImages(dir) && CheckFormats(t, dir) != nil {
 		return CheckFormats(t, dir)
@@ -44,11 +45,11 @@ var shardPattern = regexp.MustCompile(`(?i)^([^{*]*/)?[^/{*]*[{*].*\.(zip|tar|ta
 func errNoShard(name string) error {
 	found := shardPattern.FindStringSubmatch(filepath.ToSlash(name))
 	if found != nil {
-		return fmt.Errorf("dataset: %s is a pattern, which is not expanded; give the folder of the shards, %s, or the folder above it if that has the other splits",
+		return errprefix.Dataset.Errorf("%s is a pattern, which is not expanded; give the folder of the shards, %s, or the folder above it if that has the other splits",
 			name, filepath.Clean(found[1]))
 	}
 	if archive.Is(name) {
-		return fmt.Errorf("dataset: %s does not exist; give an archive, a Parquet file, or the folder of the shards", name)
+		return errprefix.Dataset.Errorf("%s does not exist; give an archive, a Parquet file, or the folder of the shards", name)
 	}
 	return nil
 }
@@ -56,24 +57,24 @@ func errNoShard(name string) error {
 // CheckFolder says in one sentence why path cannot hold a set.
 func CheckFolder(path string) error {
 	if path == "" {
-		return errors.New("dataset: no path given; give the folder of the images")
+		return errprefix.Dataset.Errorf("no path given; give the folder of the images")
 	}
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && errNoShard(path) != nil:
 		return errNoShard(path)
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("dataset: %s does not exist; give the folder that holds Ebay_train.txt, another public benchmark or "+
+		return errprefix.Dataset.Errorf("%s does not exist; give the folder that holds Ebay_train.txt, another public benchmark or "+
 			"one folder per class, or generate a dataset with `metrix data synth`", path)
 	case err != nil:
-		return fmt.Errorf("dataset: open %s: %w", path, err)
+		return errprefix.Dataset.Errorf("open %s: %w", path, err)
 	case !info.IsDir() && checkFormat(path) != nil:
 		return checkFormat(path)
 	case !info.IsDir():
 		if err := CheckPlain(path); err != nil {
-			return fmt.Errorf("dataset: %w", err)
+			return errprefix.Dataset.Errorf("%w", err)
 		}
-		return fmt.Errorf("dataset: %s is a file, not a folder; unpack it if it is an archive, and save it as .csv if it is a table", path)
+		return errprefix.Dataset.Errorf("%s is a file, not a folder; unpack it if it is an archive, and save it as .csv if it is a table", path)
 	}
 	return nil
 }

@@ -1,8 +1,9 @@
 package codec
 
 import (
-	"errors"
 	"image"
+
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // Numbers of the interface of libturbojpeg that this package uses. They are the same in versions 2
@@ -38,7 +39,7 @@ type Turbo struct {
 func OpenTurbo() (*Turbo, error) {
 	t := LoadTurbo()
 	if t == nil {
-		return nil, errors.New("dataset: decoder turbo needs libjpeg-turbo, which is not installed on this machine; install it (Debian and Ubuntu: " +
+		return nil, errprefix.Dataset.Errorf("decoder turbo needs libjpeg-turbo, which is not installed on this machine; install it (Debian and Ubuntu: " +
 			"apt-get install libturbojpeg0, or libturbojpeg; macOS: brew install jpeg-turbo; without root: make install, or the wheel), or train a new run with --set data.decoder=go, " +
 			"which needs no library; its pixels differ slightly")
 	}

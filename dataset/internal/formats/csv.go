@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // readCSV reads a table whose header names its columns, or else a list.
@@ -17,7 +18,7 @@ func readCSV(r *Request, text io.Reader, name string) error {
 	all := bufio.NewReaderSize(text, readAhead)
 	first, err := firstLines(all)
 	if err != nil {
-		return fmt.Errorf("dataset: read %s: %w", name, err)
+		return errprefix.Dataset.Errorf("read %s: %w", name, err)
 	}
 	at := r.findHeader(first)
 	if at.score == 0 {
@@ -37,7 +38,7 @@ func readCSV(r *Request, text io.Reader, name string) error {
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("dataset: %s has no first line that names its columns: %w", name, err)
+		return errprefix.Dataset.Errorf("%s has no first line that names its columns: %w", name, err)
 	}
 	lines.ReuseRecord = true
 	if at.rowLike > 0 {
@@ -51,7 +52,7 @@ func readCSV(r *Request, text io.Reader, name string) error {
 			break
 		}
 		if failed != nil {
-			return fmt.Errorf("dataset: %s: %w", name, failed)
+			return errprefix.Dataset.Errorf("%s: %w", name, failed)
 		}
 		err = r.Yield(Record{Header: h, Number: lines.line, Cells: cells})
 	}

@@ -3,13 +3,13 @@
 package formats
 
 import (
-	"fmt"
 	"io"
 	"path/filepath"
 
 	"github.com/metrixml/metrix/dataset/internal/columns"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/textfile"
 )
@@ -76,7 +76,7 @@ func fromText(read func(r *Request, text io.Reader, name string) error) Reader {
 	return func(r *Request, file string) error {
 		f, size, err := r.Tree.Open(file)
 		if err != nil {
-			return fmt.Errorf("dataset: open table: %w", err)
+			return errprefix.Dataset.Errorf("open table: %w", err)
 		}
 		defer f.Close()
 		text := progress.Reading(f, filepath.Base(file), size)

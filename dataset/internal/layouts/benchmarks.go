@@ -2,13 +2,13 @@ package layouts
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/progress"
 )
 
@@ -49,7 +49,7 @@ func (t Reader) find(path, name string) (found *Indexed, root string, err error)
 	}
 	entries, err := t.ReadDir(path)
 	if err != nil {
-		return nil, "", fmt.Errorf("dataset: list %s: %w", path, err)
+		return nil, "", errprefix.Dataset.Errorf("list %s: %w", path, err)
 	}
 	folders := t.Subfolders(path, entries)
 	// The folders beside a benchmark may be large, and nothing else needs their listings.
@@ -71,14 +71,14 @@ func (t Reader) find(path, name string) (found *Indexed, root string, err error)
 				continue
 			}
 			if found != nil {
-				return nil, "", fmt.Errorf("dataset: %s holds more than one dataset (%s and %s); give one of them, or combine them with %s",
+				return nil, "", errprefix.Dataset.Errorf("%s holds more than one dataset (%s and %s); give one of them, or combine them with %s",
 					path, filepath.Base(root), folder, phrase.CombineAdvice(root, dir))
 			}
 			found, root = l, dir
 		}
 	}
 	if found == nil && name != Auto {
-		return nil, "", fmt.Errorf("dataset: %s holds no %s, nor does a folder in it; %s, or take layout auto for images of another kind",
+		return nil, "", errprefix.Dataset.Errorf("%s holds no %s, nor does a folder in it; %s, or take layout auto for images of another kind",
 			path, wanted[0].Marks, wanted[0].Advice)
 	}
 	return found, root, nil
@@ -88,10 +88,10 @@ func (t Reader) find(path, name string) (found *Indexed, root string, err error)
 func (t Reader) openIndexFile(file string) (io.ReadCloser, error) {
 	f, _, err := t.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("dataset: %s is missing; unpack the whole archive", file)
+		return nil, errprefix.Dataset.Errorf("%s is missing; unpack the whole archive", file)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("dataset: open index: %w", err)
+		return nil, errprefix.Dataset.Errorf("open index: %w", err)
 	}
 	return f, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The layout of CUB-200-2011: images.txt with lines "image_id path", image_class_labels.txt with
@@ -52,7 +53,7 @@ func (t Reader) listCUB(d *Survey) error {
 	for _, id := range slices.Sorted(maps.Keys(paths)) {
 		class, err := strconv.ParseInt(labels[id], 10, 64)
 		if err != nil || len(labels) != len(paths) {
-			return fmt.Errorf("dataset: %s and %s in %s do not list the same images; unpack the whole archive again", CUBImages, CUBLabels, root)
+			return errprefix.Dataset.Errorf("%s and %s in %s do not list the same images; unpack the whole archive again", CUBImages, CUBLabels, root)
 		}
 		items = append(items, rows.Row{Path: paths[id], Class: numbered(class, names)})
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The layout of the In-Shop Clothes Retrieval Benchmark of DeepFashion: an index whose first line is
@@ -43,7 +44,7 @@ func (t Reader) listInShop(d *Survey) error {
 	}
 	for _, name := range InShopParts() {
 		if !slices.ContainsFunc(items, func(it rows.Row) bool { return it.Part == name }) {
-			return fmt.Errorf("dataset: %s in %s lists no image as %s; unpack the whole archive again", InShopIndex, root, name)
+			return errprefix.Dataset.Errorf("%s in %s lists no image as %s; unpack the whole archive again", InShopIndex, root, name)
 		}
 	}
 	images, err := t.inShopRoot(root)
@@ -75,7 +76,7 @@ func (t Reader) inShopRoot(root string) (string, error) {
 			return dir, nil
 		}
 	}
-	return "", fmt.Errorf("dataset: %s holds neither Img/%s nor %s; unpack img.zip in its folder Img", root, InShopImages, InShopImages)
+	return "", errprefix.Dataset.Errorf("%s holds neither Img/%s nor %s; unpack img.zip in its folder Img", root, InShopImages, InShopImages)
 }
 
 func (t Reader) parseInShop(file string) ([]rows.Row, error) {
@@ -109,7 +110,7 @@ func (t Reader) parseInShop(file string) ([]rows.Row, error) {
 		return err
 	})
 	if err == nil && int64(len(items)) != total {
-		err = fmt.Errorf("dataset: %s lists %d images and says that it lists %d; unpack the whole archive again", file, len(items), total)
+		err = errprefix.Dataset.Errorf("%s lists %d images and says that it lists %d; unpack the whole archive again", file, len(items), total)
 	}
 	return items, err
 }

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The layout of Market-1501, and of other sets for person re-identification: three folders of images whose names begin with
@@ -27,7 +28,7 @@ func (t Reader) listMarket(d *Survey) error {
 	for _, folder := range [][2]string{{MarketTrain, rows.PartTrain}, {MarketQuery, rows.PartQuery}, {MarketGallery, rows.PartGallery}} {
 		some, _, err := d.listLabelled(t, labels, root, folder[0])
 		if err == nil && len(some) == 0 {
-			err = fmt.Errorf("dataset: %s holds no image with a name like 0002_c1s1_000451_03.jpg", filepath.Join(root, folder[0]))
+			err = errprefix.Dataset.Errorf("%s holds no image with a name like 0002_c1s1_000451_03.jpg", filepath.Join(root, folder[0]))
 		}
 		if err != nil {
 			return fmt.Errorf("%w; unpack the whole archive", err)

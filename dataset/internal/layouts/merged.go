@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
@@ -101,7 +102,7 @@ func (r Reader) addArchives(d *Survey, dir string, archives []unpacking) {
 // errRepeated refuses a name that several archives have, where a table or label file must mean one file by it.
 func (t Reader) errRepeated(dir, name string) error {
 	origins := t.Origins(filepath.Join(dir, name))
-	return fmt.Errorf("dataset: %s holds several archives with the same file (%s and %s); give one archive, unpack and join them, or "+
+	return errprefix.Dataset.Errorf("%s holds several archives with the same file (%s and %s); give one archive, unpack and join them, or "+
 		"read the classes from the paths with --layout", dir, origins[0], origins[1])
 }
 
@@ -124,7 +125,7 @@ func (t Reader) merge(dir string, archives []unpacking) (Reader, error) {
 		}
 	}
 	if err != nil {
-		return view, fmt.Errorf("dataset: %w", err)
+		return view, errprefix.Dataset.Errorf("%w", err)
 	}
 	return view, nil
 }
@@ -176,7 +177,7 @@ func (t Reader) listArchive(dir string, s choice.Shard) (unpacking, error) {
 	file := filepath.Join(dir, s.Path)
 	_, err := t.ReadDir(file)
 	if err != nil {
-		return a, fmt.Errorf("dataset: %w", err)
+		return a, errprefix.Dataset.Errorf("%w", err)
 	}
 	t.Walk(file, func(member string) bool {
 		a.files = append(a.files, strings.TrimPrefix(filepath.ToSlash(member[len(file):]), "/"))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The layout of MSMT17: four lists with lines "path identity", whose paths begin at a folder of training or of test images. Both folders
@@ -66,7 +67,7 @@ func (t Reader) listMSMT(d *Survey) error {
 			return err
 		}
 		if len(items) == 0 && part != rows.PartVal {
-			return fmt.Errorf("dataset: %s lists no image; unpack the whole archive again", file)
+			return errprefix.Dataset.Errorf("%s lists no image; unpack the whole archive again", file)
 		}
 		d.add(part, folder, items)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/rows"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The layout of Omniglot: its archives, unpacked into one folder. images_background, or one of its two small subsets, has the
@@ -74,7 +75,7 @@ func (t Reader) listOmniglot(d *Survey) error {
 	}
 	d.noteUnused(append(used, folders[rows.PartTest])...)
 	if folders[rows.PartTrain] == "" {
-		d.Refusal = fmt.Errorf("dataset: %s has no training images; unpack them beside the others", root)
+		d.Refusal = errprefix.Dataset.Errorf("%s has no training images; unpack them beside the others", root)
 	}
 	return nil
 }

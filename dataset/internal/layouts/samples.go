@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/dataset/internal/schema"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
@@ -92,7 +93,7 @@ func (r Reader) readLabelFiles(root string) (*Survey, error) {
 	folder := []choice.Shard{{Path: "."}}
 	lists, sums, err := r.gather(d, folder, schema.Schema{Naming: r.Naming}, Reader.readFile)
 	if err == nil && !sums[0].hasLabels() && sums[0].Fault != "" {
-		err = fmt.Errorf("dataset: in %s, the label file %s; correct or remove it", root, sums[0].Fault)
+		err = errprefix.Dataset.Errorf("in %s, the label file %s; correct or remove it", root, sums[0].Fault)
 	}
 	if err != nil || !sums[0].hasLabels() {
 		return nil, err
@@ -141,7 +142,7 @@ func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 	}
 	set, err := r.readLabelFiles(s.Root)
 	if set == nil && err == nil && r.Label != "" {
-		err = fmt.Errorf("dataset: the label %q names a column, and %s is not a table, nor has it label files with this extension or key; give the CSV file", r.Label, s.Root)
+		err = errprefix.Dataset.Errorf("the label %q names a column, and %s is not a table, nor has it label files with this extension or key; give the CSV file", r.Label, s.Root)
 	}
 	marks := set != nil && set.countLeftOut() > 0 // The paths would bring these images back.
 	switch {
@@ -156,7 +157,7 @@ func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 	case failed != nil || r.Label != "":
 		return set, nil
 	case marks, set.relabels(s, set.labelKey == ".cls"), r.addsSplits(set, s) && r.covers(set, s, "the label files"):
-		set.ambiguity += fmt.Sprintf("; --layout %s reads %s from the paths instead", s.Layout, phrase.Count(s.countClasses(), "class", "classes"))
+		set.offerLayoutOf(s)
 		return set, nil
 	}
 	s.heed(r, set, "the listing in the label files")

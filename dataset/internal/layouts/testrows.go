@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/roles"
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/dataset/internal/schema"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // A dataset can mark rows for testing in a way that gives them no such role. A run is then refused, since it could train on them.
@@ -38,7 +39,7 @@ func (d *Survey) refuseDraw(kind, key string) {
 func (d *Survey) checkUnreadable(r Reader, err error) {
 	if lost := new(schema.LostColumnError); errors.As(err, lost) && !r.Verbatim {
 		d.drawnTest = marksTestRows("a drawn split would ignore the column %s of a table that cannot be read: %v; correct it, or pass --layout %s to ignore it",
-			lost.Column, strings.TrimPrefix(err.Error(), "dataset: "), d.Layout)
+			lost.Column, errprefix.Dataset.Without(err), d.Layout)
 	}
 }
 

@@ -2,7 +2,6 @@ package listing
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"path"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/dircache"
@@ -33,7 +33,7 @@ func (s *Lister) ListImages(root, rel string) ([]string, error) {
 
 func (s *Lister) listImages(root, rel string) ([]string, error) {
 	if link := s.Tree.circle(root, rel); link != "" {
-		return nil, fmt.Errorf("dataset: %s leads back to %s; remove this link", filepath.Join(root, rel), link)
+		return nil, errprefix.Dataset.Errorf("%s leads back to %s; remove this link", filepath.Join(root, rel), link)
 	}
 	entries, err := s.Tree.ReadDir(filepath.Join(root, rel))
 	if rel != "." && errors.Is(err, fs.ErrPermission) {
@@ -41,7 +41,7 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("dataset: list %s: %w", filepath.Join(root, rel), err)
+		return nil, errprefix.Dataset.Errorf("list %s: %w", filepath.Join(root, rel), err)
 	}
 	var paths []string
 	listed := progress.Logged("entries of "+usertext.Line(filepath.Join(root, rel))+" listed", len(entries))

@@ -12,13 +12,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"iter"
-	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/layouts"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -94,7 +93,7 @@ func UndrawableText(why error) string {
 	if why == nil {
 		return ""
 	}
-	return disk.Text(strings.TrimPrefix(why.Error(), "dataset: "))
+	return disk.Text(errprefix.Dataset.Without(why))
 }
 
 func (x *Header) Encoded() bool { return x.Version >= EncodedVersion && !x.Raw }
@@ -151,5 +150,5 @@ func (x *Header) WriteAbout(put PutFile) error {
 }
 
 func TooManyImages(root string, images int) error {
-	return fmt.Errorf("dataset: pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", root, images, MaxImages)
+	return errprefix.Dataset.Errorf("pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", root, images, MaxImages)
 }

@@ -3,13 +3,13 @@ package packfile
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/choice"
 	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/listing"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
@@ -52,14 +52,14 @@ func (f *ShardFolder) list(ctx context.Context) (err error) {
 		shards = append(shards, s.Path)
 	}
 	unscannable := slices.IndexFunc(shards, func(name string) bool { return !archive.Scannable(name) })
-	const remedy = "dataset: %s holds %s, such as %s, which are not read in a bucket; copy it to a disk, and pack it there"
+	const remedy = "%s holds %s, such as %s, which are not read in a bucket; copy it to a disk, and pack it there"
 	switch {
 	case !bucket.Is(f.Address) && (len(shards) < 2 || unscannable >= 0):
 		return nil
 	case unscannable >= 0:
-		return fmt.Errorf(remedy, f.Dir, "zip files", shards[unscannable])
+		return errprefix.Dataset.Errorf(remedy, f.Dir, "zip files", shards[unscannable])
 	case shards == nil && f.Files.Loose != "":
-		return fmt.Errorf(remedy, f.Dir, "image files", f.Files.Loose)
+		return errprefix.Dataset.Errorf(remedy, f.Dir, "image files", f.Files.Loose)
 	case shards == nil:
 		return choice.CheckFormats(f.Reader.FS, f.Dir)
 	}

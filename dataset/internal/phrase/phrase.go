@@ -2,7 +2,9 @@
 package phrase
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/internal/message/usertext"
@@ -55,11 +57,23 @@ func FirstOf(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:few], ", "), len(names)-few)
 }
 
-// WithRemarks adds those of some sentences to an error that it lacks.
+// remarkedError is an error with the sentences that WithRemarks has added, including those of the errors that it wraps.
+type remarkedError struct {
+	error
+	remarks []string
+}
+
+func (e *remarkedError) Unwrap() error { return e.error }
+
+// WithRemarks adds some sentences to an error, except those that an earlier call has added.
 func WithRemarks(err error, remarks []string) error {
+	earlier := new(remarkedError)
+	errors.As(err, &earlier)
+	added := slices.Clone(earlier.remarks)
 	for _, text := range remarks {
-		if !strings.Contains(err.Error(), text) {
-			err = fmt.Errorf("%w; %s", err, usertext.Line(text))
+		if !slices.Contains(added, text) {
+			added = append(added, text)
+			err = &remarkedError{fmt.Errorf("%w; %s", err, usertext.Line(text)), added}
 		}
 	}
 	return err

@@ -48,7 +48,7 @@ func (t *tailWriter) flush() {
 		t.relay(e)
 	case event.CacheFreed:
 		t.relay(event.About("cache", e.Text))
-	case event.PeakGPUMemory, event.KeepsActivations:
+	case event.PeakGPUMemory, event.KeepsActivations, event.BrokenSums:
 		_, _ = io.WriteString(t.to, e.Tagged()+"\n") // A full disk must not end the process.
 	case event.Unsaved:
 		t.unsaved, _ = strconv.ParseInt(e.Subject, 10, 64)

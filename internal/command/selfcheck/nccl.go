@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/message/event"
-	"github.com/metrixml/metrix/internal/train/fabric"
 )
 
 // nccl trains with --transport nccl on two workers. With four GPUs, each takes two, so that it has XLA's communicator beside its own.
@@ -48,8 +46,8 @@ func (c *checker) nccl(ctx context.Context) (string, error) {
 // repeatedStep returns the first failure of NCCL within a step that a worker has logged. The workers repeat such a step, so the hash
 // does not show it.
 func repeatedStep(log []byte) error {
-	failure := regexp.MustCompile(regexp.QuoteMeta(fabric.ErrBroken.Error()) + `[^"\n]*`).Find(log)
-	if failure == nil {
+	failure := logged(log, event.BrokenSums)
+	if failure == "" {
 		return nil
 	}
 	return fmt.Errorf("a step was repeated, because %s", failure)

@@ -15,10 +15,9 @@ import (
 func FuzzLogged(f *testing.F) {
 	f.Add("NCCL's bus bandwidth is 3 GB/s")
 	f.Add("a \"quoted\" event=bandwidth\nline")
-	f.Add("step 6: " + fabric.ErrBroken.Error())
+	f.Add(fabric.ErrBroken.Error())
 	f.Fuzz(func(t *testing.T, message string) {
 		logged([]byte(message), event.Bandwidth)
-		require.Equal(t, strings.Contains(message, fabric.ErrBroken.Error()), repeatedStep([]byte(message)) != nil)
 		if !strings.Contains(message, " ") { // slog quotes sentences
 			return
 		}
@@ -27,5 +26,8 @@ func FuzzLogged(f *testing.F) {
 		log.Info("another line", event.Network.Attr(""))
 		log.Info(message, event.Bandwidth.Attr(""))
 		require.Equal(t, message, logged(text.Bytes(), event.Bandwidth))
+		require.NoError(t, repeatedStep(text.Bytes()))
+		log.Info(message, event.BrokenSums.Attr(""))
+		require.EqualError(t, repeatedStep(text.Bytes()), "a step was repeated, because "+message)
 	})
 }

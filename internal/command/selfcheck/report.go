@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -54,7 +55,7 @@ func (r *Report) describe(found *devices.Report) {
 	}
 	for _, e := range found.Engines {
 		if e.Name == found.Used { // which was examined in f32, unless another precision was asked for
-			r.Engine = anonymous(strings.Replace(e.Description, ", "+found.Precision, "", 1), localNames())
+			r.Engine = anonymous(engine.WithoutPrecision(e.Description, engine.Precision(found.Precision)), localNames())
 		}
 	}
 }

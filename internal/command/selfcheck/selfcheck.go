@@ -215,9 +215,13 @@ func (c *checker) engine(ctx context.Context) (string, error) {
 	}
 	if c.Engine.Name == engine.Auto && !devices.IsGPU(found.Used) {
 		unused := devices.UnusedGPUs(recipe.Default())
-		if unused != "" || len(c.report.GPUs) > 0 || devices.Accelerated() {
+		reason := unused.Reason
+		if unused.GPUs > 0 {
+			reason = unused.String()
+		}
+		if reason != "" || len(c.report.GPUs) > 0 || devices.Accelerated() {
 			return "", fmt.Errorf("training would not use a GPU (--engine %s checks the CPU): %s", found.Used,
-				cmp.Or(strings.TrimPrefix(unused, devices.NoGPU+": "), found.Engines[0].Reason))
+				cmp.Or(reason, found.Engines[0].Reason))
 		}
 	}
 	c.reference = found.Reference()

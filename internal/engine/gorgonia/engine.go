@@ -3,6 +3,7 @@ package gorgonia
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/engine"
@@ -36,6 +37,17 @@ func newLibrary() *library {
 
 // Name implements engine.Engine.
 func (l *library) Name() string { return "gorgonia" }
+
+var describedKernels = regexp.MustCompile(`^gorgonia: (.* OpenBLAS \S+) for (\w+)$`)
+
+// KernelsOf parses a description of this engine. Descriptions are a stored format, so it must read those of every release.
+func KernelsOf(description string) engine.Kernels {
+	m := describedKernels.FindStringSubmatch(description)
+	if m == nil {
+		return engine.Kernels{}
+	}
+	return engine.Kernels{Library: m[1], ISA: m[2]}
+}
 
 // Description implements engine.Engine.
 func (l *library) Description() string {

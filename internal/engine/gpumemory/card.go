@@ -1,9 +1,10 @@
 package gpumemory
 
 import (
-	"fmt"
 	"os"
 	"strconv"
+
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // envFraction is JAX's variable for the part of a GPU's memory that a process may take.
@@ -17,7 +18,7 @@ func Fraction() (float64, error) {
 	}
 	share, err := strconv.ParseFloat(text, 32)
 	if err != nil || !(share > 0 && share <= 1) {
-		return 0, fmt.Errorf("xla: %s is %q; it must be above 0 and at most 1, such as 0.5", envFraction, text)
+		return 0, errprefix.XLA.Errorf("%s is %q; it must be above 0 and at most 1, such as 0.5", envFraction, text)
 	}
 	return share, nil
 }

@@ -2,6 +2,7 @@ package onednn
 
 import (
 	"fmt"
+	"regexp"
 	"sync/atomic"
 
 	"github.com/metrixml/metrix/internal/engine"
@@ -49,6 +50,17 @@ func (e *opener) Sharing(threads int) engine.Engine {
 
 // Name implements engine.Engine.
 func (e *opener) Name() string { return "onednn" }
+
+var describedKernels = regexp.MustCompile(`^onednn: (.* oneDNN \S+), (\w+),.*$`)
+
+// KernelsOf parses a description of this engine. Descriptions are a stored format, so it must read those of every release.
+func KernelsOf(description string) engine.Kernels {
+	m := describedKernels.FindStringSubmatch(description)
+	if m == nil {
+		return engine.Kernels{}
+	}
+	return engine.Kernels{Library: m[1], ISA: m[2]}
+}
 
 // Description implements engine.Engine.
 func (e *opener) Description() string { return e.describe(e.lib.version, e.lib.isa) }

@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // client is a device in use. Several goroutines may use it.
@@ -140,7 +141,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 		args.options, args.count = &options[0], uintptr(len(options))
 	}
 	if err := call(p, clientCreate, &args); err != nil {
-		return nil, fmt.Errorf("xla: the plugin %s finds no device that it can use: %w", p.path, err)
+		return nil, errprefix.XLA.Errorf("the plugin %s finds no device that it can use: %w", p.path, err)
 	}
 	restoreFlags() // XLA has read them, and the version has the user's
 	first := client{plugin: p, client: args.client, compiled: &compiled{programs: map[program]*executable{}, budget: from.budget}, devices: len(ordinals)}
@@ -171,7 +172,7 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 	}
 	devices := ask(clientDevices, c.client)
 	if err == nil && devices.second <= uintptr(number) {
-		err = fmt.Errorf("xla: the plugin %s offers %d devices to this process, too few", c.path, devices.second)
+		err = errprefix.XLA.Errorf("the plugin %s offers %d devices to this process, too few", c.path, devices.second)
 	}
 	if err != nil {
 		return 0, err
@@ -179,7 +180,7 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 	c.device = unsafe.Slice((*handle)(devices.first), devices.second)[number]
 	// XLA ignores the choice of GPUs of all but the first client of a process.
 	if got := int32(uintptr(ask(deviceOrdinal, c.device).first)); err == nil && from.gpu() && int(got) != ordinal {
-		return 0, fmt.Errorf("xla: GPU %d was asked for, but this process already uses GPU %d in its place; open all GPUs at once", ordinal, got)
+		return 0, errprefix.XLA.Errorf("GPU %d was asked for, but this process already uses GPU %d in its place; open all GPUs at once", ordinal, got)
 	}
 	description := ask(deviceDescription, c.device).first
 	id := uintptr(ask(deviceID, description).first)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // The devices of a worker add gradients up among themselves. Each of D devices keeps its share of a sum of n gradients: n/D
@@ -26,7 +27,7 @@ func (g *gradients) Join(all []engine.Replica) error {
 	}
 	for _, x := range g.sums {
 		if x.size() < len(all) {
-			return fmt.Errorf("xla: %d gradients cannot be shared by %d devices", x.size(), len(all))
+			return errprefix.XLA.Errorf("%d gradients cannot be shared by %d devices", x.size(), len(all))
 		}
 	}
 	for _, one := range g.all {

@@ -3,6 +3,7 @@ package xla
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"github.com/metrixml/metrix/internal/engine"
 )
@@ -34,7 +35,15 @@ func (d *device) Description() string {
 
 // EarlierDescriptions implements engine.Redescribed. The first revision had no number, and version 0.1.0 named no libraries.
 func (d *device) EarlierDescriptions() []string {
-	return []string{d.description(d.version) + " [revision 2]", d.description(d.version), d.description(d.pluginVersion)}
+	return []string{d.description(d.version) + secondRevision, d.description(d.version), d.description(d.pluginVersion)}
+}
+
+const secondRevision = " [revision 2]"
+
+// IsEarlier reports whether a checkpoint's description is that of an earlier revision of this engine. Descriptions are a stored
+// format. Version 0.1.0 stored none.
+func IsEarlier(description string) bool {
+	return description == "" || strings.HasSuffix(description, secondRevision)
 }
 
 func (d *device) description(version string) string {

@@ -2,8 +2,6 @@ package xla
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/machine/installed"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
@@ -24,7 +23,7 @@ import (
 const EnvPlugin = "METRIX_XLA_PLUGIN"
 
 // ErrNoPlugin says that no plugin is installed, and how to install one.
-var ErrNoPlugin = errors.New(`xla: no PJRT plugin is installed: for NVIDIA GPUs, run "make install-gpu" in metrix's source folder, or install its wheel with the extra [cuda12]; for AMD GPUs, pip install jax-rocm7-pjrt`)
+var ErrNoPlugin = errprefix.XLA.Errorf(`no PJRT plugin is installed: for NVIDIA GPUs, run "make install-gpu" in metrix's source folder, or install its wheel with the extra [cuda12]; for AMD GPUs, pip install jax-rocm7-pjrt`)
 
 // Plugin is a plugin that is installed.
 type Plugin struct {
@@ -59,7 +58,7 @@ func Look() (*Plugin, error) {
 	}
 	info, err := os.Stat(place)
 	if err != nil {
-		return nil, fmt.Errorf("xla: %s does not name a plugin: %w", EnvPlugin, err)
+		return nil, errprefix.XLA.Errorf("%s does not name a plugin: %w", EnvPlugin, err)
 	}
 	if !info.IsDir() {
 		return &Plugin{Path: place, root: rootOf(place)}, nil
@@ -67,7 +66,7 @@ func Look() (*Plugin, error) {
 	if p := in(place); p != nil {
 		return p, nil
 	}
-	return nil, fmt.Errorf("xla: there is no plugin in %s, which %s names: install a package there with pip install --target", place, EnvPlugin)
+	return nil, errprefix.XLA.Errorf("there is no plugin in %s, which %s names: install a package there with pip install --target", place, EnvPlugin)
 }
 
 // rootOf returns the folder of Python packages around a plugin that was named by its file. Libraries are loaded from there, so it is the
@@ -202,11 +201,11 @@ func (p *Plugin) OpenEach(precision engine.Precision, ordinals ...int) ([]engine
 func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*device, err error) {
 	switch {
 	case len(ordinals) == 0:
-		return nil, errors.New("xla: no device is named: give the number of at least one, such as 0")
+		return nil, errprefix.XLA.Errorf("no device is named: give the number of at least one, such as 0")
 	case !slices.Contains([]engine.Precision{"", engine.F32, engine.TF32, engine.BF16}, precision):
-		return nil, fmt.Errorf("xla: there is no precision %q: use f32, tf32 or bf16", precision)
+		return nil, errprefix.XLA.Errorf("there is no precision %q: use f32, tf32 or bf16", precision)
 	case precision == engine.TF32 && !p.Accelerates():
-		return nil, errors.New("xla: only GPUs compute in tf32: use f32 on the CPU")
+		return nil, errprefix.XLA.Errorf("only GPUs compute in tf32: use f32 on the CPU")
 	}
 	p.Preload()
 	if err := p.checkUnmixed(); err != nil {

@@ -2,13 +2,13 @@ package xla
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 	"github.com/metrixml/metrix/metrix"
@@ -75,7 +75,7 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	r.usedHost = true
 	if r.ahead && b.Proxies.Len() > 0 {
 		if err := r.bringProxies(r.proxyBlocks()[0]); err != nil {
-			return nil, fmt.Errorf("xla: reading the proxies: %w", err)
+			return nil, errprefix.XLA.Errorf("reading the proxies: %w", err)
 		}
 	}
 	r.clearStaleProxies()
@@ -413,7 +413,7 @@ func (x *comparison) evaluateOwn(values []engine.Value, first, devices int) erro
 	for i := first; i < len(values); i += devices {
 		var err error
 		if parts[i], err = x.shareAll(x.First + i); err != nil {
-			return fmt.Errorf("xla: loss of shard %d: %w", x.First+i, err)
+			return errprefix.XLA.Errorf("loss of shard %d: %w", x.First+i, err)
 		}
 	}
 	for i := first; i < len(values); i += devices {

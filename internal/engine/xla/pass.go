@@ -1,8 +1,6 @@
 package xla
 
 import (
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -10,6 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/engine/host"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -71,7 +70,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	if opt.Pooled {
 		pooling := mixpool.Of(r.network)
 		if pooling == nil {
-			return nil, errors.New("xla: forward: the head does not take pooled features")
+			return nil, errprefix.XLA.Errorf("forward: the head does not take pooled features")
 		}
 		t.network = pooling.Rest
 	}
@@ -93,7 +92,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	}
 	if err != nil {
 		t.Release()
-		return nil, fmt.Errorf("xla: forward, %d rows: %w", n, err)
+		return nil, errprefix.XLA.Errorf("forward, %d rows: %w", n, err)
 	}
 	for i, out := range t.out {
 		t.out[i] = out[:len(out)/t.rows*n]
@@ -202,21 +201,21 @@ func (t *tape) count() error {
 func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
 	t, ok := x.(*tape)
 	if !ok || t.replica != r || t.mode == engine.Eval {
-		return nil, errors.New("xla: backward: the tape belongs to another replica, or to a forward in the mode Eval")
+		return nil, errprefix.XLA.Errorf("backward: the tape belongs to another replica, or to a forward in the mode Eval")
 	}
 	stages := opt.Stages.List()
 	for _, s := range stages {
 		if t.stages[s].stage == nil {
-			return nil, fmt.Errorf("xla: backward: the tape of the %v has been used", s)
+			return nil, errprefix.XLA.Errorf("backward: the tape of the %v has been used", s)
 		}
 	}
 	last := stages[len(stages)-1]
 	if want := t.rows * t.network.StageOutput(last).Size(); opt.DeviceOut == nil && len(dOut) != want {
-		return nil, fmt.Errorf("xla: backward: the gradient has %d floats, the output of the %v %d", len(dOut), last, want)
+		return nil, errprefix.XLA.Errorf("backward: the gradient has %d floats, the output of the %v %d", len(dOut), last, want)
 	}
 	dMaps, err := t.backward(stages, dOut, opt)
 	if err != nil {
-		return nil, fmt.Errorf("xla: backward, %d rows: %w", t.rows, err)
+		return nil, errprefix.XLA.Errorf("backward, %d rows: %w", t.rows, err)
 	}
 	return dMaps, nil
 }

@@ -1,12 +1,13 @@
 package xla
 
 import (
-	"fmt"
 	"os"
 	"strings"
 	"unsafe"
 
 	"github.com/ebitengine/purego"
+
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // handle is an object of the plugin: a client, a device, a program, a buffer, an event.
@@ -89,17 +90,17 @@ func load(path string) (*plugin, error) {
 	}
 	library, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_LOCAL)
 	if err != nil {
-		return nil, fmt.Errorf("xla: loading the plugin %s: %w", path, err)
+		return nil, errprefix.XLA.Errorf("loading the plugin %s: %w", path, err)
 	}
 	address, err := purego.Dlsym(library, "GetPjrtApi")
 	if err != nil {
-		return nil, fmt.Errorf("xla: %s is not a PJRT plugin: %w", path, err)
+		return nil, errprefix.XLA.Errorf("%s is not a PJRT plugin: %w", path, err)
 	}
 	var get func() *table
 	purego.RegisterFunc(&get, address)
 	t := get()
 	if t.major != 0 || t.minor < oldest {
-		return nil, fmt.Errorf("xla: %s has interface %d.%d of PJRT, but this program needs 0.%d or newer: update the package", path, t.major, t.minor, oldest)
+		return nil, errprefix.XLA.Errorf("%s has interface %d.%d of PJRT, but this program needs 0.%d or newer: update the package", path, t.major, t.minor, oldest)
 	}
 	p := &plugin{path, t.minor, t.functions[:bufferReady+1], t.extensions}
 	if t.minor >= lockingMinor {

@@ -2,7 +2,6 @@ package xla
 
 import (
 	"debug/elf"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"github.com/ebitengine/purego"
 
 	"github.com/metrixml/metrix/internal/engine/gpudriver"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
@@ -83,7 +83,7 @@ func (p *Plugin) checkUnmixed() error {
 			continue
 		}
 		if _, absent := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_LOCAL); absent == nil {
-			return usererror.Mark(fmt.Errorf("xla: the system's %s would take the place of the one beside the plugin, which cannot be loaded; install the GPU packages again: %w", name, err))
+			return usererror.Mark(errprefix.XLA.Errorf("the system's %s would take the place of the one beside the plugin, which cannot be loaded; install the GPU packages again: %w", name, err))
 		}
 	}
 	mappings, _ := os.ReadFile("/proc/self/maps") // other systems have no such libraries
@@ -91,7 +91,7 @@ func (p *Plugin) checkUnmixed() error {
 		_, loaded, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " /")
 		match := nvidiaLibrary.FindStringSubmatch(filepath.Base(loaded))
 		if match != nil && pinned[match[1]] != "" && !sameFile("/"+loaded, pinned[match[1]]) {
-			return usererror.Mark(fmt.Errorf("xla: this process has loaded /%s, which would mix with the libraries beside the plugin; remove it from LD_PRELOAD", loaded))
+			return usererror.Mark(errprefix.XLA.Errorf("this process has loaded /%s, which would mix with the libraries beside the plugin; remove it from LD_PRELOAD", loaded))
 		}
 	}
 	return nil

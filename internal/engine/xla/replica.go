@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/model"
 )
@@ -55,7 +55,7 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 	}
 	for _, s := range []model.Stage{model.Backbone, model.Head} { // refuses unknown layers
 		if _, err := newStage(c.Network, d.precision, key{stage: s, mode: engine.Eval, rows: 1}, len(c.Blocks.Weights)); err != nil {
-			return nil, fmt.Errorf("xla: opening %s: %w", c.Network.Name, err)
+			return nil, errprefix.XLA.Errorf("opening %s: %w", c.Network.Name, err)
 		}
 	}
 	r := &replica{
@@ -170,7 +170,7 @@ func (r *replica) Close() error {
 
 // nameStage makes an error name the engine and the stage of the step, unless it does. Those of the plugin name neither.
 func nameStage(err *error, stage string) {
-	if *err != nil && !strings.HasPrefix((*err).Error(), "xla: ") {
-		*err = fmt.Errorf("xla: %s: %w", stage, *err)
+	if *err != nil && !errprefix.XLA.Begins(*err) {
+		*err = errprefix.XLA.Errorf("%s: %w", stage, *err)
 	}
 }

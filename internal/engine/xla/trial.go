@@ -1,9 +1,8 @@
 package xla
 
 import (
-	"fmt"
-
 	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
 // Try opens a device as Open does and runs one convolution on it, which loads the libraries that training needs. With
@@ -30,7 +29,7 @@ func (p *Plugin) Try(precision engine.Precision, ordinal int) error {
 		err = download(d.client, pixels, results[0])
 	}
 	if err != nil {
-		return fmt.Errorf("xla: a trial convolution failed: %w", err)
+		return errprefix.XLA.Errorf("a trial convolution failed: %w", err)
 	}
 	return nil
 }

@@ -66,7 +66,19 @@ const (
 const (
 	PeakGPUMemory    Code = "peak_gpu_memory"   // Subject is the number of bytes
 	KeepsActivations Code = "keeps_activations" // the worker skips the gradient cache
+	BrokenSums       Code = "broken_sums"       // the sums from GPU to GPU have failed within a step, which is repeated
 )
+
+// figureSeparator divides the Text of a Progress event. Pods of other releases write it too, so it must stay.
+const figureSeparator = "  "
+
+// OfProgress returns a Progress event with some figures, such as "step 7 of 90" and "loss 1.5".
+func OfProgress(figures ...string) Event {
+	return Event{Code: Progress, Text: strings.Join(figures, figureSeparator)}
+}
+
+// Figures returns what OfProgress was given. Any other text is one figure.
+func (e Event) Figures() []string { return strings.Split(e.Text, figureSeparator) }
 
 // Tagged returns the event's line, with its code at the end if it has one.
 func (e Event) Tagged() string {

@@ -102,8 +102,8 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, of strin
 	if run, err := report.Read(ctx, "", out); err == nil && (refit || n.Path == filepath.Join(rundir.Best(out), filepath.Base(n.Path))) {
 		run.Name = report.Title(run.Recipe)
 		run.HideCalibrationPaths()
-		var sentences []string
-		table, sentences = report.AllScores([]report.Ran{run}, output.ScriptTerms)
+		scores, sentences := report.AllScores([]report.Ran{run}, output.ScriptTerms)
+		table = scores.Cells()
 		of = strings.ReplaceAll(strings.Join(sentences, "\n\n"), "<", "&lt;")
 		if refit || run.RefitsHead() {
 			of += "\n\nWhere images were held out, the exported model was then refitted on all of them."

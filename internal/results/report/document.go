@@ -52,7 +52,7 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 		return nil, err
 	}
 	scores, _ := AllScores(runs, output.GlossaryTerms)
-	d := &document{Run: s, AllScores: Telling(scores), Page: page}
+	d := &document{Run: s, AllScores: scores.Telling(), Page: page}
 	for _, remark := range s.Remarks {
 		d.Remarks = append(d.Remarks, storedtext.InGlossaryTerms(remark, s.Data.Description))
 	}

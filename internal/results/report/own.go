@@ -51,12 +51,12 @@ func WriteOwn(ctx context.Context, stored *rundir.Mirror, out string, folders []
 		return "", nil, err
 	}
 	page = rundir.ReportFile(out)
-	table, _ = AllScores(runs, output.ScriptTerms)
+	scores, _ := AllScores(runs, output.ScriptTerms)
 	text, err := renderOwn(runs)
 	if err != nil {
 		return "", nil, err
 	}
-	return page, table, disk.WriteFile(page, text)
+	return page, scores.Cells(), disk.WriteFile(page, text)
 }
 
 // renderOwn returns the report of the runs that ReadOwn has read.

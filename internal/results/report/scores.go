@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -13,18 +12,64 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// ScoreTable is the scores of some models, or of some kinds of queries.
+type ScoreTable struct {
+	Columns retrieval.Metrics // Columns has the metrics that the header names.
+	Rows    []ScoreRow
+}
+
+// ScoreRow is one row of a ScoreTable.
+type ScoreRow struct {
+	Title   string
+	Metrics retrieval.Metrics
+}
+
+// Cells returns the header and the rows as text, or nil if there are no rows.
+func (t ScoreTable) Cells() [][]string {
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	cells := [][]string{Header(t.Columns)}
+	for _, row := range t.Rows {
+		cells = append(cells, Scores(row.Title, row.Metrics))
+	}
+	return cells
+}
+
+// Telling is Cells without the recalls, such as R@1000 of a small set, that round to 100% in every row. Recall@1 always stays.
+func (t ScoreTable) Telling() [][]string {
+	cells := t.Cells()
+	if slices.ContainsFunc(cells, func(row []string) bool { return len(row) != len(cells[0]) }) { // Some rows were measured with other K.
+		return cells
+	}
+	for i, recall := range slices.Backward(t.Columns.Recall) {
+		tells := func(row ScoreRow) bool {
+			return i >= len(row.Metrics.Recall) || row.Metrics.Recall[i].Value < fullRecall
+		}
+		if recall.K == 1 || slices.ContainsFunc(t.Rows, tells) {
+			continue
+		}
+		for at, row := range cells {
+			cells[at] = slices.Delete(row, 1+i, 2+i) // The title comes first.
+		}
+	}
+	return cells
+}
+
+// fullRecall is the least share that Percent rounds to 100.
+const fullRecall = 0.9995
+
 // ResultTable is the scores of the runs in percent, below the untrained network's: of the model that other commands take and, if that is
 // of an earlier step, of the last.
-func ResultTable(runs []Ran, terms output.Terms) [][]string {
-	var rows [][]string
+func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	add := func(title string, e *scoring.Evaluation) {
 		if e == nil {
 			return
 		}
-		if rows == nil {
-			rows = append(rows, Header(e.Metrics))
+		if table.Rows == nil {
+			table.Columns = e.Metrics
 		}
-		rows = append(rows, Rows(title, e, terms)...)
+		table.Rows = append(table.Rows, Rows(title, e, terms)...)
 	}
 	first := runs[0].initial()
 	if best := runs[len(runs)-1].result.Best; best != nil && best.Step == 0 {
@@ -44,75 +89,77 @@ func ResultTable(runs []Ran, terms output.Terms) [][]string {
 			add(r.Name+" (last step)", last)
 		}
 	}
-	return rows
+	return table
 }
 
 // initial names the model of step 0.
 func (r Ran) initial() string { return summary.Baseline(r.Recipe, r.result) }
 
-// TestTable is the test scores of the best models of the runs whose evaluations were for validation; nil if there are none.
-func TestTable(runs []Ran, terms output.Terms) (rows [][]string) {
+// TestTable is the test scores of the best models of the runs whose evaluations were for validation. It may have no rows.
+func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	for _, r := range runs {
 		if test := r.result.TestScores(); test != nil && r.result.Tested.Validated {
-			if rows == nil {
-				rows = append(rows, Header(test.Metrics))
+			if table.Rows == nil {
+				table.Columns = test.Metrics
 			}
-			if initial := r.result.Tested.Initial; initial != nil && len(rows) == 1 {
-				rows = append(rows, Rows(r.initial(), initial, terms)...)
+			if initial := r.result.Tested.Initial; initial != nil && table.Rows == nil {
+				table.Rows = append(table.Rows, Rows(r.initial(), initial, terms)...)
 			}
 			name := r.Name
 			if best := r.result.Best; best != nil && best.Step == 0 && len(runs) == 1 && !r.Recipe.DeliversLast() {
 				name = r.initial()
 			}
-			rows = append(rows, Rows(name, test, terms)...)
+			table.Rows = append(table.Rows, Rows(name, test, terms)...)
 		}
 	}
-	return rows
+	return table
 }
 
 // AllScores is ResultTable and TestTable in one, and the sentences that say what they are of.
-func AllScores(runs []Ran, terms output.Terms) (rows [][]string, of []string) {
+func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, of []string) {
 	own := runs[len(runs)-1]
-	rows, test, tested, kind := ResultTable(runs, terms), TestTable(runs, terms), own.result.Tested, "test: "
+	table, test, tested, kind := ResultTable(runs, terms), TestTable(runs, terms), own.result.Tested, "test: "
 	switch {
 	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
-		return rows, []string{"These are scores of images that were trained on."}
+		return table, []string{"These are scores of images that were trained on."}
 	case tested == nil && own.Recipe.Searches():
-		return rows, []string{"These are scores of test images, which had no part in choosing the head."}
+		return table, []string{"These are scores of test images, which had no part in choosing the head."}
 	case tested == nil && own.kind() == onValidation:
-		return rows, []string{"These are scores of the validation images, with which the run chose its best checkpoint, so they are optimistic."}
+		return table, []string{"These are scores of the validation images, with which the run chose its best checkpoint, so they are optimistic."}
 	case tested == nil && !own.result.SelectedOnTest(own.Recipe):
-		return rows, []string{"These are scores of " + own.kind() + " images, which had no part in choosing the model."}
+		return table, []string{"These are scores of " + own.kind() + " images, which had no part in choosing the model."}
 	case tested == nil:
-		return rows, []string{"These are scores of the images with which the run chose its best checkpoint, so they are optimistic."}
+		return table, []string{"These are scores of the images with which the run chose its best checkpoint, so they are optimistic."}
 	case tested.Validated:
 		kind = "validation: "
 	}
-	for i := 1; i < len(rows); i++ {
-		rows[i][0] = kind + rows[i][0]
+	for i, row := range table.Rows {
+		table.Rows[i].Title = kind + row.Title
 	}
-	for i := 1; i < len(test); i++ {
-		test[i][0] = "test: " + test[i][0]
-		rows = append(rows, test[i])
+	if table.Rows == nil {
+		table.Columns = test.Columns
+	}
+	for _, row := range test.Rows {
+		table.Rows = append(table.Rows, ScoreRow{"test: " + row.Title, row.Metrics})
 	}
 	of = append([]string{"Tested: " + tested.Description + "."}, tested.Sentences()...)
 	if own.result.SelectedOnTest(own.Recipe) && !own.result.WarnsOfSelection() {
 		of = append(of, "Warning: "+scoring.SelectedOnTestClause+".")
 	}
-	return rows, of
+	return table, of
 }
 
 // Rows are the scores of an evaluation: one row, or one for known classes and one for new ones.
-func Rows(title string, e *scoring.Evaluation, terms output.Terms) [][]string {
-	rows := [][]string{Scores(title, e.Metrics)}
+func Rows(title string, e *scoring.Evaluation, terms output.Terms) []ScoreRow {
+	rows := []ScoreRow{{title, e.Metrics}}
 	if title != "" {
 		title += ", "
 	}
 	if e.Known != nil && e.New != nil {
-		rows = [][]string{Scores(title+terms.Seen+" classes", *e.Known), Scores(title+terms.Unseen+" classes", *e.New)}
+		rows = []ScoreRow{{title + terms.Seen + " classes", *e.Known}, {title + terms.Unseen + " classes", *e.New}}
 	}
 	for _, d := range e.Datasets {
-		rows = append(rows, Scores(title+d.Name, d.Metrics))
+		rows = append(rows, ScoreRow{title + d.Name, d.Metrics})
 	}
 	return rows
 }
@@ -203,24 +250,4 @@ func SizeTable(r *scoring.Result, terms output.Terms) (caption string, rows [][]
 		of = "Training scores"
 	}
 	return of + " of the last model with fewer dimensions (PCA). A new run with --set model.dim=N delivers that size.", rows
-}
-
-// Telling returns a table of scores without the columns, such as R@1000 of a small set, in which every row has 100.
-func Telling(table [][]string) [][]string {
-	if len(table) < 2 || slices.ContainsFunc(table, func(row []string) bool { return len(row) != len(table[0]) }) { // measured with other K before
-		return table
-	}
-	out := make([][]string, len(table))
-	for column, name := range table[0] {
-		full := strings.HasPrefix(name, "R@") && name != "R@1"
-		for _, row := range table[1:] {
-			full = full && strings.HasPrefix(row[column], "100.0")
-		}
-		for i, row := range table {
-			if !full {
-				out[i] = append(out[i], row[column])
-			}
-		}
-	}
-	return out
 }

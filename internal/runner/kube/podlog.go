@@ -36,7 +36,7 @@ func (s *story) read(log string) {
 			s.notes = append(s.notes, e)
 		case event.Progress:
 			s.stage = cmp.Or(s.stage, "training")
-			s.figures = ", " + strings.ReplaceAll(e.Text, "  ", ", ")
+			s.figures = ", " + strings.Join(e.Figures(), ", ")
 		}
 	}
 }

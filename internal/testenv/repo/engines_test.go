@@ -22,8 +22,9 @@ func selectsEngines(file string) bool {
 // Code that does not contain an engine's name cannot compare it, neither directly nor through a constant, a list or a map.
 func TestOnlyTheSelectionKnowsEnginesByName(t *testing.T) {
 	otherMeanings := map[string]string{
-		"internal/storage/scratch/places.go": "xla",  // the name of a folder
-		"recipe/synonyms.go":                 "cuda", // a word that users mistake for a key
+		"internal/storage/scratch/places.go":      "xla",  // the name of a folder
+		"internal/message/errprefix/errprefix.go": "xla",  // the name of a package
+		"recipe/synonyms.go":                      "cuda", // a word that users mistake for a key
 	}
 	names := engine.Names(0)
 	for _, s := range sources(t) {

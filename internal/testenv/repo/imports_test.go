@@ -27,7 +27,7 @@ type room struct {
 func rooms() []room {
 	var (
 		nothing     = []string{}
-		mathematics = []string{"run", "internal/numeric", "internal/registry"}
+		mathematics = []string{"run", "internal/numeric", "internal/registry", "internal/message/errprefix"}
 		arithmetic  = []string{"golang.org/x/sys/cpu", "gonum.org/v1/gonum/mat"}
 		ground      = append([]string{"internal/clock", "internal/message"}, mathematics...)
 		host        = append([]string{"internal/storage", "internal/machine"}, ground...)

@@ -13,15 +13,16 @@ import (
 )
 
 // searches are the functions of packages strings and bytes that look for their second argument in their first.
-var searches = []string{"Contains", "HasPrefix", "HasSuffix", "Cut", "CutPrefix", "CutSuffix", "Index", "Replace", "ReplaceAll"}
+var searches = []string{"Contains", "HasPrefix", "HasSuffix", "Cut", "CutPrefix", "CutSuffix", "Index", "Replace", "ReplaceAll", "TrimPrefix", "TrimSuffix"}
 
 // mayMatchWords reports whether a file may look at messages: it is no part of the product, or reads those of earlier releases or of
 // another program.
 func mayMatchWords(s source) bool {
 	return s.test || below(s.path, "bench", "examples", "internal/standin", "internal/testenv", "internal/message/storedtext") || slices.Contains([]string{
-		"internal/runner/kube/refusals.go", // kubectl
-		"internal/storage/bucket/error.go", // the SDK of S3
-		"internal/engine/xla/failure.go",   // XLA
+		"internal/runner/kube/refusals.go",        // kubectl
+		"internal/storage/bucket/error.go",        // the SDK of S3
+		"internal/engine/xla/failure.go",          // XLA
+		"internal/message/errprefix/errprefix.go", // It finds a wrapped error in the text of its wrapper, and knows no words.
 	}, s.path)
 }
 
@@ -61,6 +62,46 @@ func isErrorText(e ast.Expr) bool {
 	return ok && method.Sel.Name == "Error" && len(call.Args) == 0
 }
 
+// quotesError reports whether any part of an expression is a call of a method Error.
+func quotesError(e ast.Expr) (found bool) {
+	ast.Inspect(e, func(n ast.Node) bool {
+		if part, ok := n.(ast.Expr); ok && isErrorText(part) {
+			found = true
+		}
+		return !found
+	})
+	return found
+}
+
+// ownPrefix matches the prefixes that package errprefix writes.
+var ownPrefix = regexp.MustCompile(`^(metrix|model|dataset|xla): `)
+
+func TestErrorsGetAndLoseTheirPrefixesByType(t *testing.T) {
+	eachSearch(t, func(at token.Position, text, sought ast.Expr) {
+		assert.False(t, isErrorText(text) && slices.ContainsFunc(stringLiterals(sought), ownPrefix.MatchString), "%s: use package errprefix", at)
+	})
+	for _, s := range sources(t) {
+		if s.test || !below(s.path, "metrix", "model", "dataset", "internal/engine/xla") {
+			continue
+		}
+		calls(s, func(call *ast.CallExpr, qualifier, name string) {
+			if qualifier == "fmt" && name == "Errorf" || qualifier == "errors" && name == "New" {
+				assert.False(t, slices.ContainsFunc(stringLiterals(call.Args[0]), ownPrefix.MatchString), "%s: use package errprefix", s.set.Position(call.Pos()))
+			}
+		})
+	}
+}
+
+func TestNoPatternIsMadeOfAnError(t *testing.T) {
+	for _, s := range sources(t) {
+		calls(s, func(call *ast.CallExpr, qualifier, _ string) {
+			if qualifier == "regexp" && !mayMatchWords(s) {
+				assert.False(t, quotesError(call), "%s: log the error with an event.Code", s.set.Position(call.Pos()))
+			}
+		})
+	}
+}
+
 var hasWords = regexp.MustCompile(`[A-Za-z]{2,} [a-z]{2,}|^(Note|Warning): `)
 
 func TestNoCodeSearchesForTheProgramsOwnWords(t *testing.T) {
@@ -71,7 +112,7 @@ func TestNoCodeSearchesForTheProgramsOwnWords(t *testing.T) {
 		}
 	}
 	eachSearch(t, func(at token.Position, text, sought ast.Expr) {
-		assert.False(t, isErrorText(sought), "%s: compare errors with errors.Is, or give them an event.Code", at)
+		assert.False(t, quotesError(sought), "%s: compare errors with errors.Is, or give them an event.Code", at)
 		for _, words := range stringLiterals(sought) {
 			isOwn := hasWords.MatchString(words) && strings.Count(all.String(), words) > 1 // One occurrence is the search itself.
 			assert.False(t, isOwn, "%s: the program writes %q itself; give that message an event.Code or a type", at, words)

@@ -23,6 +23,13 @@ import (
 // ErrBroken is in the errors of steps whose link has failed. It ends the generation, and not the worker.
 var ErrBroken = errors.New("the sums from GPU to GPU have failed")
 
+// BrokenError is ErrBroken with its cause.
+type BrokenError struct{ cause error }
+
+func (e *BrokenError) Error() string { return fmt.Sprintf("%v: %v", ErrBroken, e.cause) }
+
+func (e *BrokenError) Unwrap() []error { return []error{ErrBroken, e.cause} }
+
 // Config describes a worker's part.
 type Config struct {
 	Rank  run.Rank
@@ -143,7 +150,7 @@ func (r *Ring) End(err error) error {
 	if !errors.As(broken, new(external)) {
 		r.failure = broken
 	}
-	return fmt.Errorf("%w: %w", ErrBroken, broken)
+	return &BrokenError{broken}
 }
 
 // Release closes the link. An error says that the devices hang.

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/metrix"
 )
@@ -123,7 +124,6 @@ func (t *Trainer) refuse(run gpumemory.Run) error {
 
 // tooLarge refuses shards that do not fit, and names the largest that would.
 func tooLarge(run gpumemory.Run, limit int64) error {
-	gib := func(bytes int64) float64 { return float64(bytes) / (1 << 30) }
 	remedy := gpumemory.LastResort
 	if micro := run.Micro(limit); micro > 0 {
 		remedy = fmt.Sprintf("start a new run with --set batch.micro=%d", micro)
@@ -133,8 +133,8 @@ func tooLarge(run gpumemory.Run, limit int64) error {
 	if _, fits := alone.Within(limit); fits {
 		remedy = "start one worker for each GPU with --workers, or " + remedy
 	}
-	return usererror.Mark(fmt.Errorf("the GPU would run out of memory: a shard of %d images needs an estimated %.1f GiB, and %.1f GiB are usable; %s",
-		run.Rows, gib(run.Bytes()), gib(run.Usable(limit)), remedy))
+	return usererror.Mark(fmt.Errorf("the GPU would run out of memory: a shard of %d images needs an estimated %s, and %s are usable; %s",
+		run.Rows, usertext.Bytes(run.Bytes()), usertext.Bytes(run.Usable(limit)), remedy))
 }
 
 // recomputes reports whether the backward pass of own shard i repeats its forward pass. There is room for at least one shard, so the last
