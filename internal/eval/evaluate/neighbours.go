@@ -32,7 +32,8 @@ const (
 // rows are those of the whole split, results those of its queries.
 func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result, threads int) (*history.Neighbours, error) {
 	queries, gallery := Queries(split, rows)
-	chosen := choose(results)
+	spread, worst := choose(results)
+	chosen := append(spread, worst...)
 	if len(chosen) == 0 {
 		return nil, errors.New("no test image has another one of its class")
 	}
@@ -51,7 +52,7 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 		if err != nil {
 			return nil, errors.Join(err, g.Wait())
 		}
-		found := history.Query{Class: disk.Text(split.Classes[rows.Labels[q]]), Worst: row >= len(chosen)-worstQueries}
+		found := history.Query{Class: disk.Text(split.Classes[rows.Labels[q]]), Worst: row >= len(spread)}
 		g.Go(func() error { return tile(sheet, side, row, 0, split, q, color.Black) })
 		for i, nb := range near[0] {
 			at := split.Gallery() + int(nb.Index)
@@ -88,21 +89,21 @@ func compress(sheet image.Image) ([]byte, error) {
 
 // choose returns queries that are evenly spread, then the worst: those with the lowest average precision, and of
 // these the ones whose first match is the farthest.
-func choose(results []retrieval.Result) []int {
+func choose(results []retrieval.Result) (spread, worst []int) {
 	var valid []int
 	for q, r := range results {
 		if r.Valid {
 			valid = append(valid, q)
 		}
 	}
-	var chosen []int
-	for i := range min(sampleQueries, len(valid)) {
-		chosen = append(chosen, valid[i*len(valid)/sampleQueries])
+	samples := min(sampleQueries, len(valid))
+	for i := range samples {
+		spread = append(spread, valid[i*len(valid)/samples])
 	}
 	slices.SortStableFunc(valid, func(a, b int) int {
 		return cmp.Or(cmp.Compare(results[a].AP, results[b].AP), cmp.Compare(results[b].FirstHit, results[a].FirstHit))
 	})
-	return append(chosen, valid[:min(worstQueries, len(valid))]...)
+	return spread, valid[:min(worstQueries, len(valid))]
 }
 
 // tile draws an image of the split with a frame into a row of the sheet. Tiles do not overlap, so several can be
