@@ -348,7 +348,8 @@ func (t *directTransport) Close() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.closed {
-		if t.closed = true; t.users == 0 {
+		t.closed = true
+		if t.users == 0 {
 			t.free()
 		}
 	}

@@ -93,7 +93,8 @@ func (m *membership) monitor() {
 		if err != nil {
 			continue // NATS is away
 		}
-		if quorumLost++; !m.mustRescue(answers) {
+		quorumLost++
+		if !m.mustRescue(answers) {
 			quorumLost = 0
 		}
 		if quorumLost == rescueAfter {

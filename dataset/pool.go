@@ -60,7 +60,8 @@ func (s *Split) Select(images []int) *Split {
 		}
 	}
 	for class, name := range s.Classes {
-		if number[class] = len(out.Classes); kept[class] {
+		number[class] = len(out.Classes)
+		if kept[class] {
 			out.Classes = append(out.Classes, name)
 		}
 	}

@@ -110,11 +110,13 @@ func (f Form) PairLoss() (PairLoss, bool) {
 func (f Form) valuesAt(s float64) (v [9]float64) {
 	for i, p := range []Part{f.Positive, f.Negative} {
 		v[3*i], _ = p.Rho(s)
-		if v[3*i+1], _ = p.Sigma(Sum{Value: math.Exp(8 * s)}); p.Exponential {
+		v[3*i+1], _ = p.Sigma(Sum{Value: math.Exp(8 * s)})
+		if p.Exponential {
 			v[3*i+2] = 1
 		}
 	}
-	if v[6], _ = f.tau(32 * s); f.Miner != nil {
+	v[6], _ = f.tau(32 * s)
+	if f.Miner != nil {
 		v[7], v[8] = f.Miner(s, s+0.5, s-0.25, s+0.125)
 	}
 	return v

@@ -38,7 +38,8 @@ func marginsOf(images []int, most, spread float64) []float64 {
 		lo, hi = min(lo, margins[i]), max(hi, margins[i])
 	}
 	for i, f := range margins {
-		if margins[i] = most; hi > lo {
+		margins[i] = most
+		if hi > lo {
 			margins[i] = max(0, most-spread*(hi-f)/(hi-lo))
 		}
 	}

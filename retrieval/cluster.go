@@ -127,7 +127,8 @@ func pickRow(u float64, weights []float64) (row int) {
 		if left < w {
 			return i
 		}
-		if left -= w; w > 0 {
+		left -= w
+		if w > 0 {
 			row = i // the last, if rounding leaves a rest
 		}
 	}

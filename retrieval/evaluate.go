@@ -60,7 +60,8 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 	err := opt.blocks(ctx, len(order), opt.queryBlock, func(first, last int) {
 		n, block := last-first, order[first:last]
 		r := &ranker{queries, gallery, block, newScorer(opt, queries, block), make([]track, n), make([]float32, n), rescore(block)}
-		if r.begin(classes); tracks != nil {
+		r.begin(classes)
+		if tracks != nil {
 			for q, i := range block {
 				tracks[i] = r.tracks[q]
 			}

@@ -72,7 +72,8 @@ func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*rer
 			}
 		}
 		for _, at := range slices.Sorted(maps.Keys(sums)) {
-			if r.v[i] = append(r.v[i], entry{at, sums[at]}); i < r.gallery {
+			r.v[i] = append(r.v[i], entry{at, sums[at]})
+			if i < r.gallery {
 				r.inverted[at] = append(r.inverted[at], entry{int32(i), sums[at]})
 			}
 		}

@@ -107,7 +107,8 @@ func (im *imageFiles) look(ctx context.Context, keep bool) error {
 	if im.reading != nil {
 		<-im.reading.done
 	}
-	if im.reading = nil; keep {
+	im.reading = nil
+	if keep {
 		return nil
 	}
 	return im.Refresh(ctx)

@@ -146,7 +146,8 @@ func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation
 		rec.Loss, rec.Replaced = &loss, out.Replaced
 		rec.LearningRate = t.schedule.LR(int64(t.step-1), t.sampler.StepsPerEpoch())
 		rec.ImagesPerSecond = round3(t.rate.perSecond() * float64(t.sampler.Rows()) / float64(max(g.rows(), 1)))
-		if rec.Lambda = round3(out.Mix.Lambda); out.Mix.Weight > 0 {
+		rec.Lambda = round3(out.Mix.Lambda)
+		if out.Mix.Weight > 0 {
 			rec.MixLevel, rec.MixPairs = out.Mix.Level, out.Mix.PairsOf(t.form).String()
 		}
 		if out.Mix.Draws != nil && !t.form.UsesProxies() {

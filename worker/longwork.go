@@ -42,7 +42,8 @@ func (t *trainer) beginPhaseOf(stage, what string, total int) (add func(n int)) 
 	show := t.showPhases()
 	return phase.Begin(phase.With(context.Background(), func(s phase.Status) {
 		s.Stage = stage
-		if t.progress.done.Add(1); s.Elapsed >= time.Second {
+		t.progress.done.Add(1)
+		if s.Elapsed >= time.Second {
 			show(s)
 		}
 	}), what, total)

@@ -120,7 +120,8 @@ func (p *printer) results(ctx context.Context, out string, runs []kube.Planned) 
 func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 	var folders []string
 	for i, r := range runs {
-		if folders = append(folders, r.Out); i+1 < len(runs) && strings.HasPrefix(r.Out, runs[i+1].Out+"/") {
+		folders = append(folders, r.Out)
+		if i+1 < len(runs) && strings.HasPrefix(r.Out, runs[i+1].Out+"/") {
 			continue
 		}
 		ran, err := report.ReadOwn(ctx, nil, folders)

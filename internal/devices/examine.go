@@ -89,7 +89,8 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 		if name == "xla" {
 			err = cmp.Or(err, tried)
 		}
-		if s.Usable = err == nil; err != nil {
+		s.Usable = err == nil
+		if err != nil {
 			s.Reason = usererror.Sentence(err)
 		}
 		if name == "cuda" {

@@ -106,7 +106,8 @@ func decodePNM(r io.Reader) (image.Image, error) {
 	img := image.NewRGBA(image.Rect(0, 0, p.w, p.h))
 	for px := img.Pix; len(px) > 0; px = px[4:] {
 		for i := range 3 {
-			if px[i] = px[0]; i < p.n {
+			px[i] = px[0]
+			if i < p.n {
 				v, err := sample()
 				if err != nil {
 					return nil, err

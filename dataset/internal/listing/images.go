@@ -46,7 +46,8 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 	var paths []string
 	listed := progress.Logged("entries of "+usertext.Line(filepath.Join(root, rel))+" listed", len(entries))
 	for _, e := range entries {
-		if listed(1); Hidden(e.Name()) {
+		listed(1)
+		if Hidden(e.Name()) {
 			continue
 		}
 		p := path.Join(rel, e.Name())

@@ -135,7 +135,8 @@ func (p *parser) matrix(e element, depth int) (name string, value any) {
 		value = p.text(content[0])
 	case class >= classDouble && class <= classUint64:
 		numbers := p.numbers(content[0]) // imaginary parts may follow
-		if value = numbers; len(numbers) == 1 {
+		value = numbers
+		if len(numbers) == 1 {
 			value = numbers[0]
 		}
 	}

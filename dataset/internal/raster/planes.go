@@ -34,7 +34,8 @@ func (p *Planes) Move(m [6]float64) {
 		from, row := (x0+x*fix(m[0])+y*fix(m[1]))>>16, (y0+x*fix(m[3])+y*fix(m[4]))>>16
 		inside := from >= 0 && from < n && row >= 0 && row < p.Height
 		for c := range p.other {
-			if p.other[c][i] = 0; inside {
+			p.other[c][i] = 0
+			if inside {
 				p.other[c][i] = p.Planes[c][row*n+from]
 			}
 		}
@@ -130,7 +131,8 @@ func (p *Planes) Stretch(float64) {
 		for counts[c][hi] == 0 {
 			hi--
 		}
-		if scale[c] = 1; hi > lo {
+		scale[c] = 1
+		if hi > lo {
 			scale[c] = 255 / float64(hi-lo)
 			offset[c] = -float64(lo) * scale[c]
 		}

@@ -63,7 +63,8 @@ func (r *Resampler) Start(f *filter, src Pixels, area image.Rectangle, full imag
 func (r *Resampler) At(y int) []byte {
 	for k := range r.rows {
 		s := int(r.y.First[y]) + k
-		if r.rows[k] = r.ring[s%r.y.N*len(r.line):][:len(r.line)]; s < r.next {
+		r.rows[k] = r.ring[s%r.y.N*len(r.line):][:len(r.line)]
+		if s < r.next {
 			continue
 		}
 		row := r.src.Pix[s*r.src.Stride:]

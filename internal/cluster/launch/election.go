@@ -40,7 +40,8 @@ func (t *Task) vote(ctx context.Context, s rendezvous.State, unreadable error) e
 		if err == nil || !t.reached {
 			return err
 		}
-		if t.refused = err; t.leading != nil { // the folder may be away: there will be another term
+		t.refused = err
+		if t.leading != nil { // the folder may be away: there will be another term
 			t.Note(event.Mishap(err.Error()))
 			t.resign()
 		}
@@ -119,7 +120,8 @@ func (t *Task) led(ctx context.Context, err error) {
 // resign ends Lead and the servers.
 func (t *Task) resign() {
 	l := t.leading
-	if l.abort(); l.working() {
+	l.abort()
+	if l.working() {
 		<-l.done
 	}
 	if err := l.cluster.Close(); err != nil {

@@ -46,7 +46,8 @@ func (f *follower) supervising() bool { return f.ending != nil }
 // follow stays connected to the leader, and has workers for its assignment.
 func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	if l := s.Leader; l != nil && (t.cluster == nil || l.Group != t.leader.Group) {
-		if t.dismiss(); t.supervising() { // they have the certificates of another cluster
+		t.dismiss()
+		if t.supervising() { // they have the certificates of another cluster
 			return nil
 		}
 		t.refused = t.connect(*l)
@@ -61,7 +62,8 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	if t.workers != nil && t.workers.run.ID == a.Run {
 		return nil
 	}
-	if t.dismiss(); t.supervising() {
+	t.dismiss()
+	if t.supervising() {
 		return nil
 	}
 	return t.start(ctx, waiting, a)
@@ -185,7 +187,8 @@ func (t *Task) report() {
 // the highest of all tasks.
 func (t *Task) supervised(ctx context.Context) {
 	w := t.workers
-	if t.ending = nil; w.unsaved > 0 {
+	t.ending = nil
+	if w.unsaved > 0 {
 		if text := w.run.lostSteps(ctx, w.unsaved); text != "" {
 			t.Note(event.About("stopped", "unless other tasks continue, "+text))
 		}

@@ -44,7 +44,8 @@ func (*oneTask) complete(*Run) bool { return false }
 
 func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) error {
 	w := j.workers
-	if j.workers = nil; why != nil && !errors.Is(why, ErrFailed) { // those of a failed run end by themselves, and say whose fault it is
+	j.workers = nil
+	if why != nil && !errors.Is(why, ErrFailed) { // those of a failed run end by themselves, and say whose fault it is
 		w.stop()
 	}
 	<-w.done

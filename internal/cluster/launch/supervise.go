@@ -220,7 +220,8 @@ func (w *workers) lose(p *process, how string, why error) {
 	if why != nil {
 		failure = fmt.Errorf("%w; %w", failure, why)
 	}
-	if w.lost.Store(&loss{len(w.live), failure}); len(w.live) == 0 && w.err == nil {
+	w.lost.Store(&loss{len(w.live), failure})
+	if len(w.live) == 0 && w.err == nil {
 		w.err = failure
 	}
 }

@@ -123,7 +123,8 @@ func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 		case err := <-t.leading.outcome():
 			t.led(ctx, err)
 		case <-tick.C:
-			if t.report(); t.connected() {
+			t.report()
+			if t.connected() {
 				t.heard = time.Now()
 			}
 			if !t.ended && t.due() {
@@ -160,7 +161,8 @@ func (t *Task) due() bool {
 // look reads the rendezvous, and does what follows from it.
 func (t *Task) look(ctx, waiting context.Context) {
 	s, unreadable := t.folder.Read()
-	if t.looked = time.Now(); errors.Is(unreadable, fs.ErrNotExist) && !t.reached { // the last task of an earlier job has removed it
+	t.looked = time.Now()
+	if errors.Is(unreadable, fs.ErrNotExist) && !t.reached { // the last task of an earlier job has removed it
 		_ = t.folder.Arrive(t.claim.Name())
 	}
 	if o, ok := t.outcome(s); ok {
@@ -237,7 +239,8 @@ func (t *Task) endAll(ctx context.Context, err error) {
 	if failed := persist(ctx, func() error { return t.folder.End(t.claim.Name(), o) }); failed != nil {
 		t.Note(event.Mishap(failed.Error()))
 	}
-	if t.forAll = true; t.leading != nil {
+	t.forAll = true
+	if t.leading != nil {
 		t.leading.cluster.announce()
 	} else {
 		t.cluster.announce()

@@ -158,7 +158,8 @@ func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) er
 	if dataset.Unusable(err) {
 		return nil
 	}
-	if w.unread = append(w.unread, i); denied == nil {
+	w.unread = append(w.unread, i)
+	if denied == nil {
 		w.faults++
 	}
 	if w.faults > maxFaults {

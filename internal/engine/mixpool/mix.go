@@ -37,7 +37,8 @@ func (p *Pooling) Mix(dst *Mixes, packed []float32, pairs metrix.Operator, threa
 func mixBlockPlain(dst *[lanes]float32, slots *[lanes]int32, a, b []float32, lambda float32) {
 	mix := func(i int) float32 { return float32(lambda*a[i]) + float32((1-lambda)*b[i]) }
 	for l := range lanes {
-		if dst[l] = mix(l); len(a) == lanes {
+		dst[l] = mix(l)
+		if len(a) == lanes {
 			continue
 		}
 		largest, slot := mix(lanes+l), 1

@@ -106,7 +106,8 @@ func (p *Pooling) Pack(dst, features []float32) {
 		at, lo, hi := p.source(channel)
 		var sum float64
 		for i, v := range features[lo:hi] {
-			if sum += float64(v); p.slots > 1 {
+			sum += float64(v)
+			if p.slots > 1 {
 				dst[at+(1+i)*lanes] = v
 			}
 		}

@@ -125,7 +125,8 @@ func (net *network) keep(p *program) []float32 {
 	}
 	all := make([]float32, (drops+1)*p.n*block)
 	for i := range drops * p.n * block {
-		if all[i] = 1; net.mem.Keep != nil {
+		all[i] = 1
+		if net.mem.Keep != nil {
 			all[i] = net.mem.Keep[i/block]
 		}
 	}

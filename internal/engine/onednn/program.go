@@ -157,7 +157,8 @@ func (r *execution) task(s *section, w *worker, i int) {
 	i -= len(s.extra)
 	w.part = i % s.parts
 	for _, do := range s.steps {
-		if do(r, w, s.spans[i/s.parts]); w.err != nil {
+		do(r, w, s.spans[i/s.parts])
+		if w.err != nil {
 			return
 		}
 	}

@@ -136,7 +136,8 @@ func (g *gradients) summands(all []*sum, short bool) (own [][]handle, s summand,
 				x.whole, x.largest = none[0], none[1]
 			}
 		}
-		if own = append(own, []handle{x.whole, x.largest}); err != nil {
+		own = append(own, []handle{x.whole, x.largest})
+		if err != nil {
 			return nil, s, err
 		}
 	}
@@ -263,7 +264,8 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 		}
 	}
 	for _, one := range g.all {
-		if one.alone = true; g.onDevice() < b.Proxies.Hi {
+		one.alone = true
+		if g.onDevice() < b.Proxies.Hi {
 			copy(b.Proxies.Of(one.blocks.Sums), b.Proxies.Of(b.Sums))
 		}
 	}

@@ -254,7 +254,8 @@ func (l *lowering) poolMixes(p *mixpool.Pooling, a, b, lambda tensor) (tensor, f
 		var d [2]tensor
 		for i, x := range sides {
 			weighted := l.do("multiply", l.spread(weights[i], pairs, 0, 1), l.reshape(dy, pairs.dims...))
-			if d[i] = toMaps[i](l.sum(weighted, 1-i)); withMax {
+			d[i] = toMaps[i](l.sum(weighted, 1-i))
+			if withMax {
 				there := l.compare("EQ", l.spread(position, all, 0, 1, 3), l.numbering(all, 2))
 				weighted = l.spread(weighted, all, 0, 1, 3)
 				d[i] = l.do("add", d[i], l.reshape(l.sum(l.do("select", there, weighted, l.number(weighted, 0)), 1-i), x.dims...))

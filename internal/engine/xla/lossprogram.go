@@ -67,7 +67,8 @@ func (s *share) write() []tensor {
 	var toProxies back
 	if !x.own() {
 		var proxies side
-		if proxies, toProxies = s.proxies(); x.loss.Anchors == metrix.Proxy {
+		proxies, toProxies = s.proxies()
+		if x.loss.Anchors == metrix.Proxy {
 			anchors = proxies
 		} else {
 			candidates = proxies

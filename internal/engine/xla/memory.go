@@ -43,7 +43,8 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	for bytes -= a.memoryFigure(usedBytes); bytes >= piece; bytes -= piece {
 		v := newInvocation(a.client)
 		results, err := v.run(v.spread(send(v, []float32{0}), tensor{dims: []int{piece / 4, 1}}, 1))
-		if pieces = append(pieces, results...); err != nil || a.wait(results[0]) != nil {
+		pieces = append(pieces, results...)
+		if err != nil || a.wait(results[0]) != nil {
 			return false
 		}
 	}

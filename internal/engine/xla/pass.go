@@ -236,7 +236,8 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 	for _, s := range slices.Backward(stages) {
 		d, err = t.backwardStage(s, d, opt)
 		t.free(temporary)
-		if temporary = d; err != nil {
+		temporary = d
+		if err != nil {
 			return nil, err
 		}
 		t.release(s)

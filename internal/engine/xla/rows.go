@@ -145,7 +145,8 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	}
 	shape, from, allNumbers, allWeights := c.From.(*rows).shape, v.rows(c.From), send(v, numbers), send(v, weights)
 	var sum tensor
-	if v.sendZero(); c.Base != nil {
+	v.sendZero()
+	if c.Base != nil {
 		sum = v.rows(c.Base)
 	}
 	key := purpose{"combine", [4]int{n, hi - lo, from.size(), shape.Size()}, [2]bool{c.Base != nil, c.BFloat16}}

@@ -124,7 +124,8 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 	var keep []float32
 	var kept []string
 	for k, i := range missing {
-		if copy(dst[i*width:], rows[k*width:][:width]); unchanged[k] {
+		copy(dst[i*width:], rows[k*width:][:width])
+		if unchanged[k] {
 			keep, kept = append(keep, rows[k*width:][:width]...), append(kept, sums[i])
 		}
 	}

@@ -52,7 +52,8 @@ type Searches struct {
 func (s *Searches) Add(ctx context.Context, queries, gallery retrieval.Rows, known, threads int) error {
 	own, others := Part(queries, 0, cmp.Or(known, queries.Len())), Part(queries, known, queries.Len())
 	found, err := s.predict(ctx, own, gallery, false, threads)
-	if s.known = append(s.known, found...); err != nil {
+	s.known = append(s.known, found...)
+	if err != nil {
 		return err
 	}
 	if others.Len() > 0 {
@@ -221,7 +222,8 @@ func (s *Searches) Effect(threshold float64) *scoring.Effect {
 	var rejected, lost []scoring.Observation
 	for _, k := range s.known {
 		o := k.Is(float64(k.similarity) < threshold)
-		if rejected = append(rejected, o); k.correct {
+		rejected = append(rejected, o)
+		if k.correct {
 			lost = append(lost, o)
 		}
 	}

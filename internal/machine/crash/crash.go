@@ -53,7 +53,8 @@ func (c *Cause) take(line string) {
 		c.last, c.logged, c.age, c.crashed = m[2], m[2], 0, m[1] == "F"
 		return
 	}
-	if c.crashed = fatal.MatchString(line); c.logged != "" && c.age <= recent {
+	c.crashed = fatal.MatchString(line)
+	if c.logged != "" && c.age <= recent {
 		c.last += ", after: " + c.logged
 	}
 }

@@ -47,7 +47,8 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	}
 	if n.single == "" || n.single == weightFiles[0] {
 		export, err := parseExport(config)
-		if n.export = export; err != nil {
+		n.export = export
+		if err != nil {
 			return d, fmt.Errorf("%s: %w", n.Name, err)
 		} else if export != nil {
 			return d, nil

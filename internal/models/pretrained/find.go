@@ -106,7 +106,8 @@ func (n *Network) open(ctx context.Context, name hub.Name) error {
 	if err := n.look(ctx); err != nil {
 		return err
 	}
-	if n.Name = n.client.Name().String(); n.badModel != nil || n.badPixels != nil {
+	n.Name = n.client.Name().String()
+	if n.badModel != nil || n.badPixels != nil {
 		return nil
 	}
 	return n.fetch(ctx)

@@ -31,7 +31,8 @@ func describeOpenCLIP(text []byte) (d description) {
 	size := v.side("image_size", 224)
 	d.pixels = &pixels{size: size, resize: size, fit: dataset.FitCrop, filter: filterOf(cfg, "interpolation", dataset.FilterBicubic)}
 	d.pixels.normalise(cfg, "mean", "std", clipPixels)
-	if cfg.expect("resize_mode", "shortest", "squash"); cfg.get("resize_mode") == "squash" {
+	cfg.expect("resize_mode", "shortest", "squash")
+	if cfg.get("resize_mode") == "squash" {
 		d.pixels.fit = dataset.FitSqueeze
 	}
 	cfg.expect("mode", "RGB")

@@ -112,7 +112,8 @@ func processorPixels(f fields, modelType string, input int) *pixels {
 	if square {
 		p.fit = dataset.FitSqueeze
 	}
-	if p.mean, p.std = []float64{0, 0, 0}, []float64{1, 1, 1}; f.flag("do_normalize", true) {
+	p.mean, p.std = []float64{0, 0, 0}, []float64{1, 1, 1}
+	if f.flag("do_normalize", true) {
 		p.normalise(f, "image_mean", "image_std", class.pixels)
 	}
 	f.expect("do_resize", true)
@@ -138,7 +139,8 @@ func processorSize(f fields, key string, otherwise int, numberIsSquare bool) (si
 	case map[string]any:
 		size := f.object(key)
 		side, square = size.integer("height", 0), !size.has("shortest_edge")
-		if size.expectOr("width", 0, side); !square {
+		size.expectOr("width", 0, side)
+		if !square {
 			side = size.integer("shortest_edge", 0)
 		}
 		size.unset(size.unread()...)

@@ -74,7 +74,8 @@ func timmModel(f fields, key string, args fields, quick bool) (s model.Spec) {
 			family = "openclip"
 		}
 		patch, _ = strconv.Atoi(other[2])
-		if s = ofFamily(family, patch, widths[other[1]]); family == "dinov3" {
+		s = ofFamily(family, patch, widths[other[1]])
+		if family == "dinov3" {
 			s.Registers = 4
 		}
 	case strings.HasPrefix(name, "convnext_"):
@@ -82,7 +83,8 @@ func timmModel(f fields, key string, args fields, quick bool) (s model.Spec) {
 	case strings.HasPrefix(name, "resnet"):
 		s, activation = model.Spec{Arch: name, Width: 64}, "relu"
 	}
-	if s = known(s, f, key); patch > 0 {
+	s = known(s, f, key)
+	if patch > 0 {
 		for _, arg := range []struct {
 			key   string
 			value any
@@ -133,7 +135,8 @@ func timmPixels(cfg, args fields) *pixels {
 		p.size = args.side("img_size", p.size)
 	}
 	p.resize = int(math.Floor(float64(p.size) / cropShare(cfg)))
-	if cfg.expect("crop_mode", "center", "squash"); cfg.get("crop_mode") == "squash" {
+	cfg.expect("crop_mode", "center", "squash")
+	if cfg.get("crop_mode") == "squash" {
 		p.fit = dataset.FitSqueeze
 	}
 	return p

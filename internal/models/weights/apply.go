@@ -201,7 +201,8 @@ func (a *applier) keepsEmbedding(network *model.Network) bool {
 		if !ok {
 			continue
 		}
-		if there++; len(t.Shape) != len(p.Shape) || !slices.Equal(t.Shape[1:], p.Shape[1:]) {
+		there++
+		if len(t.Shape) != len(p.Shape) || !slices.Equal(t.Shape[1:], p.Shape[1:]) {
 			return false
 		}
 		dims[t.Shape[0]] = true

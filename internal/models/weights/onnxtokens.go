@@ -78,7 +78,8 @@ func (g *graph) rotary(l *model.Rotary, v value) string {
 	table := func(name string, f func(float64) float64, before float32) string {
 		values := make([]float32, tokens*half)
 		for i := range values {
-			if values[i] = before; i/half >= l.Skip {
+			values[i] = before
+			if i/half >= l.Skip {
 				values[i] = float32(f(angles[i/half-l.Skip][i%half]))
 			}
 		}

@@ -57,7 +57,8 @@ func Observe(queries retrieval.Rows, i int) Observation {
 
 // Is returns the observation with the value 1 or 0.
 func (o Observation) Is(yes bool) Observation {
-	if o.Value = 0; yes {
+	o.Value = 0
+	if yes {
 		o.Value = 1
 	}
 	return o

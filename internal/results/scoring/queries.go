@@ -85,7 +85,8 @@ func Paired(pairs [][2]*Queries) *Difference {
 				all, means[k] = append(all, Observation{class, p[0].Group[i], d}), means[k]+d/float64(len(p[0].Class))
 			}
 		}
-		if se = standardError(all); len(pairs) > 1 {
+		se = standardError(all)
+		if len(pairs) > 1 {
 			se = max(se, stat.StdDev(means, nil)/math.Sqrt(float64(len(pairs))))
 		}
 		return stat.Mean(means, nil), se

@@ -87,7 +87,8 @@ func merge(base, patch any) any {
 		merged := fields{}
 		maps.Copy(merged, old)
 		for key, value := range patch {
-			if merged[key] = merge(old[key], value); value == nil {
+			merged[key] = merge(old[key], value)
+			if value == nil {
 				delete(merged, key)
 			}
 		}

@@ -64,11 +64,13 @@ func (j *Job) size() error {
 	}
 
 	pack, rest := gib(j.Pack), gib(needs.Disk)
-	if j.DiskGiB = 2; bucket.Is(j.Data) {
+	j.DiskGiB = 2
+	if bucket.Is(j.Data) {
 		j.DiskGiB = 10 // the most that GKE Autopilot gives an ordinary pod
 	}
 	j.CacheGiB = max(j.DiskGiB/2, min(pack, gib(bucket.CacheBytes)))
-	if j.DiskGiB = max(j.DiskGiB, j.CacheGiB+rest); j.Disk > 0 {
+	j.DiskGiB = max(j.DiskGiB, j.CacheGiB+rest)
+	if j.Disk > 0 {
 		j.DiskGiB, j.CacheGiB = j.Disk, max(1, j.Disk/2, min(pack, j.Disk-rest))
 	}
 	if j.DiskGiB < pack+rest {

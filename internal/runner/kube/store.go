@@ -95,7 +95,8 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 	if address == nil && line == "" {
 		<-ended
 	}
-	if stop = func() { cancel(); <-ended }; address == nil {
+	stop = func() { cancel(); <-ended }
+	if address == nil {
 		stop()
 		return nil, nil, fmt.Errorf("kubectl cannot forward a port to the object store in the namespace %s (%w); see whether its pod s3-0 runs",
 			namespace, refusal(strings.TrimSpace(line+said.end(false))))

@@ -102,7 +102,8 @@ func (r *Reader) advance() {
 	p := &r.ahead
 	for len(p.queue) > 0 && r.ctx.Err() == nil && (p.queue[0].wanted == 0 || p.running < transfers && p.held < prefetchBytes) {
 		q := p.queue[0]
-		if p.queue[0], p.queue = nil, p.queue[1:]; q.wanted == 0 {
+		p.queue[0], p.queue = nil, p.queue[1:]
+		if q.wanted == 0 {
 			continue
 		}
 		q.held, p.held, p.running = q.size, p.held+q.size, p.running+1

@@ -24,7 +24,8 @@ func (f *Folder) ReadVersion(ctx context.Context, name string, most int64) (_ []
 	var content bytes.Buffer
 	err = f.oneVersion(ctx, name, func(o Object) error {
 		version = o.Version
-		if content.Reset(); o.Size > most {
+		content.Reset()
+		if o.Size > most {
 			return fmt.Errorf("%s has %d bytes, more than expected", f.Address(name), o.Size)
 		}
 		return f.fetch(ctx, name, o.Version, &content, 0, o.Size)

@@ -121,7 +121,8 @@ func (f *Folder) fetch(ctx context.Context, name, version string, dst io.Writer,
 			return f.explain("read", name, err)
 		}
 		n, err := io.CopyN(dst, r, length)
-		if err = errors.Join(err, r.Close()); n == 0 {
+		err = errors.Join(err, r.Close())
+		if n == 0 {
 			return f.explain("read", name, err)
 		}
 		offset, length = offset+n, length-n

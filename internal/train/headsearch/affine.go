@@ -120,7 +120,8 @@ func newScatter(ctx context.Context, x []float32, labels []int32, dim int) (*sca
 	s := &scatter{mean: make([]float64, dim), within: make([]float64, dim*dim)}
 	sums, counts := map[int32][]float64{}, map[int32]float64{}
 	for i, label := range labels {
-		if counts[label]++; sums[label] == nil {
+		counts[label]++
+		if sums[label] == nil {
 			sums[label] = make([]float64, dim)
 		}
 		sum := sums[label]

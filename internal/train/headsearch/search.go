@@ -372,7 +372,8 @@ func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Rela
 	if err != nil || s.Plan.Settled || sampled {
 		return related, err
 	}
-	if s.Plan = s.Plan.WithNearDuplicates(related.Pairs); len(related.Pairs) == 0 {
+	s.Plan = s.Plan.WithNearDuplicates(related.Pairs)
+	if len(related.Pairs) == 0 {
 		return related, nil
 	}
 	return s.Settle(ctx, threads) // once: a run that is resumed with the settled plan must find the same

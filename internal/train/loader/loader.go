@@ -331,7 +331,8 @@ func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err e
 // watchPace warns once if accelerators wait for images. The step has asked for its batch at a time, and gets it now.
 func (l *Loader) watchPace(asked time.Time) {
 	before := l.taken
-	if l.taken = time.Now(); !l.src.Accelerated || l.src.Features != nil || before.IsZero() {
+	l.taken = time.Now()
+	if !l.src.Accelerated || l.src.Features != nil || before.IsZero() {
 		return
 	}
 	if text := l.pace.add(l.taken.Sub(asked), asked.Sub(before), l.src.Threads); text != "" {

@@ -30,7 +30,8 @@ func (p *pace) add(waited, busy time.Duration, threads int) string {
 		return ""
 	}
 	share := p.waited.Seconds() / (p.waited + p.busy).Seconds()
-	if p.waited, p.busy = 0, 0; p.steps == paceSteps || !(share > 0.15) {
+	p.waited, p.busy = 0, 0
+	if p.steps == paceSteps || !(share > 0.15) {
 		return ""
 	}
 	return fmt.Sprintf("the GPUs wait for the data loader %.0f %% of the time; it has %d cores and needs about %.0f",

@@ -134,7 +134,8 @@ func (t *frozenBackbone) fromPool(split *dataset.Split, training bool) (rows []f
 	whole := map[int][]float32{} // of each class
 	for i, im := range split.Images {
 		row := pool[t.cfg.Data.Place(split, i)*stride:][:width]
-		if rows = append(rows, row...); !evaluate.IsZero(row) {
+		rows = append(rows, row...)
+		if !evaluate.IsZero(row) {
 			whole[im.Class] = row
 		}
 	}

@@ -73,7 +73,8 @@ func (m *mixing) gatherPacked(ctx context.Context) error {
 		}
 		a.Pack(own[i*width:][:width], features)
 	}
-	if m.round(own); m.cfg.Mix.WithinShards {
+	m.round(own)
+	if m.cfg.Mix.WithinShards {
 		return nil
 	}
 	return g.Ring.AllGatherAs(ctx, m.batch.Step, "feature maps", a.packed, g.batchParts(width), m.cfg.Mix.Wire)
@@ -98,7 +99,8 @@ func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mi
 			return err
 		}
 		err = do(v, pooled, t)
-		if t.Release(); err != nil {
+		t.Release()
+		if err != nil {
 			return err
 		}
 		v += len(chunk)

@@ -61,7 +61,8 @@ func classRows(labels []int32) int {
 			return 0
 		}
 	}
-	if slices.Sort(classes); len(slices.Compact(classes))*k != len(labels) {
+	slices.Sort(classes)
+	if len(slices.Compact(classes))*k != len(labels) {
 		return 0
 	}
 	return k

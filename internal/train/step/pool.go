@@ -108,7 +108,8 @@ func (p *pool) complete(needs [][]int32, foreign func(ids []int32) (engine.Input
 				continue
 			}
 			x, err := p.gather(d, from, ids, note(ids, bucket(most))) // one size for all pairs of devices
-			if parts = append(parts, x); err != nil {
+			parts = append(parts, x)
+			if err != nil {
 				return err
 			}
 		}
@@ -118,7 +119,8 @@ func (p *pool) complete(needs [][]int32, foreign func(ids []int32) (engine.Input
 			if err == nil {
 				p.uploads[d], err = p.step.devices[d].Upload(x, note(ids, bucket(len(ids))), p.shape)
 			}
-			if all = append(all, p.uploads[d]); err != nil {
+			all = append(all, p.uploads[d])
+			if err != nil {
 				return err
 			}
 		}
