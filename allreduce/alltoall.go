@@ -7,15 +7,15 @@ import (
 	"sync"
 )
 
-// Ranks that are all on machines of their own do not pass long vectors around the ring: everybody sends each rank what it
-// needs, at the same time, in chunks. Nothing waits for a third rank, so no circle of ranks can wait for itself. Compared with
-// the ring a sum takes one hop, what is sent is never a sum, which may need more bytes than its summands, and the work for
-// every other rank has a core of its own.
+// Ranks that are all on separate machines do not pass long vectors around the ring: every rank sends each other rank what it
+// needs, concurrently and in chunks. No transfer waits for a third rank, so the ranks cannot deadlock. This has three advantages
+// over the ring. A sum takes one hop. Partial sums, which may need more bytes than their summands, are never sent. The work for
+// each peer can run on its own core.
 
 // useAllToAll reports whether collectives of more than one frame use these algorithms instead of the ring.
 func useAllToAll(cfg Config) bool { return cfg.Apart && cfg.World <= smallWorld }
 
-// allToAllReduceScatter sends every segment to the rank that owns it, and sums what the others send of this rank's.
+// allToAllReduceScatter sends every segment to the rank that owns it, and sums the other ranks' summands of this rank's segment.
 func allToAllReduceScatter(ctx context.Context, l *peerLinks, c *call) error {
 	c.window = l.share
 	tasks := newTasks(ctx)
@@ -26,8 +26,8 @@ func allToAllReduceScatter(ctx context.Context, l *peerLinks, c *call) error {
 	return tasks.wait()
 }
 
-// sendSummands sends every other rank this rank's integers of its segment. If sent is not nil, it has a channel for each rank, which
-// gets a value for each chunk that has left.
+// sendSummands sends every other rank this rank's summands of that rank's segment. If sent is not nil, it has a channel for each
+// rank, which gets a value for each chunk that has been sent.
 func sendSummands(ctx context.Context, l *peerLinks, c *call, sent []chan struct{}) error {
 	return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error {
 		return sendSegment(ctx, l, to, c, int(to.rank), func() {
@@ -38,11 +38,11 @@ func sendSummands(ctx context.Context, l *peerLinks, c *call, sent []chan struct
 	})
 }
 
-// receiveSummands receives the integers of this rank's segment from all others. Each chunk is summed as a task of its own, which then
-// calls summed with its number and its elements.
+// receiveSummands receives the integers of this rank's segment from all other ranks. Each chunk is summed in a separate task,
+// which then calls summed with the chunk's index and range of elements.
 func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, summed func(k int, x span)) error {
 	chunks := c.chunks(int(l.cfg.Rank))
-	cores := runtime.GOMAXPROCS(0) / chunks // for each, since they are summed at the same time
+	cores := runtime.GOMAXPROCS(0) / chunks // cores for each chunk, since the chunks are summed concurrently
 	for k := range chunks {
 		x, _ := c.nth(int(l.cfg.Rank), k)
 		messages := make([]message, l.cfg.World-1)
@@ -156,7 +156,7 @@ func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	})
 }
 
-// receiveNth receives chunk k, the elements x, from a rank.
+// receiveNth receives chunk k of a segment, which holds the elements x, from a rank.
 func receiveNth(ctx context.Context, l *peerLinks, from *peer, c *call, x span, k int) (message, error) {
 	err := l.handshake(ctx, from)
 	var m message
@@ -169,10 +169,10 @@ func receiveNth(ctx context.Context, l *peerLinks, from *peer, c *call, x span, 
 	return m, nil
 }
 
-// leastPart is how many summands are worth a goroutine, which has to wake up and fetch them from the cache of another core.
+// leastPart is the fewest summands that are worth a goroutine, which has to wake up and fetch them from another core's cache.
 const leastPart = 96 * scratchInts
 
-// finish gives the sums of the integers x that came in messages to c.sum, on at most so many cores, or one.
+// finish sums the elements x over all messages and passes the sums to c.sum.Finish. It uses at most max(1, cores) goroutines.
 func (c *call) finish(x span, messages []message, cores int) error {
 	n := max(1, min(cores, x.len()*len(messages)/leastPart))
 	cut := func(i int) int { return x.lo + x.len()*i/n/scratchInts*scratchInts }

@@ -5,17 +5,17 @@ import (
 	"fmt"
 )
 
-// ringPass runs a collective along the ring on two goroutines: this one receives chunks, adds and stores;
-// the other sends this rank's own chunks and what comes through the queue between them. So a rank computes
-// on one chunk while another is on its way out.
+// ringPass runs a collective along the ring on two goroutines. The calling one receives chunks, and adds or stores them.
+// The other sends this rank's own chunks, and the chunks that the receiver queues for forwarding. So a rank computes
+// on one chunk while another is being sent.
 //
 // Long segments travel in groups of depth chunks: first the chunks [0, depth) of every segment go
-// all the way, then the next ones. With a queue of depth frames no circle of ranks can wait for
-// itself, whatever the window and however uneven the segments: a rank that waits for credit at
-// (group, hop, chunk) waits for a successor whose receiver is at an earlier position; that one may
-// wait for its full queue, but the oldest frame in a full queue was received at least depth chunks
-// before, hence in an earlier hop or group, and its sender is at that frame's position or before.
-// Positions fall from rank to rank, so the waiting ends.
+// all the way, then the next ones. With a queue of depth frames the ranks cannot deadlock, whatever
+// the window and however uneven the segments. Call (group, hop, chunk) the position of a sender or a receiver.
+// A sender that waits for credit waits for a successor whose receiver is at an earlier position. That receiver may
+// wait for its full queue. But the oldest frame in a full queue was received at least depth chunks
+// before, hence in an earlier hop or group, and the sender of that rank is at that frame's position or before.
+// So positions decrease along any chain of waits, and the chain cannot be a cycle.
 func ringPass(ctx context.Context, l *peerLinks, c *call) error {
 	if l.cfg.World == 1 {
 		return nil
@@ -29,8 +29,8 @@ func ringPass(ctx context.Context, l *peerLinks, c *call) error {
 // ringDepth is how many chunks of one segment travel together.
 func ringDepth(cfg Config) int { return max(1, cfg.Window/2) }
 
-// both runs send on a goroutine of its own and receive on this one, ends the other's context when
-// one fails, and returns when both have.
+// both runs send on a new goroutine and receive on the calling one. If one of them fails, it cancels the context of the other.
+// It returns when both have returned.
 func both(ctx context.Context, send, receive func(ctx context.Context) error) error {
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -55,11 +55,11 @@ func both(ctx context.Context, send, receive func(ctx context.Context) error) er
 	case ctx.Err() != nil:
 		return sendErr
 	default:
-		return context.Cause(inner) // the first of the two; the other only followed
+		return context.Cause(inner) // the earlier of the two errors, which caused the other
 	}
 }
 
-// sendHops sends everything this rank sends to p in c, in order.
+// sendHops sends p all of this rank's chunks of the collective c, in order: its own, and the forwarded ones from queue.
 func sendHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue <-chan []byte) error {
 	if err := l.handshake(ctx, p); err != nil {
 		return err

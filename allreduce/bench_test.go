@@ -111,7 +111,7 @@ func benchReduceScatterInt64(b *testing.B, all []*Ring, n int) {
 		r := random.Of(1, random.Test, uint64(rank))
 		x[rank] = make([]int64, n)
 		for i := range x[rank] {
-			x[rank][i] = int64(math.Ldexp(1e-3*r.Norm(), 44)) // as package exact has them
+			x[rank][i] = int64(math.Ldexp(1e-3*r.Norm(), 44)) // scaled as package exact scales gradients
 		}
 	}
 	step := func() {
@@ -192,7 +192,7 @@ func BenchmarkPack(b *testing.B) {
 // BenchmarkChunk is what the last chunk adds to an all-reduce among four ranks: one core packs it, and another sums the three that it has
 // received. It reports the median for a value of each rank, which other programs on the machine hardly change.
 func BenchmarkChunk(b *testing.B) {
-	const world, chunks = 4, 128 // of a vector that exceeds the caches
+	const world, chunks = 4, 128 // the chunks make a vector that exceeds the caches
 	r, chunk := random.Of(1, random.Test), packedInts(1<<20)
 	x := make([]int64, chunk)
 	for i := range x {

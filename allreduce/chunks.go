@@ -12,7 +12,7 @@ import (
 
 // sendOwn encodes this rank's elements x and sends them to p as one chunk.
 func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error {
-	if err := l.awaitCredit(ctx, p, c); err != nil { // then there is room in shared memory
+	if err := l.awaitCredit(ctx, p, c); err != nil { // with credit, there is room in shared memory
 		return err
 	}
 	if body, form := c.inPlace(x); body != nil && l.shared.linked(p.rank) {
@@ -30,7 +30,7 @@ func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error
 	return l.sendChunk(ctx, p, c, frame[:headerBytes+n], form)
 }
 
-// sendBody sends the encoded elements x, for which there is credit, through the link to p. body stays the caller's.
+// sendBody sends body, the encoded elements x, through the TCP link to p. The caller must have credit, and keeps body.
 func (l *peerLinks) sendBody(ctx context.Context, p *peer, c *call, x span, body []byte, f form) error {
 	h := header{Form: f | formEncrypted}
 	if !l.shared.encrypted(p.rank) {

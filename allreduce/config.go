@@ -11,7 +11,7 @@ import (
 // hold for one peer (see peerQueue).
 const maxWindow = 64
 
-// Config says which place of which ring a rank takes. All but Rank must be the same on all ranks, which they compare.
+// Config describes a ring and one rank's position in it. All fields but Rank must be the same on all ranks, which compare them.
 type Config struct {
 	Run        run.ID         // names the run in every frame
 	Generation run.Generation // membership this ring lives for, >= 1
@@ -19,12 +19,12 @@ type Config struct {
 	World      int            // number of ranks, >= 1
 
 	// Apart says that no two ranks are on the same machine. Then long vectors go straight to the ranks that need them, as long as
-	// the world has at most 64.
+	// the world has at most 64 ranks.
 	Apart bool
 
-	// ChunkBytes is the payload of one full frame in bytes, a multiple of 4 of at least 16. What is
-	// used is min(ChunkBytes, Transport.MaxFrame() - 64), rounded down to whole floats. One MiB
-	// costs half the processor time per byte of 64 KiB over NATS.
+	// ChunkBytes is the payload of one full frame in bytes, a multiple of 4 of at least 16. The effective
+	// size is min(ChunkBytes, Transport.MaxFrame() - 64), rounded down to whole floats. Over NATS, chunks of 1 MiB
+	// cost half as much processor time per byte as chunks of 64 KiB.
 	ChunkBytes int
 
 	// Window is how many chunks a rank may have sent that its successor has not consumed, 1..64. A

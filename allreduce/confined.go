@@ -9,15 +9,15 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// ErrUnencrypted is the refusal of a ConfinedNATS transport.
+// ErrUnencrypted is the error with which a ConfinedNATS transport refuses a peer on another machine.
 var ErrUnencrypted = errors.New("a worker of this run is on another machine, and gradients and images would reach it unencrypted")
 
-// machineHeader is the header of a hello's NATS message that says where its sender is.
+// machineHeader is the NATS header of a hello that identifies the sender's machine.
 const machineHeader = "Metrix-Machine"
 
-// ConfinedNATS is NATS for a rank whose frames may not leave its machine unencrypted. A server on this machine passes them on to its
-// other clients, and to the other servers of its cluster. So unless nc has TLS, the hello of a rank on another machine fails the
-// transport before any chunk is sent to it, and refused is called with ErrUnencrypted.
+// ConfinedNATS is like NATS, for a rank whose frames must not leave its machine unencrypted. Even a NATS server on this machine
+// forwards frames to its other clients, and to the other servers of its cluster. So unless nc has TLS, the hello of a rank on
+// another machine fails the transport before any chunk is sent to that rank, and refused is called with ErrUnencrypted.
 func ConfinedNATS(nc *nats.Conn, cfg Config, refused func(error)) (Transport, error) {
 	t, err := NATS(nc, cfg)
 	if err != nil {
@@ -27,9 +27,10 @@ func ConfinedNATS(nc *nats.Conn, cfg Config, refused func(error)) (Transport, er
 	return t, nil
 }
 
-// thisMachine is the same for all processes that share a loopback. On Linux, they have one kernel and one network namespace.
+// thisMachine returns an ID that is the same for all processes that share a loopback interface. On Linux, these are the processes
+// with the same kernel and network namespace.
 func thisMachine() string {
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // Other systems have neither.
+	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // Other systems than Linux have neither file.
 	network, err := os.Readlink("/proc/self/ns/net")
 	if err != nil {
 		network, _ = os.Hostname() // An empty name only tells fewer machines apart.
@@ -37,7 +38,7 @@ func thisMachine() string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(append(boot, network...)))
 }
 
-// publish sends a frame, and with a hello the name of this machine.
+// publish sends a frame. A hello also carries the ID of this machine.
 func (t *natsTransport) publish(subject string, frame []byte) error {
 	if !isHello(frame) || !t.nc.HeadersSupported() {
 		return t.nc.Publish(subject, frame)

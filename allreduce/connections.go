@@ -1,11 +1,11 @@
 package allreduce
 
-// One TCP stream, and the core that serves it, carry only a part of what a fast network does. Four workers fill one with four
+// One TCP stream, and the core that serves it, cannot fill a fast network. Four workers fill such a network with four
 // connections to each of their three peers.
 const (
 	amongFour   = 4
 	peersOfFour = 3
-	manyWorkers = 8 // more than these have enough peers with fewer connections to each
+	manyWorkers = 8 // larger worlds have enough peers to need fewer connections to each
 )
 
 // ConnectionsPerPeer is how many TCP connections a worker with so many cores opens to each peer on another machine. In total, it has

@@ -10,18 +10,19 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// directTransport carries frames straight to other ranks, with a transport below it that reaches everybody and
-// arranges how: chunks to ranks on the same machine through shared memory, everything to ranks on others through
-// connections of their own (link). What cannot go directly goes below.
+// directTransport carries frames straight to other ranks. Chunks go to ranks on the same machine through shared memory, and all
+// frames go to ranks on other machines through TCP connections (a link). It wraps a transport that reaches every rank, called
+// "below" in this package. That transport carries the notes (control messages) that set up the direct paths, and every frame
+// that cannot go directly.
 //
-// A rank offers each peer a lane of its own with its hellos: an anonymous file in memory, named by
-// process and descriptor. A peer that can open it, and finds in it the token of the offer, is on the
-// same machine and answers; chunks go as before until it does. The file has no name, so nothing stays behind
-// whatever dies. For a chunk that lies in memory a note travels below, which says where. The ring writes chunks
-// where the peer reads them: what lend, holds and giveBack are for. A nil transport shares nothing with anybody.
+// With its hellos, a rank offers each peer a separate lane: an anonymous file in memory, identified by process ID and file
+// descriptor. A peer that can open the lane, and finds the token of the offer in it, is on the same machine and answers. Until
+// then, chunks go below. The file has no name, so nothing stays behind if a process dies. For each chunk in a lane, a note
+// travels below that says in which slot it is. The ring writes chunks straight into the memory where the peer reads them, by
+// means of lend, holds and giveBack. A nil *directTransport shares no memory with any peer.
 //
 // A peer that cannot open the lane is on another machine. Of two such ranks the higher one listens and answers
-// with the address, and the lower one connects. Each connection of the link has its own proofs:
+// with its address, and the lower one connects. On each connection of the link, both ends prove that they know the token:
 //
 //	lower rank                                 higher rank
 //	offer: token, my address  ---- below ---->
@@ -32,46 +33,46 @@ import (
 //	follow the link           ---- below ---->
 //	frames                    ==== link ====>  and the same the other way
 //
-// So no frame can overtake another. If the connection breaks, the rest goes below; whether frames were lost
-// with it the ring sees by their numbers.
+// With this order no frame can overtake another. If the connection breaks, the remaining frames go below. The ring sees from
+// the sequence numbers whether frames were lost with the connection.
 type directTransport struct {
 	Transport
 	cfg   Config
 	links *Links
-	least int // frames shorter than this do not go through memory
+	least int // frames of fewer bytes do not go through shared memory
 	peers []directPeer
 	pool  *pool
 
-	ctx     context.Context // of the links
+	ctx     context.Context // context of the links, which Close cancels
 	end     context.CancelFunc
 	running sync.WaitGroup // goroutines of the links
 
 	mu     sync.Mutex
-	users  int // between enter and leave
+	users  int // calls that are between enter and leave
 	closed bool
 }
 
 // directPeer is what this rank shares with another.
 type directPeer struct {
 	mu       sync.Mutex
-	out, in  *lane       // written by this rank, and by the peer
-	token    token       // of what this rank has offered; zero before
+	out, in  *lane       // lanes: this rank writes out, and the peer writes in
+	token    token       // token of this rank's offer; zero before the first offer
 	accepted atomic.Bool // the peer has opened out
 
 	link    atomic.Pointer[link]
 	sending sync.Mutex // held while a frame is sent
-	moved   bool       // what this rank sends goes through the link; owned by who is sending
-	follows bool       // what the peer sends comes through the link; owned by who receives
+	moved   bool       // this rank's frames go through the link; guarded by sending
+	follows bool       // the peer's frames come through the link; owned by the receiving goroutine
 }
 
-// leastShared is the shortest frame in bytes for which a note pays.
+// leastShared is the size in bytes of the shortest frame for which shared memory is worth the extra note.
 const leastShared = 8 << 10
 
 // Direct returns a transport that carries frames between ranks directly where it can: through shared memory
-// on one machine, and with links that are not nil over TCP between machines. All else goes over t, which must be
-// that of the same cfg and belongs to it from now on. Shared memory costs at most 3/2 Window + 2 times ChunkBytes
-// for each peer on the machine. Where memory cannot be shared (other systems than Linux, ranks in different
-// containers) ranks are as on different machines. One goroutine at a time may receive from a peer.
+// on one machine, and over TCP between machines unless links is nil. Everything else goes over t, which must have been made
+// with the same cfg, and which the result owns from now on. Shared memory costs at most (3/2 Window + 2) times ChunkBytes
+// for each peer on the machine. Where memory cannot be shared (other systems than Linux, ranks in different containers),
+// ranks are treated as if they were on different machines. One goroutine at a time may receive from a peer.
 func Direct(t Transport, cfg Config, links *Links) Transport {
 	d := &directTransport{Transport: t, cfg: cfg, links: links, least: leastShared, peers: make([]directPeer, cfg.World)}
 	d.pool = &pool{most: 4 * cfg.Window, size: d.slotBytes()}
@@ -79,16 +80,16 @@ func Direct(t Transport, cfg Config, links *Links) Transport {
 	return d
 }
 
-// slotBytes is the room for one frame.
+// slotBytes is the size of a lane's slot, which holds one frame.
 func (t *directTransport) slotBytes() int {
 	return (min(headerBytes+t.cfg.ChunkBytes, t.MaxFrame()) + 63) &^ 63
 }
 
-// slots is how many frames can lie in a lane: a window that the peer has not consumed, and what this
-// rank prepares to pass on.
+// slots is the number of frames that a lane holds: a window of chunks that the peer has not consumed, and the chunks that this
+// rank has prepared for forwarding.
 func (t *directTransport) slots() int { return min(maxWindow, t.cfg.Window+t.cfg.Window/2+2) }
 
-// enter keeps the shared memory until leave, whoever closes the transport; after Close it is ErrClosed.
+// enter keeps the shared memory mapped until leave, even if the transport is closed meanwhile. After Close it returns ErrClosed.
 func (t *directTransport) enter() error {
 	if t == nil {
 		return nil
@@ -113,7 +114,7 @@ func (t *directTransport) leave() {
 	}
 }
 
-// free gives all lanes back. Nobody uses them any more.
+// free closes all lanes. No call may be using them any more.
 func (t *directTransport) free() {
 	for i := range t.peers {
 		t.peers[i].out.close()
@@ -151,7 +152,7 @@ func (t *directTransport) holds(peer run.Rank, frame []byte) bool {
 	return out || in
 }
 
-// giveBack ends the use of a frame that was received from a peer, if it lies in shared memory.
+// giveBack frees the slot of a frame that was received from a peer. It reports whether the frame was in shared memory.
 func (t *directTransport) giveBack(from run.Rank, frame []byte) bool {
 	if t == nil {
 		return false
@@ -166,7 +167,7 @@ func (t *directTransport) giveBack(from run.Rank, frame []byte) bool {
 	return ok
 }
 
-// linked reports whether frames to a peer go through a link, for which they need not lie in one piece.
+// linked reports whether frames to a peer go through a link, which can send header and payload from separate buffers.
 func (t *directTransport) linked(to run.Rank) bool {
 	if t == nil {
 		return false
@@ -188,7 +189,7 @@ func (t *directTransport) Send(ctx context.Context, to run.Rank, frame []byte) e
 	return t.sendParts(ctx, to, frame, nil)
 }
 
-// sendParts sends a frame that ends with body, which stays the caller's.
+// sendParts sends frame followed by body as one frame. The caller keeps body.
 func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, body []byte) error {
 	if err := checkPeer(to, t.cfg.Rank, t.cfg.World); err != nil {
 		return err
@@ -232,7 +233,7 @@ func (t *directTransport) sendLink(ctx context.Context, to run.Rank, l *link, fr
 		}
 		p.moved = true
 	}
-	if l.write(ctx, frame, body) != nil { // then it goes below
+	if l.write(ctx, frame, body) != nil { // the link has broken, so the frame goes below
 		return false, nil
 	}
 	t.pool.keep(frame)
@@ -254,7 +255,7 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 			if frame != nil || err != nil {
 				return frame, err
 			}
-			p.follows = false // it has broken
+			p.follows = false // the link has broken
 		}
 		frame, err := t.Transport.Receive(ctx, from)
 		if err != nil {
@@ -285,13 +286,13 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 	}
 }
 
-// offer tells a peer where it finds this rank's lane to it, and this machine. Hellos are repeated, and offers
-// with them.
+// offer sends a peer the location of this rank's lane to it, and the address of this machine. An offer precedes every hello,
+// so it is repeated whenever the hello is.
 func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	p := &t.peers[to]
 	p.mu.Lock()
 	if p.token == (token{}) {
-		// What cannot be shared goes another way: no error.
+		// A lane that cannot be made is no error: the chunks then take another path.
 		if p.out, _ = newLane(t.slots(), t.slotBytes()); p.out != nil {
 			p.token = p.out.token
 		} else {
@@ -306,9 +307,9 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	return t.Transport.Send(ctx, to, n.encode())
 }
 
-// answer opens the lane of an offer and says so, or listens for the peer if that is on another machine. The
-// peer that sent it has subscribed already, so that the answer reaches it. It is sent even if who receives has
-// stopped waiting, for it is sent once.
+// answer opens the lane of an offer and confirms that to the peer. If the peer is on another machine, it listens for the peer
+// instead. The peer has subscribed before it sent the offer, so the answer reaches it. The answer is sent only once, so it is sent
+// even if the context of Receive has ended.
 func (t *directTransport) answer(p *directPeer, from run.Rank, n note) error {
 	p.mu.Lock()
 	if p.in == nil {
@@ -322,6 +323,7 @@ func (t *directTransport) answer(p *directPeer, from run.Rank, n note) error {
 	return t.Transport.Send(t.ctx, from, note{Kind: noteAnswer, Token: n.Token}.encode())
 }
 
+// answered records that the peer has opened this rank's lane.
 func (t *directTransport) answered(p *directPeer, n note) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -330,7 +332,7 @@ func (t *directTransport) answered(p *directPeer, n note) {
 	}
 }
 
-// fetch returns a frame where it lies in the lane of a peer.
+// fetch returns the frame that a note points to in the peer's lane, without a copy.
 func (t *directTransport) fetch(p *directPeer, n note) ([]byte, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -340,7 +342,7 @@ func (t *directTransport) fetch(p *directPeer, n note) ([]byte, error) {
 	return p.in.slot(int(n.Slot))[:n.Bytes:n.Bytes], nil
 }
 
-// Close ends the calls in progress and the links. The memory goes with the last call.
+// Close ends the calls in progress and the links. The shared memory is released when the last call has returned.
 func (t *directTransport) Close() error {
 	err := t.Transport.Close()
 	t.end()

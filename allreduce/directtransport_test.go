@@ -83,7 +83,7 @@ func TestLocalGoesBelowWhereMemoryIsNotShared(t *testing.T) {
 	checkAllGather(t, all, evenParts(3<<20, len(all)))
 }
 
-// elsewhere makes offers of memory those of another machine: no process here has them.
+// elsewhere makes offers of shared memory look as if they came from another machine: no process here has that memory.
 type elsewhere struct{ Transport }
 
 func (e *elsewhere) Send(ctx context.Context, to run.Rank, frame []byte) error {

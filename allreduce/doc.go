@@ -1,7 +1,10 @@
-// Package allreduce sums integers and moves float32 vectors among the ranks of one generation of a run, on
-// a ring or straight from rank to rank, over a Transport: memory inside one process, core NATS
-// between processes and machines, and arranged over NATS shared memory between processes of one machine and
-// TCP connections between machines (Direct).
+// Package allreduce provides collective operations for distributed training. It sums integers and moves float32 vectors among
+// the ranks of one generation of a run, which is a period with a fixed set of workers. Data travels around a ring or straight from
+// rank to rank, over a Transport. [Memory] connects ranks inside one process, and [NATS] connects processes and machines through
+// core NATS. [Direct] uses NATS to set up shared memory between processes of one machine, and TCP connections between machines.
+//
+// A collective cuts its vector into segments, usually one for each rank, and each segment into chunks. A frame is one message: a
+// header, and a payload such as a chunk.
 //
 // # Use
 //
@@ -43,8 +46,8 @@
 //
 // # Rounds
 //
-// What fits into one frame, as embeddings, scalars and barriers mostly do, reaches all ranks in ceil(log2 World) rounds
-// (rounds.go): where messages are short, waiting for them is all that they cost.
+// A vector that fits into one frame, as embeddings, scalars and barriers mostly do, reaches all ranks in ceil(log2 World) rounds
+// of recursive doubling (rounds.go). Short messages cost only latency, so the number of rounds is what matters.
 //
 // # The ring
 //
@@ -61,26 +64,26 @@
 //	|                  |               2       1        2        3        0
 //	+--- 3 <------ 2 <-+              then rank i holds the whole sum of segment i
 //
-// Ranks that are all on machines of their own (Config.Apart) do not use the ring, unless they are many: each sends what
-// others need straight to them (alltoall.go), and an all-reduce is pipelined over chunks and buckets (pipeline.go).
+// Ranks that are all on separate machines (Config.Apart) do not use the ring, unless there are more than 64. Each rank sends the
+// others what they need directly (alltoall.go), and an all-reduce is pipelined over chunks and buckets (pipeline.go).
 //
 // Segments travel in chunks of about 1 MiB: receive, add, send on, so all hops are at work at once,
 // and a chunk that comes in is summed and sent on in the buffer it came in. Broadcast is a chain
 // along the same ring.
 //
 // Between ranks of one machine a chunk is written once, in the memory that both share, and read there.
-// It has no checksum of its payload, which no wire has touched. ReduceScatterIntegers lets the caller
-// make integers in that memory and take sums from it, so that they lie nowhere else. Elsewhere integers are
-// packed as they are made.
+// Its payload has no checksum, since it crosses no network. With ReduceScatterIntegers the caller
+// writes its integers straight into that memory and reads the sums from it, so they are stored nowhere else. On other paths,
+// integers are packed as they are produced.
 //
 // # The exchange
 //
-// Exchange gives every rank a vector of every rank, of any lengths, and is for what only one rank
-// needs: the feature maps of mixed examples. A ring would carry them past all ranks in between, so
+// Exchange is an all-to-all: every rank sends a vector of any length to every rank. It is for data that only one rank
+// needs, namely the feature maps of mixed examples. A ring would carry them past all ranks in between, so
 // they go straight from rank to rank, in rounds: in round o rank r sends to r+o and receives from
-// r-o. Peers do their handshake when they first exchange. Frames, sequence numbers, credits and errors are those of
-// the ring, for each pair of ranks, and exchanges and collectives of the ring may follow each other in
-// any order. Between any two ranks at least an empty chunk travels, which compares what both are doing.
+// r-o. Peers do their handshake when they first exchange. Each pair of ranks uses the same frames, sequence numbers, credits and
+// errors as the ring, and exchanges and collectives of the ring may follow each other in any order. At least an empty chunk
+// travels between any two ranks, so that both can check that they are in the same collective.
 //
 // # Cost
 //
@@ -99,19 +102,19 @@
 //
 // A late or foreign frame never enters a sum. Every frame carries run, generation, step, a hash of
 // operation, phase and lengths, a sequence number, the sender and checksums, and is compared
-// with the one frame that is due. Left-over frames of older generations are dropped;
-// anything else that is not the frame that is due ends the generation on this rank with an error,
-// and an abort frame tells all other ranks. Nothing is sent twice: repair is the next
-// generation's work, not the ring's. A peer may be slow, so it is waited for until the context ends; the
-// caller has to end it when a peer is lost, or when all ranks wait for each other since a frame was.
+// with the one frame that is due. Left-over frames of older generations are dropped.
+// Any other unexpected frame ends the generation on this rank with an error,
+// and an abort frame tells all other ranks. Nothing is sent twice: recovery is the next
+// generation's work, not the ring's. A peer may be slow, so a rank waits for it until the context ends. The
+// caller has to cancel the context when a peer is lost, or when all ranks wait for each other because a frame was lost.
 //
 // Sums are made of integers, so that their bits depend neither on World nor on the order of summation.
 //
 // # Flow control
 //
-// Core NATS has none: it drops what a slow subscriber cannot take. So a rank sends at most
-// Config.Window chunks that its successor has not consumed. The successor grants credit by the
-// number of chunks it has consumed in total, so a credit is a statement rather than a token and
-// needs no answer. In an exchange, where all ranks may send to one, each pair of ranks has such a
-// window, smaller in worlds of more than 5 ranks: 4 windows together, or one chunk of every rank.
+// Core NATS has no flow control: it drops what a slow subscriber cannot take. So a rank sends at most
+// Config.Window chunks that its successor has not consumed. The successor grants credit by reporting the total
+// number of chunks it has consumed, so credits are cumulative and need no acknowledgement. In an exchange, where all ranks may send
+// to one, each pair of ranks has such a window. In worlds of more than 5 ranks these windows are smaller: together they have the
+// size of 4 full windows, but each has at least one chunk.
 package allreduce

@@ -17,6 +17,7 @@ type encrypted struct {
 	below *batched
 }
 
+// encrypt wraps conn in TLS: as the client if calls is set, which means that this end has dialled, and as the server otherwise.
 func encrypt(conn net.Conn, config *tls.Config, calls bool) *encrypted {
 	below := &batched{Conn: conn, in: bufio.NewReaderSize(conn, batchBytes), out: bufio.NewWriterSize(conn, batchBytes)}
 	if calls {
@@ -32,15 +33,15 @@ func (e *encrypted) writeAll(parts net.Buffers) error {
 	return cmp.Or(err, e.below.hold(false))
 }
 
-// Close closes at once. By itself TLS says goodbye first, for which it would wait 5 seconds if the other end is silent.
+// Close closes the connection at once. tls.Conn.Close would first send an alert, and wait 5 seconds if the other end is silent.
 func (e *encrypted) Close() error { return e.below.Close() }
 
-// batched is the connection below TLS.
+// batched is the buffered connection below TLS.
 type batched struct {
 	net.Conn
 	in *bufio.Reader
 
-	mu      sync.Mutex // TLS also writes while it reads, for an alert
+	mu      sync.Mutex // guards the writes: TLS also writes while it reads, to send an alert
 	out     *bufio.Writer
 	holding bool
 }
@@ -56,7 +57,7 @@ func (b *batched) Write(p []byte) (int, error) {
 	return b.Conn.Write(p)
 }
 
-// hold sends what is buffered, and says whether further writes are.
+// hold flushes the buffer, and sets whether further writes are buffered.
 func (b *batched) hold(on bool) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

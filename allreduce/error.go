@@ -1,11 +1,11 @@
 package allreduce
 
-// Error is a collective that failed, or a ring that could not be joined for want of a connection: the
-// ring is dead, its generation is over, and what the caller was computing has to be done again by the next
-// one. It is how a caller tells a peer's or the network's failure from its own.
+// Error reports a collective that failed, or a ring that could not be joined for lack of a connection. The
+// ring is dead, its generation is over, and the next generation has to repeat what the caller was computing.
+// The type lets a caller distinguish a failure of a peer or of the network from its own errors.
 type Error struct {
 	Call string // operation, step and phase
-	Err  error  // names the rank
+	Err  error  // the cause, which names the rank
 }
 
 // Error returns "ring: all-reduce step 12 gradients: ...".

@@ -7,13 +7,13 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// exchangeWindows bounds what all ranks together have under way to one rank in an exchange, in
+// exchangeWindows bounds the chunks that all ranks together have in flight to one rank in an exchange, in
 // windows. With the default Config it is 32 MiB, half of what a NATS server holds for a client.
 const exchangeWindows = 4
 
-// Exchange gives every rank a vector of every rank: recv[p] on this rank becomes send[own] of rank
-// p, where own is the number of this rank. send and recv have one entry for each rank; the length
-// of send[q] on rank p must be that of recv[p] on rank q, zero allowed, and all ranks give the same
+// Exchange is an all-to-all of vectors: recv[p] on this rank becomes send[own] of rank
+// p, where own is the number of this rank. send and recv have one entry for each rank. send[q] on rank p
+// must be as long as recv[p] on rank q, and may be empty. All ranks must pass the same
 // wire. Lengths are compared, not transmitted: ranks that disagree get an error. send is only read
 // and must not overlap recv, except that send[own] may be recv[own].
 //
@@ -31,18 +31,17 @@ const exchangeWindows = 4
 //	  2     0>2 2>0    1>3 3>1    2>0 0>2    3>1 1>3
 //	  3     0>3 1>0    1>0 2>1    2>1 3>2    3>2 0>3
 //
-// No circle of ranks can wait for itself, whatever the lengths and the window. Call (round, chunk)
+// The ranks cannot deadlock, whatever the lengths and the window. Call (round, chunk)
 // the position of a sender or a receiver, ordered by round first. A receiver that waits for a chunk
-// waits for a sender at its own position or before: it has not sent that chunk. A sender that waits
-// for credit waits for a receiver strictly before it: once that has consumed all that was sent, what
-// it has not reported is less than a window, and the sender has credit. A sender and a receiver that
-// meet do so at the same position, so that whoever waits there waits for one that is before it. And
-// nothing else is waited for: what is received is stored at once, not passed on. So along a chain of
-// waits, in which senders and receivers take turns, positions fall, and the chain ends at a rank
-// that is at work.
+// waits for a sender at its own position or before, since that chunk has not been sent. A sender that waits
+// for credit waits for a receiver strictly before it: once the receiver has consumed all chunks that were sent, less than
+// a window of them is unreported, and the sender has credit. A sender and a receiver do their
+// handshake at the same position, so whichever waits there waits for a side that is before it. There are
+// no other waits: received chunks are stored at once, not forwarded. So positions decrease along a chain of
+// waits, in which senders and receivers alternate, and the chain ends at a rank that is making progress.
 func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, recv [][]float32, wire Wire) error {
 	own, world := int(r.cfg.Rank), r.cfg.World
-	leg := func(x []float32) *call { // x whole, sent to one rank or received from one
+	leg := func(x []float32) *call { // leg returns the call that sends all of x to one rank, or receives it from one
 		c := r.call(opExchange, step, phase, wire.size(), wire, len(x))
 		c.x, c.wire, c.window = x, wire, r.links.share
 		c.whole(len(x))
@@ -53,7 +52,7 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 		c.invalid = fmt.Errorf("%d vectors to send and %d to receive do not fit %d ranks, or those of rank %d differ", len(send), len(recv), world, own)
 	}
 	for o := 1; o < world; o++ {
-		r.links.at(o) // from now on it is told if this ring dies
+		r.links.at(o) // registers the peer, so that it is notified if this ring dies
 	}
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		copy(recv[own], send[own])

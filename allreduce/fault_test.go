@@ -68,7 +68,7 @@ func forge(frame []byte, change func(h *header)) []byte {
 type badFrame struct {
 	name   string
 	frame  func(frame []byte) [][]byte
-	reason string // in the error of rank 2
+	reason string // text expected in the error of rank 2
 }
 
 func one(frame []byte) [][]byte { return [][]byte{frame} }

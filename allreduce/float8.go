@@ -6,7 +6,7 @@ import "math"
 const (
 	float8Largest = 448
 	float8Normal  = 0x1p-6 // the smallest normal number
-	float8Unit    = 0x1p-9 // the smallest subnormal one
+	float8Unit    = 0x1p-9 // the smallest subnormal number
 	float8NaN     = 0x7f
 	float8Rebias  = (127 - 7) << 3
 )
@@ -23,7 +23,7 @@ func unpackFloat8Plain(dst []float32, packed []byte) {
 	}
 }
 
-// float8 returns the nearest code, the even one of two.
+// float8 returns the FP8 code that is nearest to v, with ties to even.
 func float8(v float32) byte {
 	sign := byte(math.Float32bits(v)>>24) & 0x80
 	magnitude := math.Float32frombits(math.Float32bits(v) & math.MaxInt32)

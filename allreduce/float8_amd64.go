@@ -1,6 +1,6 @@
 package allreduce
 
-// The vector loops take a multiple of 8 numbers, above 0, and compute what the plain ones do.
+// The AVX2 loops take a positive multiple of 8 numbers, and compute the same as the plain Go loops.
 
 //go:noescape
 func packFloat8AVX2(dst *byte, x *float32, n int)

@@ -2,7 +2,7 @@ package allreduce
 
 import "testing"
 
-// Numbers that travel rounded are the same on all ranks, that of their owner among them, in any world.
+// Numbers that are rounded for sending end up the same on all ranks, including their owner, for any world size.
 func TestAllGatherRounded(t *testing.T) {
 	want := input(99, 1000)
 	RoundBFloat16(want)

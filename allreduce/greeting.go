@@ -9,18 +9,19 @@ import (
 	"net"
 )
 
-// greetingBytes is more than any packet holds: a network that drops large ones shows it here.
+// greetingBytes is the size of a greeting. It exceeds any packet, so a network that drops large packets fails already here.
 const greetingBytes = 16 << 10
 
-// greet returns conn, encrypted if there are certificates, after both ends have proved that they know the token and that
-// they hear each other, who calls first. Others close it.
+// greet authenticates a new connection: both ends prove that they know the token and that they hear each other. calls says that
+// this end has dialled, and so speaks first. greet returns conn, encrypted if there are certificates, unless both ends have set
+// Plaintext. After an error it closes conn.
 func (l *Links) greet(ctx context.Context, conn net.Conn, token token, calls bool) (net.Conn, error) {
-	ctx, cancel := l.patiently(ctx) // who says nothing must not keep the port
+	ctx, cancel := l.withConnectTimeout(ctx) // a silent client must not block the port
 	defer cancel()
 	bare := conn
 	stop := context.AfterFunc(ctx, func() { _ = bare.Close() })
 	if tcp, ok := bare.(*net.TCPConn); ok {
-		_ = tcp.SetKeepAliveConfig(keepAlive) // else the workers find out later
+		_ = tcp.SetKeepAliveConfig(keepAlive) // without keep-alives, the workers only notice a lost machine later
 	}
 	if l.TLS != nil {
 		conn = encrypt(bare, l.TLS, calls)
@@ -45,7 +46,7 @@ func (l *Links) greet(ctx context.Context, conn net.Conn, token token, calls boo
 type greeter struct {
 	token     token
 	calls     bool // this end speaks first
-	plaintext bool // this end asks for no encryption, and so did all greetings of the other
+	plaintext bool // this end asks for no encryption, and so did every greeting of the other end
 }
 
 // converse exchanges a greeting for each turn. A greeting is a proof of the token that does not give it away, a byte that asks
@@ -75,6 +76,7 @@ func (g *greeter) converse(conn net.Conn, turns ...string) error {
 	return nil
 }
 
+// proof returns the HMAC of words with the token as its key.
 func (t token) proof(words string) []byte {
 	h := hmac.New(sha256.New, t[:])
 	_, _ = io.WriteString(h, words) // a hash never fails

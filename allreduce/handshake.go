@@ -43,7 +43,7 @@ var errRetry = errors.New("repeat the hello")
 // Core NATS drops what is published to nobody, so a rank may not send chunks before it knows that
 // its successor has subscribed. Each side says hello, and repeats it at growing intervals while
 // there is no answer, with a bit for "I have heard you". A side that has heard the other and knows
-// that it has been heard is done, and says so once more on a way that is now known to work:
+// that it has been heard is done. It then sends one last hello, over a path that is now known to work:
 //
 //	A                      B
 //	hello ---->  (lost: B has not subscribed yet)

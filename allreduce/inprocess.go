@@ -12,8 +12,8 @@ import (
 // copy.
 type memoryTransport struct {
 	rank  run.Rank
-	pipes [][]chan []byte // [from][to]
-	gone  []chan struct{} // closed with the transport of that rank
+	pipes [][]chan []byte // frames in flight, indexed by [from][to]
+	gone  []chan struct{} // for each rank, a channel that is closed with its transport
 	close func()
 }
 
@@ -46,7 +46,7 @@ func (t *memoryTransport) Send(ctx context.Context, to run.Rank, frame []byte) e
 	case <-t.gone[t.rank]:
 		return ErrClosed
 	case <-t.gone[to]:
-		return nil // lost
+		return nil // the frame is lost
 	default:
 	}
 	select {
@@ -66,7 +66,7 @@ func (t *memoryTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 		return nil, err
 	}
 	select {
-	case <-t.gone[t.rank]: // before what is still in the pipe
+	case <-t.gone[t.rank]: // closing takes precedence over frames that are still in the pipe
 		return nil, ErrClosed
 	default:
 	}

@@ -2,16 +2,16 @@ package allreduce
 
 import "encoding/binary"
 
-// note is what travels below instead of a frame, little-endian.
+// note is a control message of directTransport. It travels over the underlying transport in place of a frame, little-endian.
 type note struct {
 	Magic uint32
 	Kind  noteKind
 	Token token
 	Place place
-	Slot  uint64   // of the lane: how many there are, or the one of a chunk; in noteListening, how many connections are awaited
-	Bytes uint64   // of a slot, or of the frame that lies in it
+	Slot  uint64   // noteOffer: number of slots; noteChunk: index of the slot; noteListening: number of connections expected
+	Bytes uint64   // noteOffer: size of a slot; noteChunk: size of the frame in the slot
 	Host  [16]byte // IP address of the sender; zero if it has no links
-	Port  uint32   // in an offer: how many connections the sender would open
+	Port  uint32   // noteListening: TCP port; noteOffer: number of connections that the sender would open
 }
 
 type noteKind uint32
@@ -20,8 +20,8 @@ const (
 	noteOffer     noteKind = 1 + iota // the lane with this token and these slots is at this place
 	noteAnswer                        // the lane with this token is open
 	noteChunk                         // a frame lies in a slot
-	noteListening                     // who offered this token can connect to this address
-	noteFollow                        // all that follows comes through the link
+	noteListening                     // the rank that offered this token can connect to this address
+	noteFollow                        // all later frames come through the link
 )
 
 const (
@@ -35,7 +35,7 @@ func (n note) encode() []byte {
 	return b
 }
 
-// decodeNote tells a note from a ring's frame, which begins otherwise.
+// decodeNote decodes b if it is a note. ok is false for a ring's frame, which begins with another magic number.
 func decodeNote(b []byte) (n note, ok bool) {
 	if len(b) != noteBytes {
 		return note{}, false

@@ -18,7 +18,7 @@ import (
 type peerLinks struct {
 	cfg        Config
 	transport  Transport        // may be nil if World == 1
-	shared     *directTransport // transport, if it shares memory with peers; or nil
+	shared     *directTransport // transport, if it is a directTransport; otherwise nil
 	pool       *pool
 	run        uint64 // hash of the run id
 	chunk      int    // floats of a full chunk
@@ -32,7 +32,7 @@ type peerLinks struct {
 	stats Stats
 
 	inFlight  int       // collectives, or buckets of one, that are in progress
-	busySince time.Time // since when there are any
+	busySince time.Time // when inFlight last rose from 0
 }
 
 // newPeerLinks derives the chunk size and the windows from a valid cfg and the transport. It sends nothing.
@@ -80,7 +80,7 @@ func (l *peerLinks) at(offset int) *peer {
 func (l *peerLinks) awaited() (rank run.Rank, waits bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for o := range l.cfg.World { // from the rank before this one on
+	for o := range l.cfg.World { // backwards around the ring, starting with the predecessor
 		rank = run.Rank(mod(int(l.cfg.Rank)-1-o, l.cfg.World))
 		p := l.peers[rank]
 		if p != nil && (p.main.awaited.Load() || p.returned.awaited.Load()) {
@@ -94,7 +94,7 @@ func (l *peerLinks) awaited() (rank run.Rank, waits bool) {
 // wire without a copy, which needs a TCP link; the caller keeps it.
 func (l *peerLinks) send(ctx context.Context, to *peer, frame, body []byte, h header) (err error) {
 	h.Run, h.Generation, h.Sender = l.run, l.cfg.Generation, uint32(l.cfg.Rank)
-	size := len(frame) + len(body) // the frame is the transport's after Send
+	size := len(frame) + len(body) // taken first, since the transport owns the frame after Send
 	encodeHeader(frame, h, size-headerBytes)
 	if body == nil {
 		err = l.transport.Send(ctx, to.rank, frame)
@@ -109,8 +109,8 @@ func (l *peerLinks) send(ctx context.Context, to *peer, frame, body []byte, h he
 }
 
 // abortTime bounds how long a failed rank tries to notify its peers. smallWorld bounds how many ranks it notifies without
-// having used them: they may wait for it in an exchange that it has not begun. In larger worlds these find out when all
-// ranks wait, which saves a connection between every pair of ranks.
+// having communicated with them: they may wait for it in an exchange that it has not begun. In larger worlds the remaining ranks
+// find out when all ranks are waiting, which saves a connection between every pair of ranks.
 const (
 	abortTime  = time.Second
 	smallWorld = 64

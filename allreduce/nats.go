@@ -29,24 +29,25 @@ type natsTransport struct {
 	err      error
 	pool     *pool       // takes the frames that have been sent; may be nil
 	machine  string      // see thisMachine
-	refused  func(error) // nil unless it is confined, see ConfinedNATS
+	refused  func(error) // nil unless ConfinedNATS made the transport
 
 	mu   sync.Mutex
-	from map[run.Rank]*natsInbox // by sender
+	from map[run.Rank]*natsInbox // the inbox of each sender
 }
 
-// natsInbox is what one peer has sent.
+// natsInbox is the subscription to one peer's frames, with the messages that have arrived.
 type natsInbox struct {
 	messages chan *nats.Msg
 	overflow <-chan nats.SubStatus
 	sub      *nats.Subscription
 }
 
-// NATS returns the transport of one rank over nc, subscribed to its neighbours in the ring when it returns, and to
-// another peer from the first message to or from it. The
-// connection stays the caller's; it should carry nothing that must not wait behind frames of a MiB
-// (heartbeats have their own connection), reconnect for ever, and notice a silent server by itself: pings
-// and writes need time-outs of seconds. While it is lost, the error is an *Error like that of a collective.
+// NATS returns the transport of one rank over nc. When it returns, the transport has subscribed to the rank's neighbours in the
+// ring. It subscribes to any other peer with the first message to or from that peer.
+//
+// The caller keeps the connection. It should carry nothing that must not wait behind frames of a MiB (heartbeats have their own
+// connection). It should also reconnect for ever, and notice a silent server by itself: pings and writes need timeouts of
+// seconds. If the connection is down, NATS returns an *Error, as a failed collective does.
 func NATS(nc *nats.Conn, cfg Config) (Transport, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (t *natsTransport) subscribe() error {
 	return t.nc.FlushTimeout(5 * time.Second)
 }
 
-// inbox returns what a peer has sent since this rank first had to do with it.
+// inbox returns the inbox for a peer's frames, and subscribes to them on first use.
 func (t *natsTransport) inbox(from run.Rank) (*natsInbox, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -126,7 +127,7 @@ func (t *natsTransport) Send(ctx context.Context, to run.Rank, frame []byte) err
 		return context.Cause(ctx)
 	default:
 	}
-	if _, err := t.inbox(to); err != nil { // its answer would be lost
+	if _, err := t.inbox(to); err != nil { // subscribe first, or the peer's answer would be lost
 		return t.fail(err)
 	}
 	if err := t.publish(t.subject(t.cfg.Rank, to), frame); err != nil {
@@ -143,7 +144,7 @@ func (t *natsTransport) Receive(ctx context.Context, from run.Rank) ([]byte, err
 		return nil, err
 	}
 	select {
-	case <-t.failed: // before what is still in the queue
+	case <-t.failed: // a failure takes precedence over frames that are still in the queue
 		return nil, t.err
 	default:
 	}
@@ -172,7 +173,7 @@ func disconnected(s nats.Status) error {
 	return fmt.Errorf("the NATS connection was lost (%v), frames may be lost with it", s)
 }
 
-// fail makes err, if it is the first, the error of every later call, and returns the first.
+// fail records the transport's first error, which every later call returns, and returns it.
 func (t *natsTransport) fail(err error) error {
 	t.failOnce.Do(func() {
 		t.err = err

@@ -9,41 +9,42 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// peer is another rank: what this one knows of it and has under way with it. Several goroutines of
-// a collective may wait for frames of the same peer, for the chunks and the credits of each stream.
-// Whoever holds the reading token reads the transport and puts each frame into its queue.
+// peer is the state of this rank's communication with another rank. Several goroutines of a collective may wait for frames of
+// the same peer: for the chunks and for the credits of each stream. The goroutine that holds the reading token reads from the
+// transport, and puts each frame into the queue for its kind and stream.
 type peer struct {
 	rank    run.Rank
-	reading chan struct{} // full while someone reads
+	reading chan struct{} // the reading token: a lock that is full while a goroutine reads
 	hellos  chan message
-	heard   bool // a hello has come; owned by whoever fills reading
+	heard   bool // a hello has arrived; guarded by reading
 
 	main     stream
 	returned stream // the sums of a pipelined all-reduce, which travel beside the summands of later chunks
 
-	handshaking  chan struct{} // full during the handshake
-	greeted      bool          // the handshake has a result; owned by whoever fills handshaking
-	handshakeErr error         // that result, with the same owner
+	handshaking  chan struct{} // a lock that is full during the handshake
+	greeted      bool          // the handshake has a result; guarded by handshaking
+	handshakeErr error         // the result of the handshake; guarded by handshaking
 }
 
 // stream is the chunks between this rank and a peer that share sequence numbers and a window, in both directions.
 type stream struct {
 	data, credits chan message
 
-	awaited atomic.Bool // nothing has come in a collective that waits for it, or waited when the ring died
+	// awaited says that a collective waits for its first chunk on this stream, or was waiting for it when the ring died.
+	awaited atomic.Bool
 
 	// Flow control: the sender waits while charged - acked fills its window. The receiver opens the window again with a credit frame,
 	// which carries used, and becomes the sender's acked. The frames of a call that is marked free are outside of the window.
 
-	// Only the goroutine that sends to the peer uses these.
+	// Only the goroutine that sends to the peer uses these fields.
 	sent    uint64 // data frames sent
-	charged uint64 // of those, the frames that count against the window
-	acked   uint64 // of the charged frames, those that the peer has reported as consumed
+	charged uint64 // sent frames that count against the window
+	acked   uint64 // charged frames that the peer has reported as consumed
 
-	// Only the goroutine that receives from the peer uses these.
+	// Only the goroutine that receives from the peer uses these fields.
 	got      uint64 // data frames consumed
-	used     uint64 // of those, the frames that count against the peer's window
-	granted  uint64 // used, as the last credit frame has reported it
+	used     uint64 // consumed frames that count against the peer's window
+	granted  uint64 // the value of used in the last credit frame
 	lastCall *call  // the last collective in which a data frame came
 }
 
@@ -74,7 +75,7 @@ type message struct {
 
 func newPeer(rank run.Rank) *peer {
 	p := &peer{rank: rank, reading: make(chan struct{}, 1), handshaking: make(chan struct{}, 1)}
-	p.hellos = make(chan message, 4) // they are repeated
+	p.hellos = make(chan message, 4) // hellos are repeated, so surplus ones can be dropped
 	for _, s := range []*stream{&p.main, &p.returned} {
 		s.data = make(chan message, peerQueue)
 		s.credits = make(chan message, peerQueue)
@@ -87,8 +88,8 @@ const maxReason = 1024
 
 // abortError says that another rank's ring died first.
 type abortError struct {
-	origin run.Rank // where it began
-	via    run.Rank // who told us
+	origin run.Rank // the rank that failed first
+	via    run.Rank // the rank that sent the abort to this one
 	reason string
 }
 
@@ -105,7 +106,7 @@ func (l *peerLinks) receive(ctx context.Context, p *peer, queue chan message) (m
 		case p.reading <- struct{}{}:
 		}
 		var err error
-		if len(queue) == 0 { // else the holder before us has put it there
+		if len(queue) == 0 { // otherwise the previous holder of the token has queued a frame
 			err = l.read(ctx, p)
 		}
 		<-p.reading
@@ -137,7 +138,7 @@ func (l *peerLinks) read(ctx context.Context, p *peer) error {
 	select {
 	case p.queue(m.header) <- m:
 	default:
-		if m.Kind != kindHello { // those are repeated
+		if m.Kind != kindHello { // hellos are repeated, so one may be dropped
 			return fmt.Errorf("rank %d sent more frames than it had credit for", p.rank)
 		}
 	}

@@ -24,18 +24,19 @@ func (b Bucket) reportSummed() {
 	}
 }
 
-// AllReduceBuckets is AllReduce of each bucket, as it arrives, until the channel is closed. All ranks give the same buckets in the
-// same order. Their memory is in use until it returns. After an error it takes no more of them, so the channel should have room for all.
+// AllReduceBuckets runs AllReduce on each bucket as it arrives, until the channel is closed. All ranks must pass the same buckets in
+// the same order. The buckets' memory is in use until the call returns. After an error it receives no more buckets, so the channel
+// should have room for all of them.
 //
-// Ranks that are apart pipeline the buckets. A bucket goes through four stages, which all work at the same time, each on one
-// bucket after the other:
+// Ranks on separate machines (Config.Apart) pipeline the buckets. A bucket goes through four stages. The stages run concurrently,
+// and each handles one bucket after the other:
 //
 //	send summands   ==== main stream ====>  receive summands; sum each chunk on a core of its own
 //	receive sums    <== returned stream ==  send each chunk as soon as it is summed
 //
 // So the link carries the sums of one bucket beside the summands of the next, and is never idle while a bucket is waiting.
 // A stage waits only for an earlier stage of the same chunk, for its own work on an earlier chunk, and for credit of its own stream.
-// Hence no circle of ranks can wait for itself.
+// Hence the ranks cannot deadlock.
 func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string, buckets <-chan Bucket) error {
 	if !r.pipelines() {
 		return eachBucket(ctx, buckets, func(b Bucket) error {
@@ -84,7 +85,7 @@ const (
 type pipeline struct {
 	*tasks
 	last    [stages]chan struct{} // closed when the latest bucket is through a stage
-	landing []chan struct{}       // one for each bucket, closed when it is through all
+	landing []chan struct{}       // a channel for each bucket, closed when the bucket is through all stages
 }
 
 // add starts the stages of a bucket, each of which first waits for that of the bucket before. It has summed called after the last stage.
@@ -139,13 +140,13 @@ func (p *pipeline) add(f *flight, summed func()) error {
 type flight struct {
 	*peerLinks
 	summands, sums *call           // the reduce-scatter and the all-gather, which have the same chunks
-	own            []summedChunk   // of this rank's segment
+	own            []summedChunk   // the summed chunks of this rank's segment
 	sent           []chan struct{} // see sendSummands
 }
 
 // summedChunk is a chunk of sums that goes to all peers.
 type summedChunk struct {
-	ready  chan struct{} // closed when it is summed and packed
+	ready  chan struct{} // closed when the chunk is summed and packed
 	packed []byte        // nil if the wire is Float32
 }
 
@@ -180,7 +181,7 @@ func (f *flight) stages(t *tasks) [stages]func(context.Context) error {
 	}
 }
 
-// pack encodes chunk k of the own sums, the elements x, once for all peers and while it is in the cache.
+// pack encodes chunk k of this rank's sums, the elements x. It does so once for all peers, while the chunk is still in the cache.
 func (f *flight) pack(k int, x span) {
 	c, chunk := f.sums, &f.own[k]
 	if c.wire != Float32 {
@@ -190,7 +191,7 @@ func (f *flight) pack(k int, x span) {
 	close(chunk.ready)
 }
 
-// sendSums sends the chunks of the own sums to a peer as they become ready.
+// sendSums sends the chunks of this rank's sums to a peer as they become ready.
 func (f *flight) sendSums(ctx context.Context, to *peer) error {
 	c := f.sums
 	for k := range f.own {
@@ -205,7 +206,7 @@ func (f *flight) sendSums(ctx context.Context, to *peer) error {
 	return nil
 }
 
-// sendPacked sends the sums x, whose encoding is packed unless that is nil.
+// sendPacked sends the sums x to a peer. packed has their encoding, or is nil if they are sent as float32.
 func (f *flight) sendPacked(ctx context.Context, to *peer, x span, packed []byte) error {
 	if packed == nil || !f.shared.linked(to.rank) {
 		return f.sendOwn(ctx, to, f.sums, x)

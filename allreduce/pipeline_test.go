@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// counts are whole numbers whose sums take their place, as those of gradients do.
+// counts is a vector of whole numbers that are summed in place, as gradients are.
 type counts []float32
 
 func (c counts) Load(dst []int64, lo int) error {

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Ring is one rank's place in the ring of one generation. One goroutine at a time runs a
+// Ring is one rank's handle on the ring of one generation. One goroutine at a time runs a
 // collective; all ranks run the same collectives in the same order. After the first error the ring
 // is dead: every later call returns that error, and the worker needs a new generation.
 type Ring struct {
@@ -16,8 +16,8 @@ type Ring struct {
 	links *peerLinks
 
 	busy     atomic.Bool
-	doubling doubling // owned by whoever set busy
-	dead     error    // likewise
+	doubling doubling // owned by the goroutine that has set busy
+	dead     error    // the first error; owned by the goroutine that has set busy
 }
 
 // New returns the ring of cfg over t, which must be the transport of the same rank and generation.
@@ -51,7 +51,8 @@ func (r *Ring) Close() error {
 // algorithm carries out this rank's part of a collective.
 type algorithm func(ctx context.Context, l *peerLinks, c *call) error
 
-// do runs one collective, alone, and makes its error the ring's.
+// do runs the collective c with the algorithm work, unless another collective is running. An error kills the ring: it is
+// recorded for all later calls, and the peers are notified.
 func (r *Ring) do(ctx context.Context, c *call, work algorithm) error {
 	if !r.busy.CompareAndSwap(false, true) {
 		return fmt.Errorf("ring: %v: another collective is running: one goroutine at a time uses a ring", c)

@@ -6,9 +6,10 @@ import (
 	"slices"
 )
 
-// What fits into one frame does not go around the ring: it needs World-1 hops there, and ceil(log2 World) rounds here, for any
-// World. A rank knows what the ranks [r-n+1, r] have, at first n = 1. In a round it tells this to rank r+d, and learns from
-// r-d what comes before that. If World is no power of two, d is n-1 in some rounds; then the sender leaves out its own:
+// A vector that fits into one frame uses recursive doubling, which needs ceil(log2 World) rounds for any World, instead of the
+// ring's World-1 hops. Rank r has the data of the n ranks [r-n+1, r], at first with n = 1. In a round it sends this data to rank
+// r+d, and receives the data of the preceding ranks from r-d. If World is not a power of two, d is n-1 in some rounds, and the
+// sender then leaves out its own data:
 //
 //	World = 6        d    rank 5 knows what
 //	                      5 has
@@ -16,15 +17,15 @@ import (
 //	  round 2        1    3, 4, 5          (4 tells what 3 has)
 //	  round 3        3    0, 1, 2, 3, 4, 5 (2 tells what 0, 1, 2 have)
 //
-// An all-gather collects segments in this way. A reduce-scatter is the same backwards: in the last round's place each rank
-// sends sums of the segments that it would have received there to where they would have come from. An all-reduce sums whole
-// vectors, and to leave out is to subtract.
+// An all-gather collects segments in this way. A reduce-scatter runs the rounds in reverse order and direction: each rank sends
+// partial sums of the segments that it would have received in a round to the rank that would have sent them. An all-reduce sums
+// whole vectors, and a sender leaves out its own data by subtracting it.
 //
-// Nobody is ahead of another rank by more than one collective, as each of them needs all ranks. So what is under way to a
-// rank is bounded without credits.
+// No rank is ahead of another by more than one collective, as each collective needs all ranks. So the frames in flight to a
+// rank are bounded without credits.
 
-// round is one of them: a rank that knows what so many ranks before it have learns from the rank that is distance before it
-// what more have.
+// round is one round of recursive doubling. A rank receives from the rank that is distance positions before it. known and after
+// are the numbers of ranks whose data it has before and after the round, including itself.
 type round struct{ distance, known, after int }
 
 // roundsOf returns the rounds of an all-gather in a world, the same for all ranks.
@@ -37,20 +38,20 @@ func roundsOf(world int) []round {
 	return rounds
 }
 
-// wholeInts is how many integers at most go whole from rank to rank in every round. More are cheaper as a reduce-scatter and
-// an all-gather, which need twice as many rounds and send less in each.
+// wholeInts is the most integers that an all-reduce sends as a whole vector in every round. Longer vectors are cheaper as a
+// reduce-scatter and an all-gather, which need twice as many rounds and send less in each.
 const wholeInts = 1 << 15
 
 // fitsOneFrame reports whether all n elements of a collective fit into one frame, in two pieces if necessary. Such a
 // collective uses recursive doubling.
 func fitsOneFrame(l *peerLinks, c *call, n int) bool { return c.payloadBytes(n)+blockHead <= 4*l.chunk }
 
-// doubling runs collectives by recursive doubling, in these rounds.
+// doubling runs collectives by recursive doubling.
 type doubling struct {
 	rounds    []round
-	peers     []*peer // of all rounds; some occur twice, which is harmless
-	connected bool    // the handshakes with all of them are done
-	scratch   []int64 // for sums
+	peers     []*peer // the peers of all rounds; some occur twice, which is harmless
+	connected bool    // the handshakes with all peers are done
+	scratch   []int64 // memory for the vectors of sums
 }
 
 func newDoubling(l *peerLinks) doubling {
@@ -97,8 +98,8 @@ func receiveRound(ctx context.Context, l *peerLinks, c *call, offset, n int, pro
 	return nil
 }
 
-// segmentsUpTo returns the elements of n segments, of which the last one is that of the rank at an offset, in the order of the
-// segments. They lie in two pieces if they go around the end.
+// segmentsUpTo returns the ranges of elements of n consecutive segments, in order. The last segment belongs to the rank at offset
+// from this one. There are two pieces if the segments wrap around the end of the vector.
 func segmentsUpTo(cfg Config, c *call, offset, n int) (pieces []span, total int) {
 	last := mod(int(cfg.Rank)+offset, cfg.World)
 	first := last - n + 1
@@ -218,7 +219,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 	return c.sum.Finish(others, 0)
 }
 
-// vectors returns three uninitialized vectors as long as what c sums. The next call returns the same memory.
+// vectors returns three uninitialized vectors as long as the summands of c. The next call returns the same memory.
 func (d *doubling) vectors(c *call) (vectors [3][]int64) {
 	n := c.segments[len(c.segments)-1].hi
 	d.scratch = slices.Grow(d.scratch[:0], 3*n)
@@ -235,7 +236,7 @@ func subtract(dst, a, b []int64) {
 	}
 }
 
-// addAll adds a payload to these elements of sums.
+// addAll adds the packed integers of a payload to the ranges of sums that are listed in to.
 func addAll(payload []byte, sums []int64, to []span) (err error) {
 	for _, x := range to {
 		if payload, err = addPacked(sums[x.lo:x.hi], payload); err != nil {

@@ -5,17 +5,17 @@ import (
 	"unsafe"
 )
 
-// token tells one lane from all others.
+// token is a random value that identifies a lane, and authenticates the connections of a link.
 type token [16]byte
 
-// place is where a process of this machine finds a lane.
+// place is the process ID and file descriptor by which another process of this machine opens a lane.
 type place struct{ PID, FD uint32 }
 
-// lane is memory shared by two processes, in which one leaves frames for the other: the token, a word
-// for each slot that says whether it is taken, each in a cache line of its own, then the slots.
+// lane is memory shared by two processes, in which one leaves frames for the other. It begins with the token, and a word
+// for each slot that says whether the slot is taken, each in its own cache line. The slots follow, and hold one frame each.
 type lane struct {
 	token            token
-	place            place // of the process that made it
+	place            place // in the process that made the lane: its ID and the descriptor
 	slots, slotBytes int
 	memory           []byte
 	release          func() error
@@ -23,7 +23,7 @@ type lane struct {
 
 const laneLine = 64
 
-// laneHead is the length of what comes before the slots.
+// laneHead is the number of bytes before the slots of a lane.
 func laneHead(slots int) int { return (laneLine*(slots+1) + 4095) &^ 4095 }
 
 func laneBytes(slots, slotBytes int) int { return laneHead(slots) + slots*slotBytes }
@@ -32,8 +32,8 @@ func (l *lane) taken(slot int) *atomic.Uint32 {
 	return (*atomic.Uint32)(unsafe.Pointer(&l.memory[laneLine*(slot+1)]))
 }
 
-// claim finds a slot for a frame of n bytes and takes it: the first that is free, so that few are used
-// and those stay in the cache.
+// claim takes a slot for a frame of n bytes. It takes the first free slot, so that few slots are used
+// and they stay in the cache.
 func (l *lane) claim(n int) (slot int, ok bool) {
 	if n > l.slotBytes {
 		return 0, false
@@ -53,21 +53,21 @@ func (l *lane) slot(i int) []byte {
 	return l.memory[lo : lo+l.slotBytes]
 }
 
-// find returns the slot whose memory b begins, if it is one of this lane. A nil lane has none.
+// find returns the slot in which b begins, if b is in this lane. A nil lane has no slots.
 func (l *lane) find(b []byte) (slot int, ok bool) {
 	if l == nil || len(b) == 0 {
 		return 0, false
 	}
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(b))) - uintptr(unsafe.Pointer(unsafe.SliceData(l.memory)))
-	if at -= uintptr(laneHead(l.slots)); at >= uintptr(l.slots*l.slotBytes) { // below wraps around
+	if at -= uintptr(laneHead(l.slots)); at >= uintptr(l.slots*l.slotBytes) { // an address below the slots wraps around to a large offset
 		return 0, false
 	}
 	return int(at) / l.slotBytes, true
 }
 
-// close gives the memory back. A nil lane is closed already.
+// close releases the lane's memory. A nil lane is closed already.
 func (l *lane) close() {
 	if l != nil {
-		_ = l.release() // nothing could be done about it
+		_ = l.release() // nothing could be done about an error
 	}
 }

@@ -25,6 +25,7 @@ func newLane(slots, slotBytes int) (*lane, error) {
 	return l, nil
 }
 
+// fill sizes, seals and maps the new file fd, and writes a random token at its start.
 func (l *lane) fill(fd int) error {
 	if err := unix.Ftruncate(fd, int64(laneBytes(l.slots, l.slotBytes))); err != nil {
 		return err
@@ -52,7 +53,7 @@ func (l *lane) attach(fd int) (err error) {
 // errElsewhere says that an offer is not from this machine, or not meant for this process.
 var errElsewhere = errors.New("ring: the offered memory is not of this machine")
 
-// largestLane bounds what an offer may make this process map, in bytes.
+// largestLane bounds the memory that an offer may make this process map, in bytes.
 const largestLane = 64 * (64<<20 + 128)
 
 // openLane opens a lane that another process of this machine offers.

@@ -12,21 +12,21 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Stats is what a ring has done since it was made.
+// Stats has the statistics of a ring since it was made.
 type Stats struct {
-	BytesSent                  int64 // frames with their headers
+	BytesSent                  int64 // bytes of all frames, including their headers
 	FramesSent, FramesReceived int64 // repeated hellos do not count as received
 
 	// Busy is the time during which Ring.Busy was true, up to the end of the last collective.
 	Busy time.Duration
 
-	// Late is, by rank, the time spent waiting for the first chunk of a collective, which the predecessor
-	// sends as soon as it enters, in an exchange too. In a steady ring every rank waits for the slowest one;
-	// the rank with a large value here is the straggler itself.
+	// Late has, for each rank, the time that this rank has waited for its first chunk of a collective. The predecessor
+	// sends that chunk as soon as it enters the collective, in an exchange too. In a steady ring every rank waits for the slowest
+	// one, so the rank whose entry is large is the straggler.
 	Late []time.Duration
 }
 
-// Stats returns what the ring has done so far. It may be called during a collective.
+// Stats returns the ring's statistics so far. It may be called during a collective.
 func (r *Ring) Stats() Stats { return r.links.snapshot() }
 
 // snapshot returns a copy of the statistics.

@@ -13,7 +13,7 @@ import (
 const (
 	digitBits    = 40
 	mostDigits   = 7
-	mostSummands = 1 << 22 // of all ranks, so that no sum of digits overflows
+	mostSummands = 1 << 22 // limit for all ranks together, so that no sum of digits overflows
 	sumPiece     = 1 << 18 // elements that are summed at a time, which bounds the memory
 )
 
@@ -49,7 +49,7 @@ func (r *Ring) Sum(ctx context.Context, step run.Step, phase string, dst []float
 	return nil
 }
 
-// sumDigits adds up the digits of all ranks. Each rank rounds a part of the elements, and all get them in dst.
+// sumDigits adds up the digits of all ranks. Each rank rounds a part of the elements to float32, and all ranks get the results in dst.
 func (r *Ring) sumDigits(ctx context.Context, step run.Step, phase string, dst []float32, sums []int64, digits digitRange) error {
 	begin := func(rank int) int { return len(dst) * rank / r.cfg.World }
 	parts, digitParts := make([]int, r.cfg.World), make([]int, r.cfg.World)
@@ -67,13 +67,13 @@ func (r *Ring) sumDigits(ctx context.Context, step run.Step, phase string, dst [
 	return r.AllGather(ctx, step, phase, dst, parts)
 }
 
-// The fields of what a rank tells the others about its summands.
+// The fields of the report that a rank sends the others about its summands.
 const (
 	lowestDigit = iota
 	highestDigit
 	summandCount
 	wrongLength // number of a summand with another length, from 1; 0 for none
-	notFinite   // likewise
+	notFinite   // number of a summand with NaN or an infinity, from 1; 0 for none
 	reportFields
 )
 
@@ -105,7 +105,7 @@ func (r *Ring) agreeOnDigits(ctx context.Context, step run.Step, phase string, n
 	}
 	own := reportOn(summands, n)
 	copy(reports[int(r.cfg.Rank)*reportFields:], own[:])
-	// Ranks compare the names of their collectives, and so their lengths of dst.
+	// Ranks compare the phases of their collectives. With n in the phase, they also compare their lengths of dst.
 	if err := r.AllGather(ctx, step, fmt.Sprintf("%s, %d floats", phase, n), reports, parts); err != nil {
 		return digitRange{}, err
 	}

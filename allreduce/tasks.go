@@ -14,7 +14,7 @@ type tasks struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	running sync.WaitGroup
-	cores   chan struct{} // has a value for each task of compute
+	cores   chan struct{} // semaphore with a value for each running task of compute
 
 	first sync.Once
 	err   error

@@ -28,7 +28,7 @@ func linked(srv *natsd.Server, change ...func(*Links)) opener {
 	return func(t testing.TB, cfgs []Config) []Transport {
 		all := openNATS(srv, false)(t, cfgs)
 		for i, tr := range all {
-			links := &Links{NATS: tr.(*natsTransport).nc, patience: time.Minute, stripes: 4}
+			links := &Links{NATS: tr.(*natsTransport).nc, connectTimeout: time.Minute, stripes: 4}
 			for _, f := range change {
 				f(links)
 			}
@@ -73,7 +73,7 @@ func TestLinksCarryEverything(t *testing.T) {
 	}
 }
 
-// certificates issues some, and returns what loads those of a role.
+// certificates issues test certificates, and returns a function that loads the TLS configuration of a role.
 func certificates(t *testing.T) func(credentials.Role) *tls.Config {
 	folder := filepath.Join(t.TempDir(), "certs")
 	require.NoError(t, credentials.Issue(folder))
@@ -195,7 +195,7 @@ func (d deaf) Read(b []byte) (int, error) {
 // A connection that carries messages one way only is not used.
 func TestLinksThatCarryOneWay(t *testing.T) {
 	all := rings(t, 3, linked(startServer(t), func(l *Links) {
-		l.patience = 100 * time.Millisecond
+		l.connectTimeout = 100 * time.Millisecond
 		l.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 			return deaf{conn}, err

@@ -11,19 +11,19 @@ import (
 	"sync/atomic"
 )
 
-// link is the connections between two ranks on different machines. The first carries frames as they are, but a long payload is cut into
-// a stripe for each connection: one TCP stream, and the core that serves it, carry only a part of what a fast network does.
+// link is the TCP connections between two ranks on different machines. The first connection carries headers and short frames. A long
+// payload is cut into a stripe for each connection, because one TCP stream, and the core that serves it, cannot fill a fast network.
 type link struct {
-	conns  []net.Conn  // once it is up
+	conns  []net.Conn  // valid once up is set
 	up     atomic.Bool // frames may be written
-	frames chan []byte // what the peer has written; closed when no more will come
-	silent error       // once frames is closed: the network no longer carries anything
+	frames chan []byte // frames from the peer; closed when no more will come
+	silent error       // the error if the link has timed out; valid once frames is closed
 }
 
 // leastStriped is the shortest payload that is cut into stripes, in bytes.
 const leastStriped = 96 << 10
 
-// connections is how many a rank opens to each peer.
+// connections is the number of connections that a rank opens to each peer.
 func (l *Links) connections(world int) int {
 	switch {
 	case l == nil:
@@ -62,13 +62,13 @@ func (l *link) close() {
 
 func closeAll(conns []net.Conn) {
 	for _, conn := range conns {
-		_ = conn.Close() // who reads or writes notices
+		_ = conn.Close() // the goroutines that read or write will notice
 	}
 }
 
-// write writes a frame that ends with body, or breaks the link. With a body, the frame is only its header.
+// write writes frame followed by body, and breaks the link if that fails. If there is a body, frame is only the header.
 func (l *link) write(ctx context.Context, frame, body []byte) error {
-	defer context.AfterFunc(ctx, l.close)() // ends the write, and the ring is dead
+	defer context.AfterFunc(ctx, l.close)() // cancellation interrupts the write; the ring is then dead anyway
 	if len(body) == 0 && len(frame) >= headerBytes+leastStriped {
 		frame, body = frame[:headerBytes], frame[headerBytes:]
 	}
@@ -104,7 +104,7 @@ func (l *link) next(ctx context.Context) ([]byte, error) {
 // read takes in frames until the link breaks. Credits bound how many wait in l.frames.
 func (l *link) read(p *pool) error {
 	var header [headerBytes]byte
-	in := []io.Reader{bufio.NewReaderSize(l.conns[0], leastShared)} // a short frame comes with one call
+	in := []io.Reader{bufio.NewReaderSize(l.conns[0], leastShared)} // a short frame needs only one system call
 	for _, conn := range l.conns[1:] {
 		in = append(in, conn)
 	}

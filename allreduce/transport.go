@@ -10,9 +10,9 @@ import (
 // ErrClosed is returned by a Transport that has been closed.
 var ErrClosed = errors.New("the transport is closed")
 
-// Transport moves frames between the ranks of one generation. What it delivers for one pair of
-// ranks it delivers in the order of sending, but it may lose frames: to a rank that is not there
-// yet or not there any more, or with its connection. The ring notices by sequence numbers.
+// Transport moves frames between the ranks of one generation. For each pair of ranks it delivers frames in the order
+// of sending, but it may lose some: frames to a rank that is not there
+// yet or not there any more, or frames in a connection that breaks. The ring notices by sequence numbers.
 //
 // Send and Receive may be called by several goroutines at once.
 type Transport interface {

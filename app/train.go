@@ -10,8 +10,8 @@ import (
 
 // TrainOptions say what Train does. They are the argument and the flags of `metrix train`.
 type TrainOptions struct {
-	// Recipe is a recipe file, or the name of a built-in one. Without it, a head is chosen for a pretrained model, or with From all
-	// layers are fine-tuned.
+	// Recipe is a recipe file, or the name of a built-in recipe. If it is empty, a head search is run on a pretrained model, or,
+	// if From is set, all layers are fine-tuned.
 	Recipe string
 	// Data is a folder, a table or a pack of labelled images. A recipe may name its own.
 	Data string
@@ -27,14 +27,14 @@ type TrainOptions struct {
 	Log io.Writer
 }
 
-// Result is what result.json has. These are the fields that most programs read:
+// Result is the content of a run's result.json. These are the fields that most programs read:
 //
 //	Test           *retrieval.Metrics  scores on the test images; nil if nothing was tested
-//	TestKnown      *retrieval.Metrics  those of seen classes, if the test images have both kinds
-//	TestNew        *retrieval.Metrics  those of unseen classes, likewise
+//	TestKnown      *retrieval.Metrics  scores on seen classes, if the test images have both seen and unseen classes
+//	TestNew        *retrieval.Metrics  scores on unseen classes, under the same condition
 //	Finished       bool                all stages have ended
 //	Steps          run.Step            steps that were trained
-//	TrainSeconds   float64             how long they took
+//	TrainSeconds   float64             how long these steps took
 //	ParameterHash  string              identifies the trained weights
 //	Refit          *Result             the run on all images, whose model is the final one; nil without a refit
 //

@@ -38,7 +38,7 @@ func (a *admission) recordBeat(lease api.Lease, b api.Beat, now time.Time) {
 // whatever has to precede it.
 func (a *admission) review(cmd Command) (reply api.Reply, final bool) {
 	if cmd.Validate() != nil {
-		return reply, false // the state refuses it
+		return reply, false // State.Apply rejects the command
 	}
 	switch cmd.Op {
 	case api.OpJoin:
@@ -55,8 +55,8 @@ func (a *admission) review(cmd Command) (reply api.Reply, final bool) {
 	return reply, false
 }
 
-// evictIdleRun fails the run that has been idle longest if the group is at its limit of runs and none is over. The state then
-// drops it in favour of the new one. Workers that return to it create it again.
+// evictIdleRun makes room for the run id if the group is at its limit of runs and none is over: it fails the run that has been
+// idle longest, which the state then drops. Workers that return to the evicted run create it again.
 func (a *admission) evictIdleRun(id run.ID) {
 	idle := a.fsm.idle(id)
 	if idle == "" {
@@ -92,7 +92,7 @@ func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
 			reply, final = refuse(err), true
 			return
 		}
-		wait := a.backoffs.wait(placeOf(cmd.Run, *cmd.Member), time.Now())
+		wait := a.backoffs.wait(runHostOf(cmd.Run, *cmd.Member), time.Now())
 		if wait > 0 && r.Phase == api.Running && r.index(cmd.Member.Worker) < 0 {
 			reply = refuse(api.Errorf(api.CodeNotLeader, "worker %s may join run %s in %v; 'metrix status' says why", cmd.Member.Worker, cmd.Run, wait.Round(time.Second)))
 			reply.Wait, final = true, true
@@ -101,8 +101,9 @@ func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
 	return reply, final
 }
 
-// reviewRegroup excludes a member if consecutive generations fail before their first step: the one that the others wait for,
-// or that receives nothing itself, such as a host that drops large packets. One that was excluded before goes at once.
+// reviewRegroup excludes a member if consecutive generations fail before their first step. It picks the member that the others
+// wait for, or that receives nothing itself, as on a host that drops large packets. A member whose host was excluded recently
+// is excluded at the first failure.
 func (a *admission) reviewRegroup(cmd Command) {
 	now := time.Now()
 	var ring []api.Member
@@ -131,7 +132,7 @@ func (a *admission) reviewRegroup(cmd Command) {
 	var all, trials []string
 	for _, m := range ring {
 		all = append(all, m.Worker)
-		if a.backoffs.onTrial(placeOf(cmd.Run, m), now) {
+		if a.backoffs.onTrial(runHostOf(cmd.Run, m), now) {
 			trials = append(trials, m.Worker)
 		}
 	}
@@ -150,7 +151,7 @@ func (a *admission) exclude(id run.ID, worker string, ring []api.Member, why str
 			continue
 		}
 		why += fmt.Sprintf("; test the network of its host %s, also with large packets", cmp.Or(m.Host, "(unnamed)"))
-		wait := a.backoffs.leaveOut(placeOf(id, m), worker, why, now)
+		wait := a.backoffs.leaveOut(runHostOf(id, m), worker, why, now)
 		a.log.Warn("a worker is left out", "run", id, "worker", worker, "host", m.Host, "for", wait, "reason", why)
 		reason := fmt.Sprintf("it is left out for %v: %s", wait, why)
 		if _, err := a.proposer.propose(Command{ID: rand.Text(), Op: api.OpLeave, Run: id, Worker: worker, Reason: reason}); err != nil {
@@ -159,11 +160,11 @@ func (a *admission) exclude(id run.ID, worker string, ring []api.Member, why str
 	}
 }
 
-// prepareBackoff finds those of the leaving members that joined only recently, and returns a function that starts the backoff
-// of their hosts. Call it once their removal is committed. The only worker of a run gets no backoff.
+// prepareBackoff finds the leaving members that joined only recently, and returns a function that starts the backoff of their
+// hosts. Call that function once their removal is committed. The only worker of a run gets no backoff.
 func (a *admission) prepareBackoff(leases []api.Lease, now time.Time) (startBackoff func()) {
 	type exit struct {
-		place
+		runHost
 		worker string
 	}
 	var early []exit
@@ -171,13 +172,13 @@ func (a *admission) prepareBackoff(leases []api.Lease, now time.Time) (startBack
 		a.fsm.look(l.Run, func(r *record) {
 			i := r.index(l.Worker)
 			if i >= 0 && r.Phase == api.Running && len(r.Members) > 1 && a.leases.age(r.lease(i), now) < grace {
-				early = append(early, exit{placeOf(l.Run, r.Members[i].Member), l.Worker})
+				early = append(early, exit{runHostOf(l.Run, r.Members[i].Member), l.Worker})
 			}
 		})
 	}
 	return func() {
 		for _, p := range early {
-			a.backoffs.died(p.place, p.worker, now)
+			a.backoffs.died(p.runHost, p.worker, now)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func TestLeftOut(t *testing.T) {
 	})
 }
 
-// TestNoBasis: a worker that does not say what it computes with may begin a run, but not join one of those that do.
+// TestNoBasis: a worker without a basis may begin a run, but may not join a run whose workers have one.
 func TestNoBasis(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, c *cluster) {
 		client := c.client()
@@ -101,12 +101,12 @@ func TestAbsences(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1000, 0)
 	var a backoffs
-	here := place{"r", "here"}
+	here := runHost{"r", "here"}
 	for _, want := range []time.Duration{diedFor, 2 * diedFor, 4 * diedFor} {
 		a.died(here, "w", now)
 		a.died(here, "v", now)
 		require.Equal(t, want, a.wait(here, now))
-		require.Zero(t, a.wait(place{"other", "here"}, now))
+		require.Zero(t, a.wait(runHost{"other", "here"}, now))
 		now = now.Add(want)
 		require.Zero(t, a.wait(here, now))
 	}
@@ -174,7 +174,7 @@ func TestWorkersOfAHostShareOneBackoff(t *testing.T) {
 	t.Parallel()
 	var b backoffs
 	for _, worker := range []string{"a", "b", "c", "d"} {
-		require.Equal(t, leftOutFor, b.leaveOut(place{"r", "host"}, worker, "", time.Unix(1000, 0)))
+		require.Equal(t, leftOutFor, b.leaveOut(runHost{"r", "host"}, worker, "", time.Unix(1000, 0)))
 	}
 }
 
@@ -213,7 +213,7 @@ func TestOnlyAWorkerThatDiesSoonAfterJoiningDelaysItsHost(t *testing.T) {
 			b.freeze()
 			a.until("b is gone", world(1))
 			elapse(time.Millisecond) // The delay begins after the plan is out.
-			wait := c.nodes["n0"].service.admission.backoffs.wait(place{"demo", "here"}, time.Now())
+			wait := c.nodes["n0"].service.admission.backoffs.wait(runHost{"demo", "here"}, time.Now())
 			require.Equal(t, delayed, wait > 0, "after %v", lived)
 		})
 	}
@@ -226,7 +226,7 @@ func onTrialAfter(c *cluster, since time.Duration) *Node {
 	for _, name := range []string{"a", "b"} {
 		require.NoError(c.t, c.client().Join(c.ctx(), "demo", api.Member{Worker: name, Host: name}))
 	}
-	node.service.admission.backoffs.leaveOut(place{"demo", "b"}, "b", "", time.Now().Add(-since))
+	node.service.admission.backoffs.leaveOut(runHost{"demo", "b"}, "b", "", time.Now().Add(-since))
 	return node
 }
 

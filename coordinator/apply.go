@@ -7,9 +7,12 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// The commands on one run. Each leaves the record unchanged if it refuses, and raises the revision
-// if it makes a new plan. Commit and score make none: workers need not hear of them.
+// The methods in this file apply the commands that concern one run. Each leaves the record unchanged if it rejects the command,
+// and raises the revision if it makes a new plan. Commit and score make no plan, since workers need not hear of them.
+// The argument count is the command's sequence number (State.count).
 
+// recreate applies a create command to a run that exists. With Spec.Resume it may replace the recipe, lower MinWorkers, or
+// reopen a run that is over.
 func (r *record) recreate(cmd Command, count uint64) *api.Error {
 	spec := cmd.Spec
 	if spec.Resume && spec.Replaces == r.Spec.Hash && spec.Shards == r.Spec.Shards && (len(r.Members) == 0 || r.Phase.Over()) {
@@ -91,8 +94,8 @@ func (r *record) expire(cmd Command, count uint64) bool {
 	})
 }
 
-// drop ends memberships and reports whether there were any. A run that is over keeps its plan
-// otherwise: its reason is why it ended.
+// drop removes the members for which gone is true, and reports whether there were any. A run that is over keeps the rest of its
+// plan, because the plan's reason says why the run ended.
 func (r *record) drop(cmd Command, count uint64, why string, gone func(member) bool) bool {
 	var workers []string
 	for _, m := range r.Members {
@@ -112,7 +115,7 @@ func (r *record) drop(cmd Command, count uint64, why string, gone func(member) b
 	return true
 }
 
-// regroup starts a new generation unless somebody has already: every member of a broken ring asks.
+// regroup starts a new generation. It ignores a request about an earlier one, because every member of a broken ring sends a request.
 func (r *record) regroup(cmd Command, count uint64) *api.Error {
 	i := r.index(cmd.Worker)
 	switch {
@@ -138,7 +141,7 @@ func (r *record) commit(cmd Command) *api.Error {
 	return nil
 }
 
-// score keeps the last evaluation and the best; the earlier of two equal ones.
+// score keeps the last evaluation and the best one. Of two with equal scores, the earlier stays the best.
 func (r *record) score(cmd Command) {
 	r.Last = cmd.Score
 	if r.Best == nil || r.Last.Replaces || r.Last.RecallAt1 > r.Best.RecallAt1 {
@@ -180,6 +183,7 @@ func (r *record) end(phase api.Phase, reason string, cmd Command, count uint64) 
 	r.Reason = reason
 }
 
+// over returns the error for a command that is rejected because the run is over.
 func (r *record) over(remedy string) *api.Error {
 	return api.Errorf(api.CodeRunOver, "run %s is %s (%s): %s", r.Spec.Run, r.Phase, r.Reason, remedy)
 }

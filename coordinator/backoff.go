@@ -10,37 +10,38 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// backoffs is who has to wait before joining a run again, as the leader remembers it: hosts whose workers were left out or
-// died soon after they joined. The wait doubles each time that happens again. The zero value is ready.
+// backoffs is the leader's record of the hosts that have to wait before they join a run again, because their workers were
+// excluded or died soon after joining. The wait doubles each time that happens again. The zero value is ready.
 type backoffs struct {
 	mu    sync.Mutex
-	hosts map[place]*absence
+	hosts map[runHost]*absence
 }
 
-// place is a host as a run sees it. A worker that is started again has another name, but the same host.
-type place struct {
+// runHost is the key of a backoff: one host in one run. A restarted worker has another name, but the same host.
+type runHost struct {
 	run  run.ID
 	host string
 }
 
-func placeOf(id run.ID, m api.Member) place { return place{id, cmp.Or(m.Host, m.Worker)} }
+func runHostOf(id run.ID, m api.Member) runHost { return runHost{id, cmp.Or(m.Host, m.Worker)} }
 
+// absence is the backoff of one host. The latest wait began at last and ends at until, and times counts the waits so far.
 type absence struct {
 	worker, reason string
-	silent         bool // the ring broke with it
+	silent         bool // the host was excluded for breaking the ring
 	times          int
 	last, until    time.Time
 }
 
 const (
-	leftOutFor  = 30 * time.Second // the first time
-	diedFor     = time.Second      // likewise
+	leftOutFor  = 30 * time.Second // first wait after an exclusion
+	diedFor     = time.Second      // first wait after an early death
 	longestWait = 10 * time.Minute
-	grace       = time.Minute // a worker that lives longer did not die soon
+	grace       = time.Minute // a worker that lives longer does not count as an early death
 )
 
-// leaveOut begins a wait of a host with which the ring broke, and returns how long it is. Its workers count once together.
-func (b *backoffs) leaveOut(at place, worker, reason string, now time.Time) time.Duration {
+// leaveOut starts the backoff of a host that broke the ring, and returns its length. Several workers of the host count as one.
+func (b *backoffs) leaveOut(at runHost, worker, reason string, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.at(at, now)
@@ -51,8 +52,8 @@ func (b *backoffs) leaveOut(at place, worker, reason string, now time.Time) time
 	return h.begin(worker, reason, leftOutFor, now)
 }
 
-// died begins a wait of a host whose worker died soon. Those that die together count once.
-func (b *backoffs) died(at place, worker string, now time.Time) {
+// died starts the backoff of a host whose worker died soon after joining. Workers that die together count as one.
+func (b *backoffs) died(at runHost, worker string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h := b.at(at, now); !h.until.After(now) {
@@ -60,15 +61,15 @@ func (b *backoffs) died(at place, worker string, now time.Time) {
 	}
 }
 
-// at returns the absence of a host, and forgets those that are forgiven. The caller holds mu.
-func (b *backoffs) at(at place, now time.Time) *absence {
+// at returns the backoff of a host, creating it if needed, and deletes all backoffs that are forgiven. The caller holds mu.
+func (b *backoffs) at(at runHost, now time.Time) *absence {
 	for p, h := range b.hosts {
 		if h.forgiven(now) {
 			delete(b.hosts, p)
 		}
 	}
 	if b.hosts == nil {
-		b.hosts = map[place]*absence{}
+		b.hosts = map[runHost]*absence{}
 	}
 	if b.hosts[at] == nil {
 		b.hosts[at] = &absence{}
@@ -76,6 +77,7 @@ func (b *backoffs) at(at place, now time.Time) *absence {
 	return b.hosts[at]
 }
 
+// begin starts the next wait, which is base doubled for each earlier wait, and returns its length.
 func (h *absence) begin(worker, reason string, base time.Duration, now time.Time) time.Duration {
 	wait := min(base<<min(h.times, 20), longestWait)
 	h.times++
@@ -87,7 +89,7 @@ func (h *absence) begin(worker, reason string, base time.Duration, now time.Time
 func (h *absence) forgiven(now time.Time) bool { return now.Sub(h.until) > h.until.Sub(h.last)+grace }
 
 // wait returns how long a host still has to wait.
-func (b *backoffs) wait(at place, now time.Time) time.Duration {
+func (b *backoffs) wait(at runHost, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h := b.hosts[at]; h != nil {
@@ -96,15 +98,15 @@ func (b *backoffs) wait(at place, now time.Time) time.Duration {
 	return 0
 }
 
-// onTrial reports whether a host was left out and is back.
-func (b *backoffs) onTrial(at place, now time.Time) bool {
+// onTrial reports whether a host was excluded and is not forgiven yet.
+func (b *backoffs) onTrial(at runHost, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.hosts[at]
 	return h != nil && h.silent && !h.forgiven(now)
 }
 
-// of lists who has to wait, for a status.
+// of lists the hosts that still have to wait before they join a run, for its status.
 func (b *backoffs) of(id run.ID, now time.Time) (all []api.Absence) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

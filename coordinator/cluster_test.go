@@ -53,13 +53,13 @@ type cluster struct {
 	dirs      map[string]string
 	nodes     map[string]*Node
 	conns     map[string]*nats.Conn
-	hosts     map[string]*host // of the disks and the connections to NATS; raft's connections have no faults
+	hosts     map[string]*host // inject faults into disks and NATS connections, not into raft's connections
 	rescue    bool             // nodes that start save the group
-	heartbeat time.Duration    // of nodes that start
+	heartbeat time.Duration    // raft heartbeat of the nodes that start from now on
 	changed   chan struct{}    // gets a token when a node has applied something
 
 	logMu sync.Mutex
-	log   strings.Builder // of all nodes
+	log   strings.Builder // log output of all nodes
 }
 
 // simulate runs a test in virtual time, on a group of the nodes n0, n1, ... with the production timeouts. The test must not be parallel.

@@ -13,25 +13,26 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// Config says how a node runs. ID and NATS must be given; zero values of the rest are those of a single
-// node in this process.
+// Config configures a node. ID and NATS are required. With zero values in the other fields, the node is a group of its own
+// and keeps its state in memory.
 type Config struct {
-	ID    string     // names the node in its group for good: the pod's name, say
-	Group string     // token in every subject; one NATS can carry several groups; empty: "default"
-	NATS  *nats.Conn // stays the caller's; should be the coordinator's own, reconnecting for ever
+	ID    string // permanent name of the node in its group, such as the pod's name
+	Group string // token in every subject; one NATS can carry several groups; empty: "default"
+	// NATS is the connection to the broker, which the caller closes. It should serve only the coordinator, and reconnect for ever.
+	NATS *nats.Conn
 
 	// RaftAddr is host:port where raft listens if there are peers. A host that is a name, not an IP address,
 	// means all interfaces, because at boot it may not resolve yet.
 	RaftAddr string
-	// Peers are the nodes of a new group, id to host:port, the same on every node and this one among
-	// them; names are resolved again at every dial, so addresses may change. A leader also admits those that it
-	// has here, and whom Client.AddNode names. Empty: a single node that stays alone.
+	// Peers maps the id of each node of a new group, including this one, to its host:port. It must be the same on every node.
+	// Names are resolved again at every dial, so addresses may change. A leader admits the nodes in its Peers and the nodes
+	// that Client.AddNode names. If Peers is empty, the node stays alone.
 	Peers map[string]string
-	// DataDir keeps the log and the snapshots. Empty: in memory, for a single node only: in a larger
-	// group a node must not forget whom it voted for.
+	// DataDir is the directory of the log and the snapshots. If it is empty, they are kept in memory. Only a single node may do
+	// that: in a larger group a node must not forget whom it voted for.
 	DataDir string
-	// TLS is for both ends of the connections between nodes, and must have each verify the other. nil: no
-	// encryption, which needs Insecure if other machines can reach RaftAddr: any of them can destroy the group.
+	// TLS configures both ends of the connections between nodes, and must make each end verify the other. nil means no encryption.
+	// That requires Insecure if other machines can reach RaftAddr, because any of them could destroy the group.
 	TLS      *tls.Config
 	Insecure bool
 	// Warning, if not nil, returns what an operator must attend to, such as a certificate that expires soon, or "". The node reports it
@@ -41,16 +42,19 @@ type Config struct {
 	// Rescue makes the node a group of its own with the state that it has, after it has ended with ErrRescue.
 	Rescue bool
 
-	Lease     time.Duration // a member that sends no beat for so long is out; at least 3 beats of api.Interval; 0: 1.2 s
-	Heartbeat time.Duration // raft's: a follower that hears no leader for 1-3 heartbeats stands for election, whose timeout is 5; 0: 500 ms
+	// Lease is how long a member may send no beat before it is removed. It should be at least 3 times api.Interval. 0 means 1.2 s.
+	Lease time.Duration
+	// Heartbeat is raft's heartbeat timeout. A follower that hears no leader for 1-3 heartbeats starts an election, which times
+	// out after 5 heartbeats. 0 means 500 ms.
+	Heartbeat time.Duration
 
-	Logger   hclog.Logger // nil: silence
+	Logger   hclog.Logger // nil discards the log
 	Listener net.Listener // used instead of listening on RaftAddr, and closed by the node
 
 	applied func() // called after every change of the replicated state; for tests
 }
 
-// withDefaults fills in what is zero.
+// withDefaults returns c with defaults in place of zero values.
 func (c Config) withDefaults() Config {
 	c.Group = cmp.Or(c.Group, "default")
 	c.Lease = cmp.Or(c.Lease, 1200*time.Millisecond)
@@ -64,7 +68,7 @@ func (c Config) withDefaults() Config {
 // electionTimeout is the least time that a candidate waits for votes.
 func (c Config) electionTimeout() time.Duration { return api.HeartbeatsPerElection * c.Heartbeat }
 
-// Validate reports the first thing that cannot work, whatever the connection.
+// Validate returns the first error in the configuration. It does not check the NATS connection.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	switch {
@@ -85,12 +89,12 @@ func (c Config) Validate() error {
 	return c.validateNetwork()
 }
 
-// exposed reports whether other machines can speak to this node.
+// exposed reports whether other machines can connect to this node's raft port without TLS, although Insecure is not set.
 func (c Config) exposed() bool {
 	if len(c.Peers) == 0 || c.Listener != nil || c.TLS != nil || c.Insecure {
 		return false
 	}
-	host, _, _ := net.SplitHostPort(bindAddress(c.RaftAddr)) // validated
+	host, _, _ := net.SplitHostPort(bindAddress(c.RaftAddr)) // validateNetwork has checked the address
 	return host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 

@@ -25,10 +25,10 @@ type consensus struct {
 	raft      *raft.Raft
 	store     *store
 	transport *followers         // nil for a single node
-	stream    *stream            // likewise
+	stream    *stream            // nil for a single node
 	address   raft.ServerAddress // where the others reach this node
 
-	serving atomic.Bool // it leads and has applied all entries of earlier terms; set by leadership
+	serving atomic.Bool // this node leads and has applied all entries of earlier terms; set by leadership
 }
 
 // start opens the store and the transport, and starts raft. The transport rejects connections while admitted is false.

@@ -2,15 +2,15 @@ package coordinator
 
 import "github.com/metrixml/metrix/coordinator/api"
 
-// seen remembers the answers to the last maxRemember commands by id, oldest forgotten first. It is
-// part of the state: a command repeated after a change of leader, a restart or a snapshot is known.
-// A client repeats a command for seconds, in which a group takes far fewer commands.
+// seen remembers the answers to the last maxRemember commands by id, so that a retried command is applied only once. It is part
+// of the replicated state, so it survives a change of leader, a restart and a snapshot. A client retries a command for seconds,
+// and a group takes far fewer than maxRemember commands in that time.
 type seen struct {
 	order   []answer // oldest first
 	answers map[string]*api.Error
 }
 
-// answer is what a command was told; Err is nil if it was carried out.
+// answer is the outcome of one command; Err is nil if the command was carried out.
 type answer struct {
 	ID  string     `json:"id"`
 	Err *api.Error `json:"err,omitempty"`

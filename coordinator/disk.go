@@ -20,7 +20,7 @@ const retryTerm = 100 * time.Millisecond
 type disk struct {
 	*raftboltdb.BoltStore
 	writes *diskwatch.Watch
-	term   atomic.Pointer[uint64] // that was last written; nil while one is being written
+	term   atomic.Pointer[uint64] // the last term written; nil during a write
 	ending atomic.Bool            // the node is being closed
 }
 

@@ -14,10 +14,10 @@ import (
 // Raft gives it between one and two election timeouts.
 const (
 	fewestWrites  = 5  // a disk is too slow if fewer writes fit into the election timeout
-	advisedWrites = 10 // so many fit into the timeout that is advised then
-	stallTimeouts = 2  // a write that takes longer than so many election timeouts has stalled
+	advisedWrites = 10 // the advised election timeout is as long as this number of writes
+	stallTimeouts = 2  // a write has stalled after this number of election timeouts
 
-	idleProbe = 5 * time.Second // after so long without a write, a node tests its disk
+	idleProbe = 5 * time.Second // time without a write after which a node tests its disk
 )
 
 // diskState is what is wrong with a node's disk.
@@ -30,7 +30,8 @@ const (
 	diskFailing
 )
 
-// diskFault judges the disk, and words the fault with its remedy. No disk is too slow for a node that needs no votes.
+// diskFault returns the state of the disk, and a message with the fault and its remedy. A single node needs no votes, so its
+// disk is never too slow.
 func (c *consensus) diskFault() (diskState, string) {
 	health := c.writes.Health()
 	timeout := c.cfg.electionTimeout()

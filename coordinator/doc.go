@@ -1,5 +1,5 @@
-// Package coordinator decides who trains: a few nodes keep one small state by raft, give workers
-// ranks and shards, and notice when one is gone. No training step waits for a coordinator; a step
+// Package coordinator tracks which workers take part in a training run. A few nodes replicate one small state with raft, assign
+// ranks and shards of the batch to workers, and notice when a worker is gone. No training step waits for a coordinator; a step
 // needs only the plan that a worker got when the membership last changed.
 //
 // # Use
@@ -19,7 +19,7 @@
 // # Vocabulary
 //
 //   - A group is the nodes that keep one state; it can hold several runs.
-//   - A member is a worker that joined a run; its lease lasts as long as its beats come.
+//   - A member is a worker that joined a run; its lease lasts as long as its beats (heartbeat messages) arrive.
 //   - The ring is the members with a rank: the first S in order of joining, for S shards.
 //   - A spare is a member beyond S. It beats and waits, and is taken in when somebody leaves.
 //   - A plan is phase, generation, members, ranks and shards at one moment, numbered by revision.
@@ -64,7 +64,7 @@
 //
 //   - State.Apply is a function of state and command: no clock, no network, no order of a map. Time
 //     is stamped on the command by the leader. Equal logs give snapshots equal to the byte.
-//   - Ranks are 0..W-1 in order of joining, 1 <= W <= S while running; every shard has one owner.
+//   - Ranks are 0..W-1 in order of joining, but grouped by host; 1 <= W <= S while running; every shard has one owner.
 //   - Revision never falls; generation never falls, and rises whenever a rank or shard changed hands.
 //     Only a spare may come or go without a new generation, since the ring does not notice.
 //   - The committed checkpoint's step never falls.

@@ -16,6 +16,7 @@ import (
 // fsm lets raft drive a State, and lets the service read it meanwhile.
 type fsm struct {
 	applied func() // called after every change, without the lock; may be nil
+	// refused is called once, when the log has a command that is too new for this program.
 	refused func(error)
 
 	stopped atomic.Bool // a command could not be understood
@@ -30,7 +31,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if err != nil {
 		return Result{Err: api.Errorf(api.CodeInvalid, "log entry %d: %v", entry.Index, err)}
 	}
-	if cmd.Version > api.Version && !f.stopped.Swap(true) { // to skip it would make this node differ from the others
+	if cmd.Version > api.Version && !f.stopped.Swap(true) { // skipping the entry would make this node differ from the others
 		f.refused(fmt.Errorf("coordinator: log entry %d is a command of version %d, and this program knows versions up to %d: start a newer one", entry.Index, cmd.Version, api.Version))
 	}
 	if f.stopped.Load() {
@@ -48,7 +49,7 @@ func (f *fsm) notify() {
 	}
 }
 
-// Snapshot takes the state as bytes: it is small, so copying it is as cheap as sharing it.
+// Snapshot serialises the state at once: the state is small, so copying it is as cheap as sharing it.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.stopped.Load() {
 		return nil, errors.New("coordinator: the state is not that of its log")
@@ -56,7 +57,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	b, err := f.state.Snapshot()
-	return frozen(b), err
+	return encodedState(b), err
 }
 
 // Restore replaces the state.
@@ -84,7 +85,7 @@ func (f *fsm) spec(id run.ID) (api.Spec, bool) {
 	return f.state.Spec(id)
 }
 
-// look calls see with a run, if it exists. It must not change it, nor wait.
+// look calls see with the record of a run, if the run exists. see runs under the read lock: it must not change the record or block.
 func (f *fsm) look(id run.ID, see func(*record)) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -93,7 +94,8 @@ func (f *fsm) look(id run.ID, see func(*record)) {
 	}
 }
 
-// idle returns the run that has had no members for longest, if there is no room for another one and none is over.
+// idle returns the run that has had no members for longest, if there is no room for newcomer and no run is over. Otherwise it
+// returns "".
 func (f *fsm) idle(newcomer run.ID) (id run.ID) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -118,11 +120,11 @@ func (f *fsm) members() []api.Lease {
 	return f.state.Leases()
 }
 
-// frozen is a state on its way to the snapshot store.
-type frozen []byte
+// encodedState is a serialised state on its way to the snapshot store.
+type encodedState []byte
 
 // Persist writes the snapshot to raft's store.
-func (f frozen) Persist(sink raft.SnapshotSink) error {
+func (f encodedState) Persist(sink raft.SnapshotSink) error {
 	if _, err := sink.Write(f); err != nil {
 		return fmt.Errorf("coordinator: write snapshot %s: %w", sink.ID(), errors.Join(err, sink.Cancel()))
 	}
@@ -130,10 +132,10 @@ func (f frozen) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release has nothing to free.
-func (f frozen) Release() {}
+func (f encodedState) Release() {}
 
-// lookup finds a membership for a beat: its lease, and the run's plan if its revision is not the one
-// the worker knows or the worker is no member, unless that is held back. A plan without a lease means that the worker is no member.
+// lookup returns the lease of the worker that sent a beat, or an error if the worker is not a member. It also returns the run's
+// plan if the worker has another revision or is not a member, unless held says that the plan is being held back.
 func (f *fsm) lookup(b api.Beat, held bool) (lease api.Lease, member bool, plan *api.Plan, err *api.Error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -26,7 +26,7 @@ func (s *service) command(data []byte) api.Reply {
 	result, err := s.proposer.propose(cmd)
 	if err != nil {
 		s.log.Debug("command not committed", "op", cmd.Op, "run", cmd.Run, "error", err)
-		return s.consensus.notLeader() // the client repeats it under the same id
+		return s.consensus.notLeader() // the client retries the command with the same id
 	}
 	startBackoff()
 	return api.Reply{Error: result.Err}

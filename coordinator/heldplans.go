@@ -8,15 +8,15 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// A plan that only adds members is held back until no worker has joined for joinQuiet, at most for joinPatience: workers that join in a
-// burst make one new ring. The ring before goes on meanwhile, and until its next boundary.
+// A plan that only adds members is held back until no worker has joined for joinQuiet, but at most for joinPatience. So workers
+// that join in a burst cause only one new ring. The old ring trains on meanwhile, and until its next step boundary.
 const (
 	joinQuiet    = 150 * time.Millisecond
 	joinPatience = time.Second
 )
 
-// leaveGap is the least time from a plan of so many members to the next one that a leave causes. Every member receives the list of all,
-// so this keeps plans at about 5 MB a second when all stop together.
+// leaveGap returns the least time from a plan with the given number of members to the next plan that a leave causes. Every member
+// receives the list of all members, so the gap limits plans to about 5 MB a second when all stop together.
 func leaveGap(members int) time.Duration {
 	return min(time.Duration(members*members)*20*time.Microsecond, time.Second)
 }
@@ -28,7 +28,7 @@ type heldPlans struct {
 	gaps   map[run.ID]time.Time // the end of the leaveGap after the last plan
 }
 
-// burst is the changes since the last plan.
+// burst stands for the unpublished changes of a run. Their plan is published at due, which each change moves, or at latest.
 type burst struct{ due, latest time.Time }
 
 // hold keeps the plan of a run back, as a worker has just joined.
@@ -50,7 +50,7 @@ func (h *heldPlans) holdLeave(id run.ID, now time.Time) bool {
 	return true
 }
 
-// postpone sets when a plan is due, within the bound of an earlier change. The caller holds mu.
+// postpone sets when a plan is due, but keeps the deadline of an earlier change if that is sooner. The caller holds mu.
 func (h *heldPlans) postpone(id run.ID, b burst) {
 	if earlier, held := h.bursts[id]; held && earlier.latest.Before(b.latest) {
 		b.latest = earlier.latest
@@ -69,7 +69,7 @@ func (h *heldPlans) contains(id run.ID) bool {
 	return held
 }
 
-// release ends that.
+// release stops holding back the plan of a run.
 func (h *heldPlans) release(id run.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -38,7 +38,8 @@ func newInstruments() (i instruments, err error) {
 	return i, nil
 }
 
-// observe shows what every node knows: who leads, and how runs stand. The leader adds how many nodes answer it.
+// observe registers the metrics that every node reports: whether it leads, its term, and the state of the runs. The leader also
+// reports how many nodes are unreachable, and how many more may fail.
 func (n *Node) observe() (metric.Registration, error) {
 	m := otel.Meter(scope)
 	var errs [7]error
@@ -83,7 +84,7 @@ func (n *Node) observe() (metric.Registration, error) {
 	}, leads, term, members, generation, unreachable, tolerance, plans)
 }
 
-// committed counts a command that took so long.
+// committed records a committed command: its latency, the leases that it expired and the plans that it made.
 func (i *instruments) committed(cmd Command, result Result, took time.Duration) {
 	ctx := context.Background()
 	i.commit.Record(ctx, took.Seconds())

@@ -72,7 +72,7 @@ func (m *membership) tryJoin() (last uint64, err error) {
 	}
 	for id, hello := range answers {
 		switch {
-		case hello.Leading && hello.Instance == m.instance: // it was added and elected, and only the reply was lost
+		case hello.Leading && hello.Instance == m.instance: // this node was added and elected, and only the reply was lost
 			return 0, nil
 		case hello.Leading:
 			return hello.Index, m.requestJoin(id)
@@ -125,7 +125,7 @@ func (m *membership) bootstrap() error {
 	return c.campaign()
 }
 
-// requestJoin takes the steps that are left.
+// requestJoin takes the steps of joining, listed at the top of this file, that are still to do.
 func (m *membership) requestJoin(leader string) error {
 	if !m.admitted.Load() {
 		if err := m.askLeader(leader, api.Admission{Node: m.cfg.ID}); err != nil {

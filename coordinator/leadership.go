@@ -22,9 +22,9 @@ type leadership struct {
 	admission  *admission
 	service    *service
 
-	lastTick atomic.Pointer[time.Time] // for Node.Alive; the other fields are used only by the loop
-	since    time.Time                 // when this node became leader or last tried to transfer leadership
-	watched  watched
+	lastTick  atomic.Pointer[time.Time] // for Node.Alive; the other fields are used only by the loop
+	since     time.Time                 // when this node became leader or last tried to transfer leadership
+	leaderLog leaderLog
 }
 
 // run loops until the node ends. While the node leads, it serves changes of the group and expires leases. One expiry is
@@ -71,7 +71,7 @@ func (l *leadership) tick(now time.Time) {
 			l.proposer.publish(id)
 		}
 	}
-	l.watched.elections(l.consensus)
+	l.leaderLog.elections(l.consensus)
 }
 
 // becomeLeader waits until all entries of earlier terms are applied here, restarts all leases, and starts serving.

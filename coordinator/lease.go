@@ -10,8 +10,8 @@ import (
 // leases is what the leader remembers of the members' beats. It is never replicated: a new leader
 // begins every lease anew, which gives each member a whole lease to find it.
 //
-// The times are passed in. A leader that was not running for a while (a stopped process, a machine
-// that slept) has not heard the beats of that time either, so it begins the leases anew as well.
+// Callers pass in the time. A leader that was not running for a while (a stopped process, a machine that slept) has missed the
+// beats of that time, so it restarts all leases as well.
 type leases struct {
 	length time.Duration
 
@@ -45,8 +45,8 @@ func (l *leases) begin(now time.Time) {
 	l.checked = now
 }
 
-// beat renews a lease, and reports whether the member has done a step since its last beat. The first that it tells of may be
-// one that it has taken over from others.
+// beat renews a lease, and reports whether the member has done a step since its last beat. The first step that a member reports
+// does not count, because it may have taken over that state from other workers.
 func (l *leases) beat(lease api.Lease, progress api.Progress, now time.Time) (stepped bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,7 +60,7 @@ func (l *leases) beat(lease api.Lease, progress api.Progress, now time.Time) (st
 	return stepped
 }
 
-// age returns for how long a member has been one, as far as this leader knows.
+// age returns how long ago this leader first saw a membership, or 0 if it has not seen it.
 func (l *leases) age(lease api.Lease, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,8 +70,8 @@ func (l *leases) age(lease api.Lease, now time.Time) time.Duration {
 	return 0
 }
 
-// lapsed returns those of the members whose leases ran out, in the same order. It begins the leases
-// of members it sees for the first time and forgets who is no member any more.
+// lapsed returns the leases in members that have expired, in the same order. It starts the leases that it sees for the first
+// time, and forgets the leases that are no longer in members.
 func (l *leases) lapsed(members []api.Lease, now time.Time) []api.Lease {
 	l.mu.Lock()
 	defer l.mu.Unlock()

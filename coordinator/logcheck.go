@@ -20,16 +20,17 @@ import (
 
 var errDamaged = errors.New("damaged")
 
-// inspect reads a whole log, which must go on where the newest snapshot ends. It writes nothing.
+// inspect reads a whole log and checks it for damage. snapshot is the index of the newest snapshot, from which the log must
+// continue. inspect writes nothing.
 func inspect(path string, snapshot uint64) (err error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() == 0 {
 		if snapshot > 0 {
-			return fmt.Errorf("%w: it is missing, and there are snapshots", errDamaged) // it was being set aside, say
+			return fmt.Errorf("%w: it is missing, and there are snapshots", errDamaged) // for example after a kill during setAside
 		}
-		return nil // it is new
+		return nil // the log is new
 	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the end of a file that is mapped may be missing
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a truncated file faults when it is read through mmap
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v", errDamaged, p)
@@ -59,7 +60,7 @@ func checkContents(path string, snapshot uint64) error {
 	}
 	_, _ = bolt.GetUint64([]byte(lastVoteTerm)) // A new node has not voted; a short number panics.
 	term, err := bolt.GetUint64([]byte(currentTerm))
-	joining, _ := bolt.Get([]byte(joiningAs)) // It is missing unless the node has joined.
+	joining, _ := bolt.Get([]byte(joiningAs)) // The key is missing unless the node has joined.
 	begun := last > 0 || snapshot > 0
 	switch {
 	case begun && err != nil:
@@ -104,7 +105,7 @@ func checkEntry(entry *raft.Log, index, newestTerm uint64) error {
 		_, err := api.Decode[Command](entry.Data)
 		return err
 	case raft.LogConfiguration:
-		servers := raft.DecodeConfiguration(entry.Data).Servers // panics
+		servers := raft.DecodeConfiguration(entry.Data).Servers // panics on damaged data
 		invalid := func(s raft.Server) bool { return s.Suffrage != raft.Voter || !api.ValidToken(string(s.ID)) }
 		if len(servers) == 0 || slices.ContainsFunc(servers, invalid) {
 			return errors.New("its members cannot be read")

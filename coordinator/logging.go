@@ -6,11 +6,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// watched is the leader that a node has logged last, so that each change is said once.
-type watched struct{ leader string }
+// leaderLog remembers the leader that a node logged last, so that each change is logged once.
+type leaderLog struct{ leader string }
 
-// elections logs who leads.
-func (w *watched) elections(c *consensus) {
+// elections logs the leader if it has changed.
+func (w *leaderLog) elections(c *consensus) {
 	_, id := c.raft.LeaderWithID()
 	leader := string(id)
 	switch {
@@ -18,13 +18,13 @@ func (w *watched) elections(c *consensus) {
 		return
 	case leader == "":
 		c.log.Warn("this coordinator sees no leader", "before", w.leader)
-	case leader != c.cfg.ID: // becomeLeader logs it
+	case leader != c.cfg.ID: // becomeLeader logs this node's own election
 		c.log.Info("another coordinator leads the group", "leader", leader, "term", c.raft.CurrentTerm())
 	}
 	w.leader = leader
 }
 
-// raftLogger takes errors of raft, but for those that come again and again while a node is away.
+// raftLogger returns a logger that passes on raft's errors, except those that repeat while another node is down.
 func raftLogger(log hclog.Logger) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{
 		Name: "raft", Level: hclog.Error, DisableTime: true, Output: log.StandardWriter(&hclog.StandardLoggerOptions{InferLevels: true}),

@@ -11,8 +11,8 @@ import (
 )
 
 // bbolt trusts the types, sizes and links of its pages, even in its own check. With one wrong byte it can read beyond the file, or
-// follow a cycle until the memory is full, and no recover helps then. So these are checked first, in a copy of the file.
-// The numbers of its format are in the machine's byte order:
+// follow a cycle until the memory is full, and no recover helps then. So the pages are checked first, in a copy of the file.
+// This is the format, with the size of each field in bytes. Numbers are in the machine's byte order:
 //
 //	page            id 8, type 2, count 2, further pages 4, then count elements
 //	meta page       after the header: 16 other bytes, the root bucket 16, the page of the free list 8
@@ -21,7 +21,7 @@ import (
 //	bucket          root page 8, sequence 8, then its only page if the root is 0
 const (
 	metaPages   = 2
-	headerSize  = 16 // of a page, and of a bucket
+	headerSize  = 16 // bytes in the header of a page, and of a bucket
 	elementSize = 16
 
 	branchPage   = 0x01
@@ -62,7 +62,7 @@ func checkPages(path string) error {
 // pages is a bbolt file, of which each page may be visited once.
 type pages struct {
 	file []byte
-	size uint64 // of a page
+	size uint64 // bytes per page
 	seen map[uint64]bool
 }
 
@@ -72,7 +72,7 @@ func uint64At(b []byte, at uint64) uint64 { return binary.NativeEndian.Uint64(b[
 
 func (p pages) has(id uint64) bool { return id >= metaPages && id < uint64(len(p.file))/p.size }
 
-// visit returns a page with its further pages.
+// visit marks a page as seen, and returns it together with its overflow pages.
 func (p pages) visit(id uint64) ([]byte, error) {
 	if !p.has(id) || p.seen[id] {
 		return nil, fmt.Errorf("a link to page %d is wrong", id)

@@ -12,11 +12,12 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// A power failure can leave half a log, on which raft and its database panic. So all of it is read before they open it, and
-// what cannot be used is set aside, never deleted.
+// A power failure can leave a partly written log, on which raft and its database panic. So the whole log is read before they
+// open it, and files that cannot be used are set aside, never deleted.
 
-// mend sets aside what is damaged in a data directory. A node with others in its group keeps nothing: it may have forgotten
-// whom it voted for, and gets everything from them. One that is alone keeps its snapshots, and lostLog says so.
+// mend sets aside the damaged files of a data directory. others says that the group has other nodes. Such a node keeps nothing
+// if its log is damaged: it may have forgotten whom it voted for, and gets everything from the others. A single node keeps its
+// snapshots, and lostLog reports that only they are left.
 func mend(dir string, others bool, log hclog.Logger) (lostLog bool, err error) {
 	snapshot, allBroken, err := newestSnapshot(dir)
 	if err != nil {
@@ -33,7 +34,7 @@ func mend(dir string, others bool, log hclog.Logger) (lostLog bool, err error) {
 		names = []string{snapshotsFolder}
 		next = "it continues from its entries, which are complete"
 	case !errors.Is(damage, errDamaged):
-		return false, nil // what else is wrong, raft's store says
+		return false, nil // raft's store reports any other error
 	case others:
 		next = "the others of its group give it their state"
 	case snapshot == 0:
@@ -66,7 +67,7 @@ func setAside(dir string, names []string) (aside string, err error) {
 	return aside, nil
 }
 
-// newestSnapshot returns the index of the newest snapshot that is whole, or 0. allBroken says that there are only others.
+// newestSnapshot returns the index of the newest intact snapshot, or 0. allBroken says that there are snapshots, but none is intact.
 func newestSnapshot(dir string) (index uint64, allBroken bool, err error) {
 	store, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, hclog.NewNullLogger())
 	if err != nil {
@@ -77,7 +78,7 @@ func newestSnapshot(dir string) (index uint64, allBroken bool, err error) {
 		return 0, false, fmt.Errorf("coordinator: list the snapshots in %s: %w", dir, err)
 	}
 	for _, s := range all {
-		if _, r, err := store.Open(s.ID); err == nil { // its checksum is right
+		if _, r, err := store.Open(s.ID); err == nil { // Open verifies the checksum
 			return s.Index, false, r.Close()
 		}
 	}

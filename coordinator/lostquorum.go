@@ -10,18 +10,18 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// If most nodes of a group lose their data at once, the rest can never elect a leader, though all run. Then the node that
-// knows most becomes a group of its own, which lets the others in as new members. What was committed and never reached it is
-// lost; the workers know better than it anyway.
+// If most nodes of a group lose their data at once, the rest can never elect a leader, although all are running. Then the node
+// with the longest log becomes a group of its own, and admits the others as new members. Committed entries that never reached
+// that node are lost; the workers have more recent state anyway.
 
-// ErrRescue is why a node ends that must be started again with Config.Rescue.
+// ErrRescue is the error of a node that has ended and must be restarted with Config.Rescue.
 var ErrRescue = errors.New("most coordinators of the group have lost their data; this one begins a group of its own with what it knows, and lets them in")
 
-// rescueAfter is how many times in a row, a second apart, the others must say that they have nothing.
+// rescueAfter is the number of consecutive probes, a second apart, in which the other nodes must report that they have no data.
 const rescueAfter = 5
 
-// mustRescue reports whether this node has to save the group: all nodes answer, so that none can come back with what it
-// knows; most of them hold nothing; and none of the others knows more.
+// mustRescue reports whether this node has to recover the group. That requires that all nodes answer, so that none can come back
+// later with its data, that at least half of them have no data, and that no other node has a longer log.
 func (m *membership) mustRescue(answers map[string]api.Hello) bool {
 	ids, err := m.consensus.memberIDs()
 	if err != nil || len(ids) < 2 {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	discoveryTimeout = 250 * time.Millisecond // for the answers of the other nodes
+	discoveryTimeout = 250 * time.Millisecond // how long to wait for the other nodes' answers
 	probeInterval    = time.Second            // how often a leader, or a node without one, asks which nodes are there
 )
 
@@ -33,9 +33,9 @@ type membership struct {
 	consensus *consensus
 
 	instance string                      // distinguishes this process from another one with the same id
-	admitted atomic.Bool                 // it takes part in raft: it is a member, or the leader is adding it
-	accepted atomic.Bool                 // its membership was committed, so a leader that omits it has removed it
-	heard    atomic.Pointer[[]api.Hello] // the answers to the last probe of a leader
+	admitted atomic.Bool                 // this node takes part in raft: it is a member, or the leader is adding it
+	accepted atomic.Bool                 // this node's membership was committed, so a leader that omits it has removed it
+	heard    atomic.Pointer[[]api.Hello] // the answers to this node's last probe; nil unless it leads
 	invited  map[string]string           // nodes that may join besides the peers, id to host:port; used only by change
 }
 
@@ -88,10 +88,10 @@ func (m *membership) monitor() {
 			quorumLost = 0
 			continue
 		}
-		accepted := m.accepted.Load() // before the answers, which may precede the admission
+		accepted := m.accepted.Load() // read before the answers, which may be older than the admission
 		answers, err := m.discoverLeader()
 		if err != nil {
-			continue // NATS is away
+			continue // NATS is unreachable
 		}
 		quorumLost++
 		if !m.mustRescue(answers) {

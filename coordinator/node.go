@@ -88,8 +88,8 @@ func (n *Node) start() (err error) {
 	return n.service.start()
 }
 
-// Failed tells why this node cannot go on, if that happens: it was removed from the group, the log has commands of a newer
-// version, another group has its name, or it has to save the group (ErrRescue). It should be closed then.
+// Failed returns a channel that delivers the error if this node cannot continue: it was removed from the group, the log has commands
+// of a newer version, another group has its name, or it has to recover the group (ErrRescue). Close the node then.
 func (n *Node) Failed() <-chan error { return n.life.failed }
 
 // ID returns the node's id.
@@ -101,7 +101,7 @@ func (n *Node) Leading() bool { return n.consensus.leading() }
 // Ready says why workers or other nodes cannot reach the group through this one, or nil. It needs no
 // quorum, since a group that starts can only reach one when its nodes are let in.
 func (n *Node) Ready() error {
-	state, _ := n.consensus.diskFault() // Its text has paths, and everybody may probe.
+	state, _ := n.consensus.diskFault() // The message is not returned: it contains paths, and anybody may probe.
 	switch {
 	case !n.cfg.NATS.IsConnected():
 		return errors.New("NATS is not connected")
@@ -117,18 +117,18 @@ func (n *Node) Ready() error {
 	return nil
 }
 
-// Alive says why this process should be started again, or nil: nothing that it does by itself has gone on for a minute, as
-// when its disk hangs.
+// Alive returns an error if this process should be restarted: its leadership loop or a write to its disk has been stuck for a
+// minute, as when the disk hangs.
 func (n *Node) Alive() error {
-	still := max(time.Since(*n.leadership.lastTick.Load()), n.consensus.writes.Health().Pending)
-	if still > time.Minute {
-		return fmt.Errorf("this coordinator has been stalled for %v; its disk may hang", still.Round(time.Second))
+	stalledFor := max(time.Since(*n.leadership.lastTick.Load()), n.consensus.writes.Health().Pending)
+	if stalledFor > time.Minute {
+		return fmt.Errorf("this coordinator has been stalled for %v; its disk may hang", stalledFor.Round(time.Second))
 	}
 	return nil
 }
 
-// Close hands leadership to another node if there is one, stops serving and waits for everything
-// the node started. Closing twice is closing once.
+// Close hands leadership to another node if there is one, stops serving, and waits for all of the node's goroutines.
+// It is idempotent.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		n.consensus.transferLeadership()
@@ -137,7 +137,7 @@ func (n *Node) Close() error {
 	return n.closeErr
 }
 
-// halt stops everything where it stands.
+// halt stops all parts of the node, without transferring leadership.
 func (n *Node) halt() error {
 	errs := []error{n.service.stop()}
 	if n.registered != nil {

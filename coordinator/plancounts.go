@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// planCounts counts the plans that a node has made as the leader. Unlike a counter of OpenTelemetry, it forgets a run with the state.
+// planCounts counts the plans that a node has made as the leader. Unlike an OpenTelemetry counter, it forgets a run when the state does.
 type planCounts struct {
 	mu    sync.Mutex
 	byRun map[run.ID]map[api.Op]int64
@@ -23,8 +23,8 @@ func (c *planCounts) add(id run.ID, cause api.Op) {
 	c.byRun[id][cause]++
 }
 
-// observe shows the counts of the runs of a state, and forgets all others. A run that goes on has a count for every cause, on followers
-// too, since Prometheus misses the first increase of a new series.
+// observe calls show with the counts of the runs in s, and forgets all other runs. A run that is not over has a count for every
+// cause, on followers too, since Prometheus misses the first increase of a new series.
 func (c *planCounts) observe(s *State, show func(id run.ID, cause api.Op, count int64)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,8 +24,8 @@ type proposer struct {
 	metrics instruments
 }
 
-// propose commits a command and publishes the plans that it changed; it merges those of joins and leaves (heldplans.go). After an
-// error it is unknown whether another leader will commit the command.
+// propose commits a command and publishes the plans that it changed. Plans caused by joins and leaves may be held back and merged
+// (heldplans.go). After an error it is unknown whether another leader will commit the command.
 func (p *proposer) propose(cmd Command) (Result, error) {
 	start := time.Now()
 	cmd.At, cmd.Version = start.UnixMilli(), cmd.Op.Version()

@@ -116,7 +116,7 @@ func nameConflict(cfg Config, other api.Hello) error {
 func (m *membership) checkNameFree() error {
 	ctx, cancel := context.WithTimeout(m.life.ctx, discoveryTimeout)
 	defer cancel()
-	if _, err := m.cfg.NATS.RequestWithContext(ctx, api.SubjectFind(m.cfg.Group), nil); err != nil { // at once, if nobody is there
+	if _, err := m.cfg.NATS.RequestWithContext(ctx, api.SubjectFind(m.cfg.Group), nil); err != nil { // fails at once if no node is subscribed
 		return nil
 	}
 	for tries := 0; ; tries++ {

@@ -34,7 +34,7 @@ func (m *membership) change(data []byte) api.Reply {
 			m.invited[a.Node] = a.Address
 		}
 	case a.Remove && a.Node == m.cfg.ID && len(ids) > 1:
-		m.consensus.transferLeadership() // the next leader removes it
+		m.consensus.transferLeadership() // the next leader removes this node
 		return m.consensus.notLeader()
 	case a.Remove:
 		err = m.remove(a.Node, ids)
@@ -52,7 +52,7 @@ func (m *membership) change(data []byte) api.Reply {
 	}
 	switch {
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return m.consensus.notLeader() // whoever asked asks again
+		return m.consensus.notLeader() // the client retries
 	case err != nil:
 		return refuse(err)
 	}

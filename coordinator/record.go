@@ -10,26 +10,26 @@ import (
 	"github.com/metrixml/metrix/sampler"
 )
 
-// record is one run in the state. Its JSON is part of the snapshot. What it points to is replaced, never
-// changed, so that plans and statuses can share it.
+// record is one run in the state. Its JSON is part of the snapshot. The values that it points to are replaced, never changed,
+// so that plans and statuses can share them.
 type record struct {
 	Spec       api.Spec        `json:"spec"`
 	Phase      api.Phase       `json:"phase"`
 	Generation run.Generation  `json:"generation"`
 	Revision   uint64          `json:"revision"`
-	Members    []member        `json:"members"`         // in order of joining, but that those with a rank come first, host by host
-	Basis      *api.Basis      `json:"basis,omitempty"` // of the first member ever
+	Members    []member        `json:"members"`         // members with a rank, grouped by host, then the others in order of joining
+	Basis      *api.Basis      `json:"basis,omitempty"` // basis of the run's first member
 	Reason     string          `json:"reason"`
 	Checkpoint *api.Checkpoint `json:"checkpoint,omitempty"`
 	Best       *api.Score      `json:"best,omitempty"`
 	Last       *api.Score      `json:"last,omitempty"`
-	Step       run.Step        `json:"step"`    // where the run finished
+	Step       run.Step        `json:"step"`    // step at which the run finished
 	Created    int64           `json:"created"` // milliseconds since 1970
-	Since      int64           `json:"since"`   // when the phase began, likewise
+	Since      int64           `json:"since"`   // when the phase began, in the same unit
 	Began      uint64          `json:"began"`   // number of the command that began the phase
 }
 
-// member is a membership; Joined tells two of the same worker apart.
+// member is one membership of a worker. Joined is the number of the join command, and distinguishes memberships of the same worker.
 type member struct {
 	api.Member
 	Joined uint64 `json:"joined"`
@@ -45,7 +45,7 @@ func newRecord(cmd Command, count uint64) *record {
 	}
 }
 
-// index returns where the worker stands among the members, or -1.
+// index returns the worker's index in Members, or -1.
 func (r *record) index(worker string) int {
 	return slices.IndexFunc(r.Members, func(m member) bool { return m.Worker == worker })
 }
@@ -61,7 +61,7 @@ func (r *record) lease(i int) api.Lease {
 	return api.Lease{Run: r.Spec.Run, Worker: r.Members[i].Worker, Joined: r.Members[i].Joined}
 }
 
-// plan copies what workers need to know.
+// plan returns the run's current plan, a copy of what workers need to know.
 func (r *record) plan() api.Plan {
 	p := api.Plan{
 		Run: r.Spec.Run, Generation: r.Generation, Revision: r.Revision, Phase: r.Phase,
@@ -80,9 +80,8 @@ func (r *record) enter(phase api.Phase, cmd Command, count uint64) {
 	}
 }
 
-// settle makes the plan that follows from the members: the phase, the ranks, the shards. The
-// generation rises unless the ring is the same as before, which is so when a spare comes or goes;
-// again asks for a new one in any case.
+// settle makes the plan that follows from the members: the phase, the ranks and the shards. The generation rises unless the ring
+// is the same as before, as when a spare comes or goes. If again is true, the generation rises in any case.
 //
 //	members in order of joining   a  b  c  d  e        with 3 shards
 //	rank                          0  1  2  -  -        d and e are spares
@@ -95,7 +94,7 @@ func (r *record) settle(reason string, again bool, cmd Command, count uint64) {
 	}
 	if r.Phase == api.Running && len(r.Members) == 0 {
 		r.enter(api.Waiting, cmd, count)
-		r.Spec.MinWorkers = 1 // it has begun: who comes back first goes on
+		r.Spec.MinWorkers = 1 // the run has begun, so the first worker to return continues it
 	}
 	if err := r.assign(); err != nil {
 		r.enter(api.Failed, cmd, count)
@@ -117,7 +116,7 @@ func (r *record) assign() error {
 	if r.Phase == api.Running {
 		active = min(len(r.Members), r.Spec.Shards)
 	}
-	neighbours(r.Members[:active])
+	groupByHost(r.Members[:active])
 	weights := make([]float64, active)
 	for i := range r.Members {
 		m := &r.Members[i]
@@ -140,9 +139,9 @@ func (r *record) assign() error {
 	return nil
 }
 
-// neighbours puts members on one host next to each other, so that the ring leaves a machine as seldom as it can. The
-// first member stays the first.
-func neighbours(members []member) {
+// groupByHost puts the members of each host next to each other, so that the ring crosses between machines as seldom as possible.
+// The first member stays the first.
+func groupByHost(members []member) {
 	hosts := map[string]int{}
 	for i, m := range members {
 		if _, there := hosts[m.Host]; !there {
@@ -176,7 +175,7 @@ func waitingFor(reason string, missing int) string {
 	return fmt.Sprintf("%s; waiting for %d more workers", reason, missing)
 }
 
-// names joins workers for a sentence.
+// names formats a list of workers for a message.
 func names(workers []string) string {
 	if len(workers) == 1 {
 		return "worker " + workers[0]

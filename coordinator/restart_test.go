@@ -10,9 +10,8 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// TestSingleNodeRestarts: the only coordinator stops and comes back on its data directory. The run,
-// its members and its checkpoint are there, also those that only a snapshot holds, and the watchers
-// notice nothing.
+// TestSingleNodeRestarts: the only coordinator stops and restarts on its data directory. The run, its members and its checkpoint
+// survive, even if only a snapshot holds them, and the watchers notice nothing.
 func TestSingleNodeRestarts(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, c *cluster) {
 		client := c.client()

@@ -36,14 +36,13 @@ type service struct {
 	lastEcho atomic.Pointer[time.Time] // when a message to itself last returned from NATS
 }
 
-// start subscribes to the node's subjects. Finding and beats have a goroutine of their own
-// and never wait; commands and queries are answered side by side, so that one waiting for a commit
-// holds up no other.
+// start subscribes to the node's subjects. Discovery requests and beats have their own goroutine, which never blocks. Commands and
+// queries are answered concurrently, so that a request that waits for a commit delays no other.
 func (s *service) start() error {
 	group, id := s.cfg.Group, s.cfg.ID
 	for subject, to := range map[string]chan *nats.Msg{
 		api.SubjectFind(group):            s.inbox,
-		api.Subject(group, id, "echo"):    s.inbox, // behind the beats that came before
+		api.Subject(group, id, "echo"):    s.inbox, // queued behind the beats that arrived earlier
 		api.Subject(group, id, "beat"):    s.inbox,
 		api.Subject(group, id, "admit"):   s.changes,
 		api.Subject(group, id, "command"): s.work,
@@ -147,7 +146,7 @@ func (s *service) serve(m *nats.Msg, answer func(data []byte) api.Reply) {
 	}
 }
 
-// respond answers a message. An answer that cannot be sent is the client's to miss and ask again.
+// respond answers a message. If the answer cannot be sent, the client times out and retries.
 func (s *service) respond(m *nats.Msg, v any) {
 	payload, err := api.Encode(v)
 	if err != nil {

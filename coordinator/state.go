@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Bounds of the replicated state. Reaching one is a refusal or the oldest entry's end, never growth.
+// These limits bound the replicated state. At a limit, a command is rejected or the oldest entry is dropped.
 const (
 	maxRuns     = 256  // runs kept; a new one takes the place of the run that has been over longest
 	maxMembers  = 1024 // members of one run
@@ -28,21 +28,20 @@ type State struct {
 	seen  seen
 }
 
-// Result is what a command came to.
+// Result is the outcome of a command.
 type Result struct {
 	Err      *api.Error // a refusal; the state is unchanged
 	Changed  []run.ID   // runs with a new plan, sorted
-	Joined   bool       // the plan has a new member, and nothing waits for it: others may follow
+	Joined   bool       // the plan only adds a member and does not start the run, so it may be held back
 	Repeated bool       // the id was known: Err is the first answer, nothing was done
 }
 
-// Apply carries out one command. It never fails otherwise than by a refusal, whatever the command
-// holds.
+// Apply carries out one command. Whatever the command holds, the only possible failure is a refusal in Result.Err.
 func (s *State) Apply(cmd Command) Result {
 	if err := cmd.Validate(); err != nil {
 		return Result{Err: err}
 	}
-	if since := cmd.Op.Version(); since > 1 && cmd.Version < since { // an earlier leader has committed what it did not know
+	if since := cmd.Op.Version(); since > 1 && cmd.Version < since { // a leader of an earlier version committed a command that it did not know
 		return Result{Err: api.Errorf(api.CodeInvalid, "%.40q is not a command", cmd.Op)}
 	}
 	if answer, ok := s.seen.answer(cmd.ID); ok {
@@ -94,7 +93,7 @@ func (s *State) apply(cmd Command) Result {
 	return result
 }
 
-// create makes a run, agrees with the one that is there, or opens one that is over again.
+// create makes a new run, accepts an existing run that matches, or reopens a run that is over.
 func (s *State) create(cmd Command) Result {
 	if r := s.find(cmd.Run); r != nil {
 		before := r.Revision
@@ -176,7 +175,7 @@ func (s *State) Spec(id run.ID) (api.Spec, bool) {
 	return r.Spec, true
 }
 
-// Leases returns every membership of every run, by run, then in order of joining.
+// Leases returns every membership of every run, sorted by run, and within a run in the order of its members.
 func (s *State) Leases() []api.Lease {
 	var leases []api.Lease
 	for _, r := range s.runs {

@@ -97,7 +97,7 @@ func fit(score *api.Score, room int) (*api.Score, int) {
 	if score == nil {
 		return nil, room
 	}
-	fitting := *score // the state's stays
+	fitting := *score // a copy, since the state's score must not change
 	if len(score.Metrics) > room {
 		fitting.Metrics = nil
 	}

@@ -23,12 +23,12 @@ const (
 	lockPatience  = 2 * time.Second // how long another process may hold the data directory
 
 	logFile         = "raft.db"
-	snapshotsFolder = "snapshots" // raft's name
+	snapshotsFolder = "snapshots" // the name that raft uses
 )
 
 // The keys of the stable store.
 const (
-	currentTerm  = "CurrentTerm" // raft's, as is the next
+	currentTerm  = "CurrentTerm" // this key and the next are raft's own
 	lastVoteTerm = "LastVoteTerm"
 	joiningAs    = "JoiningAs" // the node's id while the leader adds it (join.go)
 	diskProbe    = "DiskProbe" // written only to time an idle disk
@@ -40,15 +40,15 @@ type store struct {
 	stable    raft.StableStore
 	snapshots raft.SnapshotStore
 	closer    io.Closer
-	disk      *disk // nil in memory
-	lostLog   bool  // it was damaged, and the snapshots are what is left
+	disk      *disk // nil for a store in memory
+	lostLog   bool  // the log was damaged, and only the snapshots are left
 }
 
 // ErrInUse says that another process holds a data directory.
 var ErrInUse = errors.New("in use by another coordinator")
 
-// openStore opens the data directory, or makes a store in memory if dir is empty. What is damaged is set aside; a node with
-// others in its group then begins anew.
+// openStore opens the data directory, or makes a store in memory if dir is empty. Damaged files are set aside. others says that
+// the group has other nodes; this node then starts empty after damage.
 func openStore(dir string, others bool, writes *diskwatch.Watch, logger hclog.Logger) (*store, error) {
 	if dir == "" {
 		memory := raft.NewInmemStore()
@@ -76,7 +76,7 @@ func openStore(dir string, others bool, writes *diskwatch.Watch, logger hclog.Lo
 	if err != nil {
 		return nil, fmt.Errorf("coordinator: open the log in %s: %w", dir, err)
 	}
-	_ = os.Mkdir(filepath.Join(dir, "snapshots"), 0o777) // as would raft, which reports a failure
+	_ = os.Mkdir(filepath.Join(dir, "snapshots"), 0o777) // raft creates the folder too, and reports any failure
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, logger)
 	if err != nil {
 		return nil, fmt.Errorf("coordinator: open the snapshots in %s: %w", dir, errors.Join(err, bolt.Close()))

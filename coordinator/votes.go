@@ -20,8 +20,8 @@ func (f *followers) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	ask := func() error {
 		start := time.Now()
 		err := f.NetworkTransport.RequestPreVote(id, target, request, response)
-		// A node that answers slowly has probably been writing a vote for itself, and has just asked for this node's. That request must
-		// come first, or both stand for the same term, and neither wins.
+		// A node that answers slowly has probably been writing a vote for itself, and has just asked for this node's vote. Its request
+		// must arrive first, or both nodes stand for the same term, and neither wins.
 		_ = clock.Sleep(f.life.ctx, time.Since(start)/10) // A node that stops need not wait.
 		return err
 	}

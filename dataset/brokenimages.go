@@ -10,14 +10,17 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// standIns records which images were replaced by others.
+// standIns says what is delivered in place of a split's broken images, and records which images were replaced.
 type standIns struct {
-	seed   uint64
-	blank  bool     // they are white, for tests, in which no image must count twice
-	broken sync.Map // image: why it is, a *FileError
+	// seed decides which image of the same class replaces a broken one.
+	seed uint64
+	// blank delivers a white image instead. Test splits use it, because no test image may count twice.
+	blank bool
+	// broken maps the index of each replaced image to its *FileError.
+	broken sync.Map
 }
 
-// brokenFile returns the error if it is one of a broken image, else nil.
+// brokenFile returns the FileError in err if it reports a broken image, and nil otherwise.
 func brokenFile(err error) *FileError {
 	var f *FileError
 	if errors.As(err, &f) && f.Broken {
@@ -26,8 +29,8 @@ func brokenFile(err error) *FileError {
 	return nil
 }
 
-// replace returns another image of the class of image i, whose file is broken: the first in an order drawn
-// for i that is not broken itself. So every worker chooses the same, whatever it has loaded before.
+// replace returns a substitute for image i, whose file is broken: the first intact image of its class, in a random order that
+// depends only on the seed and i. So every worker chooses the same image, whatever it has loaded before.
 func (s *Split) replace(i int, why *FileError) (*image.RGBA, error) {
 	if s.standIn.blank {
 		s.standIn.broken.Store(i, why)
@@ -58,7 +61,8 @@ func (s *Split) replace(i int, why *FileError) (*image.RGBA, error) {
 	return nil, fmt.Errorf("%w; no other image of class %s can take its place", why, s.Classes[class])
 }
 
-// Lost returns why image i of a test split, which was delivered white, must be left out of the scores; nil if it need not.
+// Lost returns the error of image i of a test split if the image was broken and delivered as a white one. The caller must then
+// leave it out of the scores. Lost returns nil for all other images.
 func (s *Split) Lost(i int) error {
 	if s.standIn == nil || !s.standIn.blank {
 		return nil
@@ -66,7 +70,7 @@ func (s *Split) Lost(i int) error {
 	return s.Replaced(i)
 }
 
-// Replaced returns why another image was delivered for image i, nil if none was.
+// Replaced returns the error that caused image i to be replaced, or nil if it was not replaced.
 func (s *Split) Replaced(i int) error {
 	if s.standIn != nil {
 		if why, ok := s.standIn.broken.Load(i); ok {

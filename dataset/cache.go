@@ -17,10 +17,10 @@ import (
 type Cache struct {
 	split  *Split
 	budget int64
-	bytes  atomic.Int64 // of the images held
+	bytes  atomic.Int64 // total size of the cached images
 	images []atomic.Pointer[image.RGBA]
-	full   atomic.Bool   // an image did not fit
-	intact []atomic.Bool // see codec.Scratch
+	full   atomic.Bool   // set once an image did not fit the budget
+	intact []atomic.Bool // for each image, whether it has been decoded without a warning; see codec.Scratch
 }
 
 // Cache returns a cache of the split's images that holds at most budget bytes of pixels (4 for each
@@ -60,17 +60,17 @@ func (c *Cache) Train(dst []float32, i int, t *Transform, r *random.Rand) error 
 	return c.use(i, t, r, func(p raster.Pixels) { t.train(dst, p, r) })
 }
 
-// TrainBytes writes a randomly cropped version of image i to dst, which has 3*Size*Width bytes: R, G, B
-// of one pixel after the other, row by row. It is still to be mirrored if so returned. All chance comes
-// from r.
+// TrainBytes writes a random crop of image i to dst, which has 3*Size*Width bytes: R, G, B of each pixel, row by row.
+// If mirrored is true, the caller must still flip the crop horizontally. Randomness comes from r alone.
 func (c *Cache) TrainBytes(dst []byte, i int, t *Transform, r *random.Rand) (mirrored bool, err error) {
 	err = c.use(i, t, r, func(p raster.Pixels) { mirrored = t.trainBytes(dst, p, r) })
 	return mirrored, err
 }
 
-// use calls do with image i, which is valid until do returns, as far as the crop reaches that t draws next from r.
+// use calls do with the pixels of image i, which are valid until do returns. An image that is not cached may be decoded only
+// down to the last row of the crop that t will draw next from r.
 func (c *Cache) use(i int, t *Transform, r *random.Rand, do func(raster.Pixels)) error {
-	if _, decoded := c.split.origin.(pixelSource); decoded { // the system keeps the pages of the file
+	if _, decoded := c.split.origin.(pixelSource); decoded { // The system's page cache already holds a raw pack.
 		return c.split.view(i, do)
 	}
 	if c.full.Load() && i >= 0 && i < len(c.images) && c.images[i].Load() == nil {
@@ -83,10 +83,10 @@ func (c *Cache) use(i int, t *Transform, r *random.Rand, do func(raster.Pixels))
 	return err
 }
 
-// scratches hold memory, and nothing that could change a result.
+// scratches is a pool of decoding buffers. They hold no state that could change a result.
 var scratches = sync.Pool{New: func() any { return new(codec.Scratch) }}
 
-// useOnce is use of an image that is not kept.
+// useOnce is use for an image that will not be cached. It decodes into a pooled buffer, and predicts the crop from a copy of r.
 func (c *Cache) useOnce(i int, t *Transform, r random.Rand, do func(raster.Pixels)) error {
 	s := scratches.Get().(*codec.Scratch)
 	defer scratches.Put(s)

@@ -10,11 +10,12 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
-// Several datasets become one set in which nothing of one meets anything of another. Classes and paths begin with the name of their
-// dataset, and cameras, groups and super classes are numbered on. Each dataset is an episode, so a query is compared only with the
-// gallery of its own.
+// This file combines several datasets into one set, in which they share no class, path, camera, group or super class. Class names
+// and paths get the name of their dataset as a prefix, and the numbers of cameras, groups and super classes continue from one
+// dataset to the next. Each dataset is an episode, so a query is compared only with the gallery of its own dataset.
 
-// Dataset returns the name of the dataset of image i, in a pack that Reading.Pack has made of several. It is empty for other sets.
+// Dataset returns the name of the dataset that image i came from, in a pack of several datasets (Reading.Pack).
+// It returns "" for other sets.
 func (s *Split) Dataset(i int) string {
 	if p := s.pack(); p == nil || !p.combined || s.Images[i].Class == noClass {
 		return ""
@@ -25,22 +26,25 @@ func (s *Split) Dataset(i int) string {
 
 // combination collects the rows of several sets.
 type combination struct {
-	set    *Set
-	splits map[string][]rows.Row // splits has the items by their part, with those of Rest under "rest" and "unlabelled".
-	rows   map[string]pass       // rows has their sources likewise.
+	set *Set
+	// splits has the rows of each part, such as "train" or "query". The rows of Rest are under partUnlabelled and partRest.
+	splits map[string][]rows.Row
+	// rows has the original image of each row in splits, under the same key and index.
+	rows map[string]pass
 
-	last    rows.Row // last has the highest numbers that the datasets so far have.
-	supers  bool     // Some dataset has super classes.
-	queries bool     // Some dataset tells queries from a gallery.
+	// last has the highest camera, group, super class, episode and line numbers of the datasets added so far.
+	last    rows.Row
+	supers  bool // whether any dataset has super classes
+	queries bool // whether any dataset has separate queries and gallery
 }
 
-// The places of the rows of neither split in a combination.
+// The keys under which a combination keeps the rows of neither split.
 const (
 	partUnlabelled = "unlabelled"
 	partRest       = "rest"
 )
 
-// combine makes one set of some whole ones. It reads their files, and they must stay open.
+// combine merges sets that Set.whole has returned into one. The result reads their files, so they must stay open.
 func combine(names []string, sets []*Set, note func(format string, args ...any)) (*Set, error) {
 	c := &combination{splits: map[string][]rows.Row{}, rows: map[string]pass{}}
 	c.set = &Set{Name: strings.Join(names, "+"), Layout: LayoutTable, Halved: true, datasets: names}
@@ -89,7 +93,7 @@ func (s *Set) testsKnownClasses() bool {
 // add adds the rows of dataset k.
 func (c *combination) add(k int, name string, s *Set) {
 	first := c.last
-	after := func(offset, n int) int { return min(n, 1) * (offset + n) } // 0 stays 0
+	after := func(offset, n int) int { return min(n, 1) * (offset + n) } // 0 means none, and is not offset
 	folders := map[*Split]string{}
 	for i, folder := range s.folders() {
 		folders[s.splits()[i]] = cmp.Or(folder, []string{rows.PartTrain, rows.PartTest, ""}[i]) // The splits of an older pack can have the same paths.
@@ -127,7 +131,8 @@ func (c *combination) add(k int, name string, s *Set) {
 	c.set.corrected = append(c.set.corrected, slices.DeleteFunc(slices.Clone(s.corrected), func(name string) bool { return name == "WebP" })...)
 }
 
-// classNumber keeps the order of the datasets and of their classes, with all classes for validation last.
+// classNumber returns the sort key of a class. It keeps the order of the datasets and of their classes, but puts all validation
+// classes last. second says that the class is from the test split of its dataset.
 func classNumber(dataset int, validates, second bool, class int) int64 {
 	number := int64(dataset)<<33 | int64(class)
 	if second {
@@ -139,8 +144,8 @@ func classNumber(dataset int, validates, second bool, class int) int64 {
 	return number
 }
 
-// partsOf returns where a row goes that has a part in its own set. Beside a dataset with a gallery, a test image that is compared with
-// all others is both a query and in the gallery, where it does not find itself.
+// partsOf returns the parts of the combined set that get a row, given the row's part in its own set s. If another dataset has a
+// gallery, a test image that is compared with all others becomes both a query and a gallery image. It does not match itself.
 func (c *combination) partsOf(s *Set, row imageRef, part string) []string {
 	switch {
 	case row.split == s.Rest && row.index < s.Rest.trainable:
@@ -155,7 +160,7 @@ func (c *combination) partsOf(s *Set, row imageRef, part string) []string {
 	return []string{part}
 }
 
-// split makes one of the rows of some parts.
+// split builds a split from the rows of the given parts, and adds their original images to origin.
 func (c *combination) split(origin *union, parts ...string) *Split {
 	var items []rows.Row
 	first := len(origin.rows)
@@ -169,8 +174,8 @@ func (c *combination) split(origin *union, parts ...string) *Split {
 	return s
 }
 
-// twinParts returns the part of each test image of a combined set, which is test for one that is both a query and in the gallery.
-// It is nil for other sets.
+// twinParts returns the part of each test image of a combined set, or nil for other sets. A twin is an image that is listed both
+// as a query and in the gallery (see partsOf); its part is "test".
 func (s *Set) twinParts() []string {
 	if s.datasets == nil {
 		return nil

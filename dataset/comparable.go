@@ -40,7 +40,8 @@ func (s *Set) noteDifferences() {
 	}
 }
 
-// noteOtherLayout warns if a benchmark was asked for, and a table, shards or a pack have given other splits than the published ones.
+// noteOtherLayout warns if the layout of a benchmark was asked for, but the dataset was opened as a table, shards or a pack whose
+// splits are not the published ones.
 func (s *Set) noteOtherLayout(asked string) {
 	published, err := PublishedCounts(asked)
 	found := cmp.Or(s.packedAs, s.Layout)

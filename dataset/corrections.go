@@ -9,14 +9,14 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
-// Corrections names what this version reads otherwise than the first release did, for this set: its pixels, or which images
-// and classes it has. A run that began without them must not go on with them. Files and their pack have the same.
+// Corrections names the changes since the first release that affect how this set is read: its pixels, or which images and classes
+// it has. A run that began without a correction must not resume with it. Files and their pack have the same corrections.
 func (s *Set) Corrections() []string {
 	if s.from != nil {
 		return s.from.Corrections()
 	}
 	if s.Layout == LayoutPack {
-		return s.corrected // none in those of version 0, whose pixels are as they were
+		return s.corrected // A pack of version 0 has none: it keeps the uncorrected pixels.
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(s.corrected)))
 	if s.holdsWebP() {
@@ -25,7 +25,8 @@ func (s *Set) Corrections() []string {
 	return names
 }
 
-// holdsWebP tells by the names of all files and by the contents of some, as many files from the web have another name.
+// holdsWebP reports whether the set has WebP images. It checks the names of all files and the contents of a sample, because many
+// WebP files from the web have another extension.
 func (s *Set) holdsWebP() bool {
 	named := func(im Image) bool { return codec.IsWebP(im.Path) }
 	if slices.ContainsFunc(s.Train.Images, named) || slices.ContainsFunc(s.Test.Images, named) {
@@ -33,7 +34,7 @@ func (s *Set) holdsWebP() bool {
 	}
 	sample := sampleOf(packfile.MaxSampled, s.Train, s.Test)
 	found := errors.New("an image is a WebP file")
-	return found == sample.each(context.Background(), lookers, func(k int) error {
+	return found == sample.each(context.Background(), statWorkers, func(k int) error {
 		if sample[k].isWebP() {
 			return found
 		}

@@ -22,10 +22,10 @@ const (
 	LayoutCars     = layouts.Cars     // Cars196
 	LayoutInShop   = layouts.InShop   // In-Shop Clothes Retrieval, of DeepFashion
 	LayoutMarket   = layouts.Market   // Market-1501, for person re-identification
-	LayoutMSMT     = layouts.MSMT     // MSMT17, likewise
-	LayoutOmniglot = layouts.Omniglot // with its one-shot runs
+	LayoutMSMT     = layouts.MSMT     // MSMT17, for person re-identification
+	LayoutOmniglot = layouts.Omniglot // Omniglot, with its one-shot runs
 	LayoutFolder   = layouts.Folder   // one folder per class
-	LayoutNested   = layouts.Nested   // the same, with classes in folders of folders
+	LayoutNested   = layouts.Nested   // one folder per class, at any depth
 	LayoutNames    = layouts.Names    // classes are in the names of files, see Reading.Pattern
 	LayoutPack     = layouts.Pack     // made by Pack
 	LayoutTable    = layouts.Table    // labels are listed: in a CSV, JSON Lines or Parquet file, or in files beside the images
@@ -34,7 +34,7 @@ const (
 // Image is one image of a split.
 type Image struct {
 	Path  string // relative to Split.Root, with forward slashes
-	Class int    // dense, 0..len(Split.Classes)-1; -1 for what Set.WithUnlabelled adds
+	Class int    // dense class, 0..len(Split.Classes)-1; -1 for the images that Set.WithUnlabelled adds
 	Super int    // super class: as the index gives it, or numbered from 1; 0 where the layout has none
 
 	// Camera numbers the cameras of a set from 1; 0 where they are unknown. A query is not compared with the images of its class
@@ -45,43 +45,46 @@ type Image struct {
 	Group int `json:",omitempty"`
 	// Episode numbers few-shot episodes from 1; 0 where there are none. A query is compared only with the gallery of its episode.
 	Episode int `json:",omitempty"`
-	// Box is the part of the file that is the image, in pixels after the EXIF rotation; it is empty for all of it.
+	// Box is the bounding box to which the file is cropped, in pixels after the EXIF rotation. An empty box means the whole file.
 	Box image.Rectangle `json:",omitzero"`
 }
 
-// Split is one half of a set. It is not changed after Open and is safe for concurrent use.
+// Split is the training or the test half of a set. It is not changed after Open and is safe for concurrent use.
 type Split struct {
 	Root    string   // folder that image paths start from
-	Images  []Image  // in the order of the index or, for folders, sorted by class and path
+	Images  []Image  // images in the order of the index or, for folders, sorted by class and path
 	Classes []string // name of each dense class: as the index or the folder has it, or its id in decimal
 
-	// QueryImages, if not 0, says that the first so many Images are queries and all others the gallery
-	// that they are compared with, as In-Shop is tested. 0: every image is compared with all others.
+	// QueryImages is the number of queries, which are the first Images. All other images are the gallery that the queries are
+	// compared with, as in the test of In-Shop. With 0, every image is compared with all others.
 	QueryImages int
-	// Identical, if not nil, has for each image the first of its class with the same contents. Such images do not find each other.
+	// Identical, if not nil, has for each image the index of the first image of its class with the same contents.
+	// Identical images do not count as matches of each other.
 	Identical []int
-	// CamerasAlone says that the group of an image with a camera hides no match.
+	// CamerasAlone says that for an image with a camera, only the camera excludes matches, and its group does not.
 	CamerasAlone bool
 
-	validation int // how many of the classes, the last ones, choose the best network
-	partless   int // how many of the images, the last ones, have no split in a table whose other rows have one
+	// validation is the number of validation classes, which choose the best network. They are the last Classes.
+	validation int
+	// partless is the number of images that have no split, in a table whose other rows have one. They are the last Images.
+	partless int
 
-	cells []*rows.Cells // of each image, see Columns; nil if none has any
-	lines []int         // of each image in its table or shards, from 1; nil if they were not recorded
+	cells []*rows.Cells // other table cells of each image, see Columns; nil if no image has any
+	lines []int         // line of each image in its table or shards, from 1; nil if not recorded
 
-	parts     []string // of each image of a Rest that Open has set aside
-	trainable int      // how many images of such a Rest, the first ones, Set.WithUnlabelled adds
+	parts     []string // part of each image, in a Rest that Open has set aside; see Set.Part
+	trainable int      // number of images at the start of such a Rest that Set.WithUnlabelled adds
 
-	places []int // of the images in the pool of the set, if they were selected
+	places []int // index of each image in Set.Pool, if the split comes from Select
 
-	origin  source      // nil: files
-	numbers []int       // of the images in origin, if that knows them by number
-	decoder decoder     // makes the delivered pixels
-	standIn *standIns   // for broken images; nil: there are none
-	files   *splitFiles // what they were when training began; nil: nobody looked
+	origin  source      // source of the images; nil means plain files
+	numbers []int       // index of each image in origin, if origin addresses images by index
+	decoder decoder     // turns stored bytes into the delivered pixels
+	standIn *standIns   // replaces broken images; nil if they are not replaced
+	files   *splitFiles // state of the files when training began; nil if they are not watched
 }
 
-// Set is an opened collection.
+// Set is an opened dataset. The package comment defines its terms, such as row, part and note.
 type Set struct {
 	Name   string // base name of its root folder
 	Root   string // folder that was found to hold the set
@@ -95,10 +98,10 @@ type Set struct {
 	// Halved says that the set has no splits: nothing but the order of their names divides its classes into Train and Test.
 	Halved bool
 
-	// HeldOut says that Test is for validation: it chooses a model, and other images test that.
+	// HeldOut says that Test is a validation split: it selects a model, which is then tested on other images.
 	HeldOut bool
 
-	// Rest are the images of a folder or a pack that belong to neither split. Only OpenImages fills it in; nil: there are none.
+	// Rest has the images of a folder or a pack that belong to neither split, or is nil if there are none. Only OpenImages sets it.
 	Rest *Split
 
 	// Unread are the images in formats that are not read (HEIC, say), which are in neither split. They are
@@ -108,30 +111,31 @@ type Set struct {
 	// Denied are the folders that the user may not read, relative to Root. Only OpenImages goes on without them.
 	Denied []string
 
-	tree      fileTree     // in which it was found
-	packedAs  string       // the layout of the files, if it is a pack
-	pattern   string       // see Origin
+	tree      fileTree     // file tree in which the set was found
+	packedAs  string       // for a pack, the layout of the files that it was made from
+	pattern   string       // pattern that took the classes from the file names; see Origin
 	corrected []string     // see Corrections
-	notes     phrase.Notes // what else one should know of it
-	warnings  []string     // those of the notes that its pack keeps
+	notes     phrase.Notes // remarks for the user; see Notes
+	warnings  []string     // the notes that a pack of the set stores
 
-	aside        *Split // aside has the rows that a run neither trains on with a label nor scores, or is nil.
-	unlabelled   unlabelledRows
-	refusal      error // refusal says why Open does not return it.
+	aside      *Split // aside has the rows that a run neither trains on with a label nor scores, or is nil.
+	unlabelled unlabelledRows
+	// refusal is the error with which Open refuses the set. It is nil if the set can be trained on.
+	refusal      error
 	undrawable   error // undrawable is what CheckDraw returns.
 	census       census
-	forEmbedding bool // OpenImages has returned it.
-	oneTable     bool // A single table lists all rows.
-	// readCells gives the splits their other cells and their order. It is nil once they have them.
+	forEmbedding bool // whether OpenImages has returned the set
+	oneTable     bool // whether a single table lists all rows
+	// readCells loads the other cells and the line order of the splits on demand. It is nil once they are loaded.
 	readCells func(splits []*Split) error
 
-	datasets []string // datasets names those that it combines; nil for a single one.
+	datasets []string // names of the datasets that the set combines; nil for a single dataset
 
-	packedFolders  [3]string // packedFolders is what Set.folders gave for the files of a pack.
-	packedPrefixes [3]string // packedPrefixes is packIndex.prefixes.
+	packedFolders  [3]string // for a pack, the result of Set.folders for its original files
+	packedPrefixes [3]string // for a pack, the result of packfile.Header.Prefixes
 
-	from   *Set // whose files it shares, see HoldOut and Divide
-	pooled bool // its paths are those of the pool of from
+	from   *Set // set that this one was derived from and shares its files with; see HoldOut and Divide
+	pooled bool // whether the image paths are those of from.Pool()
 }
 
 // ByClass returns, for each dense class, the indices into s.Images of its images, ascending.
@@ -154,7 +158,7 @@ func (s *Split) Labels() []int32 {
 	return out
 }
 
-// Queries returns the images [0, n) that are compared with the gallery.
+// Queries returns the number of queries: the images [0, n) are compared with the gallery.
 func (s *Split) Queries() (n int) {
 	if s.QueryImages > 0 {
 		return s.QueryImages
@@ -162,11 +166,11 @@ func (s *Split) Queries() (n int) {
 	return len(s.Images)
 }
 
-// Gallery returns the first of the images [first, len(s.Images)) that queries are compared with: 0
-// where every image is compared with all others, and itself left out.
+// Gallery returns the index of the first gallery image: queries are compared with the images [first, len(s.Images)).
+// It is 0 if every image is compared with all images but itself.
 func (s *Split) Gallery() (first int) { return s.QueryImages }
 
-// HasGroupsBesideCameras reports whether an image has both.
+// HasGroupsBesideCameras reports whether any image has both a group and a camera.
 func (s *Split) HasGroupsBesideCameras() bool {
 	return slices.ContainsFunc(s.Images, func(im Image) bool { return im.Camera > 0 && im.Group > 0 })
 }
@@ -181,8 +185,8 @@ func (s *Split) File(i int) string {
 	return filepath.Join(s.Root, filepath.FromSlash(s.Images[i].Path))
 }
 
-// Digest identifies the index of a set: the images of both splits, in their order, and their classes, from
-// which batches follow. It reads no image; files and their pack have the same.
+// Digest returns a hash of the set's index: the images of both splits, in their order, and their classes. These determine the
+// batches. It reads no image. Files and their pack have the same digest.
 func (s *Set) Digest() string {
 	pool := ""
 	if s.pooled {
@@ -191,8 +195,8 @@ func (s *Set) Digest() string {
 	return packfile.DigestOf(pool, s.Train.splitRows(nil), s.Test.splitRows(nil))
 }
 
-// ClassDigest identifies the classes of a split by their names. Checkpoints have that of the classes that their network
-// was trained on.
+// ClassDigest returns a hash of the split's class names. A checkpoint stores the digest of the classes that its network was
+// trained on.
 func (s *Split) ClassDigest() string {
 	h := sha256.New()
 	for _, name := range s.Classes {

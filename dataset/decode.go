@@ -16,8 +16,9 @@ const maxBytes = 512 << 20
 
 // FileError says which file keeps an image from being used, and why.
 type FileError struct {
-	File   string
-	Broken bool // it was read whole, but is no image: reading it again, or elsewhere, would not help
+	File string
+	// Broken says that the file was read whole, but is not a valid image. A retry, here or on another machine, would not help.
+	Broken bool
 	Err    error
 }
 
@@ -28,7 +29,7 @@ func (e *FileError) Error() string {
 	}
 	why := e.Err
 	if p, ok := why.(*fs.PathError); ok {
-		why = p.Err // without the file's name again
+		why = p.Err // The message names the file already.
 	}
 	return fmt.Sprintf("dataset: %s %s: %v", doing, e.File, why)
 }
@@ -39,7 +40,7 @@ func (e *FileError) Unwrap() error { return e.Err }
 // returns; errors name the file.
 func (s *Split) Decode(i int) (*image.RGBA, error) { return s.decodeInto(i, nil) }
 
-// decodeInto is Decode that may use a scratch, if that is not nil.
+// decodeInto is Decode that may reuse the buffers of scratch, which can be nil.
 func (s *Split) decodeInto(i int, scratch *codec.Scratch) (*image.RGBA, error) {
 	img, _, err := s.decodeFile(i, scratch)
 	if broken := brokenFile(err); broken != nil && s.standIn != nil {
@@ -87,22 +88,22 @@ func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data
 		if tree, ok := s.origin.(fileTree); ok { // the disk may have failed only this time
 			tree.forget(s.File(i))
 		}
-		changed := s.files.checkBroken(i, data) // then it may be whole elsewhere
+		changed := s.files.checkBroken(i, data) // A file that has changed may be intact on other machines.
 		return nil, nil, &FileError{File: s.File(i), Broken: changed == nil, Err: cmp.Or(changed, err)}
 	}
 	return img, data, nil
 }
 
-// decoder makes pixels of the bytes of a file.
+// decoder turns the bytes of an image file into pixels, as a Delivery says.
 type decoder struct {
-	delivery Delivery       // with its defaults
-	turbo    *codec.Turbo   // decodes JPEG files; nil: Go does
-	scratch  *codec.Scratch // of a copy that decodes a single image; may be nil
+	delivery Delivery       // delivery with its defaults filled in
+	turbo    *codec.Turbo   // decodes JPEG files; nil means Go's decoder
+	scratch  *codec.Scratch // reusable buffers, set only in a copy that decodes a single image; may be nil
 }
 
 func (d *decoder) decode(data []byte) (img *image.RGBA, err error) {
 	orientation := d.orientation(data)
-	if d.scratch != nil && (orientation != 1 || d.delivery.Store > 0) { // the rows of the result are not those of the file
+	if d.scratch != nil && (orientation != 1 || d.delivery.Store > 0) { // Rotating or resizing needs all rows of the file.
 		d.scratch.Rows = nil
 	}
 	if d.turbo != nil {
@@ -113,7 +114,7 @@ func (d *decoder) decode(data []byte) (img *image.RGBA, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return codec.Upright(fit(img, d.delivery.Store), orientation), nil // rotated last, for the fewest pixels
+	return codec.Upright(fit(img, d.delivery.Store), orientation), nil // Rotating last moves the fewest pixels.
 }
 
 func (d *decoder) orientation(data []byte) int {
@@ -123,7 +124,7 @@ func (d *decoder) orientation(data []byte) int {
 	return codec.Orientation(data)
 }
 
-// decodeBox is decode of a part of an image; of all of it if the box is empty.
+// decodeBox decodes the part of an image that lies in box, or the whole image if the box is empty.
 func (d *decoder) decodeBox(data []byte, box image.Rectangle) (*image.RGBA, error) {
 	if box.Empty() {
 		return d.decode(data)
@@ -135,7 +136,7 @@ func (d *decoder) decodeBox(data []byte, box image.Rectangle) (*image.RGBA, erro
 	return fit(img, d.delivery.Store), nil
 }
 
-// decodePart is decodeBox at the file's resolution. It also reports whether that part is laid over black.
+// decodePart is decodeBox without the resizing. It also reports whether transparent pixels were laid over black instead of white.
 func (d *decoder) decodePart(data []byte, box image.Rectangle) (img *image.RGBA, onBlack bool, err error) {
 	var whole image.Rectangle
 	crop := func(img *image.RGBA) *image.RGBA {

@@ -9,32 +9,34 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// The decoders that a Delivery names. They give different pixels, so a recipe must say which one
-// its run uses; that one is used wherever the run goes, or it is refused.
+// The JPEG decoders that a Delivery can name. They give different pixels, so a recipe must say which one its run uses. Every
+// machine of the run uses that decoder, and a machine that lacks it refuses the run.
 const (
 	DecoderGo    = "go"    // Go's image/jpeg: on every machine
 	DecoderTurbo = "turbo" // libjpeg-turbo: several times faster, the pixels of Pillow and torchvision
 )
 
-// Whether images are turned as their EXIF data say.
+// The values of Delivery.ExifRotation, which say whether images are rotated by their EXIF orientation.
 const (
-	RotationOn   = "on"
-	RotationOff  = "off"
-	RotationAuto = "auto" // on for LayoutFolder, LayoutNested, LayoutNames and LayoutTable; the published sets were trained on as they are stored
+	RotationOn  = "on"
+	RotationOff = "off"
+	// RotationAuto means RotationOn for LayoutFolder, LayoutNested, LayoutNames and LayoutTable. It means RotationOff for the
+	// benchmarks, whose published results use the images as they are stored.
+	RotationAuto = "auto"
 )
 
-// Delivery says how pixels reach a transform. It is part of what decides a run: whether they come
-// from files or from a pack is not.
+// Delivery says how image files are decoded into the pixels that a Transform gets. It affects the result of a run. Whether the
+// images come from files or from a pack does not.
 type Delivery struct {
-	// Store, if not 0, is the side to which the shorter side of each image is resized once, to 8
-	// bits and never enlarged, before anything else is done with it.
+	// Store, if not 0, is the length to which the shorter side of each image is first resized, with 8 bits for each channel.
+	// Smaller images are not enlarged.
 	Store int
 	// Decoder decodes JPEG files: DecoderGo (also "") or DecoderTurbo.
 	Decoder string
 	// ExifRotation is RotationOn, RotationOff (also "") or RotationAuto.
 	ExifRotation string
-	// ReplaceBroken lets another image of its class, drawn from Seed, take the place of a training image
-	// that is broken (FileError.Broken), and leaves broken test images out, see Split.Lost. A pack holds no broken images.
+	// ReplaceBroken replaces a broken training image (FileError.Broken) with another image of its class, drawn from Seed.
+	// It also leaves broken test images out, see Split.Lost. A pack holds no broken images.
 	ReplaceBroken bool
 	Seed          uint64
 }
@@ -42,7 +44,7 @@ type Delivery struct {
 // maxStore is the largest side of stored images.
 const maxStore = 4096
 
-// Validate says what is impossible about d.
+// Validate returns an error if a field of d has an invalid value.
 func (d Delivery) Validate() error {
 	switch {
 	case d.Store < 0 || d.Store > maxStore:
@@ -70,7 +72,7 @@ func (d Delivery) of(layout string) Delivery {
 	return d
 }
 
-// decoder opens what delivers files of a layout as d says.
+// decoder returns a decoder that delivers the files of a layout as d says.
 func (d Delivery) decoder(layout string) (out decoder, err error) {
 	if err := d.Validate(); err != nil {
 		return out, err
@@ -110,14 +112,14 @@ func (s *Set) With(d Delivery) (*Set, error) {
 	return &out, nil
 }
 
-// DecodeFunc returns what decodes the bytes of single pictures, which belong to no set, as d says: they are
-// delivered like those of a folder of one's own. It is safe for concurrent use.
+// DecodeFunc returns a function that decodes single image files, which belong to no set, as d says. They are delivered like the
+// images of LayoutFolder. The function is safe for concurrent use.
 func (d Delivery) DecodeFunc() (func(data []byte) (*image.RGBA, error), error) {
 	decoder, err := d.decoder(LayoutFolder)
 	return decoder.decode, err
 }
 
-// DecodeBox is the function of DecodeFunc for a part of the upright image, or for all of it if the box is empty.
+// DecodeBox decodes a single image file as DecodeFunc does, but crops the upright image to box unless the box is empty.
 func (d Delivery) DecodeBox(data []byte, box image.Rectangle) (*image.RGBA, error) {
 	decoder, err := d.decoder(LayoutFolder)
 	if err != nil {
@@ -126,11 +128,11 @@ func (d Delivery) DecodeBox(data []byte, box image.Rectangle) (*image.RGBA, erro
 	return decoder.decodeBox(data, box)
 }
 
-// Picture returns an image that a program has decoded itself as d delivers those of files: opaque, and stored at the side
-// that d says. Such an image has no EXIF data, so it is not turned.
+// Picture converts an image that the caller has decoded to the form in which d delivers files: opaque, and resized as d.Store
+// says. Such an image has no EXIF data, so it is not rotated.
 func (d Delivery) Picture(img image.Image) *image.RGBA { return fit(codec.ToRGBA(img), d.Store) }
 
-// mayHaveJPEG reports whether the names of the images leave open that one is a JPEG file.
+// mayHaveJPEG reports whether any image may be a JPEG file, judging by the file names.
 func (s *Set) mayHaveJPEG() bool {
 	return slices.ContainsFunc(s.Pool().Images, func(img Image) bool {
 		format := codec.Named(img.Path)
@@ -138,7 +140,7 @@ func (s *Set) mayHaveJPEG() bool {
 	})
 }
 
-// agrees says why a pack made as m cannot deliver as d.
+// agrees returns an error if the raw pack at root, which was made with the delivery m, cannot deliver its images as d says.
 func (m Delivery) agrees(root string, d Delivery) error {
 	for _, c := range []struct {
 		key, flag     string
@@ -156,7 +158,8 @@ func (m Delivery) agrees(root string, d Delivery) error {
 	return nil
 }
 
-// Packed returns how the images of a raw pack were made, and whether the set is one. Packs of both kinds have LayoutPack.
+// Packed returns the Delivery with which a raw pack was made, and reports whether the set is a raw pack. The layout does not
+// show this, because encoded packs have LayoutPack too.
 func (s *Set) Packed() (Delivery, bool) {
 	if s.Train != nil {
 		if _, decoded := s.Train.origin.(pixelSource); decoded {
@@ -175,5 +178,5 @@ func (s *Set) Close() error {
 	return s.Train.source().Close()
 }
 
-// HasTurbo reports whether this machine has what DecoderTurbo needs.
+// HasTurbo reports whether this machine has libjpeg-turbo, which DecoderTurbo needs.
 func HasTurbo() bool { return codec.LoadTurbo() != nil }

@@ -24,46 +24,46 @@ type Info struct {
 	Name   string    `json:"name"`
 	Root   string    `json:"root"`
 	Layout string    `json:"layout"`
-	Halved bool      `json:"halved,omitempty"` // Set.Halved
+	Halved bool      `json:"halved,omitempty"` // see Set.Halved
 	Train  SplitInfo `json:"train"`
 	Test   SplitInfo `json:"test"`
-	Unread []string  `json:"unread"` // Set.Unread
-	Notes  []string  `json:"notes"`  // what else one should know
+	Unread []string  `json:"unread"` // see Set.Unread
+	Notes  []string  `json:"notes"`  // remarks for the user
 
-	supers int // of both splits
+	supers int // number of super classes in both splits together
 }
 
 // SplitInfo describes a split.
 type SplitInfo struct {
 	Contents
 	Supers     int      `json:"super_classes"`
-	Validation int      `json:"validation_classes"` // of Classes
+	Validation int      `json:"validation_classes"` // number of Classes that are for validation
 	Names      []string `json:"class_names"`
-	Missing    int      `json:"missing"`   // files that are not there; Verify names them
-	Histogram  []Bin    `json:"histogram"` // ascending in Images
+	Missing    int      `json:"missing"`   // number of missing files; Verify names them
+	Histogram  []Bin    `json:"histogram"` // class sizes, ascending in Bin.Images
 	Sampled    int      `json:"sampled"`   // images whose header was read for Width and Height
 	Width      Spread   `json:"width"`
 	Height     Spread   `json:"height"`
 }
 
-// Contents is how much a split holds.
+// Contents counts the classes, images and bytes of a split.
 type Contents struct {
 	Classes  int    `json:"classes"`
 	Images   int    `json:"images"`
-	Query    *Count `json:"query,omitempty"`   // where the split tells queries from the gallery
-	Gallery  *Count `json:"gallery,omitempty"` // likewise
-	Bytes    int64  `json:"bytes"`             // of the files that are there
+	Query    *Count `json:"query,omitempty"`   // counts of the queries; nil unless the split has a gallery
+	Gallery  *Count `json:"gallery,omitempty"` // counts of the gallery; nil if Query is
+	Bytes    int64  `json:"bytes"`             // total size of the files that exist
 	PerClass Spread `json:"images_per_class"`
 }
 
-// Spread sums up a list of counts.
+// Spread summarises a list of counts.
 type Spread struct {
 	Min  int     `json:"min"`
 	Mean float64 `json:"mean"`
 	Max  int     `json:"max"`
 }
 
-// ends writes the smallest and the largest count, or the only one.
+// ends formats the range from the smallest to the largest count, or a single number if they are equal.
 func (s Spread) ends() string {
 	if s.Min == s.Max {
 		return strconv.Itoa(s.Min)
@@ -71,7 +71,7 @@ func (s Spread) ends() string {
 	return fmt.Sprintf("%d to %d", s.Min, s.Max)
 }
 
-// images writes counts of images in each class.
+// images formats the spread as numbers of images per class.
 func (s Spread) images() string {
 	if s.Min == s.Max {
 		return phrase.Count(s.Min, "image", "images") + " a class"
@@ -98,12 +98,12 @@ func joinSpreads(s, t Spread, m, n int) Spread {
 	return Spread{min(s.Min, t.Min), (s.Mean*float64(m) + t.Mean*float64(n)) / float64(m+n), max(s.Max, t.Max)}
 }
 
-// plus adds a split of other classes.
+// plus returns the counts of two splits together. The splits must have no class in common.
 func (c Contents) plus(d Contents) Contents {
 	return Contents{Classes: c.Classes + d.Classes, Images: c.Images + d.Images, Bytes: c.Bytes + d.Bytes, PerClass: joinSpreads(c.PerClass, d.PerClass, c.Classes, d.Classes)}
 }
 
-// contents is all but Bytes, for which the files are needed.
+// contents returns the counts of the split except Bytes, which would need the files.
 func (s *Split) contents() Contents {
 	c := Contents{Classes: len(s.Classes), Images: len(s.Images), PerClass: spread(s.perClass())}
 	c.Query, c.Gallery = s.queryCounts()
@@ -125,9 +125,8 @@ type Bin struct {
 	Classes int `json:"classes"`
 }
 
-// Describe counts what the set holds. It asks the size of every file, and reads the headers of at
-// most 512 evenly spaced images of each split for their width and height. The error is only that
-// ctx ended.
+// Describe counts what the set holds. It gets the size of every file, and reads the headers of at most 512 evenly spaced images
+// of each split for their width and height. It fails only if set is nil or ctx ends.
 func Describe(ctx context.Context, set *Set) (*Info, error) {
 	if set == nil {
 		return nil, errNoSet
@@ -156,11 +155,11 @@ func countSupers(splits ...*Split) int {
 	return len(supers)
 }
 
-// measure returns the bytes of each image, and the width and height of at most packfile.MaxSampled of each split.
+// measure returns the file size of each image, and the width and height of at most packfile.MaxSampled images of each split.
 func measure(ctx context.Context, images pass) ([]check, error) {
 	files := make([]check, len(images))
 	measured := progress.Begin(ctx, "files measured", len(files))
-	err := images.each(ctx, lookers, func(k int) error {
+	err := images.each(ctx, statWorkers, func(k int) error {
 		defer measured(1)
 		s, i := images[k].split, images[k].index
 		files[k].bytes = s.source().size(s, i)
@@ -212,7 +211,7 @@ func (t fileTree) fileSize(file string) int64 {
 	if info.Size() >= 0 {
 		return info.Size()
 	}
-	data, _ := t.ReadFile(file, maxBytes) // Verify says what is wrong
+	data, _ := t.ReadFile(file, maxBytes) // Verify reports the error.
 	return int64(len(data))
 }
 
@@ -277,7 +276,7 @@ func (s *SplitInfo) describe(b *strings.Builder, name string) {
 	}
 }
 
-// queryCounts returns how much the queries and the gallery hold, or nil where the split is not divided.
+// queryCounts counts the queries and the gallery. Both results are nil if the split has no gallery.
 func (s *Split) queryCounts() (query, gallery *Count) {
 	if s.QueryImages == 0 {
 		return nil, nil

@@ -1,12 +1,15 @@
-// Package dataset opens image collections for metric learning, decodes and augments their images,
-// checks them, and makes a synthetic one.
+// Package dataset opens image datasets for metric learning, decodes and augments their images, verifies and packs them,
+// and generates synthetic ones.
 //
 // # Vocabulary
 //
-// A Set has a training and a test Split, as it comes. In benchmarks the two share no class; runs divide other sets as
-// their recipe says (Set.Pool, Set.Divide). The last classes of the training split can be for
+// A Set is an opened dataset. It has a training and a test Split, as its files give them. In benchmarks the two share no class;
+// runs divide other sets as their recipe says (Set.Pool, Set.Divide). The last classes of the training split can be for
 // validation: they are held out to choose the best network (Set.HoldOut). A Split lists Images; an Image has a dense class
 // number 0..C-1 inside its split, and a super class (a kind of product) that groups look-alikes.
+//
+// The index of a set is the list of its images with their classes. A note is a sentence for the user about a set, such as which
+// images were left out (Set.Notes).
 //
 // # Layouts
 //
@@ -23,14 +26,17 @@
 // Images is a function of the files alone.
 // docs/reference/datasets.md shows them and says where the sets come from; Synth makes small ones in each layout.
 //
-// Two more are a "table" of paths and labels, and a "pack", which holds what Pack made of a set: the original files, or their
-// pixels, decoded and resized once.
+// Two more layouts are a "table" of paths and labels, and a "pack", which holds what Pack made of a set. An encoded pack has the
+// original files, and a raw pack has their pixels, decoded and resized once.
 //
 // # Rows
 //
-// The packages below internal list the rows of a dataset and give them their roles; Open and OpenImages are views of these (views.go).
-// Images without a label or a split are kept beside the splits. Pack, Verify and Set.Table go through one list of all rows (rows.go).
-// A large pack is written in parts, by any number of tasks (packparts.go).
+// A row is one image with its label, its part (train, val, test, query or gallery) and its cells, which are its values in the
+// other columns of its table. The packages below internal list the rows of a dataset and assign them to parts; Open and
+// OpenImages are two views of these rows (views.go). Images without a label or a split are kept beside the splits (Set.Rest).
+// Pack, Verify and Set.Table go through one list of all rows (rows.go).
+//
+// A large pack is written in several files, also called parts, by any number of tasks (packparts.go).
 // A pack can also combine several datasets (combine.go).
 //
 // # Sources
@@ -42,18 +48,17 @@
 //
 // # Delivery
 //
-// Which pixels an image has is part of what decides a run, and a Delivery names it: the decoder, the side
-// to which images are resized before anything else, whether they are turned as their EXIF data say, and
-// what takes the place of broken ones. Set.With applies it. Where the pixels come from is not part of
-// it: files and a pack deliver the same bits.
+// The exact pixels of an image affect the result of a run, and a Delivery determines them. It names the decoder, the side to which
+// images are resized before anything else, whether they are rotated by their EXIF orientation, and what replaces broken images.
+// Set.With applies it. The source of the pixels does not matter: files and their pack deliver the same bits.
 //
-// What is read otherwise than by the first release is in Set.Corrections, so that no run changes its images midway.
+// Set.Corrections lists what is read differently from the first release, so that no run changes its images midway.
 //
 // # Invariants
 //
 //   - Nothing read from outside makes the package panic or allocate without bound: index lines,
 //     file bytes and pixels are limited before memory is spent on them.
-//   - An augmented image is a function of the source pixels, the Transform and the *draw.Rand it is
+//   - An augmented image is a function of the source pixels, the Transform and the *random.Rand it is
 //     given, which the caller keys by (seed, epoch, image, use); no state is carried between images.
 //   - Filters work in whole numbers and products of floats are rounded one by one, so that results do
 //     not depend on the processor.

@@ -10,11 +10,12 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
-// faintDark follows the names of images that are decoded as their format says, and still lose what they show.
+// faintDark is the explanation for faint images. These are decoded correctly, but come out nearly black, because a 16-bit file
+// uses only its low bits. In a message, the text follows the names of the images.
 const faintDark = "nearly black, as 16-bit files with at most 14 bits in use; scale the values to 16 bits, or convert to 8"
 
-// faint says why next to nothing is left of a file in img, its decoded pixels; "" for other images. read gives the file, and is
-// only called for images that are dark all over.
+// faint returns faintDark if img, the decoded pixels of a file, is a faint image, and "" otherwise. read returns the bytes of the
+// file, and is only called for images that are dark all over.
 func faint(img *image.RGBA, read func() ([]byte, error)) string {
 	const darkest = 1 << (14 - 8)
 	for px := img.Pix; len(px) > 0; px = px[4:] {
@@ -25,7 +26,7 @@ func faint(img *image.RGBA, read func() ([]byte, error)) string {
 	data, err := read()
 	f := codec.Sniff(data)
 	if err != nil || f == nil || f.Decode == nil {
-		return "" // it has changed since it was decoded
+		return "" // The file has changed since it was decoded.
 	}
 	config, err := f.Config(bytes.NewReader(data))
 	if m := config.ColorModel; err == nil && (m == color.Gray16Model || m == color.RGBA64Model || m == color.NRGBA64Model) {
@@ -34,27 +35,28 @@ func faint(img *image.RGBA, read func() ([]byte, error)) string {
 	return ""
 }
 
-// Faint says why next to nothing is left of image i in img, which Decode returned for it, and what to do: it has 10 to 14
-// bits in a 16-bit file. It returns "" for other images, and for those of a raw pack.
+// Faint returns an explanation and a remedy if img, which Decode returned for image i, is nearly black because its 16-bit file
+// uses only 10 to 14 bits. It returns "" for other images, and for those of a raw pack.
 func (s *Split) Faint(i int, img *image.RGBA) string {
 	return faint(img, func() ([]byte, error) { return s.source().read(s, i) })
 }
 
-// Faint looks for images as Split.Faint does, in a few evenly spaced ones of each split, and returns a sentence about
-// the first; "" if it finds none. Verify looks at all.
+// Faint applies Split.Faint to a few evenly spaced images of each split, and returns a sentence about the first faint image,
+// or "" if it finds none. Verify checks all images.
 func (s *Set) Faint() string {
-	const samples, budget = 16, 16 << 20 // images and bytes of each split: commands start with this
+	// The limits are the images and the bytes of each split. They are low because commands run this check when they start.
+	const samples, budget = 16, 16 << 20
 	spent := map[*Split]int{}
 	for _, im := range sampleOf(samples, s.Train, s.Test).inOrder() {
 		if spent[im.split] >= budget {
 			continue
 		}
-		if format, _ := im.split.source().header(im.split, im.index); format == "" || format == "JPEG" { // 8 bits and opaque
+		if format, _ := im.split.source().header(im.split, im.index); format == "" || format == "JPEG" { // A JPEG file has 8 bits and is opaque.
 			continue
 		}
 		img, data, err := im.split.decodeFile(im.index, nil)
 		if err != nil {
-			continue // whoever uses it says so
+			continue // The code that uses the image reports the error.
 		}
 		spent[im.split] += len(data)
 		if why := faint(img, func() ([]byte, error) { return data, nil }); why != "" {

@@ -21,31 +21,33 @@ import (
 	"github.com/metrixml/metrix/internal/storage/filehash"
 )
 
-// Files tell whether machines have the same pictures under the names of an index. There are two answers:
+// Files tells whether machines have the same images under the paths of an index. It offers two checks:
 //
-//   - Identity is cheap, for it looks at the files and reads none. If it is equal on two machines, they use the same files,
-//     for example on a shared disk. Copies differ.
-//   - Sums follow from what is in the files. They are equal for copies, and for the pack of the files. Every file is
-//     read once, which takes 25 s for 3 GB from a disk that gives 1 Gbit/s. A pack has its sums already.
+//   - Identity is cheap, because it hashes the metadata of the files and reads none of them. If it is equal on two machines, they
+//     use the same files, for example on a shared disk. Copies have different identities.
+//   - Sums returns a hash of the contents of each file. The hashes are equal for copies, and for the pack of the files. Every file
+//     is read once, which takes 25 s for 3 GB from a disk that gives 1 Gbit/s. A pack stores its hashes.
 //
-// A split of the set that NewFiles returns refuses a file that has changed since, unless it has its sum still.
+// A split of the set that NewFiles returns refuses a file that has changed since, unless its content hash is still the same.
 type Files struct {
-	parts [2]*splitFiles // of training and test
+	parts [2]*splitFiles // files of the training and the test split
 }
 
-// splitFiles are those of one split.
+// splitFiles has the metadata and the content hashes of the files of one split.
 type splitFiles struct {
 	split *Split
-	marks []listing.Mark  // of the files as they were looked at first; nil for a pack
-	sums  []atomic.Uint64 // 0 as long as one is not known
+	marks []listing.Mark  // metadata of each file at the last Refresh; nil for a pack
+	sums  []atomic.Uint64 // content hash of each file; 0 until it is known
 }
 
 const (
-	lookers = 32 // lookers is how many files are looked at at once: on a network disk, nearly all of the time is waiting.
-	hashers = 16 // hashers is how many are hashed at once.
+	// statWorkers is the number of files whose metadata are read at once: on a network disk, nearly all of the time is waiting.
+	statWorkers = 32
+	// hashers is the number of files that are hashed at once.
+	hashers = 16
 )
 
-// NewFiles looks at the files of all images.
+// NewFiles records the metadata of all image files. It also returns a copy of the set, which refuses files that change later.
 func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 	if set == nil {
 		return nil, nil, errNoSet
@@ -65,7 +67,7 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 	return &out, c, c.Refresh(ctx)
 }
 
-// Refresh takes the files as they are now, and forgets what was in them. No image may be in use.
+// Refresh records the current metadata of the files, and forgets their content hashes. No image may be in use.
 func (c *Files) Refresh(ctx context.Context) error {
 	for _, p := range c.parts {
 		p.sums = make([]atomic.Uint64, len(p.split.Images))
@@ -74,7 +76,7 @@ func (c *Files) Refresh(ctx context.Context) error {
 		}
 		p.marks = make([]listing.Mark, len(p.split.Images))
 		found := progress.Begin(ctx, "files found", len(p.marks))
-		err := parallel.Each(ctx, lookers, len(p.marks), func(i int) error {
+		err := parallel.Each(ctx, statWorkers, len(p.marks), func(i int) error {
 			defer found(1)
 			p.marks[i] = listing.MarkAt(p.split.File(i))
 			return nil
@@ -86,7 +88,8 @@ func (c *Files) Refresh(ctx context.Context) error {
 	return nil
 }
 
-// Identity is equal on two machines only if they use the same files. It is 0 if that cannot be told.
+// Identity returns a hash of the files' metadata, which is equal on two machines only if they use the same files.
+// It is 0 if no inode is known, as in a pack.
 func (c *Files) Identity() uint64 {
 	h, known := sha256.New(), false
 	for _, p := range c.parts {
@@ -98,11 +101,12 @@ func (c *Files) Identity() uint64 {
 	if !known {
 		return 0
 	}
-	return short(h.Sum(nil))
+	return shortHash(h.Sum(nil))
 }
 
-// Sums returns a number of 48 bits for each image, first those for training: the beginning of its file's SHA-256, or 0 if it cannot be
-// read, or was written to before it was hashed. Only those that are not known yet are read. read is called after each file.
+// Sums returns a content hash for each image, training images first: the first 48 bits of its file's SHA-256. The hash is 0 if the
+// file cannot be read, or was written to before it was hashed. Only files whose hash is unknown are read. read is called once
+// for each image, to report progress.
 func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
 	unknown := slices.DeleteFunc(everyImage(c.parts[0].split, c.parts[1].split), func(im imageRef) bool {
 		return im.split.files.sums[im.index].Load() != 0
@@ -113,7 +117,7 @@ func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
 	err := unknown.readEach(ctx, hashers, true, func(k int) error {
 		defer read()
 		p, i := unknown[k].split.files, unknown[k].index
-		_ = Persistently(ctx, func() error { // 0 says that it cannot be read
+		_ = Persistently(ctx, func() error { // The hash stays 0 if the file cannot be read.
 			sum, err := p.sum(i)
 			p.sums[i].CompareAndSwap(0, sum)
 			return err
@@ -135,7 +139,7 @@ func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
 // Len is the number of images.
 func (c *Files) Len() int { return len(c.parts[0].split.Images) + len(c.parts[1].split.Images) }
 
-// Adopt takes the sums that another process has read from the same files.
+// Adopt takes over the result of Sums from another process that has read the same files.
 func (c *Files) Adopt(sums []uint64) {
 	for _, p := range c.parts {
 		for i := range p.sums {
@@ -145,7 +149,7 @@ func (c *Files) Adopt(sums []uint64) {
 	}
 }
 
-// at returns the split of an image by its place in Sums, and its place there.
+// at converts an index in the result of Sums to the image's split and its index in that split.
 func (c *Files) at(i int) (*splitFiles, int) {
 	if n := len(c.parts[0].split.Images); i >= n {
 		return c.parts[1], i - n
@@ -153,20 +157,20 @@ func (c *Files) at(i int) (*splitFiles, int) {
 	return c.parts[0], i
 }
 
-// File returns the path of an image by its place in Sums.
+// File returns the path of an image, given its index in the result of Sums.
 func (c *Files) File(i int) string {
 	p, i := c.at(i)
 	return p.split.File(i)
 }
 
-// Usable returns why an image cannot be used on this machine, by its place in Sums; nil if it can.
+// Usable returns an error if an image cannot be used on this machine. i is its index in the result of Sums.
 func (c *Files) Usable(i int) error {
 	p, i := c.at(i)
 	_, _, err := p.split.decodeFile(i, nil)
 	return err
 }
 
-// sum reads image i.
+// sum returns the content hash of image i, or 0 if its file was written to since Refresh.
 func (p *splitFiles) sum(i int) (_ uint64, err error) {
 	var sum [sha256.Size]byte
 	var mark listing.Mark
@@ -178,13 +182,13 @@ func (p *splitFiles) sum(i int) (_ uint64, err error) {
 	if err != nil || p.marks != nil && !p.marks[i].Unwritten(mark) {
 		return 0, err
 	}
-	return short(sum[:]), nil
+	return shortHash(sum[:]), nil
 }
 
 var errChanged = errors.New("it has changed since training began; restore it, or start a new run")
 
-// check returns errChanged if image i, which was read with a mark, is no longer what it was. Who only touches a file, or makes a
-// link to it, does not change the image.
+// check returns errChanged if image i has changed since Refresh. data and mark are the contents and metadata that were just read.
+// Touching a file or making a link to it does not change the image.
 func (p *splitFiles) check(i int, data []byte, mark listing.Mark) error {
 	if p == nil || p.marks == nil || mark == p.marks[i] && mark != (listing.Mark{}) {
 		return nil
@@ -200,22 +204,23 @@ func (p *splitFiles) checkBroken(i int, data []byte) error {
 	return p.compare(i, data, listing.MarkAt(p.split.File(i)))
 }
 
-// compare compares what was read of image i with its sum, which that becomes if none is known and the file was not written to.
+// compare returns errChanged if data does not have the content hash of image i. If no hash is known yet and the file was not written
+// to, it records the hash of data.
 func (p *splitFiles) compare(i int, data []byte, mark listing.Mark) error {
 	hash := sha256.Sum256(data)
 	if p.sums[i].Load() == 0 && p.marks[i].Unwritten(mark) {
-		p.sums[i].CompareAndSwap(0, short(hash[:]))
+		p.sums[i].CompareAndSwap(0, shortHash(hash[:]))
 	}
-	if p.sums[i].Load() != short(hash[:]) {
+	if p.sums[i].Load() != shortHash(hash[:]) {
 		return errChanged
 	}
 	return nil
 }
 
-// short is the beginning of a SHA-256, and never 0.
-func short(sum []byte) uint64 { return max(1, binary.BigEndian.Uint64(sum)>>16) }
+// shortHash returns the first 48 bits of a SHA-256. It never returns 0, which stands for an unknown hash.
+func shortHash(sum []byte) uint64 { return max(1, binary.BigEndian.Uint64(sum)>>16) }
 
-// Mended reports whether the file can be used by now. Of a pack it says only whether it is there.
+// Mended reports whether the file can be used by now. For a file of a pack, it checks only that the file exists.
 func (e *FileError) Mended() bool {
 	if name := filepath.Base(e.File); name == packfile.ImagesFile || name == packfile.AboutFile {
 		return bucket.Is(e.File) || fileTree{}.IsFile(e.File)
@@ -224,8 +229,8 @@ func (e *FileError) Mended() bool {
 	return err == nil
 }
 
-// Sum identifies the pixels of image i without decoding them: by the contents of its file, and by what Set.With does to
-// them. Files and a pack of them have the same. It begins with the SHA-256 of the file, in hexadecimal.
+// Sum identifies the pixels of image i without decoding them: by the hash of its file, and by the Delivery that Set.With applies.
+// Files and their pack give the same text. It begins with the SHA-256 of the file, in hexadecimal.
 func (s *Split) Sum(i int) (string, error) {
 	sum, err := s.Stamp(i)
 	if p, raw := s.origin.(*rawPack); raw && p.allOnWhite && err == nil {
@@ -234,7 +239,8 @@ func (s *Split) Sum(i int) (string, error) {
 	return sum, err
 }
 
-// Stamp is Sum without regard to the ground of a transparent image. It is part of the plans of stored indexes, so its text never changes.
+// Stamp is Sum without regard to the background of a transparent image. It is part of the plans of stored indexes, so its text
+// must never change.
 func (s *Split) Stamp(i int) (string, error) {
 	sum, err := s.source().sum(s, i)
 	if err != nil {
@@ -246,9 +252,9 @@ func (s *Split) Stamp(i int) (string, error) {
 	}
 	switch p, raw := s.origin.(*rawPack); {
 	case raw && p.first:
-		file += " pack 0" // has other pixels for WebP files, whatever their names
+		file += " pack 0" // A pack of version 0 has other pixels for WebP files, whatever their names.
 	case codec.IsWebP(s.Images[i].Path):
-		file += " WebP" // caches may hold the features of such a pack under the plain sum
+		file += " WebP" // Caches may hold the features of a pack of version 0 under the plain hash.
 	}
 	return fmt.Sprintf("%s %d %t %t", file, d.Store, d.Decoder == DecoderTurbo, d.ExifRotation == RotationOn), nil
 }

@@ -55,8 +55,8 @@ func TestFilesAreTold(t *testing.T) {
 	require.Zero(t, now[n+1])
 }
 
-// While a run trains, a file that somebody only touches is the same image, and one with other contents is refused: it is not broken
-// for all, so that no other image takes its place.
+// While a run trains, a file that is only touched is the same image, and a file with other contents is refused. The changed file
+// does not count as broken, because it may be intact on other machines, so no other image replaces it.
 func TestAFileThatChangesMeanwhile(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "set")
 	require.NoError(t, Synth(t.Context(), dir, SynthConfig{Classes: 4, Images: 2, Side: 16, Seed: 1}))

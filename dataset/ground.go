@@ -8,8 +8,9 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
-// An image that would be blank over white is laid over black (package codec). Up to release 0.7.0, it was blank. So raw packs, indexes and
-// checkpoints record that they were made by this rule, and this file finds the images that matter to those which were not.
+// Transparent images are laid over white, except that an image that would then be blank is laid over black (package codec). Up to
+// release 0.7.0, such an image was blank. So raw packs, indexes and checkpoints record that they were made with the new rule.
+// This file finds the images that the rule affects, for stored files that were made without it.
 
 // MayBeOnBlack reports whether image i is laid over black, or cannot be read now. It is false in a raw pack, whose pixels are fixed.
 func (s *Split) MayBeOnBlack(i int) bool {
@@ -20,11 +21,12 @@ func (s *Split) MayBeOnBlack(i int) bool {
 	if err != nil || !codec.MayBeTransparent(data) {
 		return err != nil
 	}
-	_, onBlack, _ := s.decoder.decodePart(data, s.Images[i].Box) // A broken image has no ground.
+	_, onBlack, _ := s.decoder.decodePart(data, s.Images[i].Box) // A broken image has no background.
 	return onBlack
 }
 
-// MayHaveImagesOnBlack is Split.MayBeOnBlack of any image. Its time is bounded: of the images that it has not reached, it trusts the names.
+// MayHaveImagesOnBlack reports whether Split.MayBeOnBlack holds for any image. To bound its time, it reads a limited number of
+// images, and judges the others by their file names.
 func (s *Set) MayHaveImagesOnBlack() bool {
 	const mostImages, mostBytes = 2000, 64 << 20
 	if _, raw := s.Packed(); raw {
@@ -47,10 +49,11 @@ func (s *Set) MayHaveImagesOnBlack() bool {
 	return false
 }
 
-// noteBlankImages names the white images of a raw pack that has laid all transparency over white. Their checksums show them.
+// noteBlankImages adds a note on the all-white images of a raw pack that has laid all transparency over white. It finds them by
+// their checksums.
 func (s *Set) noteBlankImages(p *rawPack) {
 	var white []byte
-	sums := map[int64]uint32{} // These are the checksums of white images, by their size.
+	sums := map[int64]uint32{} // checksum of an all-white image of each size in bytes
 	var blank []string
 	for _, im := range everyImage(s.Train, s.Test) {
 		if codec.HasOpaqueName(im.image().Path) {

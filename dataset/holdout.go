@@ -5,9 +5,9 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// HoldOut returns a set that is tested on a share of its own training classes, which it does not train on, so that
-// nothing is chosen by the test classes of s. The classes held out are spread evenly over the order of all; of a set
-// that has classes for validation, they are those, and share must be 0. It shares the files of s, which its Close closes.
+// HoldOut returns a set whose test split is a share of the training classes of s, and which trains on the other classes. A model can
+// then be selected without the test classes of s. The held-out classes are spread evenly over the order of the classes. If s has
+// validation classes, those are held out, and share must be 0. The result shares the files of s, and its Close closes them.
 func (s *Set) HoldOut(share float64) (*Set, error) {
 	held := func(class int) bool { return int(float64(class+1)*share) > int(float64(class)*share) }
 	if s.Validates() {
@@ -31,7 +31,7 @@ func (s *Set) HoldOut(share float64) (*Set, error) {
 	return out, nil
 }
 
-// HoldOutImages is HoldOut for a caller that has chosen the images of Train that train and those that validate.
+// HoldOutImages is HoldOut for a caller that has chosen the training and validation images, by their indices in Train.
 func (s *Set) HoldOutImages(train, validation []int) *Set {
 	out := s.Divide(s.Train.Select(train), s.Train.Select(validation))
 	out.HeldOut, out.pooled = true, false

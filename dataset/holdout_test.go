@@ -7,8 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Classes held out are not trained on, those of the test split play no part, and images are the same from files and
-// from their pack.
+// Held-out classes are not trained on, the classes of the test split play no part, and files and their pack give the same images.
 func TestHoldOut(t *testing.T) {
 	files, err := Open(fixture(t, LayoutSOP), LayoutSOP)
 	require.NoError(t, err)

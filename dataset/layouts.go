@@ -6,27 +6,27 @@ import (
 	"github.com/metrixml/metrix/internal/registry"
 )
 
-// Layout is a way to lay out a set, which its files give away.
+// Layout describes a custom arrangement of a dataset's files, which can be recognised from the files. Register adds it.
 type Layout struct {
-	// Name is what a recipe calls it.
+	// Name is the name of the layout in a recipe.
 	Name string
 	// Usual is the name of the folder that the published archive unpacks to; it may be "".
 	Usual string
-	// Has tells whether dir is the root of such a set. Open reads its indexes, not the images, and sets Name,
-	// Root, Layout and both splits, whose order follows from the files alone.
+	// Has reports whether dir is the root of a set in this layout. Open reads the set's indexes, not the images, and sets Name,
+	// Root, Layout and both splits, whose order must follow from the files alone.
 	Has  func(dir string) bool
 	Open func(dir string) (*Set, error)
-	// Marks names the files that Has looks for, Advice says which folder to give, for messages.
+	// Marks and Advice are texts for messages. Marks names the files that Has looks for, and Advice says which folder to give.
 	Marks, Advice string
 }
 
+// added has the layouts that Register has added.
 var added registry.List[Layout]
 
-// Register adds a layout to those that recipes can name. A program does it before anything else; a name that
-// is taken is a panic.
+// Register adds a layout that recipes can name. A program must call it before anything else. It panics if the name is taken.
 func Register(l Layout) { added.Add("layout", l.Name, Layouts(), l) }
 
-// Layouts returns the names that Open takes.
+// Layouts returns the names of all layouts that Open accepts.
 func Layouts() []string {
 	names := []string{LayoutAuto}
 	for _, l := range (layouts.Reader{Registered: registered()}).Known() {

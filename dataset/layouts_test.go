@@ -21,7 +21,7 @@ func fixture(t testing.TB, layout string) string {
 	return dir
 }
 
-// The same pictures in every layout: each opens by its name and by itself, has the same classes, and
+// The same images are stored in every layout. Each fixture opens with its layout named and detected, has the same classes, and
 // loses nothing.
 func TestFixturesOpenInTheirLayouts(t *testing.T) {
 	sop := fixture(t, LayoutSOP)

@@ -8,12 +8,12 @@ import (
 
 // Rows with yes in the column left_out are neither trained on nor scored. Open leaves them out, but OpenImages and an index have them.
 
-// LeavesOut reports whether a column is left_out, and one of an image's cells in it says yes.
+// LeavesOut reports whether column is the column left_out and any of an image's cells in it says yes.
 func LeavesOut(column string, cells ...string) bool {
 	return isLeftOutColumn(column) && slices.ContainsFunc(cells, columns.IsTrue)
 }
 
-// WithoutLeftOut returns a set of OpenImages without such rows. It shares the files of s.
+// WithoutLeftOut returns a set from OpenImages without the rows that are marked in the column left_out. It shares the files of s.
 func (s *Set) WithoutLeftOut() *Set {
 	out := *s
 	for _, split := range []**Split{&out.Train, &out.Test, &out.Rest} {

@@ -24,7 +24,7 @@ func TestEvalOfANonSquareInput(t *testing.T) {
 	for _, c := range []struct {
 		fit            string
 		resize, w, h   int
-		left, top      int // of the crop
+		left, top      int // corner of the crop
 		resized, shown image.Point
 	}{
 		{FitSqueeze, 0, 16, 32, 0, 0, image.Pt(16, 32), image.Pt(16, 32)},

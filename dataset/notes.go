@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// remarks returns the set's notes, except those on unread images and denied folders.
 func (s *Set) remarks() []string {
 	notes := slices.Concat(s.notes.Texts(), s.placeholderLabels(), []string{s.unlabelled.note(s.isCatalogue()), s.noteUndrawable(), s.account()})
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
@@ -27,11 +28,10 @@ func (s *Set) remarks() []string {
 // note adds a sentence to what LeftOut says.
 func (s *Set) note(format string, args ...any) { s.notes.Add(format, args...) }
 
-// LeftOut says what one should know of a set that was opened, such as images that are left out of it; it is empty if there is
-// nothing.
+// LeftOut returns all Notes as one text, such as which images are left out of the set. It is empty if there are no notes.
 func (s *Set) LeftOut() string { return strings.Join(s.Notes(), "; ") }
 
-// Notes are the sentences of LeftOut.
+// Notes returns the sentences that the user should read about an opened set, each on one line.
 func (s *Set) Notes() []string {
 	notes := s.remarks()
 	if len(s.Unread) > 0 {
@@ -55,8 +55,8 @@ func (s *Set) NotesWith(code event.Code) []string {
 	return notes
 }
 
-// checkLabels notes the labels that may be mistyped or are not UTF-8, and those that Pool takes for one class although the splits spell
-// them differently. It refuses two labels that every file would write alike.
+// checkLabels adds notes on labels that may be mistyped, that are not UTF-8, or that Pool merges into one class although the splits
+// spell them differently. It fails if two different labels would be written as the same text (disk.Text).
 func (s *Set) checkLabels() error {
 	s.noteSimilarLabels()
 	odd := func(label string) bool { return !utf8.ValidString(label) || rows.Canonical(label) != label }
@@ -97,9 +97,9 @@ func inText(names []string) []string {
 	return texts
 }
 
-// placeholderLabels returns a note about such labels, if there are any.
+// placeholderLabels returns a note if a label looks like a placeholder for a missing value (rows.IsPlaceholder).
 func (s *Set) placeholderLabels() []string {
-	if s.Train == nil || s.Test == nil || s.forEmbedding { // The notes of an index of a table have it already.
+	if s.Train == nil || s.Test == nil || s.forEmbedding { // The notes of an index of a table include this note already.
 		return nil
 	}
 	for _, split := range s.splits() {
@@ -110,7 +110,7 @@ func (s *Set) placeholderLabels() []string {
 	return nil
 }
 
-// noteUnusedFlags says that a pack keeps its labels, if a reading asks for another kind than it was made with.
+// noteUnusedFlags adds a note if r asks for labels from another source than the pack was made with, because a pack keeps its labels.
 func (s *Set) noteUnusedFlags(r Reading) {
 	flag := ""
 	switch {
@@ -148,7 +148,7 @@ func (s *Set) noteSimilarLabels() {
 	}
 }
 
-// noteSlowReads says if the images are stored in a way that makes reading them out of order slow.
+// noteSlowReads adds a note if the images are stored in a way that makes random access slow.
 func (s *Set) noteSlowReads(t listing.FS) {
 	codec := t.SlowCodec()
 	if codec != "" {

@@ -35,19 +35,19 @@ import (
 
 // isPack reports whether a folder has files of a pack, also of an old or incomplete one.
 func isPack(tree listing.FS, dir string) bool {
-	entries, _ := tree.Folders().ReadDir(dir) // What cannot be listed may still have an index.
+	entries, _ := tree.Folders().ReadDir(dir) // A folder that cannot be listed may still have an index.
 	return tree.IsFile(filepath.Join(dir, packfile.AboutFile)) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		begun, _ := filepath.Match("_begun-*-of-*", e.Name()) // These marks of package parts precede the first part.
+		begun, _ := filepath.Match("_begun-*-of-*", e.Name()) // Package parts writes these markers before the first part.
 		return begun || strings.HasSuffix(e.Name(), ".pack")
 	})
 }
 
-// pack is the source of an encoded pack.
+// pack is the source of an encoded pack, which stores the original image files. Package packfile describes the format.
 type pack struct {
 	packFile
-	images   []packfile.Stored // those for training first
-	combined bool              // of several datasets
-	parts    []int64           // parts is packfile.Header.Parts.
+	images   []packfile.Stored // where each image is stored, training images first
+	combined bool              // whether the pack combines several datasets
+	parts    []int64           // bytes of the images of each part; see packfile.Header.Parts
 	gauge    prefetch.Gauge
 	ahead    *prefetcher
 }
@@ -64,13 +64,13 @@ func (p *pack) Close() error {
 	return p.packFile.Close()
 }
 
-// rawPack is the source of a raw one.
+// rawPack is the source of a raw pack, which stores decoded pixels.
 type rawPack struct {
 	*pack
-	first   bool      // it is of version 0
-	buffers sync.Pool // of *[]byte, for the pixels of an image
+	first   bool      // whether the pack has version 0
+	buffers sync.Pool // pool of *[]byte, each for the pixels of one image
 
-	allOnWhite bool // it lacks packfile.Header.BlackGrounds
+	allOnWhite bool // whether all transparency was laid over white; see packfile.Header.BlackGrounds
 }
 
 // OpenPack opens the set that Pack has written to the folder path. Its layout is LayoutPack, the
@@ -125,7 +125,8 @@ func openPackFiles(path string) (*Set, error) {
 
 var errShardsInBucket = errors.New("holds shards, which this command cannot read in a bucket")
 
-// whyNoPack explains the missing index of an unfinished pack and of shards in a bucket. For other folders it returns missing.
+// whyNoPack explains why path has no index of a pack, if the pack is unfinished or path holds shards in a bucket. For other
+// folders it returns the error missing.
 func whyNoPack(path string, missing error) error {
 	ctx := context.Background()
 	_, err := manifestOf(ctx, path)
@@ -143,7 +144,7 @@ func whyNoPack(path string, missing error) error {
 	return fmt.Errorf("%s %w; run `metrix data pack %s PACK`", path, errShardsInBucket, usertext.Quote(path))
 }
 
-// open makes the set of an index, whose images must fill the size bytes of src.
+// open builds the set that the index describes. The images of the index must fill the size bytes of src.
 func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	set := &Set{
 		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedAs: x.Layout, corrected: x.Corrections,
@@ -210,7 +211,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		set.note("the pack combines %s, and searches each test set in its own gallery", phrase.FirstOf(x.Datasets))
 	}
 	if x.Version == 0 {
-		set.asReleased(x.Layout)
+		set.completeVersion0(x.Layout)
 	}
 	if raw, ok := origin.(*rawPack); ok && raw.allOnWhite {
 		set.noteBlankImages(raw)
@@ -218,7 +219,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	return set, nil
 }
 
-// source returns that of some images of the pack.
+// source returns p as an encoded or a raw source, as the index says.
 func (x *packIndex) source(p *pack) source {
 	if x.Encoded() {
 		return p
@@ -226,10 +227,10 @@ func (x *packIndex) source(p *pack) source {
 	return &rawPack{pack: p, first: x.Version == 0, allOnWhite: !x.BlackGrounds}
 }
 
-// checkPackedPath is rows.CheckPath for which a backslash is part of a name.
+// checkPackedPath is rows.CheckPath, except that it treats a backslash as part of a file name.
 func checkPackedPath(name string) error { return rows.CheckPath(strings.ReplaceAll(name, `\`, "_")) }
 
-// open checks a split of an index, and makes room for the numbers of its images.
+// open checks a split of an index and converts it to a Split. It allocates Split.numbers, which the caller fills.
 func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
 	s := &Split{
 		Images: x.images, Classes: x.Classes, validation: x.Validation, QueryImages: x.QueryImages, partless: x.partless,
@@ -268,8 +269,8 @@ func (s *Set) takeRest(rest *Split) {
 	}
 }
 
-// asReleased completes a pack of version 0.
-func (s *Set) asReleased(layout string) {
+// completeVersion0 derives the validation classes of a pack of version 0 from its paths, and warns of its WebP images.
+func (s *Set) completeVersion0(layout string) {
 	train := s.Train.Images
 	folder := func(i int) string { return strings.Split(train[i].Path, "/")[0] }
 	if last := len(train) - 1; layout == LayoutFolder && folder(0) == rows.PartTrain && folder(last) == rows.PartVal {
@@ -346,6 +347,7 @@ func (p *pack) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) {
 	return fetched{data: data}, p.fill(data, w.split, w.index)
 }
 
+// sum returns the SHA-256 that the index has for the original file of image i.
 func (p *pack) sum(s *Split, i int) (sum [sha256.Size]byte, err error) {
 	if sum = p.images[s.numbers[i]].SHA256; sum == [sha256.Size]byte{} {
 		err = errDamaged

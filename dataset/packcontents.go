@@ -19,25 +19,26 @@ import (
 // packContents is what the index of a pack says: the rows of a set, and where each is stored.
 type packContents struct {
 	PackOptions
-	set         *Set              // set is whole.
-	images      []packfile.Stored // images has an entry for each row. That of an unusable one is zero.
+	set         *Set              // result of Set.whole
+	images      []packfile.Stored // stored image of each row; zero for an unusable row
 	corrections []string          // see Set.Corrections
 
-	parts  []int64 // parts and source are those of packIndex.
+	parts  []int64 // parts and source become the fields of packfile.Header with these names.
 	source string
 }
 
-// exceedsSplits reports whether a whole set has more than the images of its two splits.
+// exceedsSplits reports whether a result of Set.whole has rows outside its two splits, or cells of other columns.
 func (s *Set) exceedsSplits() bool {
 	return len(s.Rest.Images) > 0 || s.Train.cells != nil || s.Test.cells != nil
 }
 
-// mayOmit reports whether a pack does without an unusable image. Otherwise a run on the pack would differ from one on the files.
+// mayOmit reports whether the pack may leave out an unusable image of s. By default, it may not leave out an image that a run
+// would use, because a run on the pack would then differ from a run on the files.
 func (c packContents) mayOmit(s *Split) bool {
 	return s == c.set.Rest || c.set.refusal != nil || c.SkipBroken
 }
 
-// usable returns the contents without the unusable rows, and says which those are.
+// usable returns the contents without the unusable rows, and reports these rows in a note.
 func (c packContents) usable() (packContents, error) {
 	unusable := func(im packfile.Stored) bool { return im.Width == 0 }
 	first := slices.IndexFunc(c.images, unusable)
@@ -67,8 +68,8 @@ func (c packContents) usable() (packContents, error) {
 	return c, nil
 }
 
-// writeIndex writes the files of the index, in the lowest version that will do, so that earlier releases read it. The last file makes
-// the pack complete.
+// writeIndex writes the files of the index, in the lowest format version that suffices, so that earlier releases can read the pack.
+// The pack is complete once the last file is written.
 func (c packContents) writeIndex(put packfile.PutFile) error {
 	c, err := c.usable()
 	if err != nil {
@@ -163,7 +164,7 @@ func (c packContents) list(out io.Writer, x packfile.Header) error {
 	return index.err
 }
 
-// inText returns the split with names that JSON can hold.
+// inText returns a copy of the split whose class names and paths are valid UTF-8, as JSON requires.
 func (s *Split) inText() *Split {
 	out := *s
 	out.Classes = inText(s.Classes)
@@ -177,7 +178,7 @@ func (s *Split) inText() *Split {
 	return &out
 }
 
-// decoderVersion names what decodes the split's files.
+// decoderVersion identifies the decoder of the split's files: the path of libjpeg-turbo, or the Go version.
 func (s *Split) decoderVersion() string {
 	if s.decoder.turbo != nil {
 		return s.decoder.turbo.Path

@@ -26,27 +26,28 @@ type packIndex struct {
 	rest        packSplit
 }
 
+// packSplit is one split in the index of a pack.
 type packSplit struct {
 	Classes     []string
-	Validation  int `json:",omitempty"` // classes, the last ones
+	Validation  int `json:",omitempty"` // number of validation classes, which are the last ones
 	QueryImages int
-	Count       int      `json:",omitempty"` // of Images, for which a reader makes room; earlier releases did not record it
-	Images      []packed `json:",omitzero"`  // a reader fills the next two instead
+	Count       int      `json:",omitempty"` // len(Images), for preallocation; earlier releases did not record it
+	Images      []packed `json:",omitzero"`  // stays empty in a reader, which fills images and stored
 
 	images []Image
 	stored []packfile.Stored
 
-	partless, trainable int // as in Split, like the parts
+	partless, trainable int // These fields and parts are as in Split.
 	parts               []string
 }
 
-// packed is an image in the index.
+// packed is the entry of an image in the JSON index.
 type packed struct {
 	Image
 	Width, Height int
 	CRC           uint32 // CRC-32C of the stored bytes
-	SHA256        string // of the file that it came from, in hexadecimal
-	Offset        int64  `json:",omitempty"` // in an encoded pack, as Bytes
+	SHA256        string // hash of the original file, in hexadecimal
+	Offset        int64  `json:",omitempty"` // Offset and Bytes locate the file in an encoded pack.
 	Bytes         int32  `json:",omitempty"`
 }
 
@@ -54,7 +55,7 @@ func (x *packIndex) delivery() Delivery {
 	return Delivery{Store: x.Store, Decoder: x.Decoder, ExifRotation: x.ExifRotation}
 }
 
-// readPackIndex reads what can be said of a pack without its pixels.
+// readPackIndex reads the whole index of the pack in dir, but no image.
 func readPackIndex(dir string) (*packIndex, error) {
 	x := &packIndex{}
 	err := x.read(dir, packfile.AboutFile)
@@ -68,7 +69,7 @@ func readPackIndex(dir string) (*packIndex, error) {
 	return x, err
 }
 
-// read adds what one file of the index says.
+// read decodes one JSON file of the index into x.
 func (x *packIndex) read(dir, name string) error {
 	const maxExpansion = 256
 	src, size, err := openSource(dir, name)
@@ -79,7 +80,7 @@ func (x *packIndex) read(dir, name string) error {
 	in := &failingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
 	var text io.Reader = bufio.NewReaderSize(in, 1<<20)
 	if name == packfile.ListFile {
-		if z, err := gzip.NewReader(text); err == nil { // otherwise it is no JSON either
+		if z, err := gzip.NewReader(text); err == nil { // Without a gzip header, the JSON decoder reports the damage.
 			size *= maxExpansion
 			text = io.LimitReader(z, size)
 		}
@@ -89,7 +90,7 @@ func (x *packIndex) read(dir, name string) error {
 		"Train": func() error { return x.Train.decode(d, size) },
 		"Test":  func() error { return x.Test.decode(d, size) },
 	})
-	if _, end := d.Token(); err == nil && end != io.EOF { // which also compares the checksum of gzip
+	if _, end := d.Token(); err == nil && end != io.EOF { // Reading to the end also verifies the gzip checksum.
 		err = cmp.Or(end, errors.New("there is more after its end"))
 	}
 	switch {
@@ -106,7 +107,7 @@ func (x *packIndex) read(dir, name string) error {
 	return x.delivery().Validate()
 }
 
-// failingReader remembers a failure of the disk or the network, which says nothing about the text.
+// failingReader remembers an error of the disk or the network, so that it is not mistaken for a damaged index.
 type failingReader struct {
 	io.Reader
 	err error
@@ -135,12 +136,12 @@ func decodeObject(d *json.Decoder, v any, streamed map[string]func() error) erro
 		if err := d.Decode(&value); err != nil {
 			return err
 		}
-		name, _ := json.Marshal(key) // a string
+		name, _ := json.Marshal(key) // A string cannot fail to marshal.
 		return json.Unmarshal(fmt.Appendf(nil, "{%s:%s}", name, value), v)
 	})
 }
 
-// decodeEach calls next for each member of an object or element of an array. null has none.
+// decodeEach calls next for each member of a JSON object or each element of an array. null counts as empty.
 func decodeEach(d *json.Decoder, open json.Delim, next func() error) error {
 	switch token, err := d.Token(); {
 	case err != nil || token == nil:
@@ -159,7 +160,7 @@ func decodeEach(d *json.Decoder, open json.Delim, next func() error) error {
 
 // decode reads a split of an index of size bytes.
 func (s *packSplit) decode(d *json.Decoder, size int64) error {
-	const shortest = 128 // bytes of an image
+	const shortest = 128 // lower bound of the bytes of an image's entry
 	var im packed
 	return decodeObject(d, s, map[string]func() error{"Images": func() error {
 		room := max(0, min(s.Count, int(size/shortest)))

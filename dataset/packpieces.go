@@ -13,7 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// leastRecordRows is the size from which a pack of packfile.EncodedVersion also gets packfile.RecordsFile and packfile.PiecesFile, which earlier releases ignore.
+// leastRecordRows is the number of rows from which a pack of packfile.EncodedVersion also gets packfile.RecordsFile and
+// packfile.PiecesFile. Earlier releases ignore these files.
 const leastRecordRows = 2048
 
 // PackPieces is a pack whose pieces are ranges of rows, in the order in which their images are stored.
@@ -25,14 +26,14 @@ type PackPieces struct {
 	summary        RowSummary
 }
 
-// openPieces returns nil for a pack without packfile.PiecesFile.
+// openPieces opens the pack as a *piecewisePack. It returns nil for a pack without packfile.PiecesFile.
 func (x *packIndex) openPieces(dir string) (Pieces, error) {
-	if len(x.Pieces) < 2 || x.Datasets != nil && x.Rules == 0 { // Those have an image with two roles twice.
+	if len(x.Pieces) < 2 || x.Datasets != nil && x.Rules == 0 { // Older combined packs list an image with two roles twice.
 		return nil, nil
 	}
 	images, imageBytes, err := x.openImages(dir)
 	if err != nil {
-		return nil, nil // Opening the whole pack explains it.
+		return nil, nil // Opening the whole pack reports the error.
 	}
 	pieces, size, err := openSource(dir, packfile.PiecesFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -54,13 +54,13 @@ func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable 
 	return partedPack{parts: len(ranges), id: id, options: c.describeRows(), write: write, finish: finish}.do(ctx, dir, c.PackOptions)
 }
 
-// identify sums up what decides the stored bytes of some rows, without reading an image. A file counts as unchanged while it has its size
-// and its time of modification.
+// identify returns a hash of everything that determines the stored bytes of the rows, and which rows have their files. It reads no
+// image: a file counts as unchanged while its size and modification time are the same.
 func (c packContents) identify(ctx context.Context, rows pass) (id string, present []bool, err error) {
 	present = make([]bool, len(rows))
 	marks := make([][sha256.Size]byte, len(rows))
 	found := progress.Begin(ctx, "files found", len(rows))
-	err = parallel.Each(ctx, lookers, len(rows), func(k int) error {
+	err = parallel.Each(ctx, statWorkers, len(rows), func(k int) error {
 		defer found(1)
 		im, version := rows[k].image(), rows[k].version()
 		present[k] = version != ""
@@ -77,7 +77,7 @@ func (c packContents) identify(ctx context.Context, rows pass) (id string, prese
 	return fmt.Sprintf("rows %x", h.Sum(nil)), present, err
 }
 
-// version is another text for other contents of a row's file. It is empty if the file is missing.
+// version returns a text that changes when the contents of the row's file change. It is empty if the file is missing.
 func (r imageRef) version() string {
 	r = r.original()
 	if _, isFile := r.split.source().(fileTree); !isFile {
@@ -91,12 +91,12 @@ func (r imageRef) version() string {
 	return fmt.Sprint(info.Size(), info.ModTime().UnixNano())
 }
 
-// describeRows sums up what the index says of the rows.
+// describeRows returns a hash of what the index says of the rows.
 func (c packContents) describeRows() string {
 	h := sha256.New()
 	fmt.Fprintln(h, c.set.Halved, c.set.refusal != nil)
 	c.images = make([]packfile.Stored, c.set.countRows())
-	_ = packfile.EncodeRecords(h, c.splitRows()) // A hash takes everything.
+	_ = packfile.EncodeRecords(h, c.splitRows()) // Writing to a hash cannot fail.
 	_ = packfile.EncodeColumns(h, c.set.rows().packRows())
 	return string(h.Sum(nil))
 }
@@ -117,7 +117,7 @@ func (c packContents) checkUsable(why func(row int) error) error {
 	return errUnusable(first.split.File(first.index), why(faulty[0]), len(faulty))
 }
 
-// errUnusable names the first of some unusable images.
+// errUnusable returns the error for a number of unusable images. It names the first, whose file and reason are given.
 func errUnusable(file string, why error, images int) error {
 	err := &FileError{File: file, Broken: true, Err: why}
 	if images == 1 {

@@ -19,7 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// readRecords decodes a stream of a pack. sum is its SHA-256, unless it is empty.
+// readRecords calls decode on a records file of a pack. Unless sum is empty, the file must have that SHA-256.
 func readRecords(dir, name, sum string, decode func(*record.Reader)) error {
 	src, size, err := openSource(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -47,7 +47,9 @@ func readRecords(dir, name, sum string, decode func(*record.Reader)) error {
 }
 
 func (x *packIndex) decodeRecords(r *record.Reader) {
-	const room = 1 << 12 // A count is believed up to so many images, or 256 times as many as have been read.
+	// A damaged count must not cause a huge allocation. So the lists grow by at most room images, or by 256 times the number of
+	// images read so far if that is more.
+	const room = 1 << 12
 	for _, s := range []*packSplit{&x.Train, &x.Test, &x.rest} {
 		*s = packSplit{Classes: r.Texts(), Count: r.UpTo(packfile.MaxImages)}
 		s.Validation = r.UpTo(len(s.Classes))
@@ -73,7 +75,7 @@ func (x *packIndex) decodeRecords(r *record.Reader) {
 	}
 }
 
-// packedCells are those of the pack in a folder, whose file of columns has a SHA-256.
+// packedCells reads the other cells of the pack in dir. sum is the expected SHA-256 of its packfile.ColumnsFile.
 type packedCells struct{ dir, sum string }
 
 func (c packedCells) read(splits []*Split) error {
@@ -102,8 +104,8 @@ func decodeColumns(r *record.Reader, splits []*Split) {
 	}
 }
 
-// RestDigest identifies the rows and columns that Digest leaves out: the images of neither split, such as those without a label, and the
-// other columns of a table. It reads those images. It is empty if the set has none of this.
+// RestDigest returns a hash of the rows and columns that Digest leaves out: the images of neither split, such as those without a
+// label, and the other columns of a table. It reads those images. It returns "" if the set has no such rows or columns.
 func (s *Set) RestDigest() (string, error) {
 	set, err := s.whole()
 	if err != nil || !set.exceedsSplits() {
@@ -115,7 +117,7 @@ func (s *Set) RestDigest() (string, error) {
 	defer ahead.Close()
 	for k, row := range rest {
 		ahead.Reach(k)
-		sum, _ := row.split.source().sum(row.split, row.index) // An image that cannot be read has the sum of nothing.
+		sum, _ := row.split.source().sum(row.split, row.index) // An unreadable image has the hash of no bytes.
 		im := row.image()
 		fmt.Fprintf(h, "%d %q %q %q %v %x\n", row.index, disk.Text(im.Path), row.label(), set.Part(row.split, row.index), im.Box, sum)
 	}

@@ -24,7 +24,7 @@ func (p pass) packRows() iter.Seq[packfile.Row] {
 	return mapped(slices.Values(p), imageRef.withCells)
 }
 
-// splitRows returns the split with its stored images, which may be nil.
+// splitRows returns the split in the form that package packfile encodes. images has the stored image of each row, or is nil.
 func (s *Split) splitRows(images []packfile.Stored) packfile.SplitRows {
 	rows := func(yield func(packfile.Row) bool) {
 		for i := range s.Images {
@@ -41,7 +41,7 @@ func (s *Split) splitRows(images []packfile.Stored) packfile.SplitRows {
 	}
 }
 
-// splitRows returns Train, Test and Rest.
+// splitRows returns Train, Test and Rest in the form that package packfile encodes.
 func (c packContents) splitRows() (all [3]packfile.SplitRows) {
 	images := c.images
 	for k, s := range c.set.splits() {
@@ -51,7 +51,8 @@ func (c packContents) splitRows() (all [3]packfile.SplitRows) {
 	return all
 }
 
-// byOffset returns the rows as packfile.PiecesFile has them: in the order of their images, with paths that begin at the folders of the splits.
+// byOffset returns the rows as packfile.PiecesFile has them: sorted by the offsets of their images, and with the folder of their
+// split as a prefix of their paths.
 func (c packContents) byOffset(folders [3]string) iter.Seq[packfile.Row] {
 	rows, splits := c.set.rows(), c.set.splits()
 	byLine := c.set.byLine()

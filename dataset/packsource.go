@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// packFile has the bytes of a file of a pack: the file, or an object of which this machine keeps parts.
+// packFile reads one file of a pack: a local file, or an object in a store, of which this machine caches parts.
 type packFile interface {
 	io.ReaderAt
 	io.Closer
@@ -37,7 +37,7 @@ func openSource(dir, name string) (src packFile, size int64, err error) {
 	return disk.Open(filepath.Join(dir, name))
 }
 
-// remote is what reads a pack in an object store; nil for other splits.
+// remote returns the reader of the split's pack if the pack is in an object store, and nil otherwise.
 func (s *Split) remote() (r *bucket.Reader) {
 	if p := s.pack(); p != nil {
 		r, _ = p.packFile.(*bucket.Reader)
@@ -45,6 +45,7 @@ func (s *Split) remote() (r *bucket.Reader) {
 	return r
 }
 
+// pack returns the encoded or raw pack that the split reads from, or nil.
 func (s *Split) pack() *pack {
 	if raw, ok := s.origin.(*rawPack); ok {
 		return raw.pack
@@ -53,7 +54,7 @@ func (s *Split) pack() *pack {
 	return p
 }
 
-// LimitCache bounds the bytes that this machine keeps of a pack in an object store, before anything is read of it.
+// LimitCache limits the bytes that this machine caches of a pack in an object store. Call it before any image is read.
 func (s *Set) LimitCache(bytes int64) {
 	if r := s.Train.remote(); r != nil {
 		r.Limit(bytes)
@@ -84,7 +85,7 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	}
 	temp := folder.Path
 	defer folder.Remove()                   //nolint:errcheck // it is in nobody's way
-	defer func() { _ = w.spool.remove() }() // Its folder is removed in any case.
+	defer func() { _ = w.spool.remove() }() // The spool's folder is removed in any case.
 	if err := w.write(ctx, io.Discard, temp); err != nil {
 		return err
 	}
@@ -124,7 +125,7 @@ func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// prefetchAfter announces the next images to a stream of an upload that has reached a place of w.order.
+// prefetchAfter prefetches the next images for an upload stream that has reached the given index of w.order.
 func (w *packWriter) prefetchAfter(place int) {
 	const images, mostLists = 32, 16 // A stream leaves its last list unfinished.
 	if place%images != 0 || w.spool != nil {
@@ -134,7 +135,7 @@ func (w *packWriter) prefetchAfter(place int) {
 	w.keepNewest(mostLists, release)
 }
 
-// keepNewest adds some announcements of an upload, and releases all but the newest.
+// keepNewest records the release functions of further prefetches, and calls all but the newest ones, whose number is given.
 func (w *packWriter) keepNewest(newest int, added ...func()) {
 	w.announcing.Lock()
 	defer w.announcing.Unlock()
@@ -168,6 +169,7 @@ func (w *packWriter) reload(image int) (data []byte, err error) {
 	return data, nil
 }
 
+// reloaded has the stored bytes of an image that reload has read recently.
 type reloaded struct {
 	image int
 	data  []byte

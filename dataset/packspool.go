@@ -13,7 +13,7 @@ import (
 // and a spool lets Parquet files with a slow codec be read in their own order all the same.
 type spool struct {
 	file    *os.File
-	offsets []int64 // offsets has the place of each image in the file.
+	offsets []int64 // offset of each image in the file
 }
 
 // fillSpool loads all images into a spool in dir, if reading them by class would be slow.

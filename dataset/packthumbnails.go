@@ -13,20 +13,20 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
-// appendThumbnails ends the images of a part with their thumbnails.
+// appendThumbnails writes the thumbnails of a part after its images.
 func appendThumbnails(x *packfile.PartIndex, out io.Writer, all []packfile.Thumbnail) error {
 	bytes, err := packfile.WriteThumbnails(out, all)
 	x.Bytes += bytes
 	return err
 }
 
-// readThumbnails sets found to the thumbnails that the pack has of some of its images, and calls done for each.
+// readThumbnails sets found[k] to the thumbnail of images[k] if the pack has one, and calls done for each thumbnail that it finds.
 func (p *pack) readThumbnails(ctx context.Context, images pass, found []thumbnail.Thumbnail, done func()) error {
 	ends := slices.Clone(p.parts)
 	for k := 1; k < len(ends); k++ {
 		ends[k] += ends[k-1]
 	}
-	wanted := make([]map[packfile.ThumbnailKey][]int, len(ends)+1) // Without parts, all images are in the last one.
+	wanted := make([]map[packfile.ThumbnailKey][]int, len(ends)+1) // The extra map gets all images of a pack without parts.
 	for k, im := range images {
 		stored := p.images[im.split.numbers[im.index]]
 		part, _ := slices.BinarySearch(ends, stored.Offset+1)

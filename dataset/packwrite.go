@@ -30,20 +30,20 @@ import (
 
 // PackOptions say how Pack makes a pack.
 type PackOptions struct {
-	Delivery                       // what a recipe that is to use the pack says
+	Delivery                       // how the images are decoded; must match the recipes that will use the pack
 	Threads  int                   // images decoded at a time; 0 means all cores
 	Progress func(done, total int) // may be nil; called by one goroutine at a time
 
-	// Encoded stores the original files in place of their pixels. Delivery is then ignored: such a pack serves any.
+	// Encoded stores the original files in place of their pixels. Delivery is then ignored, because such a pack supports every Delivery.
 	Encoded bool
 
 	// SkipBroken also leaves out the images of Train and Test that are missing or corrupt.
 	SkipBroken bool
-	// Tasks is the number of processes that call Reading.Pack alike, or -1 if it is not known, and Task is this one, from 0.
-	// With 0 or 1 tasks, this one works alone.
+	// Tasks is the number of processes that call Reading.Pack with the same arguments, or -1 if it is not known. Task is the index of
+	// this process, from 0. If Tasks is 0 or 1, this process works alone.
 	Task, Tasks int
 
-	Note func(text string) // may be nil; is told what one should know, such as the images that are left out
+	Note func(text string) // receives remarks for the user, such as which images are left out; may be nil
 }
 
 func (opt PackOptions) note(format string, args ...any) {
@@ -52,7 +52,7 @@ func (opt PackOptions) note(format string, args ...any) {
 	}
 }
 
-// tell passes on some notes as one line, unless that is empty.
+// tell joins notes to one line and passes it to Note, unless it is empty.
 func (opt PackOptions) tell(notes ...string) {
 	if text := strings.Join(notes, "; "); text != "" {
 		opt.note("%s", usertext.Line(text))
@@ -61,7 +61,7 @@ func (opt PackOptions) tell(notes ...string) {
 
 func (opt PackOptions) threads() int { return cmp.Or(max(0, opt.Threads), runtime.GOMAXPROCS(0)) }
 
-// delivery says how the images are decoded. For an encoded pack, that only checks them.
+// delivery says how the images are decoded. An encoded pack stores no decoded pixels, so there it only checks the files.
 func (opt PackOptions) delivery() Delivery {
 	switch {
 	case !opt.Encoded:
@@ -93,7 +93,7 @@ func Pack(ctx context.Context, dir string, set *Set, opt PackOptions) error {
 	return contents.writeWhole(ctx, dir)
 }
 
-// contents returns those of the pack of a set, whose images are yet to be stored.
+// contents returns the contents of the pack of a set, before any image is stored.
 func (opt PackOptions) contents(set *Set) (packContents, error) {
 	if from, packed := set.Packed(); packed {
 		return packContents{}, errprefix.Dataset.Errorf("pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
@@ -130,16 +130,16 @@ func (c packContents) writeWhole(ctx context.Context, dir string) error {
 	return disk.Sync(filepath.Dir(filepath.Clean(dir)))
 }
 
-// packWriter stores the images of some rows, which it knows by their places. Its images are those of these rows.
+// packWriter stores the images of some rows. It identifies an image by its index in rows, which is also its index in images.
 type packWriter struct {
 	packContents
 	rows       pass
 	present    []bool   // present says which rows had their files when the parts were planned. It may be nil.
 	indexFiles []string // indexFiles are the files of the index, in the order in which they were written.
 
-	thumbnails []packfile.Thumbnail // thumbnails has an entry for each row, once that is loaded.
+	thumbnails []packfile.Thumbnail // thumbnail of each row, set when the row is loaded
 
-	order []int // in which they are stored; boxes of one file share its bytes
+	order []int // rows in the order in which they are stored; boxes of one file share its bytes
 	size  int64
 	spool *spool // spool is nil if the images are read from the set as they are needed.
 
@@ -149,7 +149,8 @@ type packWriter struct {
 	recent  [16]atomic.Pointer[reloaded]
 	reloads atomic.Uint32
 
-	announcing sync.Mutex // announcing guards releases, which end the announcements of an upload.
+	// announcing guards releases, the functions that release the prefetches of an upload.
+	announcing sync.Mutex
 	releases   []func()
 }
 
@@ -228,7 +229,7 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 	return w.writeIndex(put)
 }
 
-// storageOrder returns the places of all rows in the order in which they are stored. An encoded pack is sorted by split and class.
+// storageOrder returns the indices of all rows in the order in which they are stored. An encoded pack is sorted by split and class.
 func (c packContents) storageOrder() []int {
 	var order []int
 	for _, s := range c.set.splits() {
@@ -244,11 +245,11 @@ func (c packContents) storageOrder() []int {
 	return order
 }
 
-// store writes the images of the rows to out, in some order.
+// store writes the images of the rows to out, in the given order.
 func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) error {
 	threads := w.threads()
-	data := make([][]byte, 8*threads)      // few enough for the memory, and enough to keep all threads busy
-	boxed := map[[sha256.Size]byte]int64{} // offsets
+	data := make([][]byte, 8*threads)      // A chunk is small enough for the memory, and keeps all threads busy.
+	boxed := map[[sha256.Size]byte]int64{} // offset of each stored file that has boxes, by its hash
 	chunks := slices.Collect(slices.Chunk(order, len(data)))
 	ahead := w.rows.window(order, false)
 	defer ahead.Close()
@@ -280,7 +281,7 @@ func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) erro
 	return nil
 }
 
-// writeSynced makes a file that outlasts a power cut.
+// writeSynced creates a file and syncs it to the disk, so that it survives a power cut.
 func writeSynced(file string, write func(io.Writer) error) error {
 	f, err := os.Create(file)
 	if err != nil {
@@ -291,7 +292,7 @@ func writeSynced(file string, write func(io.Writer) error) error {
 	return errors.Join(err, out.Flush(), f.Sync(), f.Close())
 }
 
-// packedPixels drops the alpha of an image without padding.
+// packedPixels returns the R, G, B bytes of an image, without alpha. The rows of img must have no padding.
 func packedPixels(img *image.RGBA) []byte {
 	pix := make([]byte, 0, len(img.Pix)/4*3)
 	for src := img.Pix; len(src) >= 4; src = src[4:] {

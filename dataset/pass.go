@@ -41,7 +41,7 @@ func sampleOf(n int, splits ...*Split) pass {
 	return p
 }
 
-// batches returns the places in p in the order in which to read them. The images of a batch may be read at the same time.
+// batches returns the indices of p in the order in which to read them. The images of a batch may be read at the same time.
 func (p pass) batches() [][]int {
 	if len(p) == 0 {
 		return nil
@@ -49,11 +49,11 @@ func (p pass) batches() [][]int {
 	if _, combined := p[0].split.origin.(*union); combined {
 		return p.batchesBySource()
 	}
-	tree, _ := p[0].split.source().(fileTree) // For a pack it is the zero tree, which keeps the order.
+	tree, _ := p[0].split.source().(fileTree) // A pack gives the zero tree, which keeps the order.
 	return tree.FileOrder(len(p), func(k int) string { return p[k].split.File(p[k].index) })
 }
 
-// each calls visit with every place in p, on some threads, until it fails or ctx ends.
+// each calls visit with every index of p, on the given number of goroutines, until visit fails or ctx ends.
 func (p pass) each(ctx context.Context, threads int, visit func(k int) error) error {
 	for _, batch := range p.batches() {
 		err := parallel.Each(ctx, threads, len(batch), func(n int) error { return visit(batch[n]) })

@@ -54,5 +54,5 @@ func (r Reading) OpenPieces(ctx context.Context, path string) (Pieces, error) {
 	return &ShardPieces{folder, r}, nil
 }
 
-// maxHeaderBytes is the size above which packfile.AboutFile lists the images itself.
+// maxHeaderBytes is the size above which packfile.AboutFile must be listing the images itself, and is not read as a mere header.
 const maxHeaderBytes = 16 << 20

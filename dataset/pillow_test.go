@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/raster"
 )
 
-// Every filter has the bits of Pillow 12.3 (bench/peers/pillow_golden.py), and a window those of the whole.
+// Every filter gives the same bits as Pillow 12.3 (bench/peers/pillow_golden.py), and a window the same bits as the whole image.
 func TestFiltersHaveTheBitsOfPillow(t *testing.T) {
 	raw, err := os.ReadFile("testdata/pillow.json")
 	require.NoError(t, err)

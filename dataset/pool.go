@@ -8,9 +8,8 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
-// Pool returns the images of both splits as one, those of Train first. Classes whose names look alike are one. Broken images are
-// left out of it as they are of a test split.
-// The pool of a set that was divided or held out of another is that one's.
+// Pool returns the images of both splits as one split, training images first. Classes with the same CanonicalLabel are merged.
+// Broken images are left out as in a test split. For a set from Divide or HoldOut, it returns the pool of the original set.
 func (s *Set) Pool() *Split {
 	if s.from != nil {
 		return s.from.Pool()
@@ -34,7 +33,7 @@ func (s *Set) Pool() *Split {
 			}
 			classes[c] = n
 		}
-		below, _ := filepath.Rel(pool.Root, split.Root) // both begin alike
+		below, _ := filepath.Rel(pool.Root, split.Root) // Both paths are absolute, or both are relative.
 		if split.numbers != nil {                       // the splits of a pack can have the same paths
 			below = map[bool]string{true: rows.PartTrain, false: rows.PartTest}[split == s.Train]
 		}
@@ -46,7 +45,7 @@ func (s *Set) Pool() *Split {
 	return pool
 }
 
-// Select returns a split of some images, in the given order, and of their classes. It has no queries.
+// Select returns a split of the images with the given indices, in that order, and of their classes. It has no queries.
 func (s *Split) Select(images []int) *Split {
 	out := &Split{Root: s.Root, CamerasAlone: s.CamerasAlone, origin: s.origin, decoder: s.decoder}
 	if s.standIn != nil {
@@ -78,7 +77,7 @@ func (s *Split) Select(images []int) *Split {
 	return out
 }
 
-// place returns where image i of a pool, a training split or a selection of these is in the pool.
+// place returns the index in the pool of image i. s is a pool, a training split, or a selection from one of these.
 func (s *Split) place(i int) int {
 	if s.places != nil {
 		return s.places[i]
@@ -86,7 +85,7 @@ func (s *Split) place(i int) int {
 	return i
 }
 
-// Place returns where image i of Train or Test is in Pool.
+// Place returns the index in Pool of image i of Train or Test.
 func (s *Set) Place(split *Split, i int) int {
 	if split == s.Test && s.from == nil {
 		return len(s.Train.Images) + i
@@ -94,7 +93,8 @@ func (s *Set) Place(split *Split, i int) int {
 	return split.place(i)
 }
 
-// Divide returns a set with other splits, which were selected from the pool of s. It shares the files of s, which its Close closes.
+// Divide returns a set with other splits, which were selected from the pool of s. The result shares the files of s, and its Close
+// closes them.
 func (s *Set) Divide(train, test *Split) *Set {
 	out, own := *s, *train
 	out.from, out.Train, out.Test, out.Halved, out.pooled = s, &own, test, false, true
@@ -104,8 +104,8 @@ func (s *Set) Divide(train, test *Split) *Set {
 	return &out
 }
 
-// WithSplits returns the set as if it had been opened with two other splits of its files. The last so many classes of train are for
-// validation. Unlike a set that Divide returns, it has a pool of its own.
+// WithSplits returns the set as if it had been opened with two other splits of its files. validation is the number of validation
+// classes, which are the last classes of train. Unlike a set that Divide returns, the result has a pool of its own.
 func (s *Set) WithSplits(train, test *Split, validation int) *Set {
 	out := *s
 	out.Train, out.Test, out.Rest = new(*train), new(*test), nil
@@ -114,7 +114,7 @@ func (s *Set) WithSplits(train, test *Split, validation int) *Set {
 	return &out
 }
 
-// WithoutNotes returns the set without what was said of it when it was opened, for a caller that has given it other splits.
+// WithoutNotes returns the set without the notes and doubts from its opening, for a caller that has given it other splits.
 func (s *Set) WithoutNotes() *Set {
 	out := *s
 	out.notes, out.census, out.undrawable, out.unlabelled = nil, census{}, nil, unlabelledRows{}

@@ -11,42 +11,46 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
-// wanted is an image that will be read, or only hashed.
+// wanted is a request for an image: for its bytes, or with onlySum for its hash alone.
 type wanted struct {
 	imageRef
 	onlySum bool
 }
 
-// fetched is what the storage has given for an image. That of a pack has only data.
+// fetched is the result of reading an image from storage. For a pack, only data is set.
 type fetched struct {
-	data  []byte
-	mark  listing.Mark    // mark is that of the file after the read. An archive has one only if it is watched or hashed.
-	key   filehash.Key    // key is zero unless a table of hashes is to get the data.
-	entry *filehash.Entry // entry replaces data if only the sum is wanted, and the table has it.
+	data []byte
+	// mark is the metadata of the file after the read. A member of an archive has a mark only if it is watched or hashed.
+	mark listing.Mark
+	// key is the key under which the table of file hashes is to record the data. It is zero if nothing is to be recorded.
+	key filehash.Key
+	// entry replaces data if only the hash is wanted, and the table of file hashes has it.
+	entry *filehash.Entry
 }
 
 // prefetcher reads the images of one source ahead.
 type prefetcher = prefetch.Pool[wanted, fetched]
 
-// alwaysFits is the limit of a consumer that reads an image itself.
+// alwaysFits is the memory check for a read that is not a prefetch. It accepts every size.
 func alwaysFits(int64) bool { return true }
 
-// Prefetch says that some images will be read soon, once for each time that they are listed. Sum counts as a read, except in a pack.
-// If the storage is slow, it begins to read many of them at a time, within a bounded memory. release frees those that were not used.
+// Prefetch announces that some images will be read soon, once for each time that they are listed. Sum counts as a read, except in
+// a pack. If the storage is slow, Prefetch begins to read many images at a time, within a memory limit. release frees the images
+// that were not used.
 func (s *Split) Prefetch(images []int) (release func()) { return s.passOver(images).prefetch(false) }
 
-// PrefetchSums is Prefetch for images of which only Sum is needed. It reads none whose sum is known.
+// PrefetchSums is Prefetch for images of which only Sum is needed. It reads no image whose hash is known.
 func (s *Split) PrefetchSums(images []int) (release func()) { return s.passOver(images).prefetch(true) }
 
-// Ahead is Prefetch of the images of list, for a caller that uses them all.
+// Ahead prefetches the images that list returns, for a caller that will use them all and so needs no release.
 func (s *Split) Ahead(list func() []int) { s.Prefetch(list()) }
 
-// Prefetch is Split.Prefetch of those images that the cache lacks.
+// Prefetch is Split.Prefetch for the images that are not in the cache.
 func (c *Cache) Prefetch(images []int) (release func()) {
 	return slices.DeleteFunc(c.split.passOver(images), func(im imageRef) bool { return c.images[im.index].Load() != nil }).prefetch(false)
 }
 
-// passOver returns the pass over some images, without those that the split lacks.
+// passOver returns the pass over the images with the given indices. It skips indices that are out of range.
 func (s *Split) passOver(images []int) pass {
 	p := make(pass, 0, len(images))
 	for _, i := range images {
@@ -68,7 +72,7 @@ func (p pass) prefetch(onlySums bool) (release func()) {
 		switch {
 		case tree.ahead != nil:
 			images[tree.ahead] = append(images[tree.ahead], wanted{row, onlySums})
-		case onlySums: // The index of a pack has them.
+		case onlySums: // The index of a pack has the hashes.
 		case remote != nil: // A bucket joins neighbouring images into one request.
 			im := &packed.images[row.split.numbers[row.index]]
 			spans[remote] = append(spans[remote], bucket.Span{Offset: im.Offset, Length: im.Bytes(), Valid: im.Matches})
@@ -90,12 +94,13 @@ func (p pass) prefetch(onlySums bool) (release func()) {
 	}
 }
 
-// window prefetches the images at some places of p, in that order.
+// window returns a sliding window that prefetches the images at the given indices of p, in that order.
 func (p pass) window(places []int, onlySums bool) *prefetch.Window {
 	return prefetch.NewWindow(len(places), func(lo, hi int) func() { return pass(pick(p, places[lo:hi])).prefetch(onlySums) })
 }
 
-// readEach is each for a visit that reads its image once, or only its sum. The threads do not limit the reads in flight.
+// readEach is like each, but prefetches, for a visit that reads its image once or needs only its hash. The number of threads does
+// not limit the reads in flight.
 func (p pass) readEach(ctx context.Context, threads int, onlySums bool, visit func(k int) error) error {
 	for _, batch := range p.batches() {
 		ahead := p.window(batch, onlySums)

@@ -15,12 +15,12 @@ type Count struct {
 	Classes int `json:"classes"`
 }
 
-// Published are the counts of a set as papers on metric learning give them.
+// Published has the counts of a benchmark as papers on metric learning give them.
 type Published struct {
 	Layout      string
 	Name        string
 	Train, Test Count
-	Query       Count // of the test split, where queries are told from the gallery; else zero
+	Query       Count // Query and Gallery divide Test; they are zero if the benchmark has no gallery.
 	Gallery     Count
 }
 
@@ -89,7 +89,7 @@ func (p Published) Differences(set *Set) []string {
 	return out
 }
 
-// IsBenchmark reports whether the set, or the source of a pack, has the layout of such a set. Its test classes must then be new.
+// IsBenchmark reports whether the set, or the source of a pack, has the layout of a benchmark. Its test classes must then be unseen.
 func (s *Set) IsBenchmark() bool { return IsBenchmark(cmp.Or(s.packedAs, s.Layout)) }
 
 // IsPublished reports whether a layout is that of a published dataset, which is scored as its authors have split it.
@@ -97,10 +97,10 @@ func IsPublished(layout string) bool {
 	return IsBenchmark(layout) || layout == LayoutMSMT || layout == LayoutOmniglot
 }
 
-// IsPublished reports whether the files of a set, or those from which it was packed, have such a layout.
+// IsPublished reports whether the set, or the source of a pack, has the layout of a published dataset.
 func (s *Set) IsPublished() bool { return IsPublished(cmp.Or(s.packedAs, s.Layout)) }
 
-// leak says which classes a benchmark has in both splits, if any.
+// leak returns a note on the classes that a benchmark has in both splits, or "" if there are none.
 func (s *Set) leak() string {
 	if !s.IsBenchmark() || len(s.ClassesInBoth()) == 0 {
 		return ""

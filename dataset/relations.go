@@ -10,8 +10,8 @@ import (
 // Relations reads the camera and the group of an image from its path and its columns, as an index keeps them.
 type Relations = layouts.Relations
 
-// Relations returns those of images that were read with r, and have some columns. With inNames, the images had cameras, which the names
-// of their files may give.
+// Relations returns the Relations for images that were read with r and have the given columns. inNames says that the images had
+// cameras, which may be in their file names.
 func (r Reading) Relations(columns []string, inNames bool) Relations {
 	return r.in(listing.FS{}, false).NewRelations(columns, inNames)
 }

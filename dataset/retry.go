@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
-// readingPauses are the times before an image is read again that a disk or a network did not give.
-var readingPauses = [...]time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second}
+// retryDelays are the waits before each retry of an image that the disk or the network failed to deliver.
+var retryDelays = [...]time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second}
 
 // Unusable reports whether err says that the file of an image is broken or missing, so that one can go on without it.
 func Unusable(err error) bool {
@@ -18,10 +18,10 @@ func Unusable(err error) bool {
 	return errors.As(err, &file) && (file.Broken || errors.Is(err, fs.ErrNotExist))
 }
 
-// Persistently calls load, which reads an image, and calls it again while it is not the file that is at
-// fault but what the file comes from.
+// Persistently calls load, which reads an image, and retries up to three times if the disk or the network fails. It does not retry
+// if the file itself is broken or missing.
 func Persistently(ctx context.Context, load func() error) error {
-	for _, pause := range readingPauses {
+	for _, pause := range retryDelays {
 		err := load()
 		if !errors.As(err, new(*FileError)) || Unusable(err) {
 			return err

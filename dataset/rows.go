@@ -61,7 +61,7 @@ func (r imageRef) cells() *rows.Cells { return element(r.split.cells, r.index) }
 // line returns the number of the row in its table or shards, from 1, or 0 if that is not known.
 func (r imageRef) line() int { return element(r.split.lines, r.index) }
 
-// element returns the zero value outside of a list.
+// element returns list[i], or the zero value if i is out of range.
 func element[T any](list []T, i int) (value T) {
 	if i >= 0 && i < len(list) {
 		return list[i]
@@ -69,7 +69,7 @@ func element[T any](list []T, i int) (value T) {
 	return value
 }
 
-// Order returns, for each row of the table or shards that OpenImages opened, the place of its image in Pool, or behind it in Rest.
+// Order returns, for each row of the table or shards that OpenImages opened, the index of its image in Pool followed by Rest.
 // It is nil for other sets.
 func (s *Set) Order() []int {
 	if s.from != nil || s.readCells != nil || !slices.ContainsFunc(s.splits(), func(split *Split) bool { return split.lines != nil }) {
@@ -78,7 +78,7 @@ func (s *Set) Order() []int {
 	return s.byLine()
 }
 
-// byLine returns the places of the rows in the order of their lines. An image of a combined set that has two roles counts once.
+// byLine returns the indices of the rows in the order of their lines. An image of a combined set that has two roles counts once.
 func (s *Set) byLine() []int {
 	all := s.rows()
 	order := span(len(all))
@@ -109,7 +109,8 @@ func (s *Set) trainable() bool {
 	return s.refusal == nil
 }
 
-// only returns a split of the images at some ascending places, with all that is known of them, and without the classes that they lack.
+// only returns a split of the images with the ascending indices kept. Unlike Select, it keeps their cells, lines and parts, and
+// the counts of queries and validation classes. Classes that have no image left are dropped.
 func (s *Split) only(kept []int) *Split {
 	out := s.Select(kept)
 	out.places = nil
@@ -129,7 +130,7 @@ func (s *Split) only(kept []int) *Split {
 	return out
 }
 
-// pick returns some elements of a list, or nil if that is nil.
+// pick returns the elements of list at the given indices, or nil if list is nil.
 func pick[T any](list []T, places []int) (picked []T) {
 	for k := 0; list != nil && k < len(places); k++ {
 		picked = append(picked, element(list, places[k]))
@@ -137,7 +138,7 @@ func pick[T any](list []T, places []int) (picked []T) {
 	return picked
 }
 
-// folders returns where the paths of Train, Test and Rest begin, below the deepest folder that holds the root and all three.
+// folders returns the root folders of Train, Test and Rest, relative to the deepest folder that holds all three and the set's root.
 func (s *Set) folders() (below [3]string) {
 	if s.Layout == LayoutPack {
 		return s.packedFolders

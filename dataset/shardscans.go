@@ -55,7 +55,7 @@ func (s *ShardPieces) Digest() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, s.Shards, s.Notes, s.Others)))
 }
 
-// Scan reads a shard once. It writes what visit makes of its images, then a listing, and its parsed rows.
+// Scan reads a shard once, and writes its scan to f: what visit makes of the images, then a listing, and then the parsed rows.
 func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit ScanVisitor) error {
 	return packfile.WritePart(f, func(file io.Writer) (*packfile.PartIndex, error) {
 		written := &packfile.CountingWriter{}
@@ -137,7 +137,7 @@ func (s *ShardPieces) readLines(ctx context.Context, lines *packfile.Lines, firs
 	return s.withAddresses(set), err
 }
 
-// withAddresses lets a set name its folder as the user does.
+// withAddresses replaces the internal path of the shards with the address that the user gave, in the set's roots and notes.
 func (s *ShardPieces) withAddresses(set *Set) *Set {
 	for _, split := range set.splits() {
 		split.Root = s.Told(split.Root)
@@ -149,7 +149,7 @@ func (s *ShardPieces) withAddresses(set *Set) *Set {
 	return set
 }
 
-// openWhole opens shards whose rows follow only from all listings together.
+// openWhole opens shards whose rows can only be derived from all listings together.
 func (s *ShardPieces) openWhole(ctx context.Context, finished packfile.FinishedParts) (set *Set, written []int64, err error) {
 	scans, written, err := finished.ReadAll(ctx)
 	if err != nil {
@@ -170,7 +170,7 @@ func (s *ShardPieces) openWhole(ctx context.Context, finished packfile.FinishedP
 	return s.withAddresses(set), written, nil
 }
 
-// sumsOf follows the references of a split.
+// sumsOf returns a source with the content hashes and faults of a split's images. It follows their references into the scans.
 func sumsOf(s *Split, scans []*packfile.PartIndex) *heldFiles {
 	held := &heldFiles{sums: make([][sha256.Size]byte, len(s.Images)), faults: map[int]error{}}
 	for i := range s.Images {
@@ -183,7 +183,7 @@ func sumsOf(s *Split, scans []*packfile.PartIndex) *heldFiles {
 	return held
 }
 
-// heldFiles is the source of one split whose files, or only their sums, are in memory.
+// heldFiles is the source of one split whose files, or only their hashes, are in memory.
 type heldFiles struct {
 	files  [][]byte
 	sums   [][sha256.Size]byte

@@ -32,7 +32,7 @@ type source interface {
 	io.Closer
 }
 
-// pixelSource is a source whose images are decoded already, so that their delivery is fixed.
+// pixelSource is a source whose images are decoded already, so that their Delivery cannot be changed. A raw pack is one.
 type pixelSource interface {
 	view(s *Split, i int, use func(raster.Pixels)) error
 }
@@ -42,10 +42,10 @@ func (s *Split) source() source { return cmp.Or[source](s.origin, fileTree{}) }
 // fileTree finds images by their paths, which may lead into archives. Unlike a pack, it has no checksums: Files watches it for changes.
 type fileTree struct {
 	listing.FS
-	// hashes is shared by the copies of a set, and may be nil. Its table, once it has one, gets every file that is read, and answers in
-	// place of the file if it can.
+	// hashes points to the table of file hashes, and is shared by the copies of a set. It may be nil, and so may the table. The table
+	// records every file that is read, and answers in place of the disk if it can.
 	hashes *atomic.Pointer[filehash.Table]
-	ahead  *prefetcher // ahead may be nil.
+	ahead  *prefetcher // reads files ahead; may be nil
 }
 
 func newFileTree(files listing.FS) fileTree {
@@ -72,7 +72,7 @@ func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
 	return sum, err
 }
 
-// hash is sum that also returns the mark of the file.
+// hash is like sum, but also returns the mark of the file.
 func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error) {
 	file, err := t.load(wanted{imageRef{s, i}, true})
 	if file.entry != nil {
@@ -98,7 +98,7 @@ func (t fileTree) load(w wanted) (file fetched, err error) {
 	return file, err
 }
 
-// fetch makes all the requests to the storage that an image needs, and leaves computing to its consumer.
+// fetch does all the I/O that an image needs. It leaves hashing and decoding to its consumer.
 func (t fileTree) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) {
 	name := w.split.File(w.index)
 	table, key, mark := t.tableOf(name)
@@ -145,7 +145,8 @@ func (t fileTree) known(file string) (filehash.Entry, bool) {
 	return table.Get(key)
 }
 
-// tableOf returns the table of t.hashes, the key of a file in it, and the file's mark. All are zero unless there are a table and a file.
+// tableOf returns the table of file hashes, the key of a file in it, and the file's mark. All three are zero if there is no table,
+// or if the file is missing.
 func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key, listing.Mark) {
 	var m listing.Mark
 	if t.hashes != nil && t.hashes.Load() != nil {
@@ -158,7 +159,7 @@ func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key, listing.M
 	return t.hashes.Load(), filehash.KeyOf(file, m.Size, m.Modified, m.Changed, m.Inode), m
 }
 
-// readMarked returns the stored bytes of image i, and the mark that its file had then. That of a pack is zero.
+// readMarked returns the stored bytes of image i, and the mark that its file had then. The mark is zero for a pack.
 func (s *Split) readMarked(i int) ([]byte, listing.Mark, error) {
 	if tree, isFile := s.source().(fileTree); isFile {
 		file, err := tree.load(wanted{imageRef: imageRef{s, i}})
@@ -184,10 +185,10 @@ func (t fileTree) header(s *Split, i int) (format string, size image.Point) {
 
 func readHeader(file io.Reader) (format string, size image.Point) {
 	in := bufio.NewReader(file)
-	head, _ := in.Peek(codec.SniffBytes) // a shorter file has fewer
+	head, _ := in.Peek(codec.SniffBytes) // A shorter file gives fewer bytes.
 	if kind, err := codec.Readable(head); err == nil {
 		format = kind.Name
-		size, _ = kind.Size(in) // zero if it is damaged
+		size, _ = kind.Size(in) // The size is zero if the header is damaged.
 	}
 	return format, size
 }

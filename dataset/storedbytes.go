@@ -1,6 +1,6 @@
 package dataset
 
-// StoredBytes estimates the size of the set's image files from at most 1000 of each split. It reads none of them.
+// StoredBytes estimates the total size of the set's image files from at most 1000 files of each split. It reads none of them.
 func (s *Set) StoredBytes() (total int64) {
 	const most = 1000
 	for _, split := range s.splits() {

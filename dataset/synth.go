@@ -18,23 +18,23 @@ import (
 type SynthConfig struct {
 	Classes     int    `json:"classes"`      // training classes, at least 2
 	TestClasses int    `json:"test_classes"` // test classes; 0 means as many as Classes
-	Images      int    `json:"images"`       // most images a class has: it has Images-2 to Images, at least 2
+	Images      int    `json:"images"`       // most images of a class; a class has Images-2 to Images, and at least 2
 	Side        int    `json:"side"`         // width and height, pixels
-	Seed        uint64 `json:"seed"`         // everything is drawn from it
-	// Layout is LayoutSOP (also ""), LayoutCUB, LayoutCars or LayoutInShop: the same pictures in
-	// another published layout. LayoutFolder puts them into class folders below train and test.
+	Seed        uint64 `json:"seed"`         // seed of all random choices
+	// Layout is LayoutSOP (also ""), LayoutCUB, LayoutCars or LayoutInShop, which store the same images in different
+	// published layouts. LayoutFolder puts them into class folders below train and test.
 	Layout string `json:"layout,omitempty"`
-	// Kind is what the images show: SynthProducts (also ""), or SynthCharacters, strokes in ink that many hands write.
+	// Kind is what the images show: SynthProducts (also ""), or SynthCharacters, handwritten characters by many writers.
 	Kind string `json:"kind,omitempty"`
 }
 
-// What Synth draws.
+// The values of SynthConfig.Kind.
 const (
 	SynthProducts   = "products"
 	SynthCharacters = synth.Characters
 )
 
-// Validate says what is impossible about c.
+// Validate returns an error if a field of c has an invalid value.
 func (c SynthConfig) Validate() error {
 	switch {
 	case c.Classes < 2 || c.Classes > 1_000_000:
@@ -69,7 +69,7 @@ const synthManifest = "synth.json"
 // hiddenSynthManifest is the manifest beside class folders, where a visible JSON file might hold labels.
 const hiddenSynthManifest = "." + synthManifest
 
-// manifest lies in a finished synthetic set and tells what it is.
+// manifest is the file in a finished synthetic set that records how the set was generated.
 type manifest struct {
 	Generator string      `json:"generator"`
 	Version   int         `json:"version"`
@@ -100,22 +100,22 @@ func Synth(ctx context.Context, dir string, cfg SynthConfig) error {
 		cfg.Kind = ""
 	}
 	m := manifest{Generator: "metrix data synth", Version: synthVersion, Config: cfg}
-	if there, err := holds(dir, m); there || err != nil {
+	if there, err := holdsSynth(dir, m); there || err != nil {
 		return err
 	}
 	err := listing.WriteFolder(dir, func(temp string) error { return writeSynth(ctx, temp, m) })
 	if err == nil {
 		return nil
 	}
-	if there, other := holds(dir, m); there || other != nil { // another process was faster; its set is as good
+	if there, other := holdsSynth(dir, m); there || other != nil { // another process was faster; its set is as good
 		return other
 	}
 	return errprefix.Dataset.Errorf("synth %s: %w", dir, err)
 }
 
-// holds reports whether dir is the finished set of m; it is an error if it is anything else but
-// absent or empty.
-func holds(dir string, m manifest) (bool, error) {
+// holdsSynth reports whether dir holds the finished synthetic set that m describes. It returns false if dir is absent or empty,
+// and an error if dir holds anything else.
+func holdsSynth(dir string, m manifest) (bool, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
 		return false, nil
@@ -143,7 +143,7 @@ func writeSynth(ctx context.Context, root string, m manifest) error {
 	if err := synth.Write(ctx, root, synth.Config(m.Config)); err != nil {
 		return err
 	}
-	text, _ := json.MarshalIndent(m, "", "  ") // It has only texts and numbers.
+	text, _ := json.MarshalIndent(m, "", "  ") // Strings and numbers cannot fail to marshal.
 	name := synthManifest
 	if m.Config.Layout == LayoutFolder {
 		name = hiddenSynthManifest

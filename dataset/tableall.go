@@ -28,7 +28,7 @@ func (r Reading) Table(ctx context.Context, path string) (table []byte, notes []
 	images := everyImage(split)
 	header := newTableHeader(images)
 	marks := slices.Contains(all.LeftOut, true)
-	place := slices.IndexFunc(header.names, isLeftOutColumn) // A table that this has written has it already.
+	place := slices.IndexFunc(header.names, isLeftOutColumn) // A table that this method has written has the column already.
 	if marks && place < 0 {
 		header.addOwn(columns.LeftOut)
 		place = header.own[columns.LeftOut]

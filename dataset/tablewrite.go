@@ -23,7 +23,7 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 		return nil, err
 	}
 	rows := set.rows()
-	if order := set.Order(); set.oneTable && order != nil { // Super classes are numbered in this order, and batches follow from that.
+	if order := set.Order(); set.oneTable && order != nil { // Super classes are numbered in line order, and batches depend on that.
 		rows = pick(rows, order)
 	}
 	bad := map[*Split]map[string]bool{set.Train: r.Train.faulty(), set.Test: r.Test.faulty(), set.Rest: r.Rest.faulty()}
@@ -39,7 +39,7 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 		}
 		part := set.Part(row.split, row.index)
 		if set.Halved && row.split != set.Rest {
-			part = "" // it has no splits
+			part = "" // The set has no splits of its own.
 		}
 		lines = append(lines, header.lines(row, disk.Text(file), part)...)
 	}
@@ -62,11 +62,11 @@ func (s *SplitReport) faulty() map[string]bool {
 	return paths
 }
 
-// tableHeader says where a table that is written has what.
+// tableHeader is the header of a table that is being written, with the index of each column.
 type tableHeader struct {
 	names  []string
-	own    map[string]int // own has the places of the columns that come from an Image.
-	others map[string]int // others has those of the other cells, by their names.
+	own    map[string]int // index of each column that comes from an Image, by name
+	others map[string]int // index of each other column, by name
 }
 
 func newTableHeader(rows pass) *tableHeader {
@@ -118,8 +118,8 @@ func (h *tableHeader) addOwn(names ...string) {
 	}
 }
 
-// addOther adds one of the other columns. The text of cameras and groups takes the place of their numbers. A column that a reader would
-// mistake for one of the table's own, or for a box, gets the suffix _1.
+// addOther adds one of the other columns. A camera or group column replaces the table's own, so that the original text is written
+// and not a number. A column that a reader would mistake for one of the table's own, or for a box, gets the suffix _1.
 func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 	key := columns.Key(name)
 	place, taken := h.own[key]
@@ -138,7 +138,7 @@ func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 	h.names = append(h.names, written)
 }
 
-// lines returns a line for each that the row has in its own table, or else one.
+// lines returns the output lines of a row: one for each line that lists the image in its original table, or else a single line.
 func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
 	im := row.image()
 	line := make([]string, len(h.names))

@@ -12,10 +12,10 @@ import (
 
 // The thumbnail of an image follows from its file and its box alone. No Delivery changes it, and libjpeg-turbo has no part in it.
 
-// leastReduced is the shorter side from which the blocks of a JPEG file are fine enough for a thumbnail.
+// leastReduced is the shorter side, in pixels, from which the block means of a JPEG file are fine enough for a thumbnail.
 const leastReduced = 256
 
-// thumbnailOf returns that of a file or of a box in it, upright. It is zero if the file cannot be decoded.
+// thumbnailOf returns the upright thumbnail of a file, or of a box in it. The thumbnail is zero if the file cannot be decoded.
 func thumbnailOf(data []byte, box image.Rectangle) thumbnail.Thumbnail {
 	if blocks, region := reduce(data, box); blocks != nil {
 		return thumbnail.Of(blocks, codec.BlockSide, region)
@@ -28,7 +28,8 @@ func thumbnailOf(data []byte, box image.Rectangle) thumbnail.Thumbnail {
 	return thumbnail.Of(img, 1, img.Rect)
 }
 
-// reduce returns the upright means of the blocks of a large JPEG file, and where the box lies among their pixels. Otherwise it returns nil.
+// reduce returns the means of the blocks of a large JPEG file as an upright image, and the region of the box in the pixels that
+// the blocks cover. For other files, blocks is nil.
 func reduce(data []byte, box image.Rectangle) (blocks *image.RGBA, region image.Rectangle) {
 	if !box.Empty() && min(box.Dx(), box.Dy()) < leastReduced {
 		return nil, region
@@ -48,7 +49,8 @@ func reduce(data []byte, box image.Rectangle) (blocks *image.RGBA, region image.
 	return codec.Upright(blocks, orientation), region
 }
 
-// thumbnailWith is thumbnailOf for a caller to which d has given the pixels already. It uses them if they are the same.
+// thumbnailWith is thumbnailOf for a caller that has already decoded the file to img with d. It reuses img if that has the pixels
+// that thumbnailOf would decode.
 func (d *decoder) thumbnailWith(img *image.RGBA, data []byte, box image.Rectangle) thumbnail.Thumbnail {
 	resized := d.delivery.Store > 0 && min(img.Rect.Dx(), img.Rect.Dy()) >= d.delivery.Store
 	byTurbo := d.turbo != nil && codec.Sniff(data).Name == "JPEG"
@@ -61,8 +63,9 @@ func (d *decoder) thumbnailWith(img *image.RGBA, data []byte, box image.Rectangl
 	return thumbnail.Of(img, 1, img.Rect)
 }
 
-// Thumbnails returns those of some images, with which a split finds near-duplicates. It takes them from a pack that has them, and decodes
-// the others on all cores. A broken or missing image gets the zero value. done is called after each image.
+// Thumbnails returns the thumbnails of some images, which serve to find near-duplicates when a dataset is split. It takes them from
+// a pack that has them, and decodes the other images on all cores. A broken or missing image gets the zero value. done is called
+// after each image.
 func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]thumbnail.Thumbnail, error) {
 	all := s.passOver(images)
 	found := make([]thumbnail.Thumbnail, len(all))
@@ -87,7 +90,7 @@ func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]th
 	return found, err
 }
 
-// thumbnail decodes that of image i. A raw pack has only its own pixels.
+// thumbnail computes the thumbnail of image i. For a raw pack, it must use the stored pixels in place of the original file.
 func (s *Split) thumbnail(i int) (t thumbnail.Thumbnail, err error) {
 	if _, raw := s.origin.(pixelSource); raw {
 		img, _, err := s.decodeFile(i, nil)

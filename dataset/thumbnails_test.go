@@ -61,7 +61,7 @@ func TestBlockMeansAreThoseOfTheWholeDecoding(t *testing.T) {
 	require.Nil(t, blocks)
 }
 
-// Packs store thumbnails, so those of a file must stay as they are. If they change, raise thumbnail.Version.
+// Packs store thumbnails, so the thumbnail of a given file must not change. If it does, raise thumbnail.Version.
 func TestThumbnailsAreThoseOfTheirVersion(t *testing.T) {
 	h := sha256.New()
 	for _, name := range jpegKinds() {

@@ -20,31 +20,33 @@ import (
 // the antialiased bilinear (tent) filter of Pillow, so that published recipes mean the same here;
 // results are within one step of 8 bits of theirs. Nothing is allocated.
 type Transform struct {
-	Size   int        // height of the result, pixels
-	Width  int        // of the result; 0 means Size
-	Resize int        // Eval: the image is resized to cover this height, and a width in the proportion of the result, before the centre crop; 0 means Size
+	Size  int // height of the result, pixels
+	Width int // width of the result; 0 means Size
+	// Resize is the height that Eval resizes an image to cover before the centre crop. The width to cover is in the proportion of the
+	// result. 0 means Size.
+	Resize int
 	Scale  [2]float64 // Train: range of the crop's share of the area, in (0, 1]
 	Ratio  [2]float64 // Train: range of the crop's width/height, drawn uniformly in its logarithm
 	Flip   float64    // Train: probability of a horizontal flip
 	Color  float64    // Train: brightness, contrast and saturation each scaled by [1-Color, 1+Color]
 	Erase  float64    // Train: probability that a random rectangle becomes noise
-	Mean   [3]float32 // of R, G, B in 0..1
-	Std    [3]float32 // of R, G, B in 0..1
-	Filter string     // with which images are resized: FilterBilinear (also ""), FilterExact, FilterBicubic or FilterLanczos
+	Mean   [3]float32 // mean of R, G, B, on a scale of 0..1
+	Std    [3]float32 // standard deviation of R, G, B, on a scale of 0..1
+	Filter string     // resampling filter: FilterBilinear (also ""), FilterExact, FilterBicubic or FilterLanczos
 	Fit    string     // Eval: FitCrop (also ""), FitCropDown or FitSqueeze
 
-	Operations, Magnitude int // Train: of RandAugment, the number of operations and their magnitude, 0 to 30
+	Operations, Magnitude int // Train: number of RandAugment operations, and their magnitude, 0 to 30
 
 	// FixedCrop replaces Scale and Ratio in Train by torchvision's RandomCrop: the image is resized as in Eval, gets Padding black pixels
 	// on each side, and a window of the result's size is drawn from that.
 	FixedCrop bool
-	Padding   int // >= 0
+	Padding   int // pixels on each side, for FixedCrop; >= 0
 }
 
 // The filters that a Transform can resize with.
 const (
-	FilterBilinear = "bilinear" // within one step of 8 bits of Pillow's
-	FilterExact    = "exact"    // bilinear with Pillow's bits
+	FilterBilinear = "bilinear" // bilinear, within one 8-bit step of Pillow's result
+	FilterExact    = "exact"    // bilinear, bit for bit as in Pillow
 	FilterBicubic  = "bicubic"
 	FilterLanczos  = "lanczos"
 )
@@ -52,7 +54,7 @@ const (
 // How Eval gives an image the proportions of the result.
 const (
 	FitCrop     = "crop"      // the shorter side becomes Resize, and the middle is kept, as torchvision does it
-	FitCropDown = "crop_down" // the same with a margin that is rounded down, as Hugging Face's transformers do it
+	FitCropDown = "crop_down" // like FitCrop, but the margin is rounded down, as in Hugging Face's transformers
 	FitSqueeze  = "squeeze"   // both sides become Resize, whatever the proportions, and the middle is kept
 )
 
@@ -111,20 +113,21 @@ func (t *Transform) centreView(w, h int) view {
 	return v
 }
 
-// view is a window of an area of an image that is resized to full. The window is Size x Width, unless the result is padded.
+// view describes a resize and a crop: area, a part of the source image, is resized to the size full, and window is cut from that.
+// The window is Size x Width, unless the result is padded.
 type view struct {
 	area   image.Rectangle
 	full   image.Point
 	window image.Rectangle
-	place  image.Point // of the window in the result, before that is mirrored
-	flip   bool        // mirrored
+	place  image.Point // position of the window in the result, before the flip
+	flip   bool        // whether the result is flipped horizontally
 }
 
-// levels are the values that the 256 steps of each channel become in the planes.
+// levels is a lookup table from the 256 values of each channel to the floats that are written to its plane.
 type levels [3][256]float32
 
-// levels bring samples to the scale of the network, or, if their colours are still to be changed, to
-// the brightness of the tint.
+// levels returns the lookup table that normalises samples for the network. If colours is not the plain tint, the table applies only
+// the tint's brightness, and Recolour normalises later.
 func (t *Transform) levels(colours augment.Tint) (l levels) {
 	for c := range l {
 		mean, scale := t.Mean[c], 1/t.Std[c]
@@ -183,8 +186,8 @@ func (t *Transform) rows(src raster.Pixels, v view) *raster.Resampler {
 	return rs
 }
 
-// crop draws the part of a w x h image to keep: an area share and a shape, tried ten times, then the
-// largest centred crop of an allowed shape.
+// crop draws the part of a w x h image to keep. It tries ten times to draw a share of the area and an aspect ratio that fit the
+// image, and then falls back to the largest centred crop of an allowed ratio.
 func (t *Transform) crop(w, h int, r *random.Rand) image.Rectangle {
 	area := float64(w) * float64(h)
 	lo, hi := math.Log(t.Ratio[0]), math.Log(t.Ratio[1])
@@ -210,7 +213,7 @@ func (t *Transform) crop(w, h int, r *random.Rand) image.Rectangle {
 	return image.Rect(x, y, x+cw, y+ch)
 }
 
-// maxAspect is how many times its short side the long side of an image may count in Eval, for a square result.
+// maxAspect is the largest ratio of the long to the short side that Eval keeps of an image, for a square result.
 const maxAspect = 8
 
 // trimLongSide cuts the ends, which the centre crop never shows, off an extremely long image: a
@@ -255,7 +258,7 @@ func cover(w, h int, least image.Point) image.Point {
 	return image.Pt(int(float64(least.Y)*float64(w)/float64(h)), least.Y)
 }
 
-// fit returns img with its shorter side brought to side; img itself where that is 0 or would enlarge.
+// fit returns img with its shorter side resized to side. It returns img itself if side is 0, or if the image is no larger.
 // Packs and files are both delivered through it.
 func fit(img *image.RGBA, side int) *image.RGBA {
 	src := raster.Of(img)
@@ -276,7 +279,7 @@ func fit(img *image.RGBA, side int) *image.RGBA {
 	return out
 }
 
-// asBytes are the levels of values that stay what they are.
+// asBytes is the identity table, which leaves samples at 0..255.
 var asBytes = func() (l levels) {
 	for c := range l {
 		for v := range l[c] {

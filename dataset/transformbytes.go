@@ -5,15 +5,14 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// Train in two parts, for images that wait as bytes: Cache.TrainBytes cuts and resizes, to 8 bits as Train does in
-// between; engine.Input mirrors and brings samples to the scale of the network. Together they give the bits of
-// Train.
+// This file splits Train into two stages, so that images can be queued as bytes. Cache.TrainBytes crops and resizes to 8 bits, as
+// Train does internally. engine.Input then flips and normalises. Together they give the same bits as Train.
 
-// TakesBytes reports whether Train can be done in two parts: not where it changes colours, which is
-// done with more than 8 bits, or what is mirrored already.
+// TakesBytes reports whether Train can be split into the two stages. It cannot with colour jitter, which needs more than 8 bits, nor
+// with RandAugment or erasing, which work on the flipped image.
 func (t *Transform) TakesBytes() bool { return t.Color <= 0 && t.Operations == 0 && t.Erase <= 0 }
 
-// trainBytes draws what train draws, in the same order.
+// trainBytes is the first stage of train. It draws the same random numbers in the same order.
 func (t *Transform) trainBytes(dst []byte, src raster.Pixels, r *random.Rand) (mirrored bool) {
 	v := t.trainingView(src.W, src.H, r)
 	mirrored = r.Float64() < t.Flip

@@ -8,7 +8,7 @@ import (
 // union is the source of a combined set. It reads each image from the set that it came from.
 type union struct{ rows pass }
 
-// original returns the row that a row of a combined set came from, and any other row itself.
+// original returns the row that a row of a combined set came from. For other sets, it returns r.
 func (r imageRef) original() imageRef {
 	if u, combined := r.split.origin.(*union); combined {
 		return u.rows[r.split.numbers[r.index]]
@@ -39,7 +39,7 @@ func (*union) header(s *Split, i int) (string, image.Point) {
 // Close does nothing, because whoever opened the sets closes them.
 func (*union) Close() error { return nil }
 
-// batchesBySource is batches for rows of a combined set: those of each dataset in turn.
+// batchesBySource is batches for the rows of a combined set. It returns the batches of each dataset in turn.
 func (p pass) batchesBySource() (all [][]int) {
 	var sources []source
 	places := map[source][]int{}

@@ -16,12 +16,12 @@ const noClass = -1
 // unlabelledRows counts the rows of a set's tables that have no label, or the images of its folder "unlabelled".
 type unlabelledRows struct {
 	count       int
-	forTraining int // forTraining counts those that are not of a held-out split.
+	forTraining int // number of these rows that are not in a validation or test split
 	inFolder    bool
-	used        bool // They are images of the set's Train.
+	used        bool // whether Set.WithUnlabelled has added the rows to Train
 }
 
-// note counts the rows; it is empty if there are none.
+// note returns a note that counts the unlabelled rows, or "" if there are none.
 func (u unlabelledRows) note(isCatalogue bool) string {
 	if u.count == 0 {
 		return ""
@@ -45,8 +45,9 @@ func (u unlabelledRows) note(isCatalogue bool) string {
 	return note + " unless semi.unlabelled is set"
 }
 
-// WithUnlabelled returns the set with the rows that have no label, or the images of its folder "unlabelled", as the last images of Train. Their Class is -1, and
-// they are not in Pool. Rows of a validation or test split stay out. The result shares the files of s.
+// WithUnlabelled returns the set with its unlabelled images appended to Train. These are the rows without a label, or the images of
+// the folder "unlabelled". Their Class is -1, and they are not in Pool. Rows of a validation or test split are not added.
+// The result shares the files of s.
 func (s *Set) WithUnlabelled() *Set {
 	rest := s.aside
 	if rest == nil || rest.trainable == 0 {
@@ -64,13 +65,13 @@ func (s *Set) WithUnlabelled() *Set {
 		}
 	}
 	trainRoot, restRoot := listing.Absolute(train.Root), rest.Root
-	if s.Layout == LayoutPack { // The paths are those of the files, so that both have one digest.
+	if s.Layout == LayoutPack { // A pack uses the paths of its files, so that both have the same digest.
 		trainRoot, restRoot = "/"+s.packedFolders[0], "/"+s.packedFolders[2]
 		train.numbers = slices.Concat(train.numbers, rest.numbers[:rest.trainable])
 	}
 	train.Images = slices.Clone(train.Images)
 	for _, im := range rest.Images[:rest.trainable] {
-		path, _ := filepath.Rel(trainRoot, filepath.Join(restRoot, filepath.FromSlash(im.Path))) // both are absolute
+		path, _ := filepath.Rel(trainRoot, filepath.Join(restRoot, filepath.FromSlash(im.Path))) // Both paths are absolute.
 		train.Images = append(train.Images, Image{Path: filepath.ToSlash(path), Class: noClass, Box: im.Box})
 	}
 	return &out

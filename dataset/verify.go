@@ -22,28 +22,28 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Report is what Verify found. Its zero lists mean that nothing was.
+// Report is the result of Verify. An empty list means that nothing of its kind was found.
 type Report struct {
 	Name   string `json:"name"`
 	Root   string `json:"root"`
 	Layout string `json:"layout"`
-	// OK says that training and evaluation can use the set as it is: nothing is missing or
-	// unreadable, and nothing Leaks. Single images and duplicates are only reported.
+	// OK says that training and evaluation can use the set as it is: no file is missing or unreadable, and Leaks is false.
+	// Classes with a single image and duplicates are only reported.
 	OK            bool        `json:"ok"`
 	Train         SplitReport `json:"train"`
 	Test          SplitReport `json:"test"`
 	Rest          SplitReport `json:"rest,omitzero"`   // the images of neither split, such as those without a label
-	Unread        []string    `json:"unread"`          // Set.Unread
-	Notes         []string    `json:"notes"`           // what else one should know
+	Unread        []string    `json:"unread"`          // see Set.Unread
+	Notes         []string    `json:"notes"`           // remarks for the user
 	ClassesInBoth []string    `json:"classes_in_both"` // names, sorted
-	Duplicates    []Duplicate `json:"duplicates"`      // in the order of their first file
-	// Published is the name of the set that counts were compared with, "" for none; Differences has
-	// one sentence for each that is not as published.
+	Duplicates    []Duplicate `json:"duplicates"`      // groups of identical files, in the order of their first file
+	// Published is the name of the benchmark that the counts were compared with, or "" for none. Differences has one sentence for
+	// each count that is not as published.
 	Published   string   `json:"published,omitempty"`
 	Differences []string `json:"differences"`
 
-	benchmark  bool // Set.IsBenchmark
-	halved     bool // Set.Halved
+	benchmark  bool // see Set.IsBenchmark
+	halved     bool // see Set.Halved
 	unlabelled bool // No image has a label.
 }
 
@@ -76,10 +76,10 @@ type FileRef struct {
 	Path  string `json:"path"`
 }
 
-// Verify reads and decodes every image of the set, with or without a label; of a pack, it compares the pixels with their
-// checksums, and duplicates are found by the files they came from. as, if not "", names the published layout
-// whose counts the set is compared with. What is wrong with the set is in the report; the error is only that
-// ctx ended, that as names no published set, or that the set's table cannot be read again.
+// Verify reads and decodes every image of the set, with or without a label. For a pack, it compares the stored bytes with their
+// checksums, and finds duplicates by the hashes of the original files. as, if not "", names the published layout whose counts the
+// set is compared with. Faults of the set are in the report. An error means that set is nil, that ctx ended, that as names no
+// published set, or that the set's table cannot be read again.
 func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	if set == nil {
 		return nil, errNoSet
@@ -102,7 +102,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 		counts := storedtext.NotComparable + strings.Join(r.Differences, ", and ")
 		r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == counts }) // Differences says the same.
 	}
-	var sums []string // of contents, in the order of the first file
+	var sums []string // content hashes, in the order of their first file
 	twins := set.twinParts()
 	bySum := map[string][]FileRef{}
 	all, err := checkImages(ctx, set.rows())
@@ -142,7 +142,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 		r.Notes = slices.Concat(r.Notes, faintNotes(set.Rest, restName, all), boxNotes(set.Rest, restName, all))
 	}
 	r.Notes = append([]string{}, r.Notes...) // never null in JSON
-	if set.Layout != LayoutPack {            // No run reads the others, and only in a pack they are a sign of damage.
+	if set.Layout != LayoutPack {            // No run reads the other rows of Rest. Only in a pack do their faults show damage.
 		all = all[:set.Rest.trainable]
 	}
 	faulty := slices.ContainsFunc(all, func(c check) bool { return c.reason != "" })
@@ -150,7 +150,8 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	return r, nil
 }
 
-// Leaks reports whether a benchmark, whose test classes must be new, has classes in both splits. In other sets these are known classes.
+// Leaks reports whether the set is a benchmark and has classes in both splits, although its test classes must be unseen.
+// Other sets may have such classes, which are tested as known classes.
 func (r *Report) Leaks() bool {
 	return len(r.ClassesInBoth) > 0 && (r.benchmark || IsBenchmark(r.Layout))
 }
@@ -162,9 +163,9 @@ type check struct {
 	bytes   int64
 	sum     string // SHA-256 in hexadecimal; "" if it was not read
 	missing bool
-	reason  string      // why it cannot be used; "" if it can
-	faint   string      // why next to nothing is left of it; "" for most
-	size    image.Point // of a file's image
+	reason  string      // why the file cannot be used; "" if it can
+	faint   string      // why the image is nearly black, see Split.Faint; "" for most
+	size    image.Point // width and height of the whole file's image
 }
 
 // checkImages returns the outcome for each image.
@@ -222,10 +223,10 @@ func reportSplit(s *Split, checks []check) SplitReport {
 	return r
 }
 
-// ClassesInBoth returns the names of the classes of which more than one part of the set (training, validation, test) has
-// images, sorted. Names that look alike are one.
+// ClassesInBoth returns the sorted names of the classes that have images in more than one part of the set (training, validation,
+// test). Names with the same CanonicalLabel count as one class.
 func (s *Set) ClassesInBoth() []string {
-	parts := map[string]int{} // of each name, as bits
+	parts := map[string]int{} // for each name, a bit for each part that has it
 	both := map[string]bool{}
 	for bit, classes := range [][]string{s.Train.Classes[:len(s.Train.Classes)-s.Train.validation], s.Train.Classes[len(s.Train.Classes)-s.Train.validation:], s.Test.Classes} {
 		for _, name := range classes {
@@ -238,7 +239,7 @@ func (s *Set) ClassesInBoth() []string {
 	return append([]string{}, slices.Sorted(maps.Keys(both))...)
 }
 
-// duplicates returns the groups of two files or more, which have a sum in common.
+// duplicates returns the groups of two or more files that have the same content hash.
 func duplicates(sums []string, bySum map[string][]FileRef) []Duplicate {
 	out := []Duplicate{}
 	for _, sum := range sums {

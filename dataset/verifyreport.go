@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// maxNamed is how many things of a kind the text of a report names; the JSON names all.
+// maxNamed is the most items of each list that the text of a report names. The JSON names all.
 const maxNamed = 20
 
 // String returns the report as text.
@@ -55,7 +55,7 @@ func (r *Report) String() string {
 	return b.String() + "the dataset cannot be used as it is: " + strings.Join(remedies, "; ") + "\n"
 }
 
-// findings lists what belongs to no single split.
+// findings formats the findings that concern no single split.
 func (r *Report) findings() string {
 	var b strings.Builder
 	list(&b, r.Unread, layouts.UnreadImage, layouts.UnreadImages)

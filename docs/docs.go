@@ -1,4 +1,4 @@
-// Package docs holds the manual, so that the program has it wherever it is installed.
+// Package docs embeds the manual, so that the program can show it wherever it is installed.
 package docs
 
 import (

@@ -1,11 +1,11 @@
-// Package embed turns images into vectors of unit length. Those of similar images have a large dot product.
+// Package embed turns images into vectors of unit length. The vectors of similar images have a large dot product.
 //
 //	e, err := embed.Open(ctx, "facebook/dinov2-small")
 //	if err != nil { ... }
 //	defer e.Close()
 //	vectors, err := e.Embed(images)
 //
-// The vectors are those that `metrix embed` writes.
+// The vectors are the same that `metrix embed` writes.
 package embed
 
 import (
@@ -29,12 +29,12 @@ type Embedder struct {
 	encoder *trained.Encoder
 	engines []engine.Engine
 	notes   notes
-	free    chan struct{} // holds a token while nobody embeds
+	free    chan struct{} // a lock that holds a token while no call is embedding
 }
 
-// Open opens a network: that of a run of metrix, by its folder or that of a checkpoint, or a published one, by its name on
-// huggingface.co, its folder or its file of weights. Folders can be in an object store, s3://BUCKET/FOLDER. What is not on
-// this machine is fetched and kept, as Hugging Face's libraries do. All cores are used, or the GPUs that work.
+// Open opens a network. For a run of metrix, network is the folder of the run or of a checkpoint. For a pretrained model, it is
+// the name on huggingface.co, the folder or the file of weights. Folders can be in an object store, s3://BUCKET/FOLDER. Remote files
+// are downloaded and cached, as Hugging Face's libraries do. The Embedder uses the GPUs that work, or else all cores.
 func Open(ctx context.Context, network string) (*Embedder, error) {
 	var said notes
 	n, err := trained.Open(ctx, network, &said)
@@ -74,11 +74,11 @@ func (*notes) Arrived(string, int64, int64) {}
 // Dim is the number of values of a vector.
 func (e *Embedder) Dim() int { return e.encoder.Dim }
 
-// Decode reads the file of a picture as the network wants it: turned as a camera has noted, and with transparency over
-// white, or over black if it would be blank. Go's image.Decode does neither.
+// Decode decodes an image file as the network expects it. It applies the orientation that the camera has recorded, and puts
+// transparent pixels over white, or over black if the image would then be blank. Go's image.Decode does neither.
 func (e *Embedder) Decode(file []byte) (image.Image, error) { return e.encoder.Decode(file) }
 
-// Embed returns a vector for each picture. Pictures are cropped and resized as the network wants them.
+// Embed returns a vector for each image. Images are cropped and resized as the network expects them.
 func (e *Embedder) Embed(images []image.Image) ([][]float32, error) {
 	return e.EmbedContext(context.Background(), images)
 }
@@ -114,7 +114,7 @@ func (e *Embedder) Threshold() (similarity float64, ok bool) {
 	return 0, false
 }
 
-// EmbedContext is Embed that ends with the error of ctx if that ends first.
+// EmbedContext is like Embed, but stops and returns the error of ctx if ctx ends first.
 func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]float32, error) {
 	for i, p := range images {
 		if p == nil || p.Bounds().Empty() {

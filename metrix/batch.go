@@ -12,26 +12,26 @@ type Batch struct {
 	Embeddings []float32 // B x Dim, unit rows
 	Labels     []int32   // B class numbers; with proxies, 0 <= label < C
 	Dim        int
-	Proxies    []float32 // C x Dim, raw: normalised inside; only for forms that use them
-	// Sampled, if not nil, says that Proxies are those of a sample of the classes (Partial FC). Labels are then positions in
-	// Sampled, which has the class numbers that Form.Margin and Neighbors.Class go by.
+	Proxies    []float32 // C x Dim, not normalised: the loss does that; only for forms that use proxies
+	// Sampled, if not nil, says that Proxies has the proxies of only a sample of the classes (Partial FC). Labels are then indices into
+	// Sampled, which has the class numbers that Form.Margin and Neighbors.Class use.
 	Sampled []int32
 
 	// Memory holds M x Dim unit rows of earlier steps (cross-batch memory, Wang et al. 2020) and
-	// MemoryLabels their classes. They are candidates of every anchor, positives or negatives like
-	// rows of the batch, but no anchors, and get no gradient. They cost A x M x Dim multiply-adds
-	// twice and A x M floats twice, A being the rows of the range's classes (or its proxies); they
+	// MemoryLabels their classes. These rows are candidates of every anchor, positives or negatives like
+	// rows of the batch, but are not anchors, and get no gradient. They cost twice A x M x Dim multiply-adds
+	// and twice A x M floats, where A counts the rows of the classes in the range of anchors (or its proxies). They
 	// are read in place, never copied.
 	Memory       []float32
 	MemoryLabels []int32
 
-	// ByClass counts the rows class by class, in the order of the classes' first rows, wherever they are divided: into ranges of
+	// ByClass numbers the rows class by class, in the order of the classes' first rows, wherever rows are divided: into ranges of
 	// anchors, and into Mix.Blocks. Set it if the rows of a class are not adjacent, since a range costs as much as all rows of the
 	// classes that it touches. The sum over all ranges is the same. Ranges of a form with proxies are not affected.
 	ByClass bool
 }
 
-// order is that in which the rows are divided.
+// order returns the order in which the rows are divided into ranges and blocks.
 func (b Batch) order() classorder.Order {
 	if !b.ByClass {
 		return nil

@@ -37,7 +37,7 @@ func (c LevelConfig) checkLambda() error {
 	return nil
 }
 
-// check refuses settings that have no meaning at a level, whatever the form. With the weight 0, the others are not used.
+// check refuses settings that have no meaning at a level, whatever the form. With the weight 0, the other settings are not used.
 func (c LevelConfig) check(level string) error {
 	switch {
 	case c.Weight == 0:
@@ -163,7 +163,7 @@ func (b Batch) checkHasProxies(f *Form) error {
 	return nil
 }
 
-// checkShare refuses a range that is not one of the anchors, and buffers that are too short for the gradients.
+// checkShare refuses a range [lo, hi) that is not within the anchors, and buffers that are too short for the gradients.
 func checkShare(f *Form, grad Gradient, b Batch, mix Mix, lo, hi int) error {
 	if lo == hi {
 		return nil

@@ -66,12 +66,12 @@
 //	proxy_anchor       proxy    examples    x     log(1+x) *     log(1+x)       e^{-a(s-d)}  e^{a(s+d)}
 //	proxy_nca          example  proxies     x     -log x         log x          e^{s/T}      e^{s/T}
 //
-// (*) averaged over the proxies that have a positive, in the mixed part those that have a mix;
+// (*) averaged over the proxies that have a positive, and in the mixed part over the proxies that have a mix;
 // everything else over all anchors. [NewForm] returns these rows with the published constants as
 // defaults; a program adds its own with [Register].
 //
-// Losses that weigh every positive against the negatives are no such sums. They are a [Listwise], one
-// function of an anchor's similarities, and share everything else: ranges, reductions, memory.
+// Losses that weigh every positive against the negatives are not sums of this kind. Each is a [Listwise], one
+// function of an anchor's similarities. They share everything else with the other forms: ranges, reductions, memory.
 //
 //	form         terms of an anchor                                            mixed
 //	triplet      phi(d_p - d_n + m) of every triplet                           refused: a row that is both has no side
@@ -102,7 +102,7 @@
 // Gradient.Mixed carries their gradient out, from where the network's backward pass and
 // [Operator.Transpose] take it to both partners. README.md tells the step in order.
 //
-// # Never a mixed row
+// # Mixed embeddings are never materialised
 //
 // With G the Gram matrix of the unit rows,
 //
@@ -131,8 +131,8 @@
 //
 // # Memory
 //
-// Rows of earlier steps (cross-batch memory) are candidates of every anchor, but no anchors and
-// constants: [Batch].Memory. They add M columns to G and none to its rows, are read where they lie,
+// Rows of earlier steps (cross-batch memory, [Batch].Memory) are candidates of every anchor. They are
+// constants, and never anchors. They add M columns to G and no rows, are read in place,
 // and are mixed as negatives where Mix.Memory says so.
 //
 // # Invariants
@@ -142,8 +142,8 @@
 //     gradients of ranges that cover all anchors sum to the whole. Workers therefore add, never
 //     average. What needs the whole batch (proxies present, non-zero terms) is counted over it. The
 //     bits of a range's share depend on its arguments alone, not on the ranges evaluated before.
-//   - Threads change no bit: a class is the unit of work, and all that a class writes (its anchors'
-//     and its positives' rows of dG, the mixed rows whose first partner is of it) no other writes.
+//   - The number of threads changes no bit. A class is the unit of work, and no two classes write to the same memory: a class
+//     writes its anchors' and its positives' rows of dG, and the mixed rows whose first partner belongs to it.
 //   - Sums of exponentials are kept relative to their greatest exponent, in float64: gamma = 75, or
 //     10^4, overflows nothing. Similarities are float32, so a value is good to about 1e-7 times the
 //     form's slope. With [Form].Float32, arcface and cosface sum blocks of 96 classes in float32.

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// The values are those of insightface: cos(t + m), and beyond a half turn cos(t) - m sin(pi - m).
+// The expected values are insightface's: cos(t + m), and beyond a half turn cos(t) - m sin(pi - m).
 func TestArcFacesMarginAtEveryAngle(t *testing.T) {
 	for _, margin := range []float64{0.1, 0.5, 1.5} {
 		for degrees := 1.0; degrees <= 180; degrees++ {

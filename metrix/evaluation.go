@@ -3,8 +3,8 @@ package metrix
 import "github.com/metrixml/metrix/internal/numeric/classorder"
 
 // evaluation is the state of one call of Evaluate: the batch in layout order, the similarities and
-// their gradients. Its buffers live on between calls. With R = touched candidates, A = anchors of
-// the range, N = candidates and M = memory rows, whose columns follow those of the candidates:
+// their gradients. Its buffers are reused between calls. R counts the candidates in the classes of the range's anchors
+// (layout.touched), A the anchors of the range, N all candidates, and M the memory rows, whose columns follow the candidates':
 //
 //	g, dg   R x (N+M)  similarity of candidates, and the loss's gradient with respect to it
 //	h, dh   A x (N+M)  similarity of anchors to candidates; views into g and dg where anchors are
@@ -15,27 +15,28 @@ import "github.com/metrixml/metrix/internal/numeric/classorder"
 //	lambda  R x mixed, or one row for all where lambda is drawn per step
 type evaluation struct {
 	layout
-	form    *Form
-	mix     Mix
+	form *Form
+	mix  Mix
+	// own says that the anchors are themselves candidates, as in every form without proxies.
 	own     bool
-	lo, hi  int     // anchors that count; more are laid out where a reduction needs all
+	lo, hi  int     // range of anchors in the result; the layout has all anchors if the reduction needs them
 	classOf []int32 // class of each anchor of the global batch
 	sampled []int32 // see Batch.Sampled
 
-	byClass classorder.Order // of the batch's rows, see Batch.ByClass
-	ordered []int32          // the labels that byClass is of; none without Batch.ByClass
+	byClass classorder.Order // order of the batch's rows, see Batch.ByClass
+	ordered []int32          // the labels from which byClass was computed; empty without Batch.ByClass
 
-	groupColumns [][]span // of each group of negatives; none without Form.GroupClasses, or for a single group
+	groupColumns [][]span // columns of each group of negatives; empty without Form.GroupClasses, or for a single group
 
 	g, dg, h, dh          matrix
 	first, second, lambda matrix
 	mixed                 int // columns of candidates that may be mixed
 	differentiate         bool
-	classMixes            []classMix // by class number
+	classMixes            []classMix // how each class is mixed, by class number
 
 	share                 float64 // 1 / anchors of the global batch
 	cleanBy, mixedBy      factors
-	cleanTerms, rowsTerms []float64 // by position in layout.anchors
+	cleanTerms, rowsTerms []float64 // each anchor's share of the clean and of the mixed loss, by index in layout.anchors
 	network               network
 
 	gStore, dgStore, hStore, dhStore     []float32
@@ -43,34 +44,34 @@ type evaluation struct {
 	workers                              []worker
 }
 
-// factors are what the two parts of an anchor are multiplied with before tau: what a mean over
-// something else than all anchors needs. A Listwise has one part, the positive.
+// factors multiply the positive and the negative part of an anchor before tau. They turn the mean over all anchors into
+// another mean, such as that over terms. A Listwise has one part, which takes the positive factor.
 type factors struct{ positive, negative float64 }
 
-// worker evaluates one anchor after the other in a goroutine of its own.
+// worker is the state of one goroutine, which evaluates one anchor after the other.
 type worker struct {
 	*evaluation
 	scratch
 }
 
-// scratch is what one goroutine works in: O(N).
+// scratch has the working buffers of one goroutine, O(N) in size.
 type scratch struct {
 	s, c               []float64 // similarities of one row of pairs, and the gradient with respect to them
 	y                  []float32 // labels of clean pairs; drawn lambdas
-	positive, negative terms     // of the two parts
+	positive, negative terms     // terms of the positive and of the negative part
 	negatives          []span
 	partners, mixable  []span // the columns that a class is mixed with, and the negatives among them
-	seenP              []span // of the view: P(a) and N(a)
+	seenP              []span // P(a) and N(a) of the current view
 	seenN              []span
 	seenInGroup        []span // N(a) within a group of negatives
 	hardest            []hit
-	counts             [4]int // positive terms: clean +, clean -, mixed +, mixed -
+	counts             [4]int // numbers of strictly positive terms: clean +, clean -, mixed +, mixed -
 	list, slope        []float64
 	listY              []float32
 	between            []float64
-	dSelf              float64   // see Neighbors
+	dSelf              float64   // dLoss/ds(a, a), see Neighbors
 	byRow              []float64 // gradient with respect to an anchor's row
-	used               []int32   // mixed rows
+	used               []int32   // the mixed rows that the current anchor uses
 }
 
 // view is what one anchor sees: its row of similarities, P(a) and N(a) as runs of its columns.
@@ -82,8 +83,8 @@ type view struct {
 	group                group
 }
 
-// look returns the view of anchors[i], which belongs to g. It lies in scratch until the next call.
-func (e *worker) look(g group, i int) view {
+// viewOf returns the view of anchors[i], which belongs to g. The view uses scratch, and is valid until the next call.
+func (e *worker) viewOf(g group, i int) view {
 	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index], group: g}
 	if e.sampled != nil {
 		v.class = e.sampled[v.class]
@@ -121,7 +122,7 @@ func addSpan(s []span, lo, hi int) []span {
 	return append(s, span{lo, hi})
 }
 
-// before returns the runs, in ascending order, that begin before a column. No run crosses it.
+// before returns the runs of s that begin before a column. The runs must be in ascending order, and none may cross the column.
 func before(s []span, column int) []span {
 	for i, r := range s {
 		if r.lo >= column {
@@ -131,7 +132,7 @@ func before(s []span, column int) []span {
 	return s
 }
 
-// total returns the number of columns of runs.
+// total returns the number of columns in all runs of s.
 func total(s []span) (n int) {
 	for _, r := range s {
 		n += r.hi - r.lo
@@ -139,14 +140,14 @@ func total(s []span) (n int) {
 	return n
 }
 
-// evaluateGroup computes the anchors of one class. It writes rows of that class only.
+// evaluateGroup computes the loss terms and gradients of the anchors of one class. It writes rows of that class only.
 func (e *worker) evaluateGroup(g group) {
 	for i := g.a0; i < g.a1; i++ {
 		e.cleanTerms[i], e.rowsTerms[i] = 0, 0
 		if at := e.anchors[i].rank; at < e.lo || at >= e.hi {
 			continue
 		}
-		v := e.look(g, i)
+		v := e.viewOf(g, i)
 		switch {
 		case e.form.Listwise != nil:
 			e.cleanTerms[i] = e.cleanList(v)
@@ -203,8 +204,8 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	return value
 }
 
-// clean returns the sum of a part over similarities that are at hand. kept is the extent of those
-// that weigh something.
+// clean returns the sum of the part p over the similarities s with the labels y. kept is the extent of the similarities
+// whose weight is not zero.
 func (t *terms) clean(p *Part, s []float64, y []float32, w weight, kept extent) Sum {
 	if kept.empty() {
 		return Sum{}
@@ -214,7 +215,7 @@ func (t *terms) clean(p *Part, s []float64, y []float32, w weight, kept extent) 
 }
 
 // combine applies sig+, sig- and tau. It returns the anchor's share of the global mean and the
-// derivatives of that share by the two sums' values.
+// derivatives of that share with respect to the values of the two sums.
 func (e *evaluation) combine(by factors, pos, neg Sum) (value, cPos, cNeg float64) {
 	vp, dp := e.form.Positive.Sigma(pos)
 	vn, dn := e.form.Negative.Sigma(neg)

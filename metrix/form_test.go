@@ -73,7 +73,7 @@ func TestFormsCarryTheirConstants(t *testing.T) {
 	}
 }
 
-// A loss that is registered is named, checked and listed like those of the table.
+// A registered loss is named, checked and listed like the built-in losses.
 func TestRegister(t *testing.T) {
 	if slices.Contains(metrix.Forms(), "test_only") {
 		return // an earlier round of this test has registered it

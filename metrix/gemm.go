@@ -3,14 +3,14 @@ package metrix
 // Matrix products. One operand is packed into panels of 16 columns, and the micro-kernel (tile) multiplies 6 rows of the other
 // with them. Vector lanes are different elements of the result, so every element has the order of summation of a scalar loop:
 // blocks of blockInner products are summed from left to right, and added to the element one after the other. Its bits depend on
-// the two vectors alone, not on threads, on vector instructions or on its place in the result.
+// the two vectors alone, not on threads, on vector instructions or on its position in the result.
 const (
 	tileRows    = 6
 	lanes       = 16
 	groupLanes  = 4 * lanes // the widest kernel takes a group of four panels
 	blockInner  = 512       // part of the numerics: another value changes results
 	blockRows   = 96        // a multiple of tileRows and lanes
-	packedLimit = 1 << 16   // floats of packed panels that stay in the L2 cache
+	packedLimit = 1 << 16   // floats of packed panels that fit into the L2 cache
 )
 
 // multiply adds a b to dst. a is dst.rows x b.rows.
@@ -45,7 +45,7 @@ func (w *buffers) multiply(dst matrix, a strided, b selection) {
 	}
 }
 
-// packed is a right operand that is packed once for many products: the panels of each block of blockInner rows.
+// packed is a right operand that is packed once for many products. It has the panels of each block of blockInner rows.
 type packed struct {
 	blocks []buffers
 	rows   int
@@ -78,7 +78,7 @@ func (w *buffers) multiplyPanels(dst matrix, a strided, panels []float32, inner 
 	}
 }
 
-// pack copies inner rows of b from row k on, and cols columns from column j on, to panels. The last is padded with zeros.
+// pack copies inner rows of b from row k on, and cols columns from column j on, to panels. The last panel is padded with zeros.
 func (w *buffers) pack(b selection, k, inner, j, cols int) {
 	const ahead = 8 // rows that are prefetched
 	w.panels = resize(w.panels, padded(cols)*inner)
@@ -92,10 +92,10 @@ func (w *buffers) pack(b selection, k, inner, j, cols int) {
 	}
 }
 
-// padded rounds up to whole panels.
+// padded rounds a number of columns up to whole panels.
 func padded(n int) int { return (n + lanes - 1) / lanes * lanes }
 
-// addTiles adds to up to tileRows rows their product with the panels. What does not fill a tile goes through a buffer.
+// addTiles adds the product of a with the panels to dst, which has at most tileRows rows. Partial tiles go through a buffer.
 func (w *buffers) addTiles(dst matrix, a strided, panels []float32, inner int) {
 	var rows [tileRows][]float32
 	for i := range rows {
@@ -131,7 +131,8 @@ func (t *team) similarities(dst matrix, a, b selection) { t.innerProducts(dst, a
 // gram writes the products of the first dst.rows rows of x with all its rows. Of the symmetric square, only the upper half is computed.
 func (t *team) gram(dst matrix, x selection) { t.innerProducts(dst, x.head(dst.rows), x, true) }
 
-// innerProducts packs a, which has few rows, and reads b in place. So the kernel computes blocks of the transposed result.
+// innerProducts writes a b^T to dst. It packs a, which has few rows, and reads b in place, so the kernel computes blocks of the
+// transposed result. With symmetric, a is the first rows of b, and half of that square is mirrored instead of computed.
 func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
 	if a.rows == 0 || b.rows == 0 {
 		return

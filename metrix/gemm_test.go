@@ -32,7 +32,7 @@ func addProduct(to *float32, n int, a, b func(k int) float32) {
 	}
 }
 
-// borders are sizes m, n, k around those of tiles, panels and blocks.
+// borders returns matrix sizes m, n, k around the sizes of tiles, panels and blocks.
 func borders() [][3]int {
 	return [][3]int{{1, 1, 1}, {3, 2, 5}, {6, 16, 512}, {25, 145, 513}, {17, 130, 1030}, {970, 35, 3}, {4, 0, 3}, {0, 5, 3}}
 }
@@ -94,7 +94,7 @@ func TestSymmetrize(t *testing.T) {
 }
 
 func TestVectorKernelsHaveTheBitsOfThePortableOnes(t *testing.T) {
-	const width = 2*groupLanes + 2*lanes // for the kernels of both widths
+	const width = 2*groupLanes + 2*lanes // exercises the kernels of both widths
 	for _, n := range []int{1, 4, 7, 8, 33, 61, 95, 127, 255, 511, 512} {
 		x := randomMatrix(1, 8, n)
 		both := func(fast, plain func(dst []float32)) {

@@ -6,7 +6,7 @@ import "slices"
 type hit struct {
 	similarity float32
 	position   int
-	index      int // in the batch, which decides ties
+	index      int // index in the batch, which decides ties
 }
 
 // easier reports whether a is dropped before b: less similar, or as similar and later in the batch.
@@ -17,8 +17,8 @@ func easier(a, b hit) bool {
 	return a.index > b.index
 }
 
-// mixedNegatives returns the negatives that are mixed: those of N(a) among the anchor's partners, or
-// the hardest k of them, as runs of positions. The choice is not differentiated.
+// mixedNegatives returns the negatives that the anchor is mixed with, as runs of positions: the members of N(a) that are among
+// the anchor's partners, or the Mix.Hardest most similar of them. The choice is not differentiated.
 func (e *worker) mixedNegatives(v view) []span {
 	e.mixable = common(e.mixable[:0], e.partnersOf(&e.scratch, v.group), v.negatives)
 	negatives := e.mixable
@@ -29,7 +29,7 @@ func (e *worker) mixedNegatives(v view) []span {
 	e.hardest = e.hardest[:0]
 	for _, n := range negatives {
 		for j := n.lo; j < n.hi; j++ {
-			index := j // memory rows count on from the batch
+			index := j // memory rows are numbered after the rows of the batch
 			if j < len(e.order) {
 				index = e.order[j]
 			}
@@ -39,7 +39,7 @@ func (e *worker) mixedNegatives(v view) []span {
 	return e.kept()
 }
 
-// keep offers x to the k hardest so far, which are kept in order. It is made for small k.
+// keep inserts x into sc.hardest, the sorted list of the k hardest negatives so far, if it belongs there. It is meant for small k.
 func (sc *scratch) keep(x hit, k int) {
 	at := len(sc.hardest)
 	for at > 0 && easier(sc.hardest[at-1], x) {

@@ -163,7 +163,7 @@ func cases() map[string]struct {
 	}
 }
 
-// builtIn are the forms without that of TestRegister.
+// builtIn returns the names of all forms except the one that TestRegister adds.
 func builtIn() []string {
 	return slices.DeleteFunc(metrix.Forms(), func(name string) bool { return name == "test_only" })
 }

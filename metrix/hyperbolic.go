@@ -6,16 +6,16 @@ import (
 )
 
 // ntXentHyperbolic is nt_xent on minus the distance of the Poincaré ball, the loss of hyperbolic vision transformers (Ermolov et
-// al. 2022). They shorten embeddings to the length "radius" before these enter the ball. As no gradient changes the length of
-// one that was shortened, all of them soon lie on that sphere, where the distance is a function of the cosine. Here they are
-// there from the start.
+// al. 2022). The authors clip embeddings to the length "radius" before mapping them into the ball. No gradient changes the length of
+// a clipped embedding, so all embeddings soon lie on that sphere, where the distance is a function of the cosine. Here they lie
+// on the sphere from the start.
 func ntXentHyperbolic() Row {
 	return Row{
 		Name:       "nt_xent_hyperbolic",
 		Constants:  []Constant{positive("temperature", 0.2), {"curvature", 0.1, 1e-6, 100}, {"radius", 2.3, 1e-3, 100}},
 		Reductions: []Reduction{MeanOverTerms, MeanOverAnchors, MeanOverNonZero},
 		Build: func(f *Form, c map[string]float64) {
-			f.Listwise = through(nearness(c["curvature"], c["radius"]), softmaxOfPositives(c["temperature"], Line(1, 0)))
+			f.Listwise = mapSimilarities(nearness(c["curvature"], c["radius"]), softmaxOfPositives(c["temperature"], Line(1, 0)))
 		},
 	}
 }
@@ -27,7 +27,7 @@ func ntXentHyperbolic() Row {
 func nearness(c, r float64) Scalar {
 	root := math.Sqrt(c)
 	q := math.Tanh(root*r) * math.Tanh(root*r)
-	q = min(q, 1-2e-3) // the authors keep as far from the edge
+	q = min(q, 1-2e-3) // the same distance from the boundary as the authors keep
 	return func(s float64) (y, dy float64) {
 		if 2-2*s < coincident {
 			return 0, 0
@@ -38,8 +38,8 @@ func nearness(c, r float64) Scalar {
 	}
 }
 
-// through gives a Listwise a function of the similarities in their place.
-func through(f Scalar, l *Listwise) *Listwise {
+// mapSimilarities returns a Listwise that applies f to every similarity, and then computes the loss l.
+func mapSimilarities(f Scalar, l *Listwise) *Listwise {
 	of, inner := *l, l.Loss
 	of.Loss = func(n Neighbors) (value float64, nonzero int) {
 		slopes := make([]float64, len(n.S))

@@ -2,7 +2,7 @@ package metrix
 
 import "math"
 
-// The portable inner loops. Those with vector instructions have the same bits.
+// The portable inner loops. Their SIMD versions give the same bits.
 
 // tilePlain adds to tileRows rows of dst the products of a with panels of inner x lanes floats, lanes columns for each:
 //
@@ -32,7 +32,7 @@ func tilePlain(dst []float32, stride int, a *[tileRows][]float32, step int, pane
 	}
 }
 
-// spreadPlain copies pieces of lanes floats to places that are stride apart.
+// spreadPlain copies consecutive pieces of lanes floats from src to offsets in dst that are stride apart.
 func spreadPlain(dst []float32, stride int, src []float32) {
 	for p := range len(src) / lanes {
 		copy(dst[p*stride:][:lanes], src[p*lanes:])
@@ -100,7 +100,7 @@ func addNegativesPlain(dst, x []float64, y []float32, scale float64) {
 	}
 }
 
-// quad is four rows of one length. Their sums are computed side by side, since each is a chain of dependent additions.
+// quad is four rows of equal length. Their sums are computed side by side, since each sum is a chain of dependent additions.
 type quad [4][]float32
 
 // radialsPlain adds to each sum the products (x scale) dy of its rows, from column first on, from left to right.

@@ -5,12 +5,12 @@ import (
 	"runtime"
 )
 
-// The portable inner loops of softmax32. Those with vector instructions have the same bits. A product is converted before it is added,
-// so that the compiler does not fuse the two.
+// The portable inner loops of softmax32. Their SIMD versions give the same bits. A product is converted before it is added,
+// so that the compiler does not fuse the two operations.
 
 // fusedTilePlain is tilePlain with one rounding for each multiply-add.
 func fusedTilePlain(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
-	if runtime.GOARCH != "amd64" { // the workers of a run have one architecture, so these may round as their compiler does
+	if runtime.GOARCH != "amd64" { // the workers of a run share an architecture, so other architectures may round as their compiler does
 		tilePlain(dst, stride, a, step, panels, inner)
 		return
 	}
@@ -67,7 +67,7 @@ func addProducts(sum float32, x, y []float32) float32 {
 	return sum
 }
 
-// scaleAndMaxPlain multiplies dst by scale, and raises each element of top to that of dst.
+// scaleAndMaxPlain multiplies dst by scale, and sets top to the elementwise maximum of top and dst.
 func scaleAndMaxPlain(dst, top []float32, scale float32) {
 	for j := range dst {
 		dst[j] *= scale
@@ -90,7 +90,7 @@ func expAndSumPlain(dst, sums, top []float32) {
 func exp32(x float32) float32 {
 	const (
 		least       = -40
-		log2Leading = 0.693359375 // times n, it is exact
+		log2Leading = 0.693359375 // leading bits of log 2, so few that the product with n is exact
 		log2Rest    = math.Ln2 - log2Leading
 	)
 	x = max(x, least)
@@ -103,14 +103,14 @@ func exp32(x float32) float32 {
 	return math.Float32frombits(math.Float32bits(y) + uint32(int32(n))<<23)
 }
 
-// scaleLanesPlain multiplies each element of dst by that of by, and then by scale.
+// scaleLanesPlain multiplies dst elementwise by the slice by, and then by scale.
 func scaleLanesPlain(dst, by []float32, scale float32) {
 	for j := range dst {
 		dst[j] = dst[j] * by[j] * scale
 	}
 }
 
-// addRejectionPlain adds d - along x to the front of dst.
+// addRejectionPlain adds the vector d - along*x to the front of dst.
 func addRejectionPlain(dst, d, x []float32, along float32) {
 	for j, v := range x {
 		dst[j] += d[j] - float32(along*v)

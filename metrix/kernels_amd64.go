@@ -43,7 +43,7 @@ func addNegativesAVX2(dst, x *float64, y *float32, n int, scale float64)
 //go:noescape
 func radialsAVX2(sums *[4]float64, x, dy *quad, scale *[4]float64, n int)
 
-// vectorised is how many of n elements a loop with vectors of a length computes.
+// vectorised is how many of n elements an AVX2 loop handles if its vectors have length elements. It is 0 without AVX2.
 func vectorised(n, length int) int {
 	if !cpu.X86.HasAVX2 {
 		return 0
@@ -51,7 +51,7 @@ func vectorised(n, length int) int {
 	return n &^ (length - 1)
 }
 
-// spread prefetches as much of next as it copies.
+// spread is spreadPlain with AVX2. It also prefetches as many floats of next as it copies.
 func spread(dst []float32, stride int, src, next []float32) {
 	if vectorised(len(src), lanes) == 0 {
 		spreadPlain(dst, stride, src)
@@ -133,7 +133,8 @@ func radials(x, dy *quad, scale *[4]float64) (sums [4]float64) {
 	return sums
 }
 
-// vectorExp says that expAVX2 has the bits of math.Exp, which has another algorithm without FMA, and may in another version of Go.
+// vectorExp says that expAVX2 gives the same bits as math.Exp. math.Exp uses another algorithm without FMA, and may change in
+// another version of Go.
 var vectorExp = cpu.X86.HasAVX2 && cpu.X86.HasFMA && expAgrees()
 
 func expAgrees() bool {

@@ -7,15 +7,15 @@ type span struct{ lo, hi int }
 
 // anchor is one anchor of the range under evaluation.
 type anchor struct {
-	index int // among all anchors of the global batch
-	rank  int // in the order in which ranges count them
+	index int // index among all anchors of the global batch
+	rank  int // position in the order in which ranges count anchors (layout.ranks)
 	self  int // its own position among the candidates, or -1
 }
 
-// group is a class: its candidates are the positions [lo, hi), its anchors anchors[a0:a1], its
-// memory rows runs[m0:m1], and the mixed rows its anchors may use network.order[r0:r1].
+// group is one class of the layout, not a group of negatives. Its candidates are the positions [lo, hi), its anchors anchors[a0:a1],
+// its memory rows runs[m0:m1], and the mixed rows its anchors may use network.order[r0:r1].
 type group struct {
-	class  int // its class number
+	class  int // its class number in the layout, see layout.number
 	lo, hi int
 	a0, a1 int
 	m0, m1 int
@@ -23,29 +23,31 @@ type group struct {
 }
 
 // layout is the order in which a batch is evaluated: candidates sorted by class, the classes of
-// the range's anchors first. P(a) is then one run of positions and N(a) what lies on both sides of
-// it; the rows whose similarities are needed are the first `touched`; and everything a group
+// the range's anchors first. This order has three benefits. P(a) is one run of positions, and N(a) the positions on both sides of
+// it. The rows whose similarities are needed are the first `touched` rows. Everything a group
 // writes lies in rows that no other group writes, so groups run in parallel without locks.
 type layout struct {
-	ranks classorder.Order // in which ranges count the anchors
+	ranks classorder.Order // the order in which ranges count the anchors
 
 	order   []int // position -> candidate index
 	anchors []anchor
 	groups  []group // the classes of the range's anchors
-	touched int     // positions of those classes
-	present int     // anchors of the whole batch that have a positive
+	touched int     // number of candidates in those classes, which come first
+	present int     // number of anchors of the whole batch that have a positive
 
-	memory     int    // memory rows: they keep their order, behind the candidates
+	memory     int    // number of memory rows; they keep their order, after the candidates
 	runs       []span // memory rows of the groups, group by group, as runs
-	remembered []int  // memory rows by class number
-	classes    []int  // anchors of the whole batch by class number
+	remembered []int  // number of memory rows of each class, by class number
+	classes    []int  // number of anchors of the whole batch in each class, by class number
 
-	number map[int32]int // class -> group, touched groups first
+	number map[int32]int // label -> class number, with the classes of the range's anchors first
+	// counts has the number of candidates of each class number, and after sortCandidates the end of each class's positions.
 	counts []int
 	place  []int // candidate index -> position
 }
 
-// build sorts candidates for the anchors [lo, hi) of l.ranks. same says that anchors are the candidates.
+// build sorts the candidates for the anchors [lo, hi) of l.ranks. anchors, candidates and memory are the labels of these rows.
+// same says that the anchors are the candidates.
 func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, same bool) {
 	if l.number == nil {
 		l.number = map[int32]int{}
@@ -91,7 +93,7 @@ func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, same boo
 	}
 }
 
-// size returns the number of candidates of class number n; counts holds ends after sorting.
+// size returns the number of candidates of class number n. It is valid after sortCandidates, when counts holds end positions.
 func (l *layout) size(n int) int {
 	if n == 0 {
 		return l.counts[0]
@@ -121,8 +123,8 @@ func (l *layout) sortCandidates(candidates []int32, touchedGroups int) {
 	l.touched = lo
 }
 
-// sortMemory counts the memory rows of every class and lists those of the groups as runs. A run per
-// memory row is the worst case.
+// sortMemory counts the memory rows of every class, and lists the memory rows of each group as runs. In the worst case
+// every memory row is a run.
 func (l *layout) sortMemory(memory []int32) {
 	l.memory = len(memory)
 	l.remembered = resize(l.remembered, len(l.counts))

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The derivatives of losses of whole lists are those of differences.
+// The derivatives of listwise losses match finite differences.
 func TestSlopesOfLists(t *testing.T) {
 	s := []float64{0.31, 0.52, 0.44, -0.2, 0.6, 0.1, 0.35, -0.7, 0.12}
 	for name, c := range map[string]struct {

@@ -37,7 +37,7 @@ func (e *worker) countList(v view) int {
 	return n
 }
 
-// neighbors packs what an anchor sees, without gradients.
+// neighbors packs the similarities and labels of an anchor's view into Neighbors, without gradients.
 func (e *worker) neighbors(v view) Neighbors {
 	p := pack(e.s, v.h, v.positives)
 	q := pack(e.s[len(p):], v.h, v.negatives)
@@ -54,7 +54,7 @@ func (e *worker) neighbors(v view) Neighbors {
 	return n
 }
 
-// column returns the column of element i of runs.
+// column returns the i-th column of the runs s, or -1 if they have fewer.
 func column(s []span, i int) int {
 	for _, r := range s {
 		if n := r.hi - r.lo; i >= n {
@@ -92,8 +92,8 @@ func (e *worker) collect(m mixes) (s []float64, y []float32) {
 	return e.list, e.listY
 }
 
-// listOf returns an anchor's share of the mixed loss of a Listwise, unweighted, over mixes, and w
-// times its derivative with respect to their similarities where gradients are asked for.
+// listOf returns an anchor's unweighted share of the mixed loss of a Listwise, for mixes with the similarities s and the labels y.
+// If gradients are wanted, slope is w times the derivative of that share with respect to s.
 func (e *worker) listOf(s []float64, y []float32) (value float64, slope []float64) {
 	n := Neighbors{S: s, Y: y, Positives: -1}
 	if e.differentiate {

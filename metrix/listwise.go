@@ -9,7 +9,7 @@ type Listwise struct {
 	// Loss returns the loss of one anchor, 0 where there is nothing to compare, and how many of
 	// its terms are above zero (what MeanOverNonZero counts). It is called from several goroutines.
 	Loss func(n Neighbors) (value float64, nonzero int)
-	// Terms returns how many terms an anchor has (what MeanOverTerms counts); nil if it has one.
+	// Terms returns how many terms an anchor has (what MeanOverTerms counts). It is nil if an anchor has one term.
 	Terms func(positives, negatives int) int
 	// Soft says that Loss has a meaning for labels between 0 and 1, so that it can be mixed.
 	Soft bool
@@ -21,20 +21,20 @@ type Listwise struct {
 type Neighbors struct {
 	S []float64 // s(a, x)
 	Y []float32 // label of each x: 1 positive, 0 negative, and lambda for mixes
-	// Class is that of the anchor; 0 among mixes.
+	// Class is the class of the anchor. It is 0 if S has mixes.
 	Class int32
-	// Positives is how many of S, its first, are positives; -1 among mixes.
+	// Positives is the number of positives, which come first in S. It is -1 if S has mixes.
 	Positives int
-	// DS receives dLoss/dS, zero when Loss is called; nil where it is not wanted.
+	// DS receives dLoss/dS, and is zeroed before Loss is called. It is nil if no gradient is wanted.
 	DS []float64
 	// Between returns the similarities of positive number p, in [0, Positives), with all
 	// negatives, in the order of S; they are valid until the next call. AddBetween adds the
-	// derivative with respect to them. nil unless Listwise.Between is set.
+	// derivative with respect to them. Both functions are nil unless Listwise.Between is set.
 	Between    func(p int) []float64
 	AddBetween func(p int, ds []float64)
 
 	shortfall float64  // 1 - s(a, a), which is above 0 for the mixes of a Virtual form
-	dSelf     *float64 // receives dLoss/ds(a, a), if that is no constant
+	dSelf     *float64 // receives dLoss/ds(a, a), unless s(a, a) is a constant
 }
 
 // self returns s(a, a).
@@ -75,7 +75,7 @@ func logSum(s []float64, y []float32, w weight, t float64) float64 {
 // chunk holds exponentials, which are computed many at a time.
 type chunk [256]float64
 
-// exp returns e^{(s_k - top)/t - level} of as many of s as it holds.
+// exp returns e^{(s_k - top)/t - level} for the first elements of s, as many as the chunk holds.
 func (c *chunk) exp(s []float64, top, t, level float64) []float64 {
 	e := c[:min(len(c), len(s))]
 	logits(e, s[:len(e)], top, t, level)
@@ -91,8 +91,8 @@ func (w weight) of(y float32) float64 { return w.constant + w.slope*float64(y) }
 //	SUM_p y_p log( 1 + SUM_n (1 - y_n) e^{(s_n - s_p)/t} )
 //
 // that is, -log of the softmax of each positive among itself and the negatives. A mix is compared
-// as a positive with weight y and is in the sum with weight 1-y. Its terms are the positives, whose similarities are
-// taken as own says.
+// as a positive with weight y and is in the sum with weight 1-y. The terms of the loss are the positives. own is applied to each
+// positive's similarity s_p first, for example to subtract a margin.
 func softmaxOfPositives(t float64, own Scalar) *Listwise {
 	return &Listwise{Soft: true, Terms: func(positives, _ int) int { return positives }, Loss: func(n Neighbors) (value float64, nonzero int) {
 		level := logSum(n.S, n.Y, byComplement, t)
@@ -128,8 +128,8 @@ func softmaxOfPositives(t float64, own Scalar) *Listwise {
 //
 //	(1 / SUM_p y_p) SUM_p y_p ( log SUM_x e^{s_x/t} - s_p/t )
 //
-// with x over all candidates. A mix is a positive with weight y and is in the inner sum whole. Its
-// term is the anchor.
+// with x over all candidates. A mix is a positive with weight y, and is in the inner sum with weight 1. Each
+// anchor is one term of the loss.
 func supervisedContrast(t float64) *Listwise {
 	return &Listwise{Soft: true, Loss: func(n Neighbors) (value float64, nonzero int) {
 		var weight, mean float64

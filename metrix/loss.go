@@ -53,10 +53,11 @@ func (l *Loss) Evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) (Value, err
 }
 
 // Prepare checks a batch and normalises its proxies, once for all ranges of its anchors. The function that it returns is Evaluate
-// of a range, valid while the batch is unchanged and until l gets another one. With Form.Float32, it may be this function that
-// refuses the proxies.
+// for one range. It is valid while the batch is unchanged, and until l gets another batch. With Form.Float32, invalid proxies may
+// be reported by the returned function instead of by Prepare.
 //
-// Both poll ctx between small pieces of work, and return its error once it has ended; grad is undefined then.
+// Prepare and the returned function poll ctx between small pieces of work, and return its error once it has ended. grad is
+// then undefined.
 func (l *Loss) Prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradient, lo, hi int) (Value, error), error) {
 	l.team.ctx = ctx
 	if err := b.checkShape(); err != nil {
@@ -116,8 +117,8 @@ func (l *Loss) prepareGeneral(ctx context.Context, b Batch, mix Mix) (func(grad 
 	}, nil
 }
 
-// Check refuses what Evaluate refuses, for whoever computes the same elsewhere: rows that are not of unit
-// length, and proxies without a direction. A diverged training has such. The batch may have only some of its rows.
+// Check runs the checks of Evaluate for callers that compute the loss elsewhere, such as on a GPU. It refuses rows that are not of
+// unit length, and proxies without a direction, both of which occur when training diverges. b may have only some of the batch's rows.
 func (l *Loss) Check(b Batch, mix Mix) error {
 	if err := b.checkDim(); err != nil {
 		return err
@@ -128,7 +129,7 @@ func (l *Loss) Check(b Batch, mix Mix) error {
 	return b.checkProxies()
 }
 
-// checkRows is Check but for the values of the proxies.
+// checkRows is Check without the check of the proxies' values.
 func (l *Loss) checkRows(b Batch, mix Mix) error {
 	if err := checkUnit("embedding", b.Embeddings, b.Dim); err != nil {
 		return err
@@ -167,7 +168,7 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	return e.value()
 }
 
-// compare computes the similarities and, where mixing, what every pair needs.
+// compare computes the similarities and, for embedding mixup, the coefficients of every mixed pair.
 func (l *Loss) compare() {
 	e, r := &l.e, &l.rows
 	mixing := e.mix.Weight > 0 && e.mix.Rows == nil
@@ -191,20 +192,20 @@ func (l *Loss) compare() {
 		e.dh = e.gradientOf(&e.dhStore, len(e.anchors), columns)
 	}
 	e.cleanTerms, e.rowsTerms = resize(e.cleanTerms, len(e.anchors)), resize(e.rowsTerms, len(e.anchors))
-	e.hire(l.team.threads(), max(columns, e.network.widest))
+	e.sizeWorkers(l.team.threads(), max(columns, e.network.widest))
 	if mixing {
 		e.claimMixes()
 		l.team.each(len(e.groups), func(thread, i int) { l.prepareMixes(&e.workers[thread].scratch, e.groups[i]) })
 	}
 }
 
-// claim returns a dense matrix in a buffer that is kept.
+// claim returns a dense matrix backed by *store, which it grows if necessary. The contents are unspecified.
 func claim(store *[]float32, rows, columns int) matrix {
 	*store = resize(*store, rows*columns)
 	return dense(*store, rows, columns)
 }
 
-// gradientOf returns a zero matrix like claim, or none where no gradient is asked for.
+// gradientOf is like claim but zeroes the matrix. It returns an empty matrix if no gradient is wanted.
 func (e *evaluation) gradientOf(store *[]float32, rows, columns int) matrix {
 	if !e.differentiate {
 		return matrix{}
@@ -227,8 +228,8 @@ func (e *evaluation) claimMixes() {
 	}
 }
 
-// hire sizes one scratch per goroutine for rows of n columns.
-func (e *evaluation) hire(threads, n int) {
+// sizeWorkers makes one worker per goroutine, and sizes its scratch for rows of n columns.
+func (e *evaluation) sizeWorkers(threads, n int) {
 	e.workers = append(e.workers, make([]worker, max(0, threads-len(e.workers)))...)
 	for i := range e.workers {
 		sc := &e.workers[i]

@@ -173,7 +173,7 @@ const lossesSum = `
 - **On GPUs**, the sum stays there if each of its terms can. Otherwise the host computes all terms, and the run says so.
 `
 
-// parameterTable lists the parameters of a loss. It has a column for the defaults of NewForm if they are not those of recipes.
+// parameterTable lists the parameters of a loss. It has a column for the defaults of NewForm if they differ from a recipe's defaults.
 func parameterTable(t *testing.T, row metrix.Row) string {
 	inRecipes, inGo := form(t, row.Name, row.Preferred).Constants, form(t, row.Name, nil).Constants
 	differs := !maps.Equal(inRecipes, inGo)

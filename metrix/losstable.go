@@ -1,9 +1,9 @@
 package metrix
 
 // table lists the rows of the paper's table of losses (Table 1 of arXiv 2106.04990). Constants are
-// the published ones for contrastive, multi-similarity and proxy anchor; the paper names none for
-// the others, so their defaults are those of the papers that proposed them, or 1. Triplet, NT-Xent,
-// SupCon, recall@k and Smooth-AP are not of the paper's form (Listwise); their defaults are those of pytorch-metric-learning, and of
+// the published ones for contrastive, multi-similarity and proxy anchor. The paper names none for
+// the other losses, so their defaults come from the papers that proposed them, or are 1. Triplet, NT-Xent,
+// SupCon, recall@k and Smooth-AP are not of the paper's form (Listwise); their defaults come from pytorch-metric-learning, and from
 // the recall@k surrogate's paper.
 func table() []Row {
 	return []Row{
@@ -13,17 +13,17 @@ func table() []Row {
 	}
 }
 
-// laterRows were added after programs could register losses, so a registered loss of the same name takes the place of each.
+// laterRows are the built-in losses that a registered loss of the same name replaces, since a program may have taken the name first.
 // Every new built-in loss belongs here.
 func laterRows() []Row { return []Row{supAP()} }
 
-// positive is a slope or a temperature: below 1e-6 a float32 similarity carries no information.
+// positive declares a constant that is a slope or a temperature. Below 1e-6, a float32 similarity carries no information.
 func positive(name string, value float64) Constant { return Constant{name, value, 1e-6, 1e6} }
 func shift(name string, value float64) Constant    { return Constant{name, value, -10, 10} }
 func flag(name string) Constant                    { return Constant{name, 0, 0, 1} }
 
 // contrastive is row 1: rho+ = m+ - s with m+ = 0, rho- = [s-m]+, sums over pairs, mean over anchors.
-// Averaged over terms it is the usual other reading: rho+ = [m+ - s]+ with m+ = 1, each part averaged
+// Averaged over terms, it is the other common variant: rho+ = [m+ - s]+ with m+ = 1, each part averaged
 // over its strictly positive terms or over all of them.
 func contrastive() Row {
 	return Row{
@@ -42,7 +42,7 @@ func contrastive() Row {
 }
 
 // contrastiveEuclidean is the contrastive loss on the distance d of unit rows: rho+ = d, rho- = [m - d]+, each part averaged
-// over its terms above zero. The code that the paper's authors published computes this one; its margin of 0.5 is a cosine
+// over its terms above zero. The code that the paper's authors published computes this variant; its margin of 0.5 is a cosine
 // of 0.875.
 func contrastiveEuclidean() Row {
 	return Row{
@@ -58,8 +58,8 @@ func contrastiveEuclidean() Row {
 }
 
 // multiSimilarity is (1/b) log(1 + SUM e^{-b(s-m)}) + (1/g) log(1 + SUM e^{g(s-m)}), over mined
-// pairs with miner = 1. The paper's constants suit its own experiments; those that the loss was published with are
-// what recipes get by default.
+// pairs with miner = 1. The paper's constants suit its own experiments, so recipes get by default the constants with which
+// the loss was first published.
 func multiSimilarity() Row {
 	return Row{
 		Name:      "multi_similarity",
@@ -76,7 +76,7 @@ func multiSimilarity() Row {
 }
 
 // binomialDeviance is log(1 + SUM e^{-b(s-m)}) + log(1 + SUM e^{g(s-m)}). Its parts are not divided by their
-// scales, so recipes get equal ones: otherwise the negatives outweigh the positives by g/b.
+// scales b and g, so recipes get equal scales: otherwise the negatives outweigh the positives by g/b.
 func binomialDeviance() Row {
 	return Row{
 		Name:      "binomial_deviance",

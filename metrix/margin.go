@@ -8,13 +8,14 @@ type marginSoftmax struct {
 	own   Scalar
 }
 
-// softmaxWithMargin is a softmax over proxies whose similarity s_p with the proxy of the own class is lowered to rho(s_p):
+// softmaxWithMargin is a softmax over proxies, in which the similarity s_p with the proxy of the anchor's class is lowered to rho(s_p):
 //
 //	-log( e^{c rho(s_p)} / (e^{c rho(s_p)} + SUM_n e^{c s_n}) )
 //
 // for the scale c. Without a margin it is proxy_nca with all = 1.
 //
-// The clean loss has one term, and the mixed loss one for each mix. Their sum grows with the classes, so recipes average them.
+// The clean loss has one term, and the mixed loss one for each mix. The sum of the mixed terms grows with the number of classes, so
+// recipes average them.
 func softmaxWithMargin(name string, margin Constant, rho func(margin float64) Scalar) Row {
 	return Row{
 		Name:      name,
@@ -25,7 +26,7 @@ func softmaxWithMargin(name string, margin Constant, rho func(margin float64) Sc
 			f.Candidates = Proxy
 			f.averagesMixes = c["average_mixes"] != 0
 			f.Listwise = softmaxOfPositives(1/c["scale"], rho(c["margin"]))
-			if f.Name == name { // other rows may build on this one, and change it
+			if f.Name == name { // other rows may call this Build and then change the form
 				f.softmax = &marginSoftmax{scale: c["scale"], own: rho(c["margin"])}
 			}
 		},
@@ -38,7 +39,7 @@ func cosFace() Row {
 }
 
 // arcFace widens the angle by m radians (Deng et al. 2019): rho(cos t) = cos(t + m). Where t + m would exceed a half turn,
-// it goes on as a line, so that it never falls.
+// rho continues as a straight line, so that it stays monotonic.
 func arcFace() Row {
 	return softmaxWithMargin("arcface", Constant{"margin", 0.5, 0, 1.5}, widened)
 }

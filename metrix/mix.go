@@ -9,14 +9,14 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// The levels at which two examples are mixed, as a recipe names them. One operator does it at each
-// (Operator); what differs is what it is applied to.
+// The levels at which two examples are mixed, as a recipe names them. The same Operator mixes at every
+// level; only the data that it is applied to differs.
 const (
 	LevelNone    = "none"    // nothing is mixed
 	LevelInput   = "input"   // images, before the backbone
 	LevelFeature = "feature" // feature maps, between backbone and head
 	LevelEmbed   = "embed"   // embeddings, after the head: no row is materialised
-	LevelRandom  = "random"  // one of the three per step
+	LevelRandom  = "random"  // one of the three levels, drawn per step
 )
 
 // PairType says which pairs M(a) of an anchor are mixed.
@@ -33,7 +33,7 @@ const (
 	SameClass
 )
 
-// unknownPairs is what DrawMix makes of a name that it does not know.
+// unknownPairs is the PairType that DrawMix returns for an unknown name, and that Evaluate refuses.
 const unknownPairs PairType = -1
 
 // String returns the recipe's word for t.
@@ -49,8 +49,8 @@ func (t PairType) String() string {
 
 // Mix is what one step mixes. The zero value mixes nothing.
 type Mix struct {
-	// Level is where the step mixes, never LevelRandom. At LevelInput and LevelFeature Rows holds
-	// what the network made of the mixed examples; empty means LevelEmbed.
+	// Level is where the step mixes, never LevelRandom; empty means LevelEmbed. At LevelInput and LevelFeature, Rows holds
+	// the embeddings of the mixed examples.
 	Level string
 	// Weight is w in l + w lm; 0 skips mixing.
 	Weight float64
@@ -58,14 +58,14 @@ type Mix struct {
 	// whatever it says: a proxy is never mixed with an example.
 	Pairs PairType
 	// Hardest keeps, per anchor, the k negatives most similar to it; 0 keeps all. It restricts the
-	// mixed part only. Ties go to the lower index in the batch. Where Rows is given its pairs have
-	// been chosen before (ChoosePairs), and Hardest is what they are chosen with.
+	// mixed part only. Ties go to the lower index in the batch. If Rows is given, its pairs have
+	// been chosen before (ChoosePairs), with Hardest as the number of negatives.
 	Hardest int
 	// Lambda in [0, 1] is the share of the first row of every pair, and its label.
 	Lambda float64
 	// PerPair, if not nil, replaces Lambda: it fills dst[n] with the lambda of the pair (row, n),
 	// in [0, 1], both indices in the global batch (or class numbers where the candidates are
-	// proxies; memory rows count on from the batch). It must be a pure function and is called from
+	// proxies; memory rows are numbered after the batch). It must be a pure function and is called from
 	// several goroutines.
 	PerPair func(dst []float32, row int)
 	// Memory also mixes with the negatives in Batch.Memory, at LevelEmbed. Positives from the
@@ -73,20 +73,20 @@ type Mix struct {
 	Memory bool
 	// Rows, if not nil, are the mixed examples; V(a) is taken from them and nothing is mixed here.
 	Rows *MixedRows
-	// Draws, if not nil, replaces Lambda and Pairs: it has those of every row of the batch, equal
-	// among the rows of a class. An anchor is mixed as the rows of its class say.
+	// Draws, if not nil, replaces Lambda and Pairs: it has a lambda and a pair type for every row of the batch, equal
+	// among the rows of a class. An anchor is mixed with the draw of its class.
 	Draws []Draw
-	// Blocks, if above 1, divides the batch into as many equal parts of whole classes, in the order of
-	// its rows or that of Batch.ByClass. It mixes an anchor's pairs with the negatives of its own part
-	// only, and with the memory as Memory says. It applies at LevelEmbed unless proxies are mixed;
-	// PairChoice has it for the other levels.
+	// Blocks, if above 1, divides the batch into that many equal parts of whole classes, in the order of
+	// its rows or, with Batch.ByClass, class by class. An anchor's pairs are then mixed with the negatives of its own part
+	// only, and with the memory as Memory says. Blocks applies at LevelEmbed unless proxies are mixed;
+	// PairChoice.Blocks does the same for the other levels.
 	Blocks int
 }
 
 // DrawMix returns the mix of one step: a function of (cfg, seed, step) alone, so that every worker
 // draws the same. Lambda per pair is drawn for the ordered pair (row, n) of the global batch from
 // the n-th value of the row's own generator: all anchors that use a pair see the same mix. Draws
-// per class take the labels: see DrawBatchMix.
+// per class need the labels: see DrawBatchMix.
 //
 // CheckMix says whether cfg is valid. Unknown names, or an Alpha that is not above 0, give a mix that Evaluate refuses.
 func DrawMix(cfg MixConfig, seed uint64, step run.Step) Mix {
@@ -156,8 +156,8 @@ func (m Mix) Lambdas(size int, first, second []int32) []float32 {
 	return out
 }
 
-// CheckMix refuses settings that are unknown or out of range, and a mix that the form has no meaning for, or learns nothing from
-// in batches with so many images of each class.
+// CheckMix refuses settings that are unknown or out of range. It also refuses a mix that has no meaning for the form, or from which
+// the form learns nothing. images is the number of images of each class in a batch.
 func CheckMix(f Form, c MixConfig, images int) error {
 	if err := c.check(); err != nil {
 		return err

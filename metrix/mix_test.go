@@ -117,7 +117,7 @@ func TestDrawMixOfARandomLevel(t *testing.T) {
 	require.Equal(t, []string{"embed", "embed", "embed", "feature", "embed", "input", "embed", "input"}, levels)
 }
 
-// Lambdas are those of the ordered pairs, however they are asked for.
+// Every ordered pair has its own lambda, which is the same however it is asked for.
 func TestLambdasOfPairs(t *testing.T) {
 	first, second := []int32{0, 0, 3, 2, 3}, []int32{1, 4, 2, 0, 1}
 	require.Equal(t, []float32{0.25, 0.25, 0.25, 0.25, 0.25}, metrix.Mix{Lambda: 0.25}.Lambdas(5, first, second))

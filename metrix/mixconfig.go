@@ -11,8 +11,8 @@ type LevelConfig struct {
 	Hardest int     // negatives per row that are mixed; 0 = all, but not at the input level
 }
 
-// MixConfig is a run's choice of mixing. Its own five settings hold at every level that has none of
-// its own in Input, Feature or Embed.
+// MixConfig is a run's choice of mixing. Weight, Alpha, Pairs, Per and Hardest are as in LevelConfig. They hold at every level that
+// has no settings of its own in Input, Feature or Embed.
 type MixConfig struct {
 	Level   string // "none", "input", "feature", "embed" or "random"
 	Weight  float64
@@ -50,10 +50,10 @@ func (c MixConfig) At(level string) LevelConfig {
 	return LevelConfig{Weight: c.Weight, Alpha: c.Alpha, Pairs: c.Pairs, Per: c.Per, Hardest: c.Hardest}
 }
 
-// levels are those of which LevelRandom draws one, in the order of the draw.
+// levels returns the levels from which LevelRandom draws, in the order of the draw.
 func levels() []string { return []string{LevelInput, LevelFeature, LevelEmbed} }
 
-// levels returns those at which c may mix.
+// levels returns the levels at which c may mix.
 func (c MixConfig) levels() []string {
 	if c.Level == LevelRandom {
 		return levels()

@@ -1,14 +1,14 @@
 package metrix
 
-// MixedRows are mixed examples that went through the network: images mixed at its entrance or
-// feature maps mixed inside it, V of them. Row v is the mix of First[v] and Second[v].
+// MixedRows are the embeddings of V mixed examples that went through the network: images mixed at its input, or
+// feature maps mixed inside it. Row v is the mix of the batch's rows First[v] and Second[v].
 //
-// An anchor a uses the mixed rows of its own class: those whose First is in P(a)
+// An anchor a uses the mixed rows of its own class: the rows whose First is in P(a)
 // (PositiveNegative), or is a itself (AnchorNegative), and whose Second is in N(a). Such a row has
 // label Lambda: it is a positive of weight Lambda and a negative of weight 1 - Lambda. A proxy
 // anchor uses the rows whose First is of its class and whose Second is not. Where proxies are the
-// candidates (proxy_nca) the mixed part compares examples with the mixes of examples all the same,
-// as no proxy goes through the network: proxies then get no gradient from it.
+// candidates (proxy_nca), the mixed part still compares examples with the mixes of examples,
+// as no proxy goes through the network. Proxies then get no gradient from the mixed part.
 //
 // A range of anchors reads the rows of its own classes only: the others may be left out, unless the
 // form is reduced over terms, whose count needs all. If a worker owns whole classes, its mixed
@@ -21,7 +21,7 @@ type MixedRows struct {
 	Lambda        []float32 // share of First, and the label, in [0, 1]
 }
 
-// Operator returns what makes the mixed rows of the rows of the batch.
+// Operator returns the Operator that makes the mixed rows from the rows of the batch.
 func (m *MixedRows) Operator() Operator {
 	o := make(Operator, len(m.First))
 	for v := range o {
@@ -33,19 +33,19 @@ func (m *MixedRows) Operator() Operator {
 // network is the evaluation of mixed rows that went through the network.
 type network struct {
 	rows   *MixedRows
-	index  bool // anchors are examples: First may be the anchor itself
+	index  bool // the anchors are examples, so First may be the anchor itself
 	dim    int
-	order  []int32 // mixed rows sorted by the class of First, for the groups of the layout
-	widest int     // most rows of a class
-	used   int     // pairs of an anchor of the whole batch and a mixed row it uses
+	order  []int32 // indices of the mixed rows, sorted by the class of First, for the groups of the layout
+	widest int     // the largest number of mixed rows of one class
+	used   int     // number of pairs of an anchor of the whole batch and a mixed row that it uses
 
-	anchors  matrix    // anchors' rows: of the caller, or unit proxies
+	anchors  matrix    // the anchors' rows: the caller's embeddings, or the unit proxies
 	byMixed  []float32 // the caller's Gradient.Mixed
-	byAnchor []float32 // A x Dim
+	byAnchor []float32 // A x Dim, the gradient with respect to the anchors
 	starts   []int
 }
 
-// arrange sorts the mixed rows by class. Rows whose partners share a class mix nothing of use and
+// arrange sorts the mixed rows by class. Rows whose two partners are of the same class are of no use, and
 // are left out.
 func (w *network) arrange(l *Loss, grad Gradient, b Batch) {
 	e := &l.e
@@ -69,7 +69,7 @@ func (w *network) arrange(l *Loss, grad Gradient, b Batch) {
 
 // sort is a counting sort of the mixed rows by the group of First, stable.
 func (w *network) sort(e *evaluation, labels []int32) {
-	groupOf := func(v int) int { // or -1
+	groupOf := func(v int) int { // the group of mixed row v, or -1 if the range does not use the row
 		class := labels[w.rows.First[v]]
 		if class == labels[w.rows.Second[v]] {
 			return -1
@@ -114,8 +114,8 @@ func (w *network) sort(e *evaluation, labels []int32) {
 	}
 }
 
-// row lists the mixed rows anchors[i] uses, with their similarities and labels, in the order of
-// the mixed rows. It lies in e until the next call.
+// row lists the mixed rows that anchors[i] uses, with their similarities and labels, in the order of
+// the mixed rows. The results use e's scratch, and are valid until the next call.
 func (w *network) row(e *worker, g group, i int) (used []int32, s []float64, y []float32) {
 	index := int32(e.anchors[i].index)
 	a := w.anchors.row(int(index))
@@ -175,14 +175,14 @@ func (e *worker) networkTerm(g group, i int) float64 {
 	return value
 }
 
-// mixesOf is the loss of one anchor over mixes that are at hand, unweighted, and w times its
-// derivative with respect to their similarities where gradients are asked for.
+// mixesOf returns an anchor's unweighted share of the mixed loss, for mixes with the similarities s and the labels y.
+// If gradients are wanted, slope is w times the derivative of that share with respect to s.
 func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float64) {
 	f := e.form
 	if f.Listwise != nil {
 		return e.listOf(s, y)
 	}
-	x := nothing()
+	x := emptyExtent()
 	x.add(s)
 	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)
 	pos := Sum{e.positive.of(&f.Positive, s, refPos).sum(y, byLabel), refPos}
@@ -198,7 +198,7 @@ func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float
 	return value, slope
 }
 
-// gradient is that with respect to the anchors, in layout order. It has no rows if no mixes went through the network.
+// gradient returns the gradient with respect to the anchors, in layout order. It has no rows if no mixes went through the network.
 func (w *network) gradient() matrix {
 	if w.rows == nil {
 		return matrix{}

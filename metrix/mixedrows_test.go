@@ -147,9 +147,9 @@ func every(b metrix.Batch, mix metrix.Mix) (raw []float32, m *metrix.MixedRows) 
 	return raw, m
 }
 
-// The network being the identity, mixing rows is mixing embeddings: value and gradient, taken back
-// through the normalisation and the operator's transpose to both partners, are those of the Gram
-// form, for every form with examples as candidates and both pair types.
+// If the network is the identity, mixing rows is mixing embeddings. So the value, and the gradient taken back
+// through the normalisation and the operator's transpose to both partners, must equal the results of the Gram
+// form. This holds for every form with examples as candidates, and for both pair types.
 func TestMaterialisedRowsAreTheGramForm(t *testing.T) {
 	p := mixedBatch()
 	dim := len(p.x[0])
@@ -225,7 +225,7 @@ func TestMixedRowsInRangesAndThreads(t *testing.T) {
 	}
 }
 
-// Rows of other classes than those of the range's anchors can stay where they were embedded.
+// Mixed rows of classes without an anchor in the range can stay on the worker that embedded them.
 func TestMixedRowsOfOtherClassesMayBeLeftOut(t *testing.T) {
 	b := large(24, 4, 6)
 	p := problem{labels: b.Labels}
@@ -233,7 +233,7 @@ func TestMixedRowsOfOtherClassesMayBeLeftOut(t *testing.T) {
 		p.x = append(p.x, widen(b.Embeddings[i*b.Dim:][:b.Dim]))
 	}
 	_, rows := networkRows(9, p)
-	part := &metrix.MixedRows{} // of rows [8, 16), two whole classes
+	part := &metrix.MixedRows{} // the mixes of rows [8, 16), two whole classes
 	for v, first := range rows.First {
 		if first >= 8 && first < 16 {
 			part.First, part.Second = append(part.First, first), append(part.Second, rows.Second[v])

@@ -6,8 +6,8 @@ import "math"
 // opposite to within rounding. Its similarity is 0 with everything and it passes no gradient.
 const shortest = 1e-6
 
-// short is the squared length below which it is computed from the rows: little is left of a similarity
-// near -1, which is a float32, in the sum that gives it otherwise.
+// short is the squared length of a mix below which the length is computed from the rows themselves. The formula with their float32
+// similarity would lose most of its digits by cancellation, since that similarity is then near -1.
 const short = 1e-2
 
 // prepareMixes fills first, second and lambda for the rows [g.lo, g.hi):
@@ -80,7 +80,7 @@ type mixes struct {
 	view
 	first  []span
 	second []span
-	anchor bool // the first row is the anchor itself: s(a, a) = 1 and is no variable
+	anchor bool // the first row is the anchor itself, so s(a, a) is the constant 1
 }
 
 // pairsOf returns M(a) for the pair type of the anchor's class: P(a) x N(a) or {a} x N(a).
@@ -97,12 +97,12 @@ func (e *worker) pairsOf(v view) mixes {
 //
 //	lm(a) = tau( sig+( SUM_{(v,y)} y rho+(s(a,v)) ) + sig-( SUM_{(v,y)} (1-y) rho-(s(a,v)) ) ),
 //
-// over the mixes (v, y) of M(a) with their label y = lambda, and adds w times its gradient. It goes
-// over the pairs three times, one first row at a time, rather than keep anything per pair: for the
-// greatest exponent, for the sums, for the gradient.
+// over the mixes (v, y) of M(a) with their label y = lambda, and adds w times its gradient. To store nothing per pair, it goes
+// over the pairs three times, one first row at a time: for the
+// greatest exponent, for the sums, and for the gradient.
 func (e *worker) mixedTerm(v view) float64 {
 	f, m := e.form, e.pairsOf(v)
-	x := nothing()
+	x := emptyExtent()
 	e.each(m, func(_ int, _ span, s []float64, _ []float32) { x.add(s) })
 	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)
 	var pos, neg float64
@@ -152,7 +152,7 @@ func similarities(dst []float64, toFirst float64, toSecond, first, second []floa
 	}
 }
 
-// backward takes c = dL/ds of the mixes of p with the run n to the similarities they came from:
+// backward propagates c = dL/ds of the mixes of p with the run n to the similarities they came from:
 //
 //	ds/dG[a,p] = first,   ds/dG[a,n] = second,   ds/dG[p,n] = -s first second,
 //

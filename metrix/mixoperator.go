@@ -26,8 +26,8 @@ func (o Operator) Apply(dst, x []float32, width int) {
 	}
 }
 
-// Transpose takes dy, the gradient with respect to the mixes, back to dst, that with respect to the rows that
-// were mixed: it adds Lambda dy[v] to row I and (1 - Lambda) dy[v] to row J of every pair, in the
+// Transpose is the backward pass of Apply. dy is the gradient with respect to the mixes, and dst the gradient with respect to the
+// rows that were mixed. It adds Lambda dy[v] to row I and (1 - Lambda) dy[v] to row J of every pair, in the
 // order of the pairs.
 func (o Operator) Transpose(dst, dy []float32, width int) {
 	for v, p := range o {

@@ -11,20 +11,20 @@ import (
 type PairChoice struct {
 	// Hardest is how many negatives each row is mixed with, its most similar ones; >= 1.
 	Hardest int
-	// Blocks, if above 1, divides the rows into as many equal parts, in order, and chooses the
-	// negatives of a row from its own part: partners that need not travel. It changes what is
-	// learnt: the hardest negatives of a part are not those of the batch.
+	// Blocks, if above 1, divides the rows into that many equal parts, in order, and chooses the
+	// negatives of a row from its own part, so that partners need not travel between workers. It changes what is
+	// learnt: the hardest negatives of a part are not the hardest of the batch.
 	Blocks int
-	// Threads is the number of goroutines, 0 for one; it changes no pair.
+	// Threads is the number of goroutines; 0 means one. The chosen pairs do not depend on it.
 	Threads int
 }
 
-// ChoosePairs returns the pairs to mix: for every row of the batch, in their order, the row with
-// each of its Hardest most similar negatives, hardest first, ties to the lower index; Hardest x B
-// pairs, fewer where a row has fewer negatives. They serve both pair types, as an anchor uses the
-// pairs of its positives or its own (MixedRows), and every form, proxies taking no part. (An
-// anchor's own hardest negatives are thus those of the row that is mixed, not of the anchor, which
-// is what lets one mixed row serve all anchors of its class.)
+// ChoosePairs returns the pairs to mix. Every row of the batch, in order, is paired with
+// each of its Hardest most similar negatives, hardest first, with ties to the lower index. This gives Hardest x B
+// pairs, or fewer if a row has fewer negatives. The same pairs serve both pair types, as an anchor uses the
+// pairs of its positives or its own (MixedRows). They also serve every form, since proxies take no part. The negatives
+// are thus the hardest for the row that is mixed, not for the anchor, which
+// is what lets one mixed row serve all anchors of its class.
 //
 // The choice is a function of the rows' bits alone: similarities are ranked in float64, where
 // products of float32 are exact, so that ranks on different processors choose the same. It costs
@@ -38,8 +38,8 @@ func ChoosePairs(b Batch, c PairChoice) (first, second []int32, err error) {
 	return first, second, nil
 }
 
-// ChooseNegatives is the part of ChoosePairs for the rows [first, end): the Hardest negatives of each, -1 where there
-// are no more. It costs as much less.
+// ChooseNegatives is the part of ChoosePairs for the rows [first, end). It returns the Hardest negatives of each row, padded with -1
+// if a row has fewer. Its cost is proportional to the number of these rows.
 func ChooseNegatives(b Batch, c PairChoice, first, end int) ([]int32, error) {
 	if err := c.check(b, first, end); err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func ChooseNegatives(b Batch, c PairChoice, first, end int) ([]int32, error) {
 	return chosen, nil
 }
 
-// PairsOf makes the pairs of what ChooseNegatives has chosen for all rows.
+// PairsOf turns the negatives that ChooseNegatives has chosen for all rows into pairs.
 func PairsOf(chosen []int32, hardest int) (first, second []int32) {
 	for i, j := range chosen {
 		if j >= 0 {
@@ -85,9 +85,9 @@ func PairsOf(chosen []int32, hardest int) (first, second []int32) {
 	return first, second
 }
 
-// chooseRow writes the hardest negatives of row i among the rows from, from+1, ... whose float32
-// similarities are s, and -1 where there are no more. A similarity in float32 is off by at most
-// slack, so whatever belongs to the k hardest lies within twice that of the k-th in float32.
+// chooseRow writes to dst the hardest negatives of row i among the rows from, from+1, ..., padded with -1. s has the float32
+// similarities with these rows, each off by at most slack. So the k hardest negatives all lie within twice the slack of the
+// k-th in float32, and only these candidates are ranked again in float64.
 func chooseRow(dst []int32, sc *scratch, b Batch, i, from int, s []float32) {
 	slack := float32(b.Dim+2) / (1 << 23)
 	sc.hardest = sc.hardest[:0]

@@ -18,7 +18,7 @@ type Draw struct {
 // DrawBatchMix is DrawMix for a batch with the given labels. If the level draws per "class", it fills Mix.Draws.
 //
 // Every anchor then still sees one lambda and one pair type, with the distribution of the paper, so its expected loss is
-// unchanged. But a batch of P classes averages over P draws, and the noise of the draw no longer outlasts a larger batch.
+// unchanged. But a batch of P classes averages over P draws, so the noise of the draw shrinks as the batch grows.
 // Classes draw in the order of their first rows, so their numbers do not matter. Rows with a negative label draw nothing.
 func DrawBatchMix(cfg MixConfig, seed uint64, step run.Step, labels []int32) Mix {
 	m := DrawMix(cfg, seed, step)
@@ -106,10 +106,11 @@ func (m Mix) checkClasses(b Batch) error {
 // classMix is how the anchors of one class are mixed.
 type classMix struct {
 	Draw
-	block span // the rows that are its partners, in the order evaluation.byClass; empty if all are
+	block span // the rows that the class is mixed with, in the order evaluation.byClass; empty means all rows
 }
 
-// arrangeMixes finds the classMix of every class of the layout. A class without rows in the batch mixes nothing, and keeps the step's.
+// arrangeMixes finds the classMix of every class of the layout. A class without rows in the batch mixes nothing, and keeps the
+// step's lambda and pair type.
 func (e *evaluation) arrangeMixes(labels []int32) {
 	e.classMixes = resize(e.classMixes, len(e.counts))
 	for class := range e.classMixes {
@@ -138,8 +139,8 @@ func (e *evaluation) mixesAnchor(class int) bool {
 	return e.own && e.classMixes[class].Pairs == AnchorNegative
 }
 
-// partnersOf returns the columns with which the rows of a group can be mixed: all mixable ones, or the negatives in the group's block
-// and the mixable rows of the memory. The result lies in sc until the next call.
+// partnersOf returns the columns with which the rows of a group can be mixed: all mixable columns, or the negatives in the group's
+// block and the mixable rows of the memory. The result uses sc, and is valid until the next call.
 func (e *evaluation) partnersOf(sc *scratch, g group) []span {
 	block := e.classMixes[g.class].block
 	sc.partners = sc.partners[:0]

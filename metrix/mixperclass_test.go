@@ -59,8 +59,8 @@ func tangential(byUnit, x []float32, dim int) []float32 {
 	return byRaw
 }
 
-// Input and feature mixup reach the loss as mixed rows. If those are the mixes of the embeddings themselves, value and gradient must be
-// those of embedding mixup, for every reduction and however the anchors are divided.
+// Input and feature mixup reach the loss as mixed rows. If these rows are the mixes of the embeddings themselves, value and gradient
+// must equal the results of embedding mixup, for every reduction and however the anchors are divided.
 func TestMixedRowsWithDrawsPerClassAreTheGramForm(t *testing.T) {
 	_, b := randomProblem(7, inTwoBlocks, 5, 6).batch(6)
 	for _, reduction := range []string{"paper", "mean", "nonzero"} {

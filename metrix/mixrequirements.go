@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// LeastMix returns the least settings that the form learns from: how often lambda must be drawn, "step" or
+// LeastMix returns the minimal mixup settings from which the form learns: how often lambda must be drawn, "step" or
 // "pair", and how many mixes an anchor must have, 1 or 2. A loss that only compares the mixes of an anchor
 // with each other, such as
 //
@@ -18,7 +18,7 @@ import (
 func (f Form) LeastMix() (per string, mixes int) {
 	per, mixes = "step", 1
 	if f.Listwise != nil && !f.Listwise.Soft {
-		return per, mixes // never mixed with negatives
+		return per, mixes // such a form is never mixed with negatives
 	}
 	if !f.learnsFrom(0.3, 0.3) {
 		per = "pair"
@@ -29,9 +29,9 @@ func (f Form) LeastMix() (per string, mixes int) {
 	return per, mixes
 }
 
-// learnsFrom reports whether the loss of mixes with labels y has a slope by their similarities.
+// learnsFrom reports whether the loss of mixes with the labels y has a non-zero derivative with respect to their similarities.
 func (f Form) learnsFrom(y ...float32) bool {
-	f.Tau = nil // has a slope somewhere
+	f.Tau = nil // ignores tau, which has a slope somewhere even if it is flat here
 	e := evaluation{form: &f, mix: Mix{Weight: 1}, share: 1, mixedBy: factors{1, 1}, differentiate: true}
 	s := make([]float64, len(y))
 	for i := range s {
@@ -39,15 +39,15 @@ func (f Form) learnsFrom(y ...float32) bool {
 	}
 	w := worker{&e, scratch{c: make([]float64, len(y))}}
 	_, slope := w.mixesOf(s, y)
-	return slices.ContainsFunc(slope, func(c float64) bool { return math.Abs(c) > 1e-9 }) // more than rounding
+	return slices.ContainsFunc(slope, func(c float64) bool { return math.Abs(c) > 1e-9 }) // larger than a rounding error
 }
 
-// checkUse refuses mixes that the form learns nothing from, with so many images of each class in a batch.
+// checkUse refuses mixes that the form learns nothing from. images is the number of images of each class in a batch.
 func (f Form) checkUse(level string, c LevelConfig, images int) error {
 	if f.Virtual || c.Weight == 0 {
 		return nil
 	}
-	firsts := images // of an anchor's pairs, where it has fewest
+	firsts := images // the fewest first rows that the pairs of an anchor can have
 	switch {
 	case f.Candidates == Proxy && level == LevelEmbed, !f.UsesProxies() && c.Pairs != "positive_negative":
 		firsts = 1

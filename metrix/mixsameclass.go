@@ -1,19 +1,19 @@
 package metrix
 
-// virtual is the batch that SameClass mixing adds its mixes to: row i, then the mixes of i with
+// virtual is the batch enlarged by the mixes of SameClass. Its order is row i, then the mixes of i with
 // every later row of its class, then row i+1 and so on, so that a range of anchors of the batch is
 // a range of the enlarged one.
 //
 //	batch      0        1     2           rows 0 and 2 of one class
 //	enlarged   0  0&2   1     2
 //
-// A mix is lam x_i + (1-lam) x_j and is not put back on the sphere: its similarity to anything is
-// the mix of theirs, which is what the recall@k surrogate calls similarity mixup. It is an anchor
-// and a candidate of its class like any other row, its two makers among its positives. The loss is
-// the mean over the enlarged batch, K (K-1)/2 rows more for a class of K.
+// A mix is lam x_i + (1-lam) x_j and is not put back on the sphere. Its similarity to any row is thus
+// the mix of its partners' similarities, which is what the recall@k surrogate calls similarity mixup. It is an anchor
+// and a candidate of its class like any other row, and its two partners are among its positives. The loss is
+// the mean over the enlarged batch, which has K (K-1)/2 more rows for a class of K.
 type virtual struct {
 	operator        Operator
-	starts          []int // first row of each row of the batch; one more at the end
+	starts          []int // for each row of the batch, its index in the enlarged batch; then the size of that batch
 	embeddings      []float32
 	gradient        []float32
 	labels          []int32
@@ -21,8 +21,8 @@ type virtual struct {
 	firsts, seconds []int32
 }
 
-// Enlarged returns the rows of the batch that SameClass mixing makes of a batch, and the first one of each row of that, with one
-// more at the end, for whoever computes the same elsewhere. With Batch.ByClass, both follow the order of the classes.
+// Enlarged describes the enlarged batch of SameClass mixing, for callers that compute the loss elsewhere. rows makes the enlarged batch
+// from b. starts has the index in it of each row of b, followed by its size. With Batch.ByClass, both follow the order of the classes.
 func (m Mix) Enlarged(b Batch) (rows Operator, starts []int) {
 	var v virtual
 	v.build(b, m)

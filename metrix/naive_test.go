@@ -158,8 +158,8 @@ func (p problem) loss(f paperRow, mix metrix.Mix, lo, hi int) (clean, mixed floa
 	return f.mean(anchors, pairs, lo, hi), f.mean(anchors, mixes, lo, hi)
 }
 
-// mean sums the terms of the anchors [lo, hi) and divides by all anchors, the positive parts, for some
-// forms, by those that have any.
+// mean sums the terms of the anchors [lo, hi) and divides by the number of all anchors. For some forms, it divides the positive
+// parts by the number of anchors that have a positive.
 func (f paperRow) mean(anchors [][]float64, v [][]labelled, lo, hi int) (sum float64) {
 	present := 0
 	for _, pairs := range v {

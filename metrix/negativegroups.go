@@ -10,7 +10,7 @@ import (
 //
 //	l(a) = 1/G SUM_g l(a; P(a), N(a) within g),
 //
-// so its expectation is about that of a batch of one group, and its gradient still comes from all negatives.
+// so its expectation is about the loss of a batch that has only one group, and its gradient still comes from all negatives.
 
 // validateGroups refuses groups for a form whose terms are not an anchor's own sums over the examples of the batch.
 func (f Form) validateGroups() error {

@@ -11,7 +11,7 @@ func Normalize(dst, x []float32, dim int) {
 
 // NormalizeBackward adds to dst the gradient with respect to x of a scalar whose gradient with respect to
 // Normalize(x) is grad. With y = x/|x|: dx = (dy - y (y . dy)) / |x|, so the radial part of dy has no effect. A row
-// of zeros gets none.
+// of zeros gets no gradient.
 func NormalizeBackward(dst, grad, x []float32, dim int) {
 	n := len(x) / dim
 	raw, scales := dense(x, n, dim), make([]float64, n)
@@ -19,7 +19,7 @@ func NormalizeBackward(dst, grad, x []float32, dim int) {
 	normalizeBackward(dense(dst, n, dim), dense(grad, n, dim), raw, scales, func(i int) int { return i })
 }
 
-// normalizeBackward is NormalizeBackward where row i of grad belongs to row at(i) of dst and x, whose inverse norms are known.
+// normalizeBackward is NormalizeBackward where row i of grad belongs to row at(i) of dst and x. scales has the inverse norms of x.
 func normalizeBackward(dst, grad, x matrix, scales []float64, at func(i int) int) {
 	for lo := 0; lo < grad.rows; lo += len(quad{}) {
 		var rows, dy quad
@@ -35,7 +35,7 @@ func normalizeBackward(dst, grad, x matrix, scales []float64, at func(i int) int
 	}
 }
 
-// squaredNorms calls visit for each row in order. It may overwrite the row.
+// squaredNorms calls visit with each row of x and its squared norm, in order. visit may overwrite the row.
 func squaredNorms(x matrix, visit func(i int, row []float32, squared float64)) {
 	for lo := 0; lo < x.rows; lo += len(quad{}) {
 		var rows quad

@@ -21,7 +21,7 @@ type PairSum struct {
 	Term         Term
 	Slope, Shift float64
 	Aggregate    Aggregate
-	Scale        float64 // 0 for 1
+	Scale        float64 // 0 means 1
 }
 
 // Term is the function rho of a PairSum.
@@ -42,7 +42,7 @@ type Aggregate int
 const (
 	AggregateSum   Aggregate = iota // x
 	AggregateLog1p                  // log(1 + x)
-	AggregateLog                    // log x, and 0 of no terms
+	AggregateLog                    // log x, and 0 if there are no terms
 )
 
 // Outer is the function tau of a PairLoss.
@@ -90,8 +90,8 @@ func (s PairSum) part() Part {
 	return p
 }
 
-// PairLoss returns what SetPairLoss was given. It reports false if there is no such data, or if functions of the form have been replaced
-// since, which it tells by their values at some points.
+// PairLoss returns the data that SetPairLoss was given. It reports false if there is no such data, or if functions of the form have
+// been replaced since. It detects a replacement by comparing the functions' values at some points.
 func (f Form) PairLoss() (PairLoss, bool) {
 	if f.pairs == nil || f.Listwise != nil {
 		return PairLoss{}, false

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// A form whose functions a program has replaced is no longer its data, so no engine evaluates those in its place.
+// If a program has replaced a form's functions, its PairLoss no longer describes it, and no engine may evaluate that data instead.
 func TestPairLossIsWhatTheFunctionsCompute(t *testing.T) {
 	for _, name := range builtIn() {
 		f := form(t, name, nil)

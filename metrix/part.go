@@ -6,9 +6,9 @@ import "math"
 type weight struct{ constant, slope float64 }
 
 var (
-	byLabel      = weight{0, 1}  // y, of positives
-	byComplement = weight{1, -1} // 1-y, of negatives
-	everyone     = weight{1, 0}  // 1, of a denominator that holds all candidates
+	byLabel      = weight{0, 1}  // y, the weight in a sum over positives
+	byComplement = weight{1, -1} // 1-y, the weight in a sum over negatives
+	everyone     = weight{1, 0}  // 1, the weight in a denominator that holds all candidates
 )
 
 // negativeWeight is what the form's negative sum weighs a row of label y with.
@@ -22,13 +22,13 @@ func (f *Form) negativeWeight() weight {
 // extent is the least and the greatest similarity of a sum.
 type extent struct{ min, max float64 }
 
-// nothing is the extent of no similarity at all.
-func nothing() extent { return extent{math.Inf(1), math.Inf(-1)} }
+// emptyExtent is the extent of an empty set of similarities.
+func emptyExtent() extent { return extent{math.Inf(1), math.Inf(-1)} }
 
 func (e *extent) add(s []float64) {
 	lo, hi := e.min, e.max
 	for _, x := range s {
-		if !(x > lo && x < hi) { // rare, and min and max are slow
+		if !(x > lo && x < hi) { // rarely true, which avoids the slow min and max
 			lo, hi = min(lo, x), max(hi, x)
 		}
 	}
@@ -38,8 +38,8 @@ func (e *extent) add(s []float64) {
 // join extends e by another extent.
 func (e *extent) join(x extent) { e.min, e.max = min(e.min, x.min), max(e.max, x.max) }
 
-// reference returns the greatest exponent over e, which sum takes out of every term. It is 0 for
-// parts that are not sums of exponentials.
+// reference returns the greatest exponent of p over the extent e. terms.of subtracts it from every exponent, to avoid overflow.
+// It is 0 for parts that are not sums of exponentials.
 func (p *Part) reference(e extent) float64 {
 	if !p.Exponential || e.min > e.max {
 		return 0
@@ -55,7 +55,7 @@ type terms struct {
 	exponential    bool
 }
 
-// of computes the terms, and returns t.
+// of computes the terms of p at the similarities s, relative to the reference exponent ref, and returns t.
 func (t *terms) of(p *Part, s []float64, ref float64) *terms {
 	t.values, t.slopes, t.exponential = resize(t.values, len(s)), resize(t.slopes, len(s)), p.Exponential
 	values, slopes, rho := t.values[:len(s)], t.slopes[:len(s)], p.Rho

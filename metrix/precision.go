@@ -5,7 +5,7 @@ package metrix
 //
 //	1 - (1/|P|) SUM_p r+_p / r_p,    r_p = 1 + SUM_{x != p} sigma((s_x - s_p)/t)
 //
-// where sigma is the logistic function, r_p the rank of the positive p among all candidates and r+_p that among the
+// where sigma is the logistic function, r_p the rank of the positive p among all candidates and r+_p its rank among the
 // positives. As in the authors' code, the anchor itself is one of its positives, with similarity 1. It costs P x N logistic
 // functions.
 func smoothPrecision(t float64) *Listwise {

@@ -23,8 +23,8 @@ func TestLambdaOneAndZeroGiveTheCleanPairs(t *testing.T) {
 	p := randomProblem(3, labels, 3, 6)
 	f := form(t, "contrastive", map[string]float64{"margin": 0.1})
 	onlyPositives, onlyNegatives := f, f
-	nothing := metrix.Part{Rho: metrix.Line(0, 0), Sigma: metrix.Identity}
-	onlyPositives.Negative, onlyNegatives.Positive = nothing, nothing
+	emptyExtent := metrix.Part{Rho: metrix.Line(0, 0), Sigma: metrix.Identity}
+	onlyPositives.Negative, onlyNegatives.Positive = emptyExtent, emptyExtent
 	mixedOnly := func(lambda float64, pairs metrix.PairType) (float64, []float32) {
 		v, with, _ := evaluate(t, loss(t, f, 1), p, metrix.Mix{Weight: 1, Lambda: lambda, Pairs: pairs})
 		_, without, _ := evaluate(t, loss(t, f, 1), p, metrix.Mix{})

@@ -2,7 +2,7 @@ package metrix
 
 import "math"
 
-// recallLevels are the k of the recall@k surrogate.
+// recallLevels returns the values of k of the recall@k surrogate.
 func recallLevels() []float64 { return []float64{1, 2, 4, 8, 16} }
 
 // smoothRecall is one minus the smoothed recall at several k, averaged over them (Patel, Tolias,
@@ -14,9 +14,9 @@ func recallLevels() []float64 { return []float64{1, 2, 4, 8, 16} }
 // where sigma is the logistic function, which stands for the step in both places: r_p is the rank
 // of the positive p among all candidates (positives too, the anchor not), and the first sigma says
 // whether it is within k. An anchor without positives has no recall and adds 0. The sums are
-// capped at k, and divided by the greatest recall that is possible, as in the authors' code. There, and
-// with countsQuery, x also runs over the anchor, which adds about one to every rank. tau1 is rank, with byK rank times k,
-// and tau2 is near. It costs P x N logistic functions.
+// capped at k, and divided by the greatest recall that is possible, as in the authors' code. In that code, and here
+// with countsQuery, x also runs over the anchor, which adds about one to every rank. tau1 is the argument rank, times k if byK
+// is set. tau2 is the argument near. It costs P x N logistic functions.
 func smoothRecall(rank float64, byK bool, near float64, countsQuery bool) *Listwise {
 	ks := recallLevels()
 	return &Listwise{Loss: func(n Neighbors) (value float64, nonzero int) {
@@ -31,7 +31,7 @@ func smoothRecall(rank float64, byK bool, near float64, countsQuery bool) *Listw
 			}
 		}
 		value = 1
-		byRank := make([]float64, n.Positives) // derivative of value
+		byRank := make([]float64, n.Positives) // derivative of value with respect to each rank
 		for _, k := range ks {
 			temperature := rank
 			if byK {
@@ -68,7 +68,7 @@ func recallTerm(ranks, byRank []float64, k, temperature, share float64) float64 
 	return share * hits
 }
 
-// smoothRank returns r_p.
+// smoothRank returns the smoothed rank r_p of element p among the similarities s.
 func smoothRank(s []float64, p int, temperature float64) float64 {
 	r := 1.0
 	for x, v := range s {
@@ -79,7 +79,7 @@ func smoothRank(s []float64, p int, temperature float64) float64 {
 	return r
 }
 
-// rankSlope adds scale times the derivative of r_p by s to ds.
+// rankSlope adds scale times the derivative of r_p with respect to s to ds.
 func rankSlope(ds, s []float64, p int, temperature, scale float64) {
 	if scale == 0 {
 		return
@@ -97,7 +97,7 @@ func rankSlope(ds, s []float64, p int, temperature, scale float64) {
 	ds[p] -= own
 }
 
-// querySlope is rankSlope for what the anchor itself adds to r_p.
+// querySlope is rankSlope for the term that the anchor itself adds to r_p.
 func querySlope(n Neighbors, p int, temperature, scale float64) {
 	h := logistic((n.self() - n.S[p]) / temperature)
 	d := float64(scale*h*(1-h)) / temperature

@@ -1,8 +1,8 @@
 package metrix
 
-// Factors returns what the sums over positives and over negatives are multiplied with before the outermost function, of
-// the clean and of the mixed part, for whoever computes the same elsewhere. They follow from the labels, so a
-// form whose reduction is MeanOverNonZero has none.
+// Factors returns the factors of the sums before the outermost function, for callers that compute the loss elsewhere. Their order is
+// clean positive, clean negative, mixed positive, mixed negative. They follow from the labels, so they are not available for a
+// form whose reduction is MeanOverNonZero.
 func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
 	if l.form.Reduction == MeanOverAnchors && !l.form.MeanOverPresent && !l.form.averages(mix) {
 		return [4]float64{1, 1, 1, 1}
@@ -20,9 +20,9 @@ func (f Form) CountsMixes(mix Mix) bool {
 	return f.Reduction == MeanOverTerms || f.Reduction == MeanOverAnchors && f.averages(mix)
 }
 
-// reduce sets the factors of the two parts: 1 for the mean over all anchors; anchors/present for a
-// mean over the anchors that have a positive, of the mixed part those that have a mix; anchors/terms
-// for a mean over the terms, or over the strictly positive ones.
+// reduce sets the factors of the two parts. A factor is 1 for the mean over all anchors. It is anchors/present for a
+// mean over the anchors that have a positive (in the mixed part, that have a mix). It is anchors/terms
+// for a mean over the terms, or over the strictly positive terms.
 func (l *Loss) reduce() {
 	e := &l.e
 	anchors := 1 / e.share
@@ -74,8 +74,8 @@ func (e *evaluation) mixing() (n int) {
 	return n
 }
 
-// pairCount returns |M(a)| of the anchors of a class, by the labels. Before the embedding level every row
-// of the batch is the first of some mix, if it has a negative (ChoosePairs).
+// pairCount returns |M(a)| of the anchors of a class, computed from the labels. At the input and feature levels every row
+// of the batch is the first partner of some mix, if it has a negative (ChoosePairs).
 func (e *evaluation) pairCount(class int) int {
 	firsts, negatives := e.size(class), len(e.order)-e.size(class)
 	if block := e.classMixes[class].block; block.lo < block.hi {
@@ -129,13 +129,13 @@ func (e *evaluation) countTerms() (n [4]int) {
 func (e *worker) countGroup(g group) {
 	f := e.form
 	for i := g.a0; i < g.a1; i++ {
-		v := e.look(g, i)
+		v := e.viewOf(g, i)
 		if f.Listwise != nil {
 			e.counts[0] += e.countList(v)
 		} else {
 			p := pack(e.s, v.h, v.positives)
 			n := pack(e.s[len(p):], v.h, v.negatives)
-			e.settle(e.s[:len(p)+len(n)], v)
+			e.snapDuplicates(e.s[:len(p)+len(n)], v)
 			y := e.labels(len(p), len(n))
 			e.mine(p, n, y)
 			e.counts[0] += f.Positive.countPositive(p, y, byLabel)
@@ -155,9 +155,9 @@ func (e *worker) countGroup(g group) {
 	}
 }
 
-// settle makes the similarity to rows that equal the anchor 1: it is that of the anchor to itself, off by
-// what float32 rounds, and would count as a term above zero.
-func (e *evaluation) settle(s []float64, v view) {
+// snapDuplicates sets the similarity with rows that equal the anchor to exactly 1. It equals the anchor's similarity with itself,
+// which float32 rounding moves away from 1, so the pair would otherwise count as a term above zero.
+func (e *evaluation) snapDuplicates(s []float64, v view) {
 	if !e.own {
 		return
 	}

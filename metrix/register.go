@@ -17,14 +17,14 @@ type Row struct {
 	Name string
 	// Constants are the numbers of its formula that a recipe may set, in loss.params.
 	Constants []Constant
-	// Reductions are those that it has a meaning for, its own first; none means MeanOverAnchors alone.
+	// Reductions lists the reductions that the loss supports, its default first. Empty means MeanOverAnchors alone.
 	Reductions []Reduction
-	// Averaged are the defaults of constants that have another one where the reduction is not MeanOverAnchors.
+	// Averaged has the constants whose default is different if the reduction is not MeanOverAnchors, with these defaults.
 	Averaged map[string]float64
-	// Preferred are the constants that a recipe gets where it sets none and Default is not the best choice. Default stays
-	// what it is: recipes that are written out in full rely on it.
+	// Preferred has the values that a recipe gets for constants that it does not set, where Constant.Default is not the best choice.
+	// Constant.Default must not change, since recipes that are written out in full rely on it.
 	Preferred map[string]float64
-	// ProxyRate is the learning rate of the proxies in that of the network with which the loss learns, 100 if it is 0.
+	// ProxyRate is the default learning rate of the proxies, as a multiple of the network's learning rate. 0 means 100.
 	ProxyRate float64
 	// Build completes a form whose Name, Reduction and Constants are set; c holds the value of every constant.
 	Build func(f *Form, c map[string]float64)
@@ -38,11 +38,11 @@ type Constant struct {
 
 var added registry.List[Row]
 
-// Register adds a loss to those that recipes can name. A program does it before anything else; a name that
-// is taken is a panic. Only a built-in loss of laterRows gives way, so that a new built-in loss never breaks a program.
+// Register adds a loss that recipes can name. Call it at the start of main. It panics if the name
+// is taken, except by a built-in loss of laterRows. That loss is replaced, so that a new built-in loss never breaks a program.
 func Register(r Row) { added.Add("loss form", r.Name, namesOf(append(table(), added.All()...)), r) }
 
-// known are the losses that there are.
+// known returns all losses: the built-in and the registered ones.
 func known() []Row {
 	registered := added.All()
 	later := slices.DeleteFunc(laterRows(), func(r Row) bool { return slices.Contains(namesOf(registered), r.Name) })
@@ -59,7 +59,7 @@ func Find(name string) (Row, bool) {
 	return all[i], true
 }
 
-// Forms returns the names that NewForm knows, those of the table first.
+// Forms returns the names that NewForm knows, the built-in losses first.
 func Forms() []string { return namesOf(known()) }
 
 func namesOf(rows []Row) (names []string) {
@@ -101,7 +101,7 @@ func NewFormReduced(name string, params map[string]float64, reduction string) (F
 	return f, nil
 }
 
-// reduction returns the reduction of that name, "" for the row's own.
+// reduction returns the reduction of that name, or the row's default for "".
 func (r Row) reduction(name string) (Reduction, error) {
 	valid := r.Reductions
 	if len(valid) == 0 {

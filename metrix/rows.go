@@ -5,16 +5,16 @@ import "slices"
 // rows is the batch in layout order, read in place.
 type rows struct {
 	candidates, anchors selection // unit rows; anchors is unused where anchors are candidates
-	memory              matrix    // the caller's own
+	memory              matrix    // the caller's Batch.Memory, not a copy
 
-	labels      []int32   // of the proxies
-	proxies     []float32 // of unit length
+	labels      []int32   // class of each proxy
+	proxies     []float32 // the proxies, normalised to unit length
 	scales      []float64 // 1 / norm of each raw proxy
 	anchorIndex []int
 	result      []float32
 }
 
-// normalizeProxies does what all ranges of a batch share.
+// normalizeProxies normalises the proxies of a batch, once for all its ranges.
 func (l *Loss) normalizeProxies(b Batch) {
 	r := &l.rows
 	r.proxies, r.scales = resize(r.proxies, len(b.Proxies)), resize(r.scales, b.Classes())
@@ -44,7 +44,7 @@ func (l *Loss) sort(b Batch) {
 	}
 	e.classOf, e.sampled = anchors, b.Sampled
 	lo, hi := e.lo, e.hi
-	if l.form.Reduction == MeanOverNonZero { // its counts need every anchor
+	if l.form.Reduction == MeanOverNonZero { // counting the non-zero terms needs every anchor
 		lo, hi = 0, len(anchors)
 	}
 	e.orderByClass(b)
@@ -86,10 +86,11 @@ func (l *Loss) arrange(b Batch) {
 	r.candidates, r.anchors = of(l.form.Candidates).gather(e.order), of(l.form.Anchors).gather(r.anchorIndex)
 }
 
-// destination adds gradients with respect to unit rows to those with respect to the rows index of the batch, or of its raw proxies.
+// destination takes a gradient d with respect to unit rows, and adds its row i to row index[i] of the caller's gradient. For
+// proxies it first propagates d back through their normalisation.
 type destination func(d matrix, index []int)
 
-// destination returns nil if the caller does not want the gradient.
+// destination returns the destination for rows of a kind, or nil if the caller does not want their gradient.
 func (l *Loss) destination(grad Gradient, b Batch, kind Kind) destination {
 	switch {
 	case kind == Proxy && grad.Proxies != nil:
@@ -107,7 +108,7 @@ func (l *Loss) destination(grad Gradient, b Batch, kind Kind) destination {
 	return nil
 }
 
-// backward adds to grad the gradient with respect to the rows, which follows from that with respect to the similarities:
+// backward adds to grad the gradient with respect to the rows, which follows from the gradient with respect to the similarities:
 //
 //	dX = (dG + dG^T) X + dG_M M + dH^T A,   dA = dH X + dH_M M
 //
@@ -127,7 +128,7 @@ func (l *Loss) backward(grad Gradient, b Batch) {
 	byMixes := e.network.gradient()
 	if !e.own {
 		da := l.backwardRows(e.dh)
-		if l.form.Anchors == Proxy { // the sum goes through the normalisation
+		if l.form.Anchors == Proxy { // adds both gradients first, since their sum goes back through the normalisation
 			addTo(da.data, byMixes.data)
 			byMixes = matrix{}
 		}
@@ -146,9 +147,9 @@ func (l *Loss) backwardRows(d matrix) matrix {
 	return result
 }
 
-// backwardCandidates delivers dX. Only the first R rows of dG are not zero: with their leading square made symmetric, which
-// overwrites it, they give rows [0, R) of the result, and the transpose of their other columns gives rows [R, N). Rows are
-// finished block by block, while they are in the cache.
+// backwardCandidates computes dX and passes it to the destination. Only the first R rows of dG are not zero. Their leading square is
+// made symmetric in place, and then they give rows [0, R) of the result. The transpose of their other columns gives rows [R, N).
+// Rows are finished block by block, while they are in the cache.
 func (l *Loss) backwardCandidates(to destination) {
 	e, r := &l.e, &l.rows
 	touched := e.dg.rows

@@ -7,7 +7,7 @@ import (
 )
 
 // softmax32 evaluates softmaxWithMargin for Form.Float32. With many classes, the general evaluation spends much of its time on a
-// normalised copy of the proxies, on a transposition and on exponentials in float64. This one needs none of them.
+// normalised copy of the proxies, on a transposition and on exponentials in float64. softmax32 needs none of them.
 //
 // Its matrix has a row for each class and a column for each anchor, so that vector lanes are anchors. The classes are taken in blocks
 // of blockRows. With raw proxies w, unit rows x and the scale c:
@@ -21,21 +21,21 @@ type softmax32 struct {
 	margin  marginSoftmax
 	team    team
 	batch   Batch
-	inverse []float32 // 1 / |w| by class
+	inverse []float32 // 1 / |w| of each class's proxy
 
-	anchors matrix    // x of the range
-	labels  []int32   // of the anchors
+	anchors matrix    // the embeddings x of the range's anchors
+	labels  []int32   // labels of the anchors
 	operand packed    // the anchors, or their transpose
 	terms   matrix    // classes x anchors, padded to whole panels: E, and then G
-	tops    matrix    // blocks x anchors
+	tops    matrix    // blocks x anchors: top_b
 	weights matrix    // blocks x anchors: sum_b, and then the factor that turns E into dl/ds
-	own     []float64 // by anchor: the similarity with its proxy, and then dl/ds of that
+	own     []float64 // for each anchor: the similarity with its class's proxy, and then dl/ds of that similarity
 
 	termsStore, topsStore, weightsStore, transposedStore, partsStore []float32
 }
 
 const (
-	// Between these, float32 holds the squared norms of proxies, the scale and all that follows from them.
+	// If the squared norms of the proxies and the scale lie between these bounds, float32 holds everything that follows from them.
 	leastMagnitude, mostMagnitude = 1e-12, 1e12
 	// leastWeight is the factor below which a block gets no gradient from an anchor. It keeps subnormal numbers, which are slow, out
 	// of the matrix products.
@@ -58,7 +58,8 @@ func newSoftmax32(f Form, threads int) *softmax32 {
 
 func inFloat32(x float64) bool { return x > leastMagnitude && x < mostMagnitude }
 
-// takesSoftmax32 reports whether a batch has only what softmax32 knows: rows with a proxy each, and another proxy beside that.
+// takesSoftmax32 reports whether softmax32 can evaluate a batch: it has no mix and no memory, at least two proxies, and a proxy for
+// every label.
 func takesSoftmax32(b Batch, mix Mix) bool {
 	classes := b.Classes()
 	withoutProxy := func(label int32) bool { return label < 0 || int(label) >= classes }
@@ -67,7 +68,7 @@ func takesSoftmax32(b Batch, mix Mix) bool {
 
 func (s *softmax32) proxies() matrix { return dense(s.batch.Proxies, s.batch.Classes(), s.batch.Dim) }
 
-// evaluate is Loss.Evaluate. It reports false, and leaves grad alone, if the norm of a proxy is out of range.
+// evaluate is Loss.Evaluate in float32. It reports false, and leaves grad alone, if the norm of a proxy is out of range.
 func (s *softmax32) evaluate(ctx context.Context, grad Gradient, b Batch, lo, hi int) (v Value, ok bool) {
 	if lo == hi {
 		return v, true
@@ -102,7 +103,7 @@ func (s *softmax32) forward() {
 		clear(s.terms.data[lo*width : hi*width])
 		for c := lo; c < hi; c += tileRows {
 			end := min(c+tileRows, hi)
-			invertNorms(s.inverse[c:end], proxies.rowRange(c, end)) // which also prefetches the next rows
+			invertNorms(s.inverse[c:end], proxies.rowRange(c, end)) // this also prefetches the next rows
 			s.team.buffers[thread].multiplyPacked(s.terms.rowRange(c, end), proxies.strided().from(c, 0), &s.operand)
 		}
 		s.eachOwn(lo, hi, func(anchor, class int) {
@@ -124,7 +125,7 @@ func invertNorms(dst []float32, w matrix) {
 	}
 }
 
-// transposedAnchors returns the anchors as columns, with zeros up to a width.
+// transposedAnchors returns the anchors as columns, padded with zeros to width columns.
 func (s *softmax32) transposedAnchors(width int) matrix {
 	t := claim(&s.transposedStore, s.anchors.cols, width)
 	clear(t.data)
@@ -197,7 +198,7 @@ func flushed(weight float64) float32 {
 	return float32(weight)
 }
 
-// backward adds the gradients that are asked for. grad.Embeddings is that of the anchors.
+// backward adds the gradients that are asked for. grad.Embeddings has only the rows of the range's anchors.
 func (s *softmax32) backward(grad Gradient) {
 	if grad.Embeddings == nil && grad.Proxies == nil {
 		return
@@ -233,7 +234,7 @@ func (s *softmax32) differentiate(lo, hi int) {
 	s.eachOwn(lo, hi, func(anchor, class int) { s.terms.row(class)[anchor] = float32(s.own[anchor]) * s.inverse[class] })
 }
 
-// backwardProxies adds dW of the block [lo, hi) to dst, a few rows at a time while they are in the first cache.
+// backwardProxies adds dW of the block [lo, hi) to dst, a few rows at a time while they are in the L1 cache.
 func (s *softmax32) backwardProxies(dst []float32, w *buffers, lo, hi int) {
 	proxies := s.proxies()
 	for c := lo; c < hi; c += tileRows {

@@ -4,8 +4,8 @@ import "math"
 
 // subCenterArcFace is arcface where a class has several proxies, of which an example is compared with the nearest (Deng et al.
 // 2020): noisy images gather around proxies of their own. With margin_spread, the margin of a class depends on its number n of
-// training images, as in the entry that won Google Landmark Recognition 2020: with f = n^(-1/4) it falls evenly from margin
-// for the rarest class, where f is largest, by margin_spread to the most frequent one. It cannot be mixed.
+// training images, as in the entry that won Google Landmark Recognition 2020. The margin is linear in f = n^(-1/4): the rarest class,
+// whose f is largest, gets margin, and the most frequent class margin - margin_spread. This loss does not support mixup.
 func subCenterArcFace() Row {
 	return Row{
 		Name: "subcenter_arcface",
@@ -46,8 +46,8 @@ func marginsOf(images []int, most, spread float64) []float64 {
 	return margins
 }
 
-// nearestCenters is the softmax over classes of their nearest proxies' similarities, each times scale, where that of the own
-// class is taken as own says. The proxies of a class lie side by side.
+// nearestCenters is the softmax over classes, where the logit of a class is scale times the similarity of its nearest proxy.
+// own(class) applies the margin to the similarity of the anchor's class. The proxies of a class are adjacent.
 func nearestCenters(scale float64, centers int, own func(class int32) Scalar) *Listwise {
 	nearest := func(s []float64, from int) int {
 		best := from

@@ -8,12 +8,12 @@ import (
 
 // team is the threads of an evaluation, with their buffers for matrix products.
 type team struct {
-	ctx     context.Context // of the evaluation in progress
-	buffers []buffers       // by thread
+	ctx     context.Context // context of the evaluation in progress
+	buffers []buffers       // buffers of each thread
 	panels  []float32       // an operand that is packed once for all threads
 }
 
-// buffers belong to one thread.
+// buffers has one thread's scratch memory for matrix products.
 type buffers struct {
 	panels, tile, block []float32
 	fused               bool // multiply rounds each multiply-add once
@@ -34,7 +34,7 @@ func (t *team) each(n int, task func(thread, i int)) {
 	})
 }
 
-// blocks is each for [0, n) in ranges of a size.
+// blocks divides [0, n) into ranges of size elements, and runs a task for each range as the method each does.
 func (t *team) blocks(n, size int, task func(thread, lo, hi int)) {
 	t.each((n+size-1)/size, func(thread, i int) { task(thread, i*size, min((i+1)*size, n)) })
 }

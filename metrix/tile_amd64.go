@@ -2,7 +2,7 @@ package metrix
 
 import "golang.org/x/sys/cpu"
 
-// The assembly checks no bounds, and needs a count of panels above 0. With AVX-512, that must be a multiple of 4.
+// The assembly checks no bounds, and needs a count of panels above 0. With AVX-512, the count must be a multiple of 4.
 
 //go:noescape
 func tileAVX2(dst *float32, stride int, a *[tileRows][]float32, step int, panels *float32, inner, count int)

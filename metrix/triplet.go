@@ -2,7 +2,7 @@ package metrix
 
 import "math"
 
-// coincident is the squared distance of unit rows below which they are taken as one: their
+// coincident is the squared distance below which two unit rows count as equal: their
 // distance is 0 and has no derivative.
 const coincident = 1e-9
 
@@ -20,7 +20,8 @@ func euclidean(s float64) (y, dy float64) {
 //
 //	SUM_p SUM_n phi( d(a,p) - min(d(a,n), d(p,n)) + m ),  phi = [x]+ or log(1 + e^x),
 //
-// where d(p,n) takes part only with swap, over those that mined keeps. Its terms are the triplets. It costs P x N per anchor.
+// where d(p,n) takes part only with swap, and the sums run over the triplets that mined keeps. The terms of the loss are the
+// triplets. It costs P x N per anchor.
 func triplets(margin float64, distance Scalar, smooth, swap bool, mined tripletMiner) *Listwise {
 	phi := Hinge(1, 0)
 	if smooth {
@@ -42,13 +43,14 @@ func triplets(margin float64, distance Scalar, smooth, swap bool, mined tripletM
 
 // tripletMiner chooses triplets. The choice is not differentiated.
 type tripletMiner struct {
-	// of returns whether the triplet of positive p and negative n is kept, whose distances from the anchor are dp and dn.
+	// of returns a predicate that says whether the triplet of positive p and negative n is kept. dp and dn are their distances
+	// from the anchor.
 	of func(around Neighbors, margin float64) func(p, n int, dp, dn float64) bool
 	// terms returns how many triplets an anchor has; nil if that does not follow from the labels.
 	terms func(positives, negatives int) int
 }
 
-// everyTriplet keeps all.
+// everyTriplet keeps all triplets.
 func everyTriplet() tripletMiner {
 	return tripletMiner{
 		of: func(Neighbors, float64) func(p, n int, dp, dn float64) bool {
@@ -58,8 +60,8 @@ func everyTriplet() tripletMiner {
 	}
 }
 
-// hardestTriplet keeps the farthest positive with the nearest negative of each anchor (Hermans, Beyer, Leibe 2017), of
-// equal ones the first.
+// hardestTriplet keeps the farthest positive with the nearest negative of each anchor (Hermans, Beyer, Leibe 2017). Ties go to
+// the first candidate.
 func hardestTriplet() tripletMiner {
 	return tripletMiner{
 		of: func(around Neighbors, _ float64) func(p, n int, dp, dn float64) bool {
@@ -85,7 +87,7 @@ func semihardTriplets() tripletMiner {
 	}}
 }
 
-// tripletsOf sums the triplets of one positive that are kept.
+// tripletsOf sums the losses of the kept triplets of the positive p, and adds their gradient.
 func tripletsOf(n Neighbors, p int, margin float64, distance, phi Scalar, keep func(p, n int, dp, dn float64) bool) (value float64, nonzero int) {
 	toPositive, byPositive := distance(n.S[p])
 	var between, dBetween []float64

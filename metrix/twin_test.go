@@ -21,18 +21,18 @@ type twinCase struct {
 	Dim                  int
 	Labels               []int32
 	Rows, Proxies, Mixed []float32 // Mixed: embeddings of the mixed rows, below the embedding level
-	First, Second        []int32   // of each mixed row
+	First, Second        []int32   // the two partners of each mixed row
 
 	Loss                           float64
 	ByRows, ByProxies, ByMixedRows []float64
 }
 
-// Values and gradients are those of the PyTorch twin, bench/peers/icons_train.py, on the same rows. They were recorded with PyTorch 2.10:
+// Values and gradients match the PyTorch twin, bench/peers/icons_train.py, on the same rows. They were recorded with PyTorch 2.10:
 //
 //	python3 bench/peers/icons_losses.py >metrix/testdata/twin.json
 //
-// Gradients with respect to unit rows are compared in the tangent plane: what points along a row is removed by
-// the normalisation before it, and s(a, a) is a constant to one side and a product to the other.
+// Gradients with respect to unit rows are compared in the tangent plane. The normalisation removes the component along a row
+// anyway, and s(a, a) is a constant in one implementation and a product in the other.
 func TestTwin(t *testing.T) {
 	src, err := os.ReadFile("testdata/twin.json")
 	require.NoError(t, err)
@@ -54,7 +54,7 @@ func TestTwin(t *testing.T) {
 	}
 }
 
-// mix is what the case mixes. Pairs that go through the network must be those that ChoosePairs chooses.
+// mix returns the Mix of the case. Pairs that go through the network must be the pairs that ChoosePairs chooses.
 func (c twinCase) mix(t *testing.T, b metrix.Batch) metrix.Mix {
 	if c.Level == metrix.LevelNone {
 		return metrix.Mix{}

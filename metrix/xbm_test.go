@@ -68,8 +68,8 @@ func TestMemoryOfProxyAnchors(t *testing.T) {
 	require.Less(t, distance(widen(wantProxies), proxies), 3e-6)
 }
 
-// Positives of the memory are compared with, but never mixed: proxies that have no others are present in
-// the clean part alone, and the mixed part is the mean over those that have mixes.
+// Positives in the memory are compared with, but never mixed. So proxies without other positives are present in
+// the clean part alone, and the mixed part is the mean over the proxies that have mixes.
 func TestMixedPartOfProxyAnchorsWithMemory(t *testing.T) {
 	p := randomProblem(7, []int32{0, 1, 0, 1, 4, 2, 3, 2, 0, 5}, 7, 5)
 	p.memory = 5

@@ -21,10 +21,10 @@ type builder struct {
 	drops           []float64
 	external        bool
 	tokens          bool
-	err             error // of the first view that cannot be
+	err             error // the first error in laying out a parameter or buffer
 }
 
-// Assemble makes a network of layers: it checks every layer against the shape it sees, lays the
+// Assemble makes a network of layers: it checks every layer against its input shape, lays the
 // parameters out and sets the layers' Refs. The layers must not be used in another network. The
 // head must end in a vector, normally through L2Norm. Errors name the layer.
 func Assemble(name string, input Shape, backbone, head []Layer) (*Network, error) {
@@ -98,7 +98,7 @@ func (b *builder) buffer(name string, start Start, size int) Ref {
 	return Ref(len(b.buffers) - 1)
 }
 
-// name checks that a view's name is new and its shape sane, and returns its size.
+// name checks that the name of a parameter or buffer is new and its shape valid, and returns its size.
 func (b *builder) name(name string, shape []int) (size int) {
 	if b.seen[name] {
 		b.err = cmp.Or(b.err, fmt.Errorf("two views are called %q: give the layers distinct names", name))

@@ -13,27 +13,27 @@ import (
 type Architecture struct {
 	// Name is what a recipe calls it.
 	Name string
-	// Least is the smallest side of an image in pixels that it takes.
+	// Least is the smallest image side in pixels that the architecture accepts.
 	Least int
-	// Patch is the side in pixels of the patches that a vision transformer makes tokens of, and images are
-	// multiples of it; 0 for other networks. The backbone of one ends in tokens, as those of a Tokens layer with
+	// Patch is the side in pixels of the patches that a vision transformer turns into tokens; 0 for other networks. Image sides
+	// must be multiples of it. The backbone of a vision transformer ends in tokens, laid out as by a Tokens layer with
 	// Spec.Registers.
 	Patch int
-	// Norm and Width are what Spec.Norm and Spec.Width are by default; "batch" and 64 if left out.
+	// Norm and Width are the defaults of Spec.Norm and Spec.Width; "batch" and 64 if left out.
 	Norm  string
 	Width int
-	// Layers returns the layers from the image to the pooling, and the channels that leave the last. It has
-	// no other input than s, whose fields are all set and valid.
+	// Layers returns the layers from the image to the pooling, and the output channels of the last layer. The result must
+	// depend only on s, whose fields are all set and valid.
 	Layers func(s Spec) (backbone []Layer, channels int)
-	// Pool returns the layers that make a vector of the last layer's features, of so many channels, as the network's
-	// makers do. Without it that is the class token of a vision transformer, and average plus maximum elsewhere.
+	// Pool returns the architecture's published pooling: the layers that make a vector of the last layer's features, which have the
+	// given channels. If Pool is nil, a vision transformer takes its class token, and other networks average plus maximum pooling.
 	Pool func(s Spec, channels int) []Layer
 }
 
 var added registry.List[Architecture]
 
-// Register adds an architecture to those that recipes can name. A program does it before anything else; a
-// name that is taken is a panic.
+// Register adds an architecture that recipes can name. Call it at the start of main. It panics
+// if the name is taken.
 func Register(a Architecture) {
 	a.Norm, a.Width = cmp.Or(a.Norm, "batch"), cmp.Or(a.Width, 64)
 	added.Add("architecture", a.Name, Architectures(), a)
@@ -74,29 +74,29 @@ type Spec struct {
 	Width int
 	// Registers is the number of tokens of a vision transformer that are neither its class token nor patches.
 	Registers int
-	// LoRA is the rank of the matrices beside the weights of each attention (Hu et al. 2021); 0 for none.
+	// LoRA is the rank of the low-rank adapters of each attention layer's weights (Hu et al. 2021); 0 for none.
 	LoRA int
-	// DropPath is the probability with which a row goes around a branch of the last block of a vision transformer,
-	// from 0 to below 1; it grows evenly from 0 for the first block.
+	// DropPath is the probability with which a row skips a branch of the last block of a vision transformer or ConvNeXt
+	// (stochastic depth), from 0 to below 1. The probability grows linearly from 0 for the first block.
 	DropPath float64
-	// Pool says what the embedding is made of: by default, or with "class", what the network's makers take. That is the
-	// class token of a vision transformer, or what Architecture.Pool makes; for other networks average plus maximum of the
-	// feature map. "mean" is the mean of patches or feature map alone, "both" puts it behind the class token, "gem" is the
+	// Pool chooses the pooling. The default, or "class", is the architecture's published pooling: what Architecture.Pool makes, or
+	// else the class token of a vision transformer, and average plus maximum of the feature map for other networks.
+	// "mean" is the mean of the patches or of the feature map alone, and "both" appends that mean to the class token. "gem" is the
 	// generalised mean of a feature map, and "max" its maximum.
 	Pool string
 	// InnerBlocks appends three vectors to the pooled features of a vision transformer: the mean of the patches after half of its blocks,
-	// three quarters, and all, each behind a layer norm like the final one. To those of a ResNet it appends the means of the
+	// three quarters, and all, each after a layer norm like the final one. To the pooled features of a ResNet it appends the means of the
 	// inputs of the last two stages. The backbone then ends after the pooling.
 	InnerBlocks bool
 	// Head is what follows the pooling: one of Heads, the first by default.
 	Head string
 	// Cut is the layer or stage after which features are mixed, one of Cuts: the backbone ends there, with
 	// the norm, the activation and the pooling that follow, and what comes after belongs to the head.
-	// It changes neither parameters nor embeddings. The default is the end, before the pooling; AfterPooling is behind it.
+	// It changes neither parameters nor embeddings. The default cut is just before the pooling; AfterPooling is just after it.
 	Cut string
 }
 
-// AfterPooling is the Spec.Cut for which the pooled features are those at the cut.
+// AfterPooling is the Spec.Cut that ends the backbone after the pooling, so that the pooled features are mixed.
 const AfterPooling = "pool"
 
 // withDefaults fills the values that depend on the architecture.
@@ -114,7 +114,7 @@ func (s Spec) withDefaults() Spec {
 // input is the shape of an image.
 func (s Spec) input() Shape { return Shape{3, s.Side, cmp.Or(s.ImageWidth, s.Side)} }
 
-// Validate says in a sentence what an architecture has not: its name, images of the side, the cut.
+// Validate reports the first setting of s that is unknown, out of range, or not supported by the architecture.
 func (s Spec) Validate() error {
 	s = s.withDefaults()
 	a, ok := Find(s.Arch)
@@ -168,7 +168,7 @@ func (s Spec) Cuts() []string {
 		if !startsBlock(l) || name == "" {
 			continue
 		}
-		var stages []string // they come after their blocks
+		var stages []string // the stages of this block, which are listed after their last block
 		for _, separator := range []string{".blocks.", "."} {
 			if stage, _, ok := strings.Cut(name, separator); ok {
 				stages = append(stages, stage)
@@ -180,9 +180,9 @@ func (s Spec) Cuts() []string {
 	return cuts
 }
 
-// End returns where in the flat block the parameters up to one of Cuts end.
+// End returns the offset in the flat block at which the parameters before a cut end. cut is one of Cuts, AfterPooling or "".
 func (s Spec) End(cut string) (int, error) {
-	if s.InnerBlocks && cut != AfterPooling { // the parameters up to any other cut are those of the plain backbone
+	if s.InnerBlocks && cut != AfterPooling { // up to any other cut, the parameters are the same as in the plain backbone
 		s.InnerBlocks = false
 		s.Head = "linear"
 	}
@@ -195,8 +195,8 @@ func (s Spec) End(cut string) (int, error) {
 	return end, nil
 }
 
-// Made returns where in the flat block the parameters end that the makers of a network trained: those of the backbone, and of
-// the pooling if it is their own.
+// Made returns the offset in the flat block at which the pretrained parameters end. These are the parameters of the backbone, and of
+// the pooling if it is the architecture's own.
 func (s Spec) Made() (int, error) {
 	if s.poolsItself() || s.InnerBlocks {
 		return s.End(AfterPooling)
@@ -213,7 +213,8 @@ func startsBlock(l Layer) bool {
 	return false
 }
 
-// cut divides the layers after the last one that is named so or belongs to the stage named so.
+// cut splits the layers after the last one that has the given name, or belongs to the stage of that name. Layers up to the start of
+// the next block stay in the backbone.
 func cut(layers []Layer, name string) (backbone, rest []Layer) {
 	end := len(layers)
 	for i, l := range layers {
@@ -225,7 +226,7 @@ func cut(layers []Layer, name string) (backbone, rest []Layer) {
 	return layers[:end:end], layers[end:]
 }
 
-// Build makes the network of a spec. Its errors are those of Validate.
+// Build makes the network of a spec. It fails if Validate does.
 func Build(spec Spec) (*Network, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
@@ -250,8 +251,8 @@ func Build(spec Spec) (*Network, error) {
 	return n, err
 }
 
-// BuildHead makes a network of what follows the backbone of a spec. Its images are the features at the cut, and its
-// parameters start as those of the whole network do.
+// BuildHead makes a network of the head of a spec. Its inputs are the features at the cut, and its
+// parameters get the same initial values as in the whole network.
 func BuildHead(spec Spec) (*Network, error) {
 	whole, err := Build(spec)
 	if err != nil {
@@ -265,10 +266,14 @@ func BuildHead(spec Spec) (*Network, error) {
 	return n, nil
 }
 
-// Heads lists what Spec.Head can be: a "linear" layer with random weights from the pooled features to the embedding;
-// "none", so that the features are the embedding; "residual", features + a linear layer that is 0 at first, so that
-// training begins at the embeddings of "none"; "norm_linear", a layer norm of the features before the linear layer;
-// "plain_norm", a layer norm without parameters alone; or "plain_norm_linear", that before the linear layer.
+// Heads lists the values of Spec.Head:
+//
+//   - "linear": a linear layer with random weights from the pooled features to the embedding;
+//   - "none": the pooled features are the embedding;
+//   - "residual": the features plus a linear layer that starts at 0, so that training begins at the embeddings of "none";
+//   - "norm_linear": a layer norm of the features, then the linear layer;
+//   - "plain_norm": only a layer norm without parameters;
+//   - "plain_norm_linear": a layer norm without parameters, then the linear layer.
 func Heads() []string {
 	return []string{"linear", "none", "residual", "norm_linear", "plain_norm", "plain_norm_linear"}
 }
@@ -277,7 +282,7 @@ func (s Spec) keepsFeatures() bool {
 	return s.Head == "none" || s.Head == "residual" || s.Head == "plain_norm"
 }
 
-// Pooled is the number of features that the pooling gives, 0 for an architecture that there is not. With the heads "none",
+// Pooled is the number of features that the pooling gives, or 0 for an unknown architecture. With the heads "none",
 // "residual" and "plain_norm" it is the only valid Dim.
 func (s Spec) Pooled() int {
 	s = s.withDefaults()
@@ -300,7 +305,7 @@ func (s Spec) ownPooled() int {
 	return out.C
 }
 
-// pool are the layers that make a vector of the last layer's features.
+// pool returns the layers that make a vector of the last layer's features.
 func (s Spec) pool() []Layer {
 	a, _ := Find(s.Arch)
 	switch {
@@ -336,7 +341,7 @@ func (s Spec) before() int {
 	return 1 + s.Registers
 }
 
-// head is what follows the last layer of the architecture.
+// head returns the layers that follow the last layer of the architecture, beginning with the pooling.
 func (s Spec) head() []Layer {
 	pooled := s.Pooled()
 	plainNorm := &LayerNorm{Name: "embedding_norm", Channels: pooled, Eps: NormEps, Plain: true} // with PyTorch's epsilon
@@ -358,7 +363,7 @@ func (s Spec) head() []Layer {
 	return head
 }
 
-// layers are those from the image to the pooling, and the channels that leave the last.
+// layers returns the layers from the image to the pooling, and the output channels of the last layer.
 func (s Spec) layers() (backbone []Layer, channels int) {
 	a, ok := Find(s.Arch)
 	if !ok {

@@ -6,7 +6,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// checkRanges refuses names that would silently give the default, and numbers from which no layers can be made. s has its defaults.
+// checkRanges refuses names that would silently give the default, and numbers from which no layers can be made. The defaults of s
+// must have been filled in.
 func (s Spec) checkRanges(a Architecture) error {
 	switch {
 	case !slices.Contains([]string{a.Norm, "group", "batch", "layer"}, s.Norm):

@@ -1,12 +1,12 @@
 package model
 
-// clip is the image encoder of CLIP (Radford et al. 2021): a vision transformer with a norm before the blocks, whose
-// class token a matrix brings into the space that it shares with texts:
+// clip is the image encoder of CLIP (Radford et al. 2021): a vision transformer with a norm before the blocks. A matrix projects
+// its class token into the space that it shares with texts:
 //
 //	patch_embed.proj, cls_token, pos_embed, norm_pre, blocks, norm
 //	class token, proj    Width -> project
 //
-// OpenAI trained it with QuickGELU, and most others with the exact one, which nothing in the weights tells.
+// OpenAI trained it with QuickGELU, and most others with the exact GELU. The weights do not show which was used.
 func clip(name string, patch, blocks, width, project int, gelu GELU) Architecture {
 	pool := func(s Spec, channels int) []Layer {
 		return []Layer{&PoolTokens{Class: true}, &Linear{Name: "proj", In: channels, Out: project * channels / width, Each: true}}

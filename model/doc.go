@@ -8,8 +8,8 @@
 //
 // All parameters of a network are views of one []float32, all running statistics of another. The
 // order is canonical: backbone first, layers in forward order, a residual's main branch before its
-// shortcut, weight before bias. It is the order on the wire, in checkpoints and of the optimizer,
-// so each of those is one loop. Names follow torchvision for ResNets ("layer1.0.conv1.weight"), so
+// shortcut, weight before bias. The network traffic, checkpoints and the optimizer all use this order,
+// so each of them needs one loop. Names follow torchvision for ResNets ("layer1.0.conv1.weight"), so
 // its weights can be read by name.
 //
 // Tensors are row-major: images and features N x C x H x W, convolution weights

@@ -2,8 +2,8 @@ package model
 
 import "slices"
 
-// Freeze returns the network for a training that leaves some of its parameters as they are. The statistics of a batch
-// norm stand still with its scale and shift.
+// Freeze returns a copy of the network in which the parameters chosen by frozen are not trained. The running statistics of a batch
+// norm are frozen if its scale and shift are.
 func (n *Network) Freeze(frozen func(Param) bool) *Network {
 	out := *n
 	out.Params, out.Buffers = slices.Clone(n.Params), slices.Clone(n.Buffers)
@@ -22,8 +22,8 @@ func (n *Network) freeze(layers []Layer) {
 			n.freeze(l.Main)
 			n.freeze(l.Shortcut)
 		case *BatchNorm:
-			still := !n.Trains(l.W, l.B)
-			n.Buffers[l.Mean].Frozen, n.Buffers[l.Var].Frozen = still, still
+			isFrozen := !n.Trains(l.W, l.B)
+			n.Buffers[l.Mean].Frozen, n.Buffers[l.Var].Frozen = isFrozen, isFrozen
 		}
 	}
 }

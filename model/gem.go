@@ -7,7 +7,7 @@ package model
 // and p is trained: it is the only value of the parameter "pool.p", and 3 at first.
 type GeM struct{ P Ref }
 
-// GeMEps is the least value that GeM takes a power of. What is smaller gets no gradient.
+// GeMEps is the lower bound to which GeM clamps its inputs. Smaller inputs get no gradient.
 const GeMEps = 1e-6
 
 // Output implements Layer.

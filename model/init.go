@@ -6,7 +6,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// Start says what a parameter or a statistic is before training.
+// Start says how a parameter or a running statistic is initialised.
 type Start int
 
 const (
@@ -17,11 +17,11 @@ const (
 	// Kaiming draws from a normal distribution with variance 2 / fan_out, where fan_out is the
 	// first extent of the shape times those after the second (He et al. 2015, as torchvision does).
 	Kaiming
-	// Small draws from a normal distribution with deviation 0.02, as vision transformers start.
+	// Small draws from a normal distribution with standard deviation 0.02, as vision transformers are initialised.
 	Small
-	// Three fills with 3, where the exponent of GeM starts.
+	// Three fills with 3, the initial exponent of GeM.
 	Three
-	// Uniform draws from [-1, 1] / sqrt(inputs), as PyTorch's linear layers start. The inputs of a bias are those of the weight before it.
+	// Uniform draws from [-1, 1] / sqrt(fan_in), as PyTorch initialises linear layers. A bias takes the fan_in of the weight before it.
 	Uniform
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Pad puts zeros before and behind the values of a vector. A Residual whose branches end in it concatenates them.
+// Pad puts zeros before and after the values of a vector. A Residual whose branches both end in a Pad concatenates their outputs.
 type Pad struct{ Before, After int }
 
 func (p *Pad) Output(in Shape) Shape { return Shape{p.Before + in.C + p.After, 1, 1} }
@@ -17,7 +17,8 @@ func (p *Pad) assemble(_ *builder, in Shape) error {
 	return nil
 }
 
-// innerMean is a vector that Spec.InnerBlocks appends to the pooled features: the mean of what leaves the first so many layers.
+// innerMean is a vector that Spec.InnerBlocks appends to the pooled features: the mean of the backbone's output after the given
+// number of layers.
 type innerMean struct{ layers, channels int }
 
 // innerMeans returns the vectors of Spec.InnerBlocks in the order of their layers, or nil if the architecture has none.
@@ -30,7 +31,8 @@ func (s Spec) innerMeans() []innerMean {
 	return stageMeans(layers)
 }
 
-// transformerMeans are taken after half of the blocks, three quarters, and all. That needs four blocks, and a layer "norm" behind them.
+// transformerMeans returns the means after half of the blocks, three quarters, and all. It returns nil unless there are at least
+// four blocks, followed by a layer "norm".
 func transformerMeans(layers []Layer, channels int) []innerMean {
 	var ends []int
 	for i, l := range layers {
@@ -47,7 +49,8 @@ func transformerMeans(layers []Layer, channels int) []innerMean {
 	return []innerMean{{ends[len(ends)/2-1], channels}, {ends[3*len(ends)/4-1], channels}, {len(layers), channels}}
 }
 
-// stageMeans are those of the inputs of the last two stages of a ResNet. All its stages but the first begin with a strided shortcut.
+// stageMeans returns the means of the inputs of the last two stages of a ResNet. All its stages but the first begin with a strided
+// shortcut.
 func stageMeans(layers []Layer) []innerMean {
 	var inputs []innerMean
 	for i, l := range layers {
@@ -74,8 +77,8 @@ func (s Spec) innerWidth() (width int) {
 }
 
 // innerBackbone returns the layers from the image to the features of Spec.InnerBlocks. Each mean is the shortcut of a Residual whose main
-// branch is the rest of the backbone. The parameters are those of the plain backbone and its pooling, followed in a vision transformer by
-// "inner_norm.1" and "inner_norm.0".
+// branch is the rest of the backbone. The parameters are the same as in the plain backbone and its pooling, followed in a vision
+// transformer by "inner_norm.1" and "inner_norm.0".
 func (s Spec) innerBackbone() []Layer {
 	a, _ := Find(s.Arch)
 	layers, _ := s.layers()

@@ -6,14 +6,14 @@ const NormEps = 1e-5
 // L2Eps is the length below which L2Norm divides by L2Eps instead and lets no gradient through.
 const L2Eps = 1e-12
 
-// Layer is one of the kinds of this file: *Conv, *BatchNorm, *GroupNorm, *ReLU, *MaxPool,
-// *Residual, *AvgMaxPool, *GlobalMaxPool, *GeM, *Linear, *L2Norm, *Depthwise, *External, or one of those for tokens: *Tokens, *LayerNorm, *GELU,
-// *Scale, *Rotary, *Attention, *PoolTokens, *AttentionPool, *Pad. Fields of type Ref are set by Assemble.
+// Layer is one of these kinds: *Conv, *BatchNorm, *GroupNorm, *ReLU, *MaxPool,
+// *Residual, *AvgMaxPool, *GlobalMaxPool, *GeM, *Linear, *L2Norm, *Depthwise, *External, or a layer for tokens: *Tokens, *LayerNorm,
+// *GELU, *Scale, *Rotary, *Attention, *PoolTokens, *AttentionPool, *Pad. Fields of type Ref are set by Assemble.
 type Layer interface {
-	// Output is the shape of a row that leaves the layer when one of shape in enters. It assumes
+	// Output is the shape of an output row for an input row of the shape in. It assumes
 	// that the layer accepts in, which Assemble checks.
 	Output(in Shape) Shape
-	// assemble checks the layer against the shape it sees and lays out its parameters.
+	// assemble checks the layer against its input shape and lays out its parameters.
 	assemble(b *builder, in Shape) error
 }
 
@@ -34,7 +34,7 @@ type Depthwise struct {
 	W, B             Ref
 }
 
-// BatchNorm normalises each channel over the rows and pixels of a forward (biased variance), or
+// BatchNorm normalises each channel over the rows and pixels of a forward pass (biased variance), or
 // with the running statistics Mean and Var, which are Refs into Network.Buffers. Then it scales by
 // W and shifts by B.
 type BatchNorm struct {
@@ -66,8 +66,8 @@ type MaxPool struct {
 type Residual struct {
 	Name           string
 	Main, Shortcut []Layer
-	// Drop is the probability that a row goes around Main in a step of training (Huang et al. 2016), number
-	// DropAt of Network.Drops.
+	// Drop is the probability that a row skips Main in a training step (stochastic depth, Huang et al. 2016).
+	// DropAt is its index in Network.Drops.
 	Drop   float64
 	DropAt int
 }
@@ -80,8 +80,8 @@ type AvgMaxPool struct{}
 // the first if no side is longer than 15 pixels.
 type GlobalMaxPool struct{}
 
-// Linear multiplies a flattened row, or with Each the channels of every pixel by themselves, by the transpose of
-// the Out x In weight and adds the bias.
+// Linear multiplies a flattened row by the transpose of the Out x In weight, and adds the bias. With Each, it does so for the
+// channels of every pixel or token separately.
 type Linear struct {
 	Name    string
 	In, Out int
@@ -91,7 +91,7 @@ type Linear struct {
 	W, B    Ref
 }
 
-// Conv returns the convolution of one pixel that a Linear with Each is. Its weight has the same values.
+// Conv returns the 1x1 convolution that is equivalent to a Linear with Each. Its weight has the same values.
 func (l *Linear) Conv() *Conv {
 	return &Conv{Name: l.Name, In: l.In, Out: l.Out, Kernel: 1, Stride: 1, Bias: l.Bias, W: l.W, B: l.B}
 }
@@ -99,14 +99,14 @@ func (l *Linear) Conv() *Conv {
 // L2Norm divides a row by its Euclidean length.
 type L2Norm struct{}
 
-// External is a layer whose computation the user brings to an engine under the same name, for
+// External is a layer whose computation the user registers with an engine under the same name, for
 // example as a graph of the engine's own library. Only its parameters and output shape are known
-// here. An engine to which nothing was brought under that name refuses to open the network.
+// here. An engine that has no computation of that name refuses to open the network.
 type External struct {
 	Name   string
 	Params []Declared
 	Out    Shape
-	Refs   []Ref // one for each of Params
+	Refs   []Ref // a Ref for each of Params
 }
 
 // Declared is a parameter of an External layer. Its name in the network is the layer's name, a dot,

@@ -41,9 +41,9 @@ type Param struct {
 	Stage        Stage
 	// Decay says whether weight decay applies: not to biases, nor to the scale and shift of norms.
 	Decay bool
-	// Start says how Network.Init fills it.
+	// Start says how Network.Init initialises the parameter.
 	Start Start
-	// Frozen says that training leaves it as it is, see Network.Freeze: nobody asks for its gradient.
+	// Frozen says that training does not change the parameter, and that its gradient is not needed. See Network.Freeze.
 	Frozen bool
 }
 
@@ -57,23 +57,23 @@ const None Ref = -1
 // shared by goroutines.
 type Network struct {
 	Name     string
-	Input    Shape // one image
-	Features Shape // one row at the cut between backbone and head
+	Input    Shape // shape of one image
+	Features Shape // shape of one row at the cut between backbone and head
 	Dim      int   // length of an embedding
 	// Params and Buffers list the views of the two flat blocks in canonical order. Buffers are the
 	// running means and variances of batch norms.
 	Params, Buffers []Param
 	Backbone, Head  []Layer
-	// Drops are the probabilities with which rows go around branches, see engine.Forward.
+	// Drops are the probabilities with which rows skip residual branches, see engine.Forward.
 	Drops []float64
-	// External says that a layer is an External one.
+	// External says that the network has an External layer.
 	External bool
-	// Tokens says that it is a vision transformer, which not every engine computes.
+	// Tokens says that the network is a vision transformer, which not every engine computes.
 	Tokens bool
-	// Orthonormal says that the embedding layer starts with orthonormal weights, so that embeddings are as similar as what
-	// the backbone gives out. It is so for all vision transformers and for what Build makes with layer norm.
+	// Orthonormal says that the embedding layer starts with orthonormal weights, so that the embeddings keep the similarities of
+	// the backbone's features. It is set for all vision transformers, and for every network with layer norm that Build makes.
 	Orthonormal bool
-	// First is the number of the first parameter, by which starting values are drawn: not 0 if it is a part of another network.
+	// First is the number of the first parameter for drawing initial values. It is 0 unless the network is a part of another.
 	First int
 	// BatchedKernels lets an engine use faster kernels for layers with large weights, and flush a
 	// transformer's denormal numbers to zero. Results round differently.

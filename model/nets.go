@@ -6,14 +6,14 @@ import (
 	"sync"
 )
 
-// knownArchitectures are the built-in and the registered ones. Callers must not change the list.
+// knownArchitectures returns the built-in and the registered architectures. Callers must not change the list.
 func knownArchitectures() []Architecture {
 	return append(slices.Clip(builtIn()), added.All()...)
 }
 
 var builtIn = sync.OnceValue(architectures)
 
-// architectures are those that are built in.
+// architectures returns the built-in architectures.
 func architectures() []Architecture {
 	residual := func(name string, make block, blocks [4]int) Architecture {
 		return Architecture{Name: name, Least: 32, Norm: "batch", Width: 64, Layers: func(s Spec) ([]Layer, int) { return resnet(s, make, blocks) }}
@@ -47,7 +47,7 @@ func architectures() []Architecture {
 //	conv3  3x3, 2w -> 4w  / 2     norm, ReLU                  Side/8
 //	conv4  3x3, 4w -> 4w          norm, + its input, ReLU     Side/8
 //
-// At 48 pixels and w = 32 a forward takes 12.6 million multiply-adds.
+// At 48 pixels and w = 32 a forward pass takes 12.6 million multiply-adds.
 func conv4(s Spec) (backbone []Layer, channels int) {
 	w := s.Width
 	conv := func(i, in, out, stride int) []Layer {
@@ -65,7 +65,7 @@ func conv4(s Spec) (backbone []Layer, channels int) {
 	return backbone, 4 * w
 }
 
-// block builds one residual block: its two branches and the number of channels that leave it.
+// block builds the main branch of one residual block, and returns it with its number of output channels.
 type block func(s Spec, name string, in, planes, stride int) (main []Layer, out int)
 
 // resnet builds the backbone of a ResNet with torchvision's names and shapes (its stride is on the 3x3
@@ -94,8 +94,8 @@ func resnet(s Spec, make block, blocks [4]int) (backbone []Layer, channels int) 
 	return backbone, in
 }
 
-// resnetNorm groups into 32, the value of the group norm paper (Wu and He 2018), or 8 where a narrow
-// network does not divide by 32.
+// resnetNorm makes the norm layer of a ResNet. A group norm has 32 groups, as in its paper (Wu and He 2018), or 8 if the channels
+// of a narrow network are not a multiple of 32.
 func (s Spec) resnetNorm(name string, channels int) Layer {
 	groups := 32
 	if channels%groups != 0 {

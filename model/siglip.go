@@ -1,7 +1,7 @@
 package model
 
 // siglip is the image encoder of SigLIP and SigLIP 2 (Tschannen et al. 2025): a vision transformer without a class
-// token, whose patches one learned query sums up. Names are timm's:
+// token, whose patches are pooled by attention with one learned query. Names are timm's:
 //
 //	patch_embed.proj, pos_embed, blocks, norm
 //	x = attn_pool.proj(attention of a query to attn_pool.kv(patches))

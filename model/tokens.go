@@ -6,19 +6,19 @@ import (
 	"math"
 )
 
-// A row of tokens is a Shape of C channels, H tokens and width 1, so what works on every pixel of a picture works
+// A row of tokens is a Shape of C channels, H tokens and width 1, so a layer that works on every pixel of a feature map works
 // on every token, too.
 
-// LayerNormEps is added to variances by LayerNorm, unless it says otherwise.
+// LayerNormEps is added to variances by LayerNorm, unless LayerNorm.Eps is set.
 const LayerNormEps = 1e-6
 
-// Tokens makes a sequence of a picture of patches: a class token, Registers further ones and the patches in
-// row-major order, C x H x W to C x (1+Registers+H*W) x 1. A learned position is added to the class token and to
+// Tokens turns a grid of patches into a sequence: a class token, Registers further tokens and the patches in
+// row-major order, C x H x W to C x (1+Registers+H*W) x 1. A learned position embedding is added to the class token and to
 // every patch. Parameters are "cls_token", "reg_token" and "pos_embed", as in timm.
 type Tokens struct {
 	Channels, Registers       int
 	Classless                 bool // no class token
-	Unplaced                  bool // no positions
+	Unplaced                  bool // no position embeddings
 	Class, Register, Position Ref  // 1 x 1 x C, 1 x Registers x C, 1 x (1+H*W) x C, or None
 }
 
@@ -38,14 +38,14 @@ type LayerNorm struct {
 	Channels int
 	Eps      float64 // added to variances; LayerNormEps by default
 	W, B     Ref
-	Plain    bool // it neither scales nor shifts, and W and B are None
+	Plain    bool // the norm neither scales nor shifts, and W and B are None
 }
 
 // GELU is x times the normal distribution function of x, or, where Slope is not 0, times an approximation of it,
 // 1 / (1 + exp(-Slope x - Cube x^3)).
 type GELU struct{ Slope, Cube float64 }
 
-// quickGELU is that of CLIP, tanhGELU that of SigLIP: 1 + tanh(y) is twice the logistic function of 2 y.
+// quickGELU is CLIP's approximation, and tanhGELU is SigLIP's: 1 + tanh(y) is twice the logistic function of 2 y.
 var (
 	quickGELU = GELU{Slope: 1.702}
 	tanhGELU  = GELU{Slope: tanhSlope, Cube: 0.044715 * tanhSlope}
@@ -67,24 +67,24 @@ type Attention struct {
 	Heads int
 }
 
-// Rotary turns queries and keys of the patches, which are Skip tokens behind the first, by angles that depend on the
-// place of the patch, and leaves values as they are: DINOv3 has no other positions. It takes what an Attention of so
-// many heads takes. Channel c and c + size/2 of a head of size channels are a point in the plane, see Angles.
+// Rotary is the rotary position embedding, which is DINOv3's only position information. It rotates the queries and keys of the
+// patches by angles that depend on the patch's position. It leaves the values, and the first Skip tokens, as they are. Its input is
+// that of an Attention with the same Heads. In a head of size channels, channels c and c + size/2 are a point in the plane, see Angles.
 type Rotary struct {
 	Name        string
 	Heads, Skip int
 	Columns     int // patches in a row of the image; 0 for a square
 }
 
-// grid returns the rows and columns of so many patches.
+// grid returns the rows and columns of a grid with the given number of patches.
 func (r *Rotary) grid(patches int) [2]int {
 	columns := cmp.Or(r.Columns, int(math.Round(math.Sqrt(float64(patches)))))
 	return [2]int{patches / columns, columns}
 }
 
-// Angles returns the angle in radians by which a point is turned, for the patches of an image of so many
-// tokens in row-major order and for the size/2 points of a head: the first half by height, the second by width. With
-// y from -1 to 1, that of point i is 2 pi y / 100^(4 i / size).
+// Angles returns the rotation angles in radians for each patch of a row of tokens, in row-major order, and for each of the size/2
+// points of a head. The first half of the points rotate by the patch's vertical position, the second by its horizontal position.
+// For a position y from -1 to 1, the angle of point i of a half is 2 pi y / 100^(4 i / size).
 func (r *Rotary) Angles(tokens, size int) [][]float64 {
 	n := tokens - r.Skip
 	grid := r.grid(n)
@@ -110,7 +110,7 @@ type AttentionPool struct {
 	Latent, Q, B Ref // 1 x 1 x C, C x C, C
 }
 
-// PoolTokens gives the class token, the mean of the patches, or one behind the other. Skip is the number of
+// PoolTokens gives the class token, the mean of the patches, or both concatenated in this order. Skip is the number of
 // tokens before the patches.
 type PoolTokens struct {
 	Skip        int

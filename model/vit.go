@@ -17,16 +17,17 @@ type vit struct {
 	patch, blocks int
 	scale         bool // layer scale, as in DINOv2
 
-	// What other families change, see clip.go, siglip.go and dinov3.go.
-	eps       float64 // of norms
+	// The variations of other model families, see clip.go, siglip.go and dinov3.go.
+	eps       float64 // epsilon of the layer norms
 	gelu      GELU
-	before    bool // a norm before the blocks, and no bias before that
+	before    bool // a norm before the blocks, and no bias in the patch embedding
 	classless bool // no class token
-	rotary    bool // positions turn queries and keys, which have no biases
+	rotary    bool // rotary positions, and no biases for queries, keys and values
 	pool      func(s Spec, channels int) []Layer
 }
 
-// headChannels is the number of channels of a head, 64 as everywhere unless the width is no multiple of it.
+// headChannels is the number of channels of an attention head: the usual 64, or the largest power of two that divides a width
+// that is not a multiple of 64.
 func headChannels(width int) int { return min(64, width&-width) }
 
 func (v vit) architecture(name string, width int) Architecture {
@@ -44,7 +45,7 @@ func (v vit) layers(s Spec) (backbone []Layer, channels int) {
 	linear := func(name string, in, out int) Layer {
 		return &Linear{Name: name, In: in, Out: out, Bias: !v.rotary || !strings.HasSuffix(name, ".qkv"), Each: true}
 	}
-	// adapted is a linear layer with a product of two small matrices beside it, which is 0 at first.
+	// adapted is a linear layer with a LoRA adapter: a product of two small matrices that is added to it, and is 0 at first.
 	adapted := func(name string, in, out int) Layer {
 		if s.LoRA == 0 {
 			return linear(name, in, out)
@@ -70,7 +71,7 @@ func (v vit) layers(s Spec) (backbone []Layer, channels int) {
 		}
 		gelu := v.gelu
 		backbone = append(backbone,
-			&Residual{Drop: drop, Main: branch(1, attend...)}, // without a name: a backbone is cut between blocks
+			&Residual{Drop: drop, Main: branch(1, attend...)}, // unnamed, so that the backbone is cut only between blocks
 			&Residual{Drop: drop, Name: name, Main: branch(2, linear(name+".mlp.fc1", w, 4*w), &gelu, linear(name+".mlp.fc2", 4*w, w))})
 	}
 	return append(backbone, norm("norm")), w

@@ -26,7 +26,7 @@ type AdamConstants struct {
 	Rate, Correction, Eps float32 // lr / (1 - b1^t), sqrt(1 - b2^t)
 }
 
-// AdamConstantsOf returns those of Adam, or of AdamW where decay is decoupled from the gradient.
+// AdamConstantsOf returns the constants of an update by Adam or, if the decay is decoupled from the gradient, by AdamW.
 func AdamConstantsOf(c Config, m Move, decoupled bool) AdamConstants {
 	k := AdamConstants{
 		Shrink: 1, Decay: float32(m.Decay),
@@ -42,7 +42,7 @@ func AdamConstantsOf(c Config, m Move, decoupled bool) AdamConstants {
 	return k
 }
 
-// updatePlain is the update that the vector one must equal bit by bit.
+// updatePlain is the portable update, which the AVX version must equal bit by bit.
 func (c *AdamConstants) updatePlain(params, grads, mean, square []float32) {
 	n := len(params)
 	grads, mean, square = grads[:n], mean[:n], square[:n]

@@ -2,8 +2,8 @@ package optim
 
 import "golang.org/x/sys/cpu"
 
-// updateAVX is updatePlain of n elements, a multiple of 8, eight at a time: each operation rounds as
-// there, so that the bits are the same.
+// updateAVX is updatePlain of n elements, a multiple of 8, eight at a time. Each operation rounds as
+// in updatePlain, so that the bits are the same.
 //
 //go:noescape
 func updateAVX(c *AdamConstants, params, grads, mean, square *float32, n int)

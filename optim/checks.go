@@ -41,7 +41,7 @@ func checkGroups(groups []Group, n int) error {
 	return nil
 }
 
-// checkStep refuses the arguments of a step of some groups.
+// checkStep refuses a learning rate that is not finite, and params or grads that are too short for the groups.
 func checkStep(groups []Group, params, grads []float32, lr float64) error {
 	if !isFinite(lr) {
 		return fmt.Errorf("optim: the learning rate is %v; it must be finite", lr)

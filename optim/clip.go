@@ -40,8 +40,8 @@ func ClipNormOf(limit float64, parts ...[]float32) float64 {
 	return norm
 }
 
-// sumSquares adds in float64, in four interleaved sums: a fixed order that does not wait for each
-// addition.
+// sumSquares returns the sum of the squares of x. It adds in float64, in four interleaved sums: the order is fixed, and
+// the additions do not wait for each other.
 func sumSquares(x []float32) float64 {
 	var s0, s1, s2, s3 float64
 	for ; len(x) >= 4; x = x[4:] {

@@ -23,10 +23,10 @@ type golden struct {
 		Params      [][]float32
 	}
 	Clip    float64
-	Clipped [][]struct { // by step
+	Clipped [][]struct { // clipped gradients of each step
 		Frozen int // group; -1 for none
 		Norm   float64
-		Grads  [][]float32 // by group, none of the frozen one
+		Grads  [][]float32 // gradients of each group; none for the frozen group
 	}
 }
 

@@ -20,7 +20,7 @@ type Range struct{ Lo, Hi int }
 // Of returns the range of a block.
 func (r Range) Of(block []float32) []float32 { return block[r.Lo:r.Hi:r.Hi] }
 
-// Len is the number of floats in it.
+// Len is the number of floats in the range.
 func (r Range) Len() int { return r.Hi - r.Lo }
 
 // Named is a view of a part of an optimizer's state.
@@ -32,9 +32,9 @@ type Named struct {
 // Config chooses an optimizer.
 type Config struct {
 	Name     string     // one of Names
-	Momentum float64    // of sgd, in [0, 1); the buffer is momentum x buffer + gradient
-	Betas    [2]float64 // of adam and adamw, each in [0, 1)
-	Eps      float64    // of adam and adamw, > 0
+	Momentum float64    // sgd's momentum, in [0, 1); the buffer is momentum x buffer + gradient
+	Betas    [2]float64 // betas of adam and adamw, each in [0, 1)
+	Eps      float64    // epsilon of adam and adamw, > 0
 	Threads  int        // goroutines of a Step, >= 1
 }
 
@@ -43,7 +43,7 @@ func DefaultConfig() Config {
 	return Config{Name: "adamw", Momentum: 0.9, Betas: [2]float64{0.9, 0.999}, Eps: 1e-8, Threads: 1}
 }
 
-// Active returns the groups that a step of a range is about as indices [lo, hi). A range that cuts a
+// Active returns the indices [lo, hi) of the groups that lie in the range active. A range that cuts a
 // group in two is an error.
 func Active(groups []Group, active Range) (lo, hi int, err error) {
 	lo, hi = len(groups), 0
@@ -60,7 +60,7 @@ func Active(groups []Group, active Range) (lo, hi int, err error) {
 	return min(lo, hi), hi, nil
 }
 
-// Trained returns the parts of a range that updates move: those of groups with a learning rate, neighbours as one.
+// Trained returns the parts of the range active that belong to groups with a learning rate other than 0. Adjacent parts are merged.
 func Trained(groups []Group, active Range) (parts []Range) {
 	for _, g := range groups {
 		lo, hi := max(g.Lo, active.Lo), min(g.Hi, active.Hi)

@@ -9,7 +9,7 @@ import (
 type Optimizer struct {
 	cfg    Config
 	rule   Rule
-	n      int // parameters
+	n      int // number of parameters
 	groups []Group
 	block  []float32
 }
@@ -31,14 +31,14 @@ func (o *Optimizer) State() []Named {
 // Trained returns the parameters whose learning rate is not 0. The state of all others stays zero.
 func (o *Optimizer) Trained() []Range { return Trained(o.groups, Range{Hi: o.n}) }
 
-// steps counts the updates of each group. A float32 counts exactly to 2^24; from there the count
-// stands still, where bias corrections have long been 1.
+// steps counts the updates of each group. A float32 counts exactly up to 2^24, and then stops
+// increasing. The bias corrections have long been 1 by then.
 func (o *Optimizer) steps() []float32 { return o.block[len(o.rule.State)*o.n:] }
 
 // Step updates the groups that lie in active, with learning rate lr, from grads (read only). Groups outside
-// active, and those with the learning rate 0, keep their parameters, their state and their own count of steps: a frozen
-// backbone's weights do not decay and its bias correction starts when it does. Params and grads have the length given to New. A group
-// that active cuts in two is an error, and then nothing has changed.
+// active, and groups with the learning rate 0, keep their parameters, their state and their own count of steps. So a frozen
+// backbone's weights do not decay, and its bias correction starts when its training does. Params and grads have the length given to
+// New. A group that active cuts in two is an error, and then nothing has changed.
 func (o *Optimizer) Step(params, grads []float32, lr float64, active Range) error {
 	lo, hi, err := Active(o.groups, active)
 	if err != nil {
@@ -67,7 +67,7 @@ func (o *Optimizer) Step(params, grads []float32, lr float64, active Range) erro
 	return nil
 }
 
-// smallest range that is worth a goroutine
+// grain is the smallest number of parameters that is worth a goroutine.
 const grain = 1 << 14
 
 // each calls update for every group of [lo, hi), in pieces that together cover it once, from up to

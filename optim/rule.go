@@ -6,27 +6,27 @@ import "github.com/metrixml/metrix/internal/registry"
 type Rule struct {
 	// Name is what a recipe calls it.
 	Name string
-	// State names the values that are kept for each parameter; they begin with 0.
+	// State names the values that are kept for each parameter; they start at 0.
 	State []string
 	// Update moves params. An element depends on itself alone: its parameter, its gradient and its values in
 	// state, one slice for each name in State. It is called from several goroutines for different elements.
 	Update func(c Config, m Move, params, grads []float32, state [][]float32)
 }
 
-// Move is what an update of a group has in common.
+// Move has the scalars that all elements of a group share in one update.
 type Move struct {
-	Rate  float64 // learning rate of the step times that of the group
+	Rate  float64 // learning rate of the step times the group's LRScale
 	Decay float64 // weight decay of the group
-	Count float64 // updates of the group, with this one
+	Count float64 // updates of the group so far, including this one
 }
 
 var added registry.List[Rule]
 
-// Register adds an optimizer to those that recipes can name. A program does it before anything else; a name
-// that is taken is a panic.
+// Register adds an optimizer that recipes can name. Call it at the start of main. It panics
+// if the name is taken.
 func Register(r Rule) { added.Add("optimizer", r.Name, Names(), r) }
 
-// rules are the optimizers that there are.
+// rules returns all optimizers: the built-in and the registered ones.
 func rules() []Rule {
 	return append([]Rule{adam("adamw", true), adam("adam", false), sgd()}, added.All()...)
 }

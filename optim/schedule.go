@@ -10,17 +10,17 @@ import (
 type Schedule struct {
 	Name           string  // "constant", "step", "multistep" or "cosine"
 	Base           float64 // peak learning rate, > 0
-	WarmupEpochs   float64 // the rate rises linearly to what it would be; >= 0
-	EveryEpochs    int     // of step, >= 1
-	Factor         float64 // of step and multistep, > 0
-	HeadOnlyEpochs float64 // >= 0
-	MinLR          float64 // where cosine ends, in [0, Base]
+	WarmupEpochs   float64 // epochs over which the rate rises linearly to its scheduled value; >= 0
+	EveryEpochs    int     // epochs between two drops of the schedule "step", >= 1
+	Factor         float64 // factor of each drop of "step" and "multistep", > 0
+	HeadOnlyEpochs float64 // epochs at the start in which only the embedding layer and the proxies are trained, >= 0
+	MinLR          float64 // final learning rate of "cosine", in [0, Base]
 	Epochs         int     // length of the run, >= 1 unless Steps > 0
-	Steps          int64   // wins over Epochs when > 0
+	Steps          int64   // length of the run in steps; overrides Epochs if > 0
 
 	WarmupSteps       int64   // the least length of the warm-up, >= 0
-	WarmupLimitEpochs float64 // if > 0, WarmupSteps is cut to so many epochs
-	// WarmupLimitShare, if > 0, cuts WarmupSteps to this share of the steps from the start of the last warm-up to the next drop.
+	WarmupLimitEpochs float64 // if > 0, WarmupSteps is capped at this many epochs
+	// WarmupLimitShare, if > 0, caps WarmupSteps at this share of the steps from the start of the last warm-up to the next drop.
 	WarmupLimitShare float64
 	// WarmupAgain repeats the warm-up after the head-only epochs, so that the backbone's first updates are small.
 	WarmupAgain bool
@@ -73,7 +73,8 @@ func (s Schedule) lastWarmupStart(stepsPerEpoch int) int64 {
 	return stepsOf(s.HeadOnlyEpochs, stepsPerEpoch)
 }
 
-// nextDrop is the least number of updates above step after which step or multistep lowers the rate, however long the run is.
+// nextDrop returns the first number of updates above step after which the schedule "step" or "multistep" lowers the learning rate.
+// It ignores the length of the run.
 func (s Schedule) nextDrop(step int64, stepsPerEpoch int) (drop int64, drops bool) {
 	if s.Factor >= 1 {
 		return 0, false
@@ -90,8 +91,8 @@ func (s Schedule) nextDrop(step int64, stepsPerEpoch int) (drop int64, drops boo
 	return 0, false
 }
 
-// DropInWarmup reports whether the rate drops before a warm-up of the run has reached it. That warm-up begins after start updates, and
-// the rate drops after drop updates.
+// DropInWarmup reports whether the learning rate drops before a warm-up of the run has ended. That warm-up begins after start updates,
+// and the rate drops after drop updates.
 func (s Schedule) DropInWarmup(stepsPerEpoch int) (start, drop int64, found bool) {
 	warmup, last := s.Warmup(stepsPerEpoch), s.lastWarmupStart(stepsPerEpoch)
 	for _, start := range []int64{last, 0} {

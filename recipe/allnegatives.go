@@ -9,10 +9,12 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// maxMixedValues bounds the embeddings of the mixes of a batch, which every worker holds unless GPUs fuse them: 24 GiB with their gradients.
+// maxMixedValues bounds the number of values in the mixed embeddings of a batch: 24 GiB with their gradients. Every worker holds
+// them all, unless GPUs fuse the mixing.
 const maxMixedValues = 1 << 30
 
-// negatives is the number of images of other classes among the mixup partners of an image. With spread classes, it has at least so many.
+// negatives is the number of images of other classes among the mixup partners of an image. With spread classes, it is a lower
+// bound.
 func (r *Recipe) negatives() int {
 	classes := r.Batch.Classes
 	if r.Mix.Partners == "shard" {

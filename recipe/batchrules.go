@@ -10,12 +10,12 @@ import (
 // rows is the number of rows of the global batch.
 func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
 
-// cachedShards is into how many shards a batch of cached features is cut: each has its own forward pass, which takes longer than its
-// rows do, and no worker can have less.
+// cachedShards is the default number of shards of a batch of cached features. Each shard has its own forward pass, whose
+// overhead is larger than the work on its rows, so there are few. But each worker needs at least one shard.
 const cachedShards = 4
 
-// fittedBase is the batch of the first file, with no more classes than there are. Shards that the smaller batch has by default are
-// taken to be meant for it.
+// fittedBase is the batch of the first file, with no more classes than the data has. If the file states the number of shards
+// that the smaller batch has by default, those shards are taken to be meant for the smaller batch.
 func (s *resolution) fittedBase() Batch { return s.fitToData(s.baseBatch()) }
 
 func (s *resolution) fitToData(b Batch) Batch {
@@ -36,7 +36,7 @@ func (s *resolution) fitToData(b Batch) Batch {
 	return s.fitBatch(b, classes)
 }
 
-// fitBatch is smallerBatch, with classes that fill the default shards of cached features.
+// fitBatch is like smallerBatch, but rounds the classes down so that they fill the default shards of cached features equally.
 func (s *resolution) fitBatch(b Batch, classes int) Batch {
 	if s.KeepsFeatures() && b.Shards == 0 && b.Micro == 0 {
 		classes -= classes % min(classes, cachedShards)
@@ -44,9 +44,10 @@ func (s *resolution) fitBatch(b Batch, classes int) Batch {
 	return smallerBatch(b, classes)
 }
 
-// smallerBatch is a batch with at most so many classes, in shards about as large as before. What it does not set is 0.
+// smallerBatch returns b with at most available classes, in shards about as large as before. Micro and Shards stay 0 if they are
+// 0 in b.
 func smallerBatch(b Batch, available int) Batch {
-	most := b.Classes // of a shard
+	most := b.Classes // the most classes of a shard
 	switch {
 	case b.Micro > 0:
 		most = max(1, b.Micro/b.Images)
@@ -74,13 +75,14 @@ func smallerBatch(b Batch, available int) Batch {
 	return b
 }
 
-// baseRows is the size of unsizedBatch, as it fits the data.
+// baseRows is the number of rows of unsizedBatch, after it is fitted to the data.
 func (s *resolution) baseRows() int {
 	b := s.fitToData(s.unsizedBatch())
 	return b.Classes*b.Images + s.base.Semi.Unlabelled
 }
 
-// baseIsTooLarge reports whether the data has lowered the batch of the first file, and that has a value for a key.
+// baseIsTooLarge reports whether the data has too few classes for the batch of the first file, and a key still has that file's
+// value.
 func (s *resolution) baseIsTooLarge(key string) bool {
 	return s.fittedBase().Classes < s.baseBatch().Classes && s.value(key) == s.base.value(key)
 }
@@ -121,8 +123,8 @@ func (s *resolution) smallerThan(classes int) string {
 	return fmt.Sprintf("%s, so batches are smaller than those of the recipe (%d classes)", s.whyFewerClasses(), classes)
 }
 
-// otherBatch reports whether the shards may have been chosen for another batch than the run has. If not, shards that do not divide it
-// are an error.
+// otherBatch reports whether the shards may have been chosen for another batch than the run has. If not, shards that do not divide
+// the batch are an error.
 func (s *resolution) otherBatch() bool {
 	b, base := s.Batch, s.base.Batch
 	limited := s.trainingClasses() > 0 && b.Classes+max(1, b.SuperClasses) > s.trainingClasses()
@@ -130,7 +132,7 @@ func (s *resolution) otherBatch() bool {
 	return b.Classes != base.Classes || b.Images != base.Images || limited || followsData
 }
 
-// divides reports whether the batch can be cut into so many shards.
+// divides reports whether the batch can be cut into the given number of equal shards.
 func (r *Recipe) divides(shards int) bool {
 	return r.Batch.Classes%shards == 0 && r.Semi.Unlabelled%shards == 0
 }
@@ -143,7 +145,8 @@ func (s *resolution) microDoesNotFit(string) bool {
 	return s.Batch.Micro > 0 && !s.microFits() && s.otherBatch()
 }
 
-// fitMicro leaves a micro-batch that is smaller than any shard can be, for validation to refuse.
+// fitMicro lowers batch.micro to the largest size that divides the batch. If the micro-batch is smaller than any shard can be, it
+// stays, and validation refuses it.
 func (s *resolution) fitMicro(string) {
 	for shards := 1; shards <= s.Batch.Classes; shards++ {
 		if s.divides(shards) && s.rows()/shards <= s.Batch.Micro {
@@ -167,14 +170,14 @@ func (s *resolution) whyDivide() string {
 	return fmt.Sprintf("it must divide the batch of %d classes x %d images", s.Batch.Classes, s.Batch.Images)
 }
 
-// limitWorkers gives each worker a shard, and says what allows more of them.
+// limitWorkers lowers workers to the number of shards, and leaves a note that says what would allow more workers.
 func (s *resolution) limitWorkers(key string) {
 	s.askedWorkers = s.Workers
 	s.Workers = s.Batch.Shards
 	s.remarks[key] = fmt.Sprintf("%d workers are started, not %d: each needs one of batch.shards. %s", s.Workers, s.askedWorkers, s.moreShards(s.askedWorkers))
 }
 
-// moreShards says what to set so that each of so many workers has a shard.
+// moreShards says what to set so that each of the given number of workers has a shard.
 func (s *resolution) moreShards(workers int) string {
 	switch {
 	case s.facts.Begun != nil:
@@ -194,19 +197,19 @@ func (s *resolution) moreShards(workers int) string {
 	return "To use all, raise batch.classes and set batch.shards, which must divide it"
 }
 
-// A shard costs several passes over all weights, whatever its size. By default, shards are therefore large. Their number must not depend on
-// that of the workers or GPUs, because the result depends on it.
+// A shard costs several passes over all weights, whatever its size. By default, shards are therefore large. The number of shards
+// must not depend on the number of workers or GPUs, because the result of a run depends on the shards.
 
-// The least number of images of a default shard.
+// These constants are the least number of images of a default shard.
 const (
-	gpuShardRows   = 64 // with fewer, the launches of kernels take longer than these run
+	gpuShardRows   = 64 // on GPUs; with fewer images, launching the kernels takes longer than running them
 	cpuShardRows   = 32
-	smallShardRows = 64 // on CPUs, of images below smallImagePixels
+	smallShardRows = 64 // on CPUs, for images below smallImagePixels
 )
 
 const (
 	smallImagePixels = 128 * 128
-	manyParameters   = 4_000_000 // with fewer, a shard's fixed cost is small on CPUs
+	manyParameters   = 4_000_000 // With fewer parameters, a shard's fixed cost is small on CPUs.
 )
 
 func (s *resolution) defaultShards() int {
@@ -278,7 +281,7 @@ func (s *resolution) cpuShardRows() int {
 	return cpuShardRows
 }
 
-// shardsOf is the largest number of shards, up to most, that have so many images each, or else 1.
+// shardsOf is the largest number of shards, up to most, that divides the batch into shards of at least images rows, or else 1.
 func (r *Recipe) shardsOf(most, images int) int {
 	shards := most
 	for shards > 1 && (!r.divides(shards) || r.rows()/shards < images) {

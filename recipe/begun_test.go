@@ -27,7 +27,7 @@ func TestAResumeDoesNotScaleAStatedValueThatTheRunHasToo(t *testing.T) {
 	begun, err := Load(path, "batch.classes=64")
 	require.NoError(t, err)
 	require.NotEqual(t, 0.99, begun.Optimizer.Average)
-	begun.Optimizer.Average = 0.99 // as a release that did not scale it
+	begun.Optimizer.Average = 0.99 // as stored by a release that did not scale the EMA decay
 	require.Empty(t, resume(t, begun, path, "batch.classes=64").Changes(begun))
 }
 

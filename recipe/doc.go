@@ -1,10 +1,10 @@
-// Package recipe reads the file that a run is.
+// Package recipe reads, resolves and validates recipes. A recipe is the YAML configuration of a training run.
 //
-// A recipe is strict YAML: an unknown key, a wrong type or an impossible value is one sentence with
-// the line, the offending value and what it may be. What is left out has a default, so that the
-// canonical form of a recipe names every key. Command lines change single keys with overrides
+// A recipe is strict YAML. An unknown key, a wrong type or an impossible value gives an error of one
+// sentence with the line, the offending value and what it may be. A key that is left out has a default,
+// so that the canonical form of a recipe names every key. Command lines change single keys with overrides
 // ("optimizer.lr=1e-4"), which are held to the same rules. A file may extend another and give only what
-// differs; the recipe is the merged one.
+// differs; the recipe is the result of merging them.
 //
 // # Resolution
 //

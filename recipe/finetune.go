@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// NewRate returns the learning rate of each parameter in that of the schedule: that of the embedding layer is 1, and
-// 0 means that a parameter is not trained. It is nil if all are trained alike.
+// NewRate returns a function that gives each parameter's learning rate as a multiple of the schedule's. The embedding layer has 1,
+// and a frozen parameter has 0. The function is nil if all parameters are trained alike.
 func (r *Recipe) NewRate() (func(model.Param) float64, error) {
 	m, o, spec := r.Model, r.Optimizer, r.spec()
 	if m.Frozen == "" && m.LoRA == 0 && o.BackboneLRScale == 1 && o.LayerDecay == 1 {
@@ -25,7 +25,7 @@ func (r *Recipe) NewRate() (func(model.Param) float64, error) {
 			return nil, err
 		}
 	}
-	var ends []int // of the parameters of each block
+	var ends []int // the offset at which the parameters of each block end
 	for _, cut := range spec.Cuts() {
 		end, err := spec.End(cut)
 		if err != nil {

@@ -76,7 +76,8 @@ func ownFiles(t *testing.T, draw *random.Rand) (all []scene) {
 	return all
 }
 
-// unstated returns the resolved values of the keys that no layer sets, as settings: those that rules have decided, and the others.
+// unstated returns the resolved values of the keys that no layer sets, as settings. decided has the keys that rules have
+// decided, and constant has the others.
 func (c scene) unstated(t *testing.T) (decided, constant []string) {
 	s, err := c.resolve()
 	require.NoError(t, err)
@@ -158,7 +159,7 @@ func TestTwoOverridesEqualAFileWithBothKeys(t *testing.T) {
 	t.Parallel()
 	draw := random.Of(5, random.Init)
 	settings := append(movers(), "loss.form=multi_similarity", "loss.form=supcon", "loss.form=contrastive", "loss.params.margin=0.3", "loss.params.temperature=0.3")
-	var pairs [][2]string // of a loss and a parameter
+	var pairs [][2]string // settings of a loss and of a parameter, in both orders
 	for _, form := range settings {
 		for _, param := range settings {
 			if strings.HasPrefix(form, "loss.form") && strings.HasPrefix(param, "loss.params") {

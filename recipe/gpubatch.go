@@ -3,21 +3,21 @@ package recipe
 // batchRequest is a batch that is to be sized for GPUs.
 type batchRequest struct {
 	Batch
-	open       batchKeys // that may change
-	base       Batch     // whose shards each GPU is to get
-	unlabelled int       // rows beside those of the classes
-	live       bool      // batch norm takes its statistics from each shard
-	cached     bool      // steps on cached features take no time, so the batch keeps its size
-	lowered    bool      // the stated classes were more than the data has, so they are only rounded
+	open       batchKeys // open has the keys that the sizing may change.
+	base       Batch     // base is the batch whose shard size each GPU is to get.
+	unlabelled int       // unlabelled is the number of unlabelled rows in the batch.
+	live       bool      // live says that batch norm takes its statistics from each shard.
+	cached     bool      // cached says that features are cached. Steps then take almost no time, so the batch keeps its size.
+	lowered    bool      // lowered says that the stated classes were more than the data has, so they are only rounded.
 }
 
-// batchKeys says something of each key of a batch.
+// batchKeys is a set of the keys batch.classes, batch.images, batch.micro and batch.shards.
 type batchKeys struct{ classes, images, micro, shards bool }
 
 // batchData counts the training data. What is unknown is zero.
 type batchData struct {
 	classes, images int
-	supers          []int // the classes of each super class
+	supers          []int // the number of classes of each super class
 }
 
 // sizeBatch gives every GPU shards like those of the base: with more classes while the data has them, and then with more images of
@@ -49,7 +49,8 @@ func (d batchData) usableGPUs(gpus int) int {
 	return gpus
 }
 
-// fills reports whether so many super classes can share the classes of a batch. Like the sampler, it takes small ones together.
+// fills reports whether a batch of classes classes can be drawn equally from supers super classes. Like the sampler, it pools small
+// super classes.
 func (d batchData) fills(classes, supers int) bool {
 	if supers == 0 || len(d.supers) == 0 {
 		return true
@@ -70,7 +71,7 @@ func (d batchData) fills(classes, supers int) bool {
 	return filled >= supers
 }
 
-// shardRows is the size of a shard of the base, but at least what keeps a GPU busy and what live batch norm needs.
+// shardRows is the size of a shard of the base batch, but at least what keeps a GPU busy and what live batch norm needs.
 func (q batchRequest) shardRows() int {
 	b := q.base
 	if b.Micro > 0 {
@@ -86,12 +87,12 @@ func (q batchRequest) shardRows() int {
 	return rows
 }
 
-// wantedRows is the batch size with equally many such shards on each GPU. It is at least that of the base.
+// wantedRows is the batch size with equally many shards of shardRows on each GPU. It is at least the size of the base batch.
 func (q batchRequest) wantedRows(gpus int) int {
 	return roundUp(q.base.Classes*q.base.Images, gpus*q.shardRows())
 }
 
-// wantedClasses fill those rows.
+// wantedClasses is the number of classes that fills wantedRows.
 func (q batchRequest) wantedClasses(gpus int) int {
 	if q.cached || q.lowered {
 		return q.Classes
@@ -123,7 +124,8 @@ func (q batchRequest) roundClasses(classes int, data batchData, gpus int) int {
 	return q.Classes
 }
 
-// imagesFor makes up for missing classes. More images than a class has on average would only be repeated.
+// imagesFor returns the images per class that make up for missing classes. More images than a class has on average would only be
+// repeats.
 func (q batchRequest) imagesFor(data batchData, gpus int) int {
 	images := (q.wantedRows(gpus) + q.Classes/2) / q.Classes
 	if data.classes > 0 {
@@ -135,7 +137,7 @@ func (q batchRequest) imagesFor(data batchData, gpus int) int {
 	return max(images, q.base.Images)
 }
 
-// recipe has only the batch, for the methods that divide it.
+// recipe returns a Recipe that has only the batch, so that its methods for dividing a batch can be used.
 func (q batchRequest) recipe() *Recipe {
 	return &Recipe{Batch: q.Batch, Semi: Semi{Unlabelled: q.unlabelled}}
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// The rules of batch.gpus, each of which takes its key from sizedBatch. Their targets follow from the recipe's own batch and the data alone,
-// so stating a result moves no other.
+// This file has the rules of batch.gpus, each of which takes the value of its key from sizedBatch. Their targets follow from the
+// recipe's own batch and the data alone, so stating one of the resulting values changes no other.
 
-// maxGPUs is the largest batch.gpus. So many default shards fill the largest batch.
+// maxGPUs is the largest batch.gpus: the number of default shards that fill the largest batch.
 const maxGPUs = maxShards / gpuShardRows
 
 const (
@@ -19,8 +19,8 @@ const (
 	sized     = "sized for batch.gpus"
 )
 
-// followsGPUs reports whether batch.gpus decides a key: one that is open, was chosen for other GPUs, or could not be kept.
-// More images of each class would make batch.by_size drop more classes.
+// followsGPUs reports whether batch.gpus decides a key. It does if the key is open, was chosen for another number of GPUs, or was
+// already replaced by a rule. With batch.by_size drop, batch.images stays, since more images of each class would drop more classes.
 func (s *resolution) followsGPUs(key string) bool {
 	if key == "batch.images" && s.Batch.BySize == "drop" {
 		return false
@@ -47,14 +47,15 @@ func (s *resolution) hasLoweredClasses() bool {
 	return s.isReplaced(key) && !s.isOpen(key) && !s.isForOtherGPUs(key)
 }
 
-// sizedBatch has the values of some keys. The search decides all of them when it is first asked.
+// sizedBatch returns the batch in which the keys in open are sized for batch.gpus. Where a search is used, the first call
+// decides all keys.
 func (s *resolution) sizedBatch(open batchKeys) Batch {
 	q := s.batchRequest(open)
 	q.lowered = s.hasLoweredClasses()
 	switch begun := s.facts.Begun; {
 	case !s.searchesBatch(), begun != nil && open.micro && s.Batch.Micro < begun.Batch.Micro:
 		return sizeBatch(q, s.batchData(), s.Batch.GPUs)
-	case begun != nil: // whose data is not counted again
+	case begun != nil: // The data of a resumed run is not counted again.
 		return begun.Batch
 	case s.sizing == nil:
 		s.searchBatch(q)
@@ -68,7 +69,7 @@ func (s *resolution) searchBatch(q batchRequest) {
 		classes: s.followsGPUs("batch.classes"), images: s.followsGPUs("batch.images"),
 		micro: s.followsGPUs("batch.micro"), shards: s.followsGPUs("batch.shards"),
 	}
-	if s.isForOtherGPUs("batch.micro") { // and perhaps lowered for another batch
+	if s.isForOtherGPUs("batch.micro") { // The value may also have been lowered for another batch.
 		q.Micro = q.base.Micro
 	}
 	found := batchSearch{q, s.batchData(), s.Batch.GPUs, s.limits()}.find()
@@ -120,7 +121,7 @@ func (s *resolution) sizeShards(key string) {
 	delete(s.remarks, key)
 }
 
-// classesForGPUs is the number near classes that the GPUs can share.
+// classesForGPUs rounds a number of classes to one that the GPUs can share equally.
 func (s *resolution) classesForGPUs(classes int) int {
 	data := s.batchData()
 	return s.batchRequest(batchKeys{shards: s.followsGPUs("batch.shards")}).roundClasses(classes, data, data.usableGPUs(s.Batch.GPUs))
@@ -129,7 +130,7 @@ func (s *resolution) classesForGPUs(classes int) int {
 // lacksDataset reports whether the run has no images to count: it generates them, or it is a dry run without data.
 func (s *resolution) lacksDataset() bool { return s.trainingClasses() == 0 && s.images().Path == "" }
 
-// expectedData is what such a run is planned with.
+// expectedData returns the counts of classes and images with which a run without a dataset is planned.
 func (s *resolution) expectedData() dataset.Count {
 	synth := s.Data.Synth
 	published, err := dataset.PublishedCounts(s.Data.Layout)
@@ -147,7 +148,7 @@ func (s *resolution) knownClasses() int {
 	return s.trainingClasses()
 }
 
-// knownImages is the number of their images.
+// knownImages is the number of training images, or 0 if that is unknown.
 func (s *resolution) knownImages() (images int) {
 	if s.lacksDataset() {
 		return s.expectedData().Images
@@ -158,14 +159,15 @@ func (s *resolution) knownImages() (images int) {
 	return images
 }
 
-// knownSupers counts the training classes of each super class. It is nil if the sampler ignores them, or if they are unknown.
+// knownSupers counts the training classes of each super class. It is nil if the sampler ignores super classes, or if they are
+// unknown.
 func (s *resolution) knownSupers() (sizes []int) {
 	if s.Batch.SuperClasses == 0 || s.trainingClasses() == 0 || s.facts.Supers == nil {
 		return nil
 	}
 	classes, err := s.facts.Supers(s.Recipe)
 	s.fail(err)
-	if len(classes) == 1 && classes[0] > 0 { // the data names none
+	if len(classes) == 1 && classes[0] > 0 { // The data has no super classes.
 		return nil
 	}
 	for _, super := range slices.Sorted(maps.Keys(classes)) {

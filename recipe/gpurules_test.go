@@ -25,7 +25,7 @@ func equalClasses(classes, images int) []int { return slices.Repeat([]int{images
 func TestBatchGPUsSizesTheBatch(t *testing.T) {
 	for _, c := range []struct {
 		recipe          string
-		classes, images int // of the data
+		classes, images int // the size of the dataset
 		set             []string
 		want            [3]int // classes, images and shards of the batch
 	}{

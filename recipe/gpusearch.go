@@ -28,9 +28,9 @@ type batchSearch struct {
 // sizing is the result of a search.
 type sizing struct {
 	Batch
-	gpus   int    // among which the shards were divided
-	limit  string // why not all GPUs of batch.gpus get equally many shards; empty if they do
-	flawed bool   // the batch for all of them has a flaw, which is that limit
+	gpus   int    // gpus is the number of GPUs among which the shards were divided.
+	limit  string // limit says why not all GPUs of batch.gpus get equally many shards. It is empty if they do.
+	flawed bool   // flawed says that the batch for all GPUs has a flaw, which limit describes.
 }
 
 // fewerClassesTries is how often the search takes classes away before it gives up a GPU.
@@ -73,12 +73,12 @@ func (z batchSearch) withFewestStated() sizing {
 	return z.search()
 }
 
-// covers reports whether k has all keys of another.
+// covers reports whether k has all keys of other.
 func (k batchKeys) covers(other batchKeys) bool {
 	return (k.classes || !other.classes) && (k.images || !other.images) && (k.micro || !other.micro) && (k.shards || !other.shards)
 }
 
-// opening is the search as if further keys had not been stated.
+// opening returns the search with a larger set of open keys, as if those keys had not been stated.
 func (z batchSearch) opening(open batchKeys) batchSearch {
 	if open.micro && !z.open.micro {
 		z.Micro = z.base.Micro
@@ -98,7 +98,8 @@ func (q batchRequest) replaced(b Batch) batchKeys {
 // agrees reports whether a batch has all stated values.
 func (q batchRequest) agrees(b Batch) bool { return q.replaced(b) == batchKeys{} }
 
-// search returns the sound batch that keeps the most GPUs busy. If stated values leave none, it returns that of sizeBatch.
+// search returns the batch without a flaw that keeps the most GPUs busy. If the stated values allow none, it returns the batch
+// of sizeBatch.
 func (z batchSearch) search() sizing {
 	most := z.data.usableGPUs(z.gpus)
 	first := z.cut(sizeBatch(z.batchRequest, z.data, most), most)
@@ -117,7 +118,7 @@ func (z batchSearch) search() sizing {
 	return z.explain(best, most)
 }
 
-// flaw says what is wrong with a batch for so many GPUs. It is empty for a sound one.
+// flaw says what is wrong with a batch for the given number of GPUs. It is empty for a sound batch.
 func (z batchSearch) flaw(b Batch, gpus int) string {
 	fillsMicro := b.Micro > 0 && b.Micro+z.base.Images > z.Micro
 	z.Batch = b
@@ -127,7 +128,7 @@ func (z batchSearch) flaw(b Batch, gpus int) string {
 	return "smaller shards would not keep a GPU busy"
 }
 
-// candidates yields batches for so many GPUs, beginning with that of sizeBatch.
+// candidates yields batches for the given number of GPUs, beginning with the batch of sizeBatch.
 func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 	return func(yield func(Batch) bool) {
 		q := z.batchRequest
@@ -138,7 +139,7 @@ func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 				if !yield(b) {
 					return
 				}
-				lacksClasses := b.Micro == 0 && b.Shards == b.Classes // which smaller shards would only hide
+				lacksClasses := b.Micro == 0 && b.Shards == b.Classes // Smaller shards would only hide the lack of classes.
 				if !q.open.images || b.Images <= q.base.Images || lacksClasses {
 					break
 				}
@@ -147,7 +148,7 @@ func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 	}
 }
 
-// classCounts returns the classes of sizeBatch, and some lower numbers, down to half, that divide as well.
+// classCounts returns the number of classes that sizeBatch chooses, and some lower numbers, down to half, that divide equally too.
 func (z batchSearch) classCounts(gpus int) []int {
 	counts := []int{sizeBatch(z.batchRequest, z.data, gpus).Classes}
 	for fewer := z.data; z.open.classes && len(counts) <= fewerClassesTries; {
@@ -174,7 +175,8 @@ func (q batchRequest) cut(b Batch, gpus int) Batch {
 	return q.Batch
 }
 
-// explain finds the limit that keeps a batch for so many GPUs from using all of batch.gpus alike.
+// explain returns the sizing of a batch that was sized for gpus GPUs, with the limit that keeps it from using all of batch.gpus
+// equally.
 func (z batchSearch) explain(b Batch, gpus int) sizing {
 	if b.Shards%z.gpus == 0 {
 		return sizing{Batch: b, gpus: z.gpus}

@@ -15,8 +15,8 @@ const (
 	RoleEmbedding                // it decides the embedding of an image
 )
 
-// RoleOf returns the role of a key. Every key of model and data describes the model unless it is listed here, so a new one is inherited,
-// exported and compared without a further list.
+// RoleOf returns the role of a key. Every key of the sections model and data describes the model unless it is listed here,
+// so a new key is inherited, exported and compared without a further list.
 func RoleOf(key string) KeyRole {
 	section, name, _ := strings.Cut(key, ".")
 	name, _, _ = strings.Cut(name, ".")

@@ -10,11 +10,11 @@ import (
 // gradient, which has a row for every candidate.
 const lossShardRows = 256
 
-// manyShards is above how many shards their exact sums are most of the cost of any loss.
+// manyShards is the number of shards above which the exact sums of their gradients are most of the cost of any loss.
 const manyShards = 256
 
-// wantsLossShards reports whether the loss gets large shards of its own: if the batch has its default shards, and these are many or
-// proxies are the candidates.
+// wantsLossShards reports whether the loss gets large shards of its own. It does if the batch has its default shards, and either
+// those shards are many or the candidates are proxies.
 func (s *resolution) wantsLossShards() bool {
 	return s.costlyLoss() && s.Batch.Shards == s.defaultShards() && !s.mixupNeedsAllLossShards()
 }
@@ -34,8 +34,8 @@ func (r *Recipe) LossShards() int {
 	return min(r.Loss.Shards, r.Batch.Shards)
 }
 
-// SampledClasses is how many of the classes of a training split have their proxies in a step: loss.sample_rate of them, and at
-// least as many as a batch has.
+// SampledClasses returns how many classes of a training split have their proxies in a step: the fraction loss.sample_rate of the
+// classes, and at least as many as a batch has.
 func (r *Recipe) SampledClasses(classes int) int {
 	if r.Loss.SampleRate == 0 {
 		return classes

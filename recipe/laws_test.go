@@ -26,7 +26,7 @@ import (
 type world struct {
 	name    string
 	classes int
-	images  int // of each class
+	images  int // images of each class
 	aspect  float64
 	pack    map[string]string
 	gpus    bool
@@ -306,7 +306,7 @@ func TestAResumedRunTakesAnOverrideOrRefusesItByName(t *testing.T) {
 		begun, err := c.recipe()
 		require.NoError(t, err)
 		later := worlds()[draw.IntN(len(worlds()))].facts(t)
-		later.Begun, later.From, later.ClassSizes = begun, c.facts.From, c.facts.ClassSizes // as the run has stored its split
+		later.Begun, later.From, later.ClassSizes = begun, c.facts.From, c.facts.ClassSizes // The counts stay the same, since the run has stored its split.
 		c.facts = later
 		require.Equal(t, string(begun.Canonical()), c.outcome(), "%v", c)
 

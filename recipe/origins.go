@@ -9,8 +9,8 @@ import (
 type Origin struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
-	From  string `json:"from"` // a line of a file, an override, what has completed the recipe, or a default with its condition
-	// Note, if not empty, is a sentence for whoever has set the key: it has no effect, does not follow the batch size, or
+	From  string `json:"from"` // From is a file's line, an override, a Completion's source, or a default with its condition.
+	// Note, if not empty, is a sentence for whoever has set the key: that the key has no effect, does not follow the batch size, or
 	// was changed to fit the run.
 	Note string `json:"note,omitempty"`
 
@@ -20,7 +20,8 @@ type Origin struct {
 // Dependent explains a default that depends on other keys, on the pretrained model, on the data or on the hardware.
 type Dependent struct{ Key, Default, When string }
 
-// Dependents lists them in the order in which they are applied. Of several for a key, the last that applies holds.
+// Dependents lists the dependent defaults in the order in which they are applied. Of several for a key, the last that applies
+// holds.
 func Dependents() (all []Dependent) {
 	defaults := Default()
 	for _, r := range new(resolution).rules() {

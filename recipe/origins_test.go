@@ -43,7 +43,7 @@ func TestOrigins(t *testing.T) {
 	})
 }
 
-// The field's names and those of earlier releases are one recipe, which is written with the latter.
+// The usual names of keys and the names of earlier releases give the same recipe, which is written with the earlier names.
 func TestUsualNames(t *testing.T) {
 	usual := parsedRecipe(t, "{optimizer: {ema_decay: 0.99}, model: {features: cached}}", "model.pos_embed_interpolation=plain")
 	require.Equal(t, parsedRecipe(t, "{optimizer: {average: 0.99}, model: {features: keep, positions: plain}}"), usual)

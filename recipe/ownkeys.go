@@ -6,12 +6,14 @@ import (
 	"strings"
 )
 
-// The pods of a Job get a resolved recipe, and the machine that resolves it may not see their run. So a last line lists the keys that the
-// user has stated. All others are defaults, and yield to a run that has begun.
+// The pods of a Kubernetes Job get a resolved recipe, and the machine that resolves it may not see their run. So a comment in
+// the last line lists the keys that the user has stated. All other keys are defaults, and yield to the values of a run that has
+// begun.
 
 const ownKeysTitle = "# A run that has begun keeps its own values, except for these keys:"
 
-// OwnKeys returns that line for the origins of a resolved recipe. It is for metrix's own commands, like Resolve.
+// OwnKeys returns the comment line that lists the keys which the user has stated, given the origins of a resolved recipe. It is for
+// metrix's own commands, like Resolve.
 func OwnKeys(origins []Origin) string {
 	line := ownKeysTitle
 	for _, o := range origins {
@@ -46,8 +48,8 @@ func (s *resolution) isOwn(key string) bool {
 
 func namesInitialModel(key string) bool { return key == "model.pretrained" || key == "model.parent" }
 
-// yieldsToRun reports whether a key takes its value from a run that has begun. A recipe's name tells it from other recipes, and each
-// command has its own workers and its own path to the images.
+// yieldsToRun reports whether a key takes its value from a run that has begun. A stated name does not, since it tells the recipe
+// from other recipes. Nor do a stated workers and data.path, since each command has its own.
 func (s *resolution) yieldsToRun(key string) bool {
 	ofCommand := key == "name" || key == "workers" || key == "data.path"
 	return !s.stated(key) || !s.isOwn(key) && !ofCommand

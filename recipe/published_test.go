@@ -18,10 +18,10 @@ import (
 // published was recorded from the samplers and the schedulers of each recipe's source, at the commit that its header names. The dataset has
 // SOP's numbers of classes and images and 12 equal super classes. The sizes of its classes are made up.
 type published struct {
-	Classes []int // with 2, 3, ... images
+	Classes []int // the numbers of classes with 2, 3, ... images
 	Rows    map[string]struct {
-		Shares []float64    // of the drawn classes that have each size
-		Steps  int64        // of the run; 0 if the source has no fixed schedule
+		Shares []float64    // the share of the drawn classes that has each size
+		Steps  int64        // the length of the run; 0 if the source has no fixed schedule
 		Rates  [][2]float64 // the first step with each learning rate, and that rate
 	}
 }

@@ -26,7 +26,7 @@ type Recipe struct {
 	lacked string // the keys that a stored recipe lacks, each after a space
 }
 
-// Default returns the recipe that one with a single key stands for, beside that key.
+// Default returns the recipe in which every key has its default.
 func Default() *Recipe {
 	s := newResolution(Facts{})
 	s.decide()

@@ -22,12 +22,12 @@ type Key struct {
 	Path    string // such as optimizer.lr
 	Default string
 	Meaning string
-	Values  string // what it may be
+	Values  string // Values describes the valid values.
 }
 
 // Section explains a mapping of a recipe.
 type Section struct {
-	Path    string // "" for the keys that are in none
+	Path    string // Path is "" for the top-level keys.
 	Meaning string
 	Keys    []Key
 }
@@ -81,8 +81,8 @@ func usualPath(s section, path string) string {
 	return path
 }
 
-// Explain returns the sections, with their keys, that a path names: one key, a section with those in it, or ""
-// for all.
+// Explain returns the sections, with their keys, that a path names. The path is one key, a section with its subsections, or "" for
+// the whole recipe.
 func Explain(path string) ([]Section, error) {
 	var found []Section
 	var known []string
@@ -166,7 +166,7 @@ func variable(s section, value any) string {
 	return ""
 }
 
-// commentsOf are those of structs and their fields, by "Type" and "Type.Field".
+// commentsOf returns the comments of the structs and their fields, by "Type" and "Type.Field".
 func commentsOf(source embed.FS) map[string]string {
 	found := map[string]string{}
 	set := token.NewFileSet()
@@ -175,7 +175,7 @@ func commentsOf(source embed.FS) map[string]string {
 		text, _ := source.ReadFile(e.Name())
 		file, err := parser.ParseFile(set, e.Name(), text, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
-			continue // it was compiled, so this does not happen
+			continue // The file was compiled, so this does not happen.
 		}
 		for _, decl := range file.Decls {
 			d, ok := decl.(*ast.GenDecl)

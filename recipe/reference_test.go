@@ -117,7 +117,7 @@ func TestReference(t *testing.T) {
 	}
 	b.WriteString("\n## Dependent defaults\n\nThese are the [rules](../guides/recipes.md#the-rules), in the order in which they are applied. Of several rows for a key, the last that applies holds.\n")
 	b.WriteString("\n| key | default | if |\n|---|---|---|\n")
-	var keys []string // of consecutive rules that share a row
+	var keys []string // the keys of consecutive rules that share a row
 	rules := slices.DeleteFunc(Dependents(), repeatsDefault)
 	for i, d := range rules {
 		keys = append(keys, "`"+d.Key+"`")
@@ -148,7 +148,7 @@ func TestExplain(t *testing.T) {
 	require.EqualError(t, err, "a recipe has no key optimizer.lrr (did you mean optimizer.lr?); metrix help recipe lists all keys")
 }
 
-// The schema takes every recipe of the project, also those that are only extended, and refuses what Parse refuses.
+// The schema accepts every recipe of the project, also the recipes that are only extended, and refuses what Parse refuses.
 func TestReferenceSchema(t *testing.T) {
 	text, err := Schema()
 	require.NoError(t, err)

@@ -1,15 +1,16 @@
 package recipe
 
-// This file says which model a run delivers. Validation images select it if the run has some. Otherwise it is the model after the last
-// step, unless eval.select_on_test lets the test images select.
+// This file says which model a run delivers. If the run has validation images, they select the model. Otherwise the run delivers
+// the model after the last step, unless eval.select_on_test lets the test images select.
 
-// DeliversLast says that the model after the last step is the best, whatever the data: the scores of a search are of the test, which must
-// not choose, and those of a run on all images are of images that it was trained on.
+// DeliversLast reports whether the run delivers the model after the last step, whatever the data. A head search does, since its
+// scores are on the test images, which must not select. A run on all images does, since its scores are on images that it was
+// trained on.
 func (r *Recipe) DeliversLast() bool {
 	return r.Searches() || r.Data.Protocol == ProtocolAll || r.Data.Protocol == ProtocolTrain
 }
 
-// Selects reports whether the evaluations of a run choose its model. validates says that they are of validation images.
+// Selects reports whether the evaluations of a run choose its model. validates says that the evaluations are on validation images.
 func (r *Recipe) Selects(validates bool) bool {
 	return !r.DeliversLast() && validates || r.SelectsOnTest(validates)
 }

@@ -35,7 +35,7 @@ func (s *Semi) fields() []field {
 	}
 }
 
-// Config is the loss of mined triplets as package semi takes it.
+// Config returns the settings of the loss of mined triplets, in the form that package semi takes.
 func (s *Semi) Config() semi.Config {
 	return semi.Config{
 		Neighbors: s.Neighbors, Damping: s.Damping, Form: s.Form, Angle: s.Angle, Margin: s.Margin, Signed: s.Signed == "yes",

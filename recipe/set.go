@@ -10,7 +10,7 @@ import (
 
 const overridePrefix = "--set "
 
-// isOverride reports whether a place is an override's.
+// isOverride reports whether the place at which a key was set is an override, and not a line of a file.
 func isOverride(where string) bool { return strings.HasPrefix(where, overridePrefix) }
 
 // override makes a layer with a single key of "key.path=value".

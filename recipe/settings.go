@@ -43,5 +43,5 @@ func eachKey(s section, path string, visit func(key string, f field)) {
 	}
 }
 
-// value returns that of a key, as a recipe writes it.
+// value returns the value of a key, as a recipe writes it.
 func (r *Recipe) value(key string) string { return encodeValue(fieldAt(r, key).value) }

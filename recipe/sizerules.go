@@ -4,7 +4,8 @@ import "slices"
 
 // The rules that follow the size of the dataset. docs/guides/finetune.md has their reasons.
 
-// classSizes returns the number of images of each training class. It is nil if that is unknown, or too small to train on.
+// classSizes returns the number of images of each training class. It is nil if the sizes are unknown, or there are fewer than 2
+// classes.
 func (s *resolution) classSizes() []int {
 	if s.sizes != nil {
 		return *s.sizes
@@ -23,8 +24,8 @@ func (s *resolution) classSizes() []int {
 // trainingClasses is the number of classes that batches can take.
 func (s *resolution) trainingClasses() int { return s.Batch.drawnClasses(s.classSizes()) }
 
-// drawnClasses counts the classes of some sizes that the sampler does not drop. If too few are left for any batch, it is for the
-// sampler to say so.
+// drawnClasses counts the classes that the sampler does not drop, given the size of each class. If too few are left for any
+// batch, it counts all classes, and leaves the error to the sampler.
 func (b *Batch) drawnClasses(sizes []int) int {
 	if b.BySize != "drop" {
 		return len(sizes)
@@ -41,15 +42,15 @@ func (b *Batch) drawnClasses(sizes []int) int {
 	return drawn
 }
 
-// manyClasses is the number from which a batch takes more classes with fewer images each.
+// manyClasses is the number of training classes from which a batch takes more classes with fewer images each.
 const manyClasses = 512
 
 // uncountedSearch is the note of a head search in a Job whose images only the cluster can read.
 const uncountedSearch = "the classes cannot be counted from here, so the head search keeps its small batch; " +
 	"with 512 classes or more, add --set loss.form=supcon --set batch.classes=128 --set batch.images=2"
 
-// searchesManyClasses reports whether the head search needs a larger batch. In its few steps, a small one shows a class to few others.
-// If the classes cannot be counted, it leaves a note.
+// searchesManyClasses reports whether the head search needs a larger batch. In the search's few steps, a small batch pairs each
+// class with few others. If the classes cannot be counted, it leaves a note.
 func (s *resolution) searchesManyClasses(key string) bool {
 	if s.Searches() && s.imagesAreElsewhere() && key == "batch.classes" {
 		s.remarks[key] = uncountedSearch
@@ -80,7 +81,7 @@ func (s *resolution) tunesOnSmallClasses(key string) bool {
 	return sizes[len(sizes)/2] < usualImages
 }
 
-// The default batch on small classes.
+// These are the default batch.classes and batch.images for a dataset with small classes.
 const (
 	pairClasses = 32
 	pairImages  = 2

@@ -20,14 +20,14 @@ const (
 type statement struct {
 	source        layerKind
 	layer         int // 1 for the first file; a later layer has a higher number
-	rows, classes int // of the batch after that layer
+	rows, classes int // the rows and classes of the batch after that layer
 }
 
-// builtInPart is a recipe up to the last file that is built in.
+// builtInPart is the state of a recipe after the last built-in file among its layers.
 type builtInPart struct {
-	layer  int // 0 if there is no such file
+	layer  int // the number of that file's layer; 0 if there is no such file
 	recipe Recipe
-	keys   map[string]string // that are stated up to there
+	keys   map[string]string // the keys that are stated up to that file, with their places
 }
 
 // statedParams are the hyperparameters of the loss in one layer.
@@ -35,7 +35,7 @@ type statedParams struct {
 	values   map[string]float64
 	source   layerKind
 	form     string // the loss that the layer names beside them, or empty
-	override bool   // it is --set loss.params.NAME
+	override bool   // the layer is --set loss.params.NAME
 }
 
 // apply decodes a layer into the recipe, and records the keys that it sets.
@@ -45,7 +45,7 @@ func (s *resolution) apply(l layer, from layerKind) error {
 		return err
 	}
 	s.layers++
-	if from != fromPin || l.whole != "" { // pins are many, and remove no statement
+	if from != fromPin || l.whole != "" { // Pins skip this pass, since they are many and remove no statement.
 		maps.DeleteFunc(s.statements, func(key string, _ statement) bool { return !s.stated(key) })
 	}
 	for _, key := range s.touched {
@@ -85,8 +85,9 @@ func (s *resolution) mergeAllParams() {
 	}
 }
 
-// mergeParams joins the hyperparameters of a section's loss of all layers, name by name. An empty mapping clears them. A layer that names a loss
-// with its parameters drops the earlier ones that are not for that loss; in this, all overrides count as one layer.
+// mergeParams merges the hyperparameters that all layers have for a section's loss, name by name. An empty mapping clears them.
+// A layer that names a loss with its parameters drops the earlier parameters that are not for that loss. For this, all overrides
+// count as one layer.
 func (s *resolution) mergeParams(layers []statedParams, path, loss string) map[string]float64 {
 	var kept []statedParams
 	for _, p := range layers {
@@ -126,10 +127,10 @@ func (s *resolution) statedBy(kind layerKind, key string) bool {
 	return stated && statement.source == kind
 }
 
-// inBase reports whether the value of a key is that of the first file.
+// inBase reports whether the value of a key comes from the first file.
 func (s *resolution) inBase(key string) bool { return s.statements[key].layer == 1 }
 
-// isOfBuiltIn reports whether the value of a key is that of a built-in recipe.
+// isOfBuiltIn reports whether the value of a key comes from a built-in recipe.
 func (s *resolution) isOfBuiltIn(key string) bool {
 	return s.stated(key) && s.statements[key].layer <= s.builtIn.layer
 }
@@ -165,7 +166,7 @@ func (s *resolution) pin(setting, where string) error {
 	for _, key := range s.touched {
 		s.fixed[key] = true
 	}
-	if slices.Contains(s.touched, "loss.params") && l.whole == "" { // one of them, beside the others
+	if slices.Contains(s.touched, "loss.params") && l.whole == "" { // The pin sets one hyperparameter, and the others stay.
 		maps.Copy(params, s.Loss.Params)
 		s.Loss.Params = params
 		s.fixed["loss.params"] = false

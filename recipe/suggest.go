@@ -7,7 +7,8 @@ import (
 	"github.com/agnivade/levenshtein"
 )
 
-// Suggestion names the known word nearest to what was written, as the end of an error, if one is near enough to be a slip; else it is "".
+// Suggestion returns " (did you mean X?)" for the end of an error, where X is the known word nearest to word. It returns "" if
+// no known word is near enough to be a typo.
 func Suggestion(word string, known []string) string {
 	if len(word) > 64 {
 		return ""
@@ -25,7 +26,7 @@ func Suggestion(word string, known []string) string {
 	return " (did you mean " + best + "?)"
 }
 
-// nearest suggests one of the words of a choice.
+// nearest suggests one of the valid values of a choice field for a mistyped word.
 func nearest(f field, word string) string {
 	known := f.shownChoices()
 	return cmp.Or(Suggestion(word, known), architecture(word, known))

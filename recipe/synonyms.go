@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// elsewhere are the names that other tools have for what a recipe says, and how it says so, with values to replace.
+// elsewhere maps the option names of other tools to the equivalent settings of a recipe, with example values.
 var elsewhere = map[string]string{
 	"epochs": "train.epochs=40", "max_epochs": "train.epochs=40", "num_epochs": "train.epochs=40", "num_train_epochs": "train.epochs=40",
 	"steps": "train.steps=1000", "max_steps": "train.steps=1000", "iterations": "train.steps=1000",
@@ -25,13 +25,14 @@ var elsewhere = map[string]string{
 	"loss": "loss.form=triplet", "margin": "loss.params.margin=0.2", "seed": "seed=1", "random_seed": "seed=1",
 }
 
-// Elsewhere returns the settings, key=value, that stand for what other tools call by a name; none if it is not known.
+// Elsewhere returns the settings, key=value, that correspond to another tool's option name. It returns none for an unknown name.
 func Elsewhere(name string) []string {
 	return strings.Fields(elsewhere[strings.ReplaceAll(strings.ToLower(name), "-", "_")])
 }
 
-// meant suggests the keys that stand for one that other tools have, in a section or without one.
-func meant(section, key string) string {
+// suggestSynonym suggests the keys that correspond to another tool's option name, which was written in a section or at the top
+// level.
+func suggestSynonym(section, key string) string {
 	settings := Elsewhere(key)
 	if len(settings) == 0 {
 		settings = Elsewhere(path.Base(section) + "_" + key)
@@ -42,7 +43,7 @@ func meant(section, key string) string {
 	for i, s := range settings {
 		settings[i], _, _ = strings.Cut(s, "=")
 		ofLoss, found := strings.CutPrefix(settings[i], "loss.")
-		if found && slices.Contains(termPaths(), section) { // a further term has its own
+		if found && slices.Contains(termPaths(), section) { // A further term has its own keys.
 			settings[i] = join(section, ofLoss)
 		}
 	}
@@ -52,7 +53,7 @@ func meant(section, key string) string {
 // publishedViT is how others write the size and the patch of a vision transformer: vit_small_patch14_dinov2, ViT-B/16.
 var publishedViT = regexp.MustCompile(`vit[-_/]?([sbl])(?:mall|ase|arge)?[-_/]?(?:patch|p)?(14|16)`)
 
-// architecture suggests the network that is meant by a name from elsewhere.
+// architecture suggests the value of model.arch that corresponds to another library's name of a model.
 func architecture(word string, known []string) string {
 	word = strings.ToLower(word)
 	if m := publishedViT.FindStringSubmatch(word); m != nil {

@@ -45,7 +45,7 @@ func tooLarge(file string, bytes int64) error {
 	return fmt.Errorf("%s: the recipe has %d bytes; at most %d are read", file, bytes, maxSource)
 }
 
-// syntaxError puts the line, with which most of the library's errors begin, where ours have it. It names what editors and web pages
+// syntaxError rewrites an error of the YAML library as "file:line: ...". It also names stray characters that editors and web pages
 // leave in a source, since the library does not.
 func syntaxError(file, source string, err error) error {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
@@ -101,7 +101,7 @@ func check(file string, n *yaml.Node) error {
 	return nil
 }
 
-// show is a value as errors have it, cut to a line.
+// show formats a value for an error, cut to one line.
 func show(n *yaml.Node) string {
 	switch {
 	case n.Kind == yaml.MappingNode:
@@ -114,7 +114,7 @@ func show(n *yaml.Node) string {
 		return clip("[" + strings.Join(parts, ", ") + "]")
 	case n.ShortTag() == "!!null":
 		return "nothing"
-	case n.Style&(yaml.DoubleQuotedStyle|yaml.SingleQuotedStyle) != 0: // which makes text of a number
+	case n.Style&(yaml.DoubleQuotedStyle|yaml.SingleQuotedStyle) != 0: // Quotes turn a number into text, so they are shown.
 		return clip(fmt.Sprintf("%q", n.Value))
 	}
 	return quote(n.Value)

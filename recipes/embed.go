@@ -1,4 +1,4 @@
-// Package recipes holds the recipes of this folder, so that the program has them wherever it runs.
+// Package recipes embeds the built-in recipes of this folder, so that the program has them wherever it runs.
 package recipes
 
 import (
@@ -11,7 +11,7 @@ import (
 //go:embed *.yaml */*.yaml
 var files embed.FS
 
-// Names lists the recipes: "demo", "cub/contrastive_baseline" and so on. Those that others only extend are left out.
+// Names lists the recipes: "demo", "cub/contrastive_baseline" and so on. The recipes in base, which others only extend, are left out.
 func Names() []string {
 	var names []string
 	for _, pattern := range []string{"*.yaml", "*/*.yaml"} {
@@ -25,8 +25,8 @@ func Names() []string {
 	return names
 }
 
-// Find returns the text of a recipe, and the path that its file has in the project: of "demo" and "recipes/demo.yaml", for
-// example, it is the latter.
+// Find returns the text of a built-in recipe, and the path of its file in the project. For example, the names "demo" and
+// "recipes/demo.yaml" both give the path "recipes/demo.yaml".
 func Find(name string) (file string, text []byte, ok bool) {
 	name = strings.TrimPrefix(path.Clean(strings.ReplaceAll(name, `\`, "/")), "recipes/")
 	if path.Ext(name) != ".yaml" {

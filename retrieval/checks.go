@@ -42,7 +42,7 @@ func checkSearch(queries, gallery Rows, lo, hi int) error {
 		checkColumn("Episodes", queries.Episodes, gallery.Episodes, hi, gallery.Len()))
 }
 
-// checkColumn refuses a column that is too short. It is read only if both sets have it.
+// checkColumn refuses a column of per-row values, such as IDs, that is too short. A column is read only if both sets have it.
 func checkColumn[T any](name string, ofQueries, ofGallery []T, queries, gallery int) error {
 	if ofQueries != nil && ofGallery != nil && (len(ofQueries) < queries || len(ofGallery) < gallery) {
 		return fmt.Errorf("retrieval: %d queries have %d %s, and %d gallery rows have %d; give one for each row, or nil", queries, len(ofQueries), name, gallery, len(ofGallery))
@@ -61,7 +61,7 @@ func checkLabelled(queries, gallery Rows, lo, hi int) error {
 	return gallery.checkLabels("gallery")
 }
 
-// checkRows refuses numbers that are not those of rows of r.
+// checkRows refuses row indices that are out of range for r.
 func (r Rows) checkRows(rows []int32) error {
 	n := r.Len()
 	for _, row := range rows {
@@ -72,7 +72,7 @@ func (r Rows) checkRows(rows []int32) error {
 	return nil
 }
 
-// checkGeometry refuses the arguments of MeasureGeometry. Of the mixes of the training set, only the rows are read.
+// checkGeometry refuses invalid arguments of MeasureGeometry. Of the mixes of the training set, only the rows are read.
 func checkGeometry(test, train Rows, mixedTest, mixedTrain Mixed) error {
 	if err := cmp.Or(checkDims(test, train), test.checkLabels("test"), checkDims(test, mixedTest.Rows), checkDims(test, mixedTrain.Rows)); err != nil {
 		return err

@@ -12,14 +12,14 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// NMIPasses is how many passes over the rows NMI reports at most: one that draws the centroids, and the iterations.
+// NMIPasses is the most passes over the rows that NMI reports to Options.Progress: one that draws the centroids, and the iterations.
 const NMIPasses = 1 + maxIterations
 
-// Lloyd iterations stop when no row changes its cluster, or after this many.
+// maxIterations bounds the Lloyd iterations, which stop earlier when no row changes its cluster.
 const maxIterations = 25
 
 // NMI returns the normalised mutual information, in [0, 1], of the classes and of as many k-means
-// clusters as there are classes. Of opt only Threads and Progress count.
+// clusters as there are classes. It uses only Threads and Progress of opt.
 func NMI(ctx context.Context, rows Rows, seed uint64, opt Options) (float64, error) {
 	if rows.Len() == 0 {
 		return 0, errors.New("retrieval: NMI needs at least one row")
@@ -36,7 +36,7 @@ func NMI(ctx context.Context, rows Rows, seed uint64, opt Options) (float64, err
 }
 
 // mutualInformation returns 2 I(a; b) / (H(a) + H(b)), in [0, 1], of two partitions of the same
-// things; 1 if both have a single part.
+// items; 1 if both have a single part.
 func mutualInformation(a, b []int32) float64 {
 	joint := make([]uint64, len(a))
 	for i := range a {
@@ -91,7 +91,7 @@ func cluster(ctx context.Context, rows Rows, k int, seed uint64, opt Options) ([
 // clusterer is k-means in progress.
 type clusterer struct {
 	rows      Rows
-	longer    Rows // the rows with a 1 behind each
+	longer    Rows // the rows with a 1 appended to each, see assign
 	opt       Options
 	k         int
 	centroids []float32 // k x dim
@@ -120,7 +120,7 @@ func (c *clusterer) seed(ctx context.Context, seed uint64) error {
 }
 
 // pickRow returns the row where the running sum of weights passes u times their total, u in [0, 1). If no weight is
-// above zero, every row coincides with a centroid; it returns the first.
+// above zero, every row coincides with a centroid; it returns the first row.
 func pickRow(u float64, weights []float64) (row int) {
 	left := u * total(weights)
 	for i, w := range weights {
@@ -129,13 +129,13 @@ func pickRow(u float64, weights []float64) (row int) {
 		}
 		left -= w
 		if w > 0 {
-			row = i // the last, if rounding leaves a rest
+			row = i // the last row with a weight, in case rounding leaves a remainder
 		}
 	}
 	return row
 }
 
-// squaredDistance sums in four strands of fixed order.
+// squaredDistance returns |a - b|^2, summed in four accumulators in a fixed order.
 func squaredDistance(a, b []float32) float32 {
 	b = b[:len(a)]
 	var s0, s1, s2, s3 float32

@@ -7,16 +7,16 @@ import (
 
 // distances has the squared distance of each row from its nearest centroid, bitwise as squaredDistance gives it.
 //
-// A new centroid c comes nearer to few rows x. The kernel's inner product rules out the others, since |x-c|^2 = |x|^2 + |c|^2 - 2<x, c>.
-// With d values and u = 2^-24, twice the product errs by up to d u (|x|^2 + |c|^2), and squaredDistance by up to (d/2 + 10) u times the
-// same sum. Only the rows within a wider margin are measured.
+// A new centroid c is the nearest centroid of only a few rows x. The kernel's fast inner product rules out the other rows, since
+// |x-c|^2 = |x|^2 + |c|^2 - 2<x, c>. With d dimensions and u = 2^-24, twice the product errs by up to d u (|x|^2 + |c|^2), and
+// squaredDistance by up to (d/2 + 10) u times the same sum. squaredDistance runs only on the rows within a margin wider than these errors.
 //
 // Cost: a copy of the rows, which each centroid reads once.
 type distances struct {
 	rows    Rows
 	opt     Options
-	panels  []float32 // of all rows
-	norms   []float64 // squared
+	panels  []float32 // all rows, laid out as panels for the kernel
+	norms   []float64 // squared norm of each row
 	squared []float64
 }
 
@@ -35,7 +35,7 @@ func newDistances(rows Rows, opt Options) *distances {
 
 // addCentroid makes a row a centroid.
 func (d *distances) addCentroid(ctx context.Context, row int) error {
-	const underflow = 1e-30 // more than all products of a row can lose to it
+	const underflow = 1e-30 // more than all products of a row together can lose by underflow
 	dim, centroid := d.rows.Dim, d.rows.row(row)
 	margin := float64(dim+16) / (1 << 22)
 	return d.opt.blocks(ctx, d.rows.Len(), 32*lanes, func(lo, hi int) {

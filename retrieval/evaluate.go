@@ -44,7 +44,7 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 		if err != nil {
 			return nil, err
 		}
-		rescore, opt.queryBlock = r.rescore, min(opt.queryBlock, 2*lanes) // a block has a value for each query and gallery row
+		rescore, opt.queryBlock = r.rescore, min(opt.queryBlock, 2*lanes) // smaller blocks, since re-ranking stores a value for each query and gallery row
 	}
 	// Queries of a class go into the same blocks, so that a block has few matches to look up.
 	order := byLabel(queries.Labels[lo:hi])
@@ -53,7 +53,7 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 	}
 	classes := maps.Collect(groups(gallery.Labels))
 	out := make([]Result, hi-lo)
-	var tracks []track // of all queries, if the search is symmetric
+	var tracks []track // the tracks of all queries; nil unless the search is symmetric
 	if !opt.Rerank && hi-lo == queries.Len() && isSymmetric(queries, gallery, classes) {
 		tracks = make([]track, hi-lo)
 	}
@@ -108,13 +108,13 @@ func groups[T cmp.Ordered](labels []T) iter.Seq2[T, []int32] {
 	}
 }
 
-// track follows the ranks of one query's matches while the gallery streams by.
+// track follows the ranks of one query's matches, the gallery rows of its class, while the gallery streams by.
 type track struct {
 	matches []ranks.Match // nearest first
 	ahead   []int32       // ahead[i]: other rows between match i-1 and match i
-	live    int           // matches that can still count: the first, and those within rank R
+	live    int           // number of matches that can still count: the first, and the matches within rank R
 	total   int           // sum of ahead[:live]
-	full    bool          // all matches count
+	full    bool          // all matches count, as mAP needs
 }
 
 // begin sorts the matches.
@@ -132,7 +132,7 @@ func (t *track) floor() float32 {
 	return t.matches[t.live-1].Score
 }
 
-// count notes a row that is no match. Rows may come in any order.
+// count records a gallery row that is not a match. Rows may come in any order.
 func (t *track) count(index int32, score float32) {
 	behind, end := 0, t.live // the first match behind the row, by bisection
 	for behind < end {
@@ -154,7 +154,7 @@ func (t *track) count(index int32, score float32) {
 	}
 }
 
-// result reads the ranks off the counts.
+// result computes the query's scores from the counts.
 func (t *track) result() Result {
 	return Result(ranks.Measure(t.ahead[:t.live], len(t.matches), t.full))
 }
@@ -162,9 +162,9 @@ func (t *track) result() Result {
 // ranker evaluates a block of queries sorted by label.
 type ranker struct {
 	queries, gallery Rows
-	block            []int32 // rows of queries
+	block            []int32 // indices of the block's queries
 	scorer           *scorer
-	tracks           []track // of the block's queries
+	tracks           []track // a track for each query of the block
 	floors           []float32
 	rescore          func(q, row int, similarity float32) float32 // nil without re-ranking
 }
@@ -199,7 +199,7 @@ func (r *ranker) sweep(ctx context.Context) {
 	})
 }
 
-// countRow notes the scores of a gallery row with the queries of the block from first on.
+// countRow records the scores of a gallery row for the queries of the block, from index first on.
 func (r *ranker) countRow(first, row int, scores []float32) {
 	for q, floor := range r.floors[first:][:len(scores)] {
 		if scores[q] >= floor {
@@ -226,7 +226,7 @@ func (r *ranker) findMatches(first, last int, rows []int32) {
 	}
 }
 
-// count notes a gallery row for query q of the block, unless it is a match or the query itself.
+// count records a gallery row for query q of the block, unless the row is a match or is excluded for the query.
 func (r *ranker) count(q, row int, score float32) {
 	i := r.block[q]
 	if r.queries.Labels[i] == r.gallery.Labels[row] || Excluded(&r.queries, &r.gallery, i, int32(row)) {
@@ -236,7 +236,8 @@ func (r *ranker) count(q, row int, score float32) {
 	r.floors[q] = r.tracks[q].floor()
 }
 
-// Excluded reports whether a gallery row is left out for a query. Both must be rows of their sets.
+// Excluded reports whether a gallery row is left out for a query: both have the same ID or group, or different episodes. query and
+// row must be valid indices into their sets.
 func Excluded(queries, gallery *Rows, query, row int32) bool {
 	return queries.IDs != nil && gallery.IDs != nil && queries.IDs[query] == gallery.IDs[row] ||
 		queries.Groups != nil && gallery.Groups != nil && queries.Groups[query] == gallery.Groups[row] ||

@@ -162,7 +162,7 @@ func TestWorkersShareTheQueries(t *testing.T) {
 			part, err := Evaluate(context.Background(), set, set, lo, hi, Options{Threads: 2})
 			require.NoError(t, err)
 			require.Len(t, part, hi-lo)
-			joined = append(joined, Decode(Encode(part))...) // as they would travel
+			joined = append(joined, Decode(Encode(part))...) // encoded and decoded, as between workers
 		}
 		require.Equal(t, want, joined, "%d workers", world)
 		require.Equal(t, total, Summarize(joined, []int{1, 10}))

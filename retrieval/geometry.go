@@ -18,25 +18,25 @@ type Geometry struct {
 	Uniformity float64 `json:"uniformity"`
 	// Utilisation is the mean squared distance of test rows to their nearest training row. In [0, 4].
 	Utilisation float64 `json:"utilisation"`
-	// AlignmentMixed and UniformityMixed are the same with mixes of the test rows beside them: a mix
-	// is, for the other rows of its first partner's class, a positive of weight lambda. Absent without.
+	// AlignmentMixed and UniformityMixed are Alignment and Uniformity with mixes of the test rows included. For the other rows
+	// of its first partner's class, a mix is a positive of weight lambda. Both are nil without mixed rows.
 	AlignmentMixed  *float64 `json:"alignment_mixed,omitempty"`
 	UniformityMixed *float64 `json:"uniformity_mixed,omitempty"`
-	// UtilisationMixed is the same with mixes of training rows beside them, never above it; the
-	// difference says how much of the space mixing reaches. Absent without mixed rows.
+	// UtilisationMixed is Utilisation with mixes of the training rows included, and is never above it. The
+	// difference says how much of the space mixing reaches. It is nil without mixed rows.
 	UtilisationMixed *float64 `json:"utilisation_mixed,omitempty"`
 }
 
-// Mixed are mixes of some rows, each with a share Lambda of row First, in [0, 1].
+// Mixed holds mixes of the rows of a set. Mix v has the share Lambda[v], in [0, 1], of row First[v].
 type Mixed struct {
-	Rows   Rows // of unit length
+	Rows   Rows // embeddings of the mixes, of unit length
 	First  []int32
 	Lambda []float32
 }
 
 // MeasureGeometry returns the alignment and uniformity of the test rows, whose labels must be set,
-// and the utilisation of the training rows by them, each with and without mixes of these rows (none if
-// there are none).
+// and their utilisation of the training rows. If mixedTest or mixedTrain has rows, it also returns the
+// measures that include these mixes.
 func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrain Mixed, opt Options) (g Geometry, err error) {
 	if err := checkGeometry(test, train, mixedTest, mixedTrain); err != nil {
 		return g, err
@@ -56,7 +56,7 @@ func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrai
 	}
 	g.Utilisation = mean(alone)
 	if mixedTest.Rows.Len() > 0 {
-		a, _ := alignment(test, mixedTest) // there is a pair
+		a, _ := alignment(test, mixedTest) // cannot fail: the first call has found a pair
 		u, err := uniformity(ctx, Rows{X: slices.Concat(test.X, mixedTest.Rows.X), Dim: test.Dim}, opt)
 		if err != nil {
 			return g, err
@@ -88,10 +88,10 @@ func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrai
 //
 //	SUM_{i<j} |x_i - x_j|^2 = n SUM_i |x_i - m|^2,  m the mean of the rows,
 //
-// so it costs N d for the rows and as much for the mixes, in float64. Without any pair there is nothing to
-// average: an error.
+// so it costs N d for the rows and as much for the mixes, in float64. It is an error if no class
+// has a pair.
 func alignment(rows Rows, mixed Mixed) (float64, error) {
-	mixes := map[int32][]int{} // by class
+	mixes := map[int32][]int{} // indices of the mixes, by the class of their first partner
 	for v, p := range mixed.First {
 		mixes[rows.Labels[p]] = append(mixes[rows.Labels[p]], v)
 	}
@@ -148,8 +148,8 @@ func distanceTo(point []float64, row []float32) (sum float64) {
 // uniformity returns log of the mean of exp(-2 |x-y|^2) over all pairs of different rows (Wang and
 // Isola 2020, t = 2), |x-y|^2 being 2 - 2 <x, y>.
 //
-// Cost: N^2 d / 2 multiply-adds and N^2 / 2 exponentials, as a block of rows is compared with those
-// behind its first only; no N x N matrix. Every row's sum runs over the later rows in order, and the
+// Cost: N^2 d / 2 multiply-adds and N^2 / 2 exponentials, as a block of rows is compared only with the rows
+// from its first row on; no N x N matrix. Every row's sum runs over the later rows in order, and the
 // rows' sums are added in order, so the bits depend on the rows alone.
 func uniformity(ctx context.Context, rows Rows, opt Options) (float64, error) {
 	n := rows.Len()
@@ -158,7 +158,7 @@ func uniformity(ctx context.Context, rows Rows, opt Options) (float64, error) {
 	err := opt.blocks(ctx, n, opt.queryBlock, func(lo, hi int) {
 		own := sums[lo:hi]
 		newScorer(opt, rows, consecutive(lo, hi)).sweep(ctx, rows.X[lo*rows.Dim:], func(row int, scores []float32) {
-			for q, score := range scores[:min(row, len(scores))] { // rows before this one
+			for q, score := range scores[:min(row, len(scores))] { // only the queries that come before this row
 				own[q] += math.Exp(4*float64(score) - 4)
 			}
 		})
@@ -196,7 +196,7 @@ func exactDistance(a, b []float32) (sum float64) {
 
 func mean(x []float64) float64 { return total(x) / float64(len(x)) }
 
-// total sums in order.
+// total returns the sum of x, added from left to right.
 func total(x []float64) (sum float64) {
 	for _, v := range x {
 		sum += v

@@ -4,15 +4,15 @@ package retrieval
 //
 //	panel[k*lanes+l] = element k of query l
 //
-// so that one gallery element meets 16 queries at once. Every product of two rows is accumulated
-// in the order of k, product rounded before the sum, on every path (the conversions below forbid a
-// fused multiply-add): the result depends on the two rows alone, not on blocks, threads or machine.
+// so that one gallery element is multiplied with 16 queries at once. Every inner product is accumulated
+// in the order of k, with each product rounded before the sum, on every path (the conversions below forbid a
+// fused multiply-add). So the result depends on the two rows alone, not on blocks, threads or machine.
 const lanes = 16
 
 // kernel computes dst[i*stride+l] for every row i of rows (m x dim) and lane l of one panel.
 type kernel func(dst []float32, stride int, rows, panel []float32, dim int)
 
-// dotPlain is the inner product, in tiles of 4 rows x 2 lanes (8 sums in registers).
+// dotPlain is the portable kernel. It works in tiles of 4 rows x 2 lanes (8 sums in registers).
 func dotPlain(dst []float32, stride int, rows, panel []float32, dim int) {
 	for ; len(rows) >= 4*dim; rows, dst = rows[4*dim:], dst[min(4*stride, len(dst)):] {
 		r0, r1, r2, r3 := rows[:dim], rows[dim:2*dim], rows[2*dim:3*dim], rows[3*dim:4*dim]

@@ -17,7 +17,7 @@ func dotSixRowsWide(dst *float32, stride int, rows, panel *float32, dim int)
 //go:noescape
 func dotOneRow(dst, row, panel *float32, dim int)
 
-// dotKernel returns the fastest inner product of this machine.
+// dotKernel returns the fastest inner product kernel for this machine.
 func dotKernel() kernel {
 	switch {
 	case cpu.X86.HasAVX512F:
@@ -28,6 +28,7 @@ func dotKernel() kernel {
 	return dotPlain
 }
 
+// sixRows is an assembly routine that computes six rows against one panel.
 type sixRows func(dst *float32, stride int, rows, panel *float32, dim int)
 
 // dot is dotPlain with vector instructions, bit for bit the same.

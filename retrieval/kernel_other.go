@@ -2,5 +2,5 @@
 
 package retrieval
 
-// dotKernel returns the fastest inner product of this machine.
+// dotKernel returns the fastest inner product kernel for this machine.
 func dotKernel() kernel { return dotPlain }

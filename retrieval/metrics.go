@@ -13,21 +13,21 @@ type RecallAt struct {
 
 // Metrics are means over the queries that have a match in the gallery, each in [0, 1].
 type Metrics struct {
-	Recall         []RecallAt `json:"recall"` // by rising K
+	Recall         []RecallAt `json:"recall"` // Recall@K, in ascending order of K
 	MAPAtR         float64    `json:"map_at_r"`
 	MAP            float64    `json:"map,omitempty"` // mean average precision over the whole ranking; 0 without Options.MAP
 	RPrecision     float64    `json:"r_precision"`
 	ReciprocalRank float64    `json:"mean_reciprocal_rank"`
-	Queries        int        `json:"queries"` // counted in the means
-	Skipped        int        `json:"skipped"` // without a possible match
-	// SampledFrom, if not 0, says that the queries are a random sample of so many.
+	Queries        int        `json:"queries"` // queries that are counted in the means
+	Skipped        int        `json:"skipped"` // queries without a match in the gallery
+	// SampledFrom, if not 0, says that the queries are a random sample, and is the number of queries that it was drawn from.
 	SampledFrom int `json:"sampled_from,omitempty"`
 
-	// Summarize leaves the rest at 0, since it takes the classes of the queries. Runs and metrix eval fill it in.
+	// Summarize leaves the following fields at 0, since they need the classes of the queries. Runs and metrix eval fill them in.
 
-	Classes      int     `json:"classes,omitempty"`                       // of the queries
-	LargestClass float64 `json:"largest_class_share,omitempty"`           // of the queries
-	MacroRecall  float64 `json:"recall_at_1_mean_over_classes,omitempty"` // every class counts the same
+	Classes      int     `json:"classes,omitempty"`                       // number of classes of the queries
+	LargestClass float64 `json:"largest_class_share,omitempty"`           // share of the queries in their largest class
+	MacroRecall  float64 `json:"recall_at_1_mean_over_classes,omitempty"` // Recall@1, averaged over the classes
 	// RecallError and MAPAtRError are standard errors that take classes and groups of related images as the independent units.
 	RecallError float64 `json:"recall_at_1_standard_error,omitempty"`
 	MAPAtRError float64 `json:"map_at_r_standard_error,omitempty"`
@@ -76,7 +76,8 @@ func (m Metrics) RecallAt(k int) (float64, bool) {
 	return m.Recall[i].Value, true
 }
 
-// StandardError is that of Recall@1: RecallError, or without one that of independent hits and misses.
+// StandardError returns the standard error of Recall@1: RecallError if it is set, or else the binomial estimate, which takes the
+// queries as independent.
 func (m Metrics) StandardError() float64 {
 	if m.RecallError > 0 {
 		return m.RecallError
@@ -88,8 +89,8 @@ func (m Metrics) StandardError() float64 {
 // EncodedWidth is the number of floats that carry one Result between workers.
 const EncodedWidth = 4
 
-// Encode writes results as float32 values, EncodedWidth each, for a gather of float32 blocks. Every
-// Result comes back exactly, but for its FullAP: the rank travels in two halves of 16 bits.
+// Encode writes results as float32 values, EncodedWidth each, for an all-gather of float32 blocks. Decode restores every
+// Result exactly, except its FullAP, which is not sent. To stay exact, the rank is sent in two halves of 16 bits.
 func Encode(results []Result) []float32 {
 	out := make([]float32, 0, EncodedWidth*len(results))
 	for _, r := range results {

@@ -11,12 +11,12 @@ import (
 // k-reciprocal re-ranking (Zhong, Zheng, Cao and Li, CVPR 2017), with that paper's constants. Queries and gallery form one set:
 //
 //	d(i, j)  = |x_i - x_j|^2 / max_k |x_i - x_k|^2
-//	R(i, k)  = those of the k+1 nearest of i, itself included, that have i among theirs
+//	R(i, k)  = the rows among the k+1 nearest of i, itself included, that have i among their k+1 nearest
 //	R*(i)    = R(i, k1), and R(j, k1/2) of each j in it of which more than 2/3 lie in R(i, k1)
 //	V_i[j]   = exp(-d(i, j)) for j in R*(i), normalised to a sum of 1, then averaged over the k2 nearest of i
 //	distance = (1 - lambda) Jaccard(V_q, V_g) + lambda d(q, g)
 //
-// V is sparse, so it takes memory for a few hundred values per row, and two searches of the whole set in itself.
+// V is sparse, so the cost is memory for a few hundred values per row, and two searches of the whole set in itself.
 const (
 	rerankK1, rerankK2 = 20, 6
 	rerankLambda       = 0.3
@@ -28,16 +28,17 @@ type entry struct {
 	value float32
 }
 
-// reranking is what the re-ranked scores of all queries are computed from.
+// reranking has the data from which the re-ranked scores of all queries are computed.
 type reranking struct {
 	gallery  int
-	rowOf    []int32   // of each query in the whole set, which begins with the gallery
-	farthest []float32 // by row: the largest squared distance
-	v        [][]entry // by row
-	inverted [][]entry // by column of V: the gallery rows
+	rowOf    []int32   // index of each query in the whole set, which begins with the gallery
+	farthest []float32 // for each row, its largest squared distance to any row
+	v        [][]entry // the sparse vector V of each row
+	inverted [][]entry // inverted index: for each column of V, the gallery rows with a value in it
 }
 
-// newReranking reports its searches to opt.Progress, as two times the number of queries in all.
+// newReranking computes V for the queries and the gallery. It reports its two searches to opt.Progress, scaled to a total of twice
+// the number of queries.
 func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*reranking, error) {
 	all, rowOf := union(queries, gallery)
 	n, opposite, report := all.Len(), all, opt.Progress
@@ -81,8 +82,8 @@ func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*rer
 	return r, nil
 }
 
-// union is the gallery followed by the queries that are not in it, and the row of each query there. It has no IDs, so that a row
-// is its own nearest neighbour.
+// union returns the gallery followed by the queries that are not in it, and the index of each query in that set. The set has no IDs,
+// so that a row is its own nearest neighbour.
 func union(queries, gallery Rows) (all Rows, rowOf []int32) {
 	all = Rows{X: slices.Clone(gallery.X), Dim: gallery.Dim}
 	if queries.Episodes != nil {
@@ -136,7 +137,7 @@ func expanded(nearest [][]Neighbor, i int32) []int32 {
 	return slices.Compact(set)
 }
 
-// weigh is V_i before the average.
+// weigh returns V_i before it is averaged over the nearest rows. set is R*(i).
 func (r *reranking) weigh(all Rows, i int, set []int32) []entry {
 	out, sum := make([]entry, len(set)), float32(0)
 	for n, j := range set {
@@ -153,7 +154,7 @@ func (r *reranking) weigh(all Rows, i int, set []int32) []entry {
 	return out
 }
 
-// rescore returns what replaces the similarity of query block[q] and a gallery row by their negated distance.
+// rescore returns a function that turns the similarity of query block[q] and a gallery row into their negated re-ranked distance.
 func (r *reranking) rescore(block []int32) func(q, row int, similarity float32) float32 {
 	shared := make([]float32, r.gallery*len(block)) // sum of min(V_q, V_g)
 	for q, i := range block {

@@ -16,15 +16,15 @@ type Rows struct {
 	X []float32
 	// Dim is the length of a row, >= 1.
 	Dim int
-	// Labels holds the class of each row. Search does without.
+	// Labels holds the class of each row. Search does not need labels.
 	Labels []int32
-	// IDs names the image of each row. A gallery row is left out for queries of the same ID: images of one class
-	// from one camera have one ID in re-identification. nil means that the set shares no image with the other.
+	// IDs names the image of each row. A gallery row is left out for queries of the same ID. In re-identification, the images of one
+	// class from one camera share an ID. nil means that queries and gallery share no image.
 	IDs []int64
 	// Groups holds a second ID for each row, by which rows are left out in the same way. It is for images that have both a camera and a
 	// group, and is nil otherwise.
 	Groups []int64
-	// Episodes holds the few-shot episode of each row. A gallery row is left out for queries of another. nil means that there are none.
+	// Episodes holds the few-shot episode of each row. A gallery row is left out for queries of another episode. nil means no episodes.
 	Episodes []int32
 }
 
@@ -60,7 +60,7 @@ func pick[T any](column []T, rows []int32) (out []T) {
 	return out
 }
 
-// checkFinite names the first row that holds NaN or an infinity.
+// checkFinite returns an error that names the first row that holds NaN or an infinity.
 func (r Rows) checkFinite(name string) error {
 	for i, v := range r.X {
 		if v-v != 0 {
@@ -79,7 +79,8 @@ type Options struct {
 	// MAP also measures the average precision over the whole ranking, as re-identification does. It takes longer.
 	MAP bool
 	// Rerank has Evaluate and Measure rank by the k-reciprocal distance (Zhong et al. 2017; k1 20, k2 6, lambda 0.3). The result of a
-	// query then depends on all other queries, too. Queries and gallery are first searched twice among themselves, and Progress counts each query three times.
+	// query then depends on all other queries, too. Queries and gallery are first searched twice among themselves, so Progress counts
+	// each query three times.
 	Rerank bool
 	// Threads is the number of goroutines, 0 for one per core.
 	Threads int
@@ -87,12 +88,12 @@ type Options struct {
 	// MeasureGeometry, from several goroutines.
 	Progress func(queries int)
 
-	queryBlock, galleryBlock int    // rows; 0 means the defaults. For tests.
+	queryBlock, galleryBlock int    // rows per block; 0 means the defaults. For tests.
 	kernel                   kernel // inner product; nil means the fastest. For tests.
 }
 
-// fill replaces zeros by defaults. Blocks are such that the panels of the queries, the rows and the
-// scores of a block fit a core's second-level cache for embeddings of 512.
+// fill replaces zeros by defaults. Blocks are sized so that the panels of the queries, the rows and the
+// scores of a block fit into a core's L2 cache, for embeddings of 512 dimensions.
 func (o Options) fill(queries int) Options {
 	if o.Threads < 1 {
 		o.Threads = runtime.GOMAXPROCS(0)
@@ -113,7 +114,7 @@ func (o Options) fill(queries int) Options {
 	return o
 }
 
-// blocks calls work for every block [lo, hi) of n things, until ctx is done.
+// blocks divides [0, n) into blocks of size elements, and calls work for each block in parallel, until ctx is done.
 func (o Options) blocks(ctx context.Context, n, size int, work func(lo, hi int)) error {
 	return parallel.Each(ctx, o.Threads, (n+size-1)/size, func(i int) error {
 		work(i*size, min((i+1)*size, n))

@@ -15,10 +15,10 @@ type scorer struct {
 	width  int // scores per gallery row: n rounded up to whole panels
 	panels []float32
 	scores []float32
-	rows   []float32 // see scoreRows
+	rows   []float32 // buffer into which scoreRows gathers rows
 }
 
-// newScorer makes the given rows the block of queries.
+// newScorer returns a scorer whose queries are the rows with the indices in block.
 func newScorer(opt Options, rows Rows, block []int32) *scorer {
 	width := (len(block) + lanes - 1) / lanes * lanes
 	return &scorer{
@@ -28,7 +28,7 @@ func newScorer(opt Options, rows Rows, block []int32) *scorer {
 	}
 }
 
-// panelsOf lays some rows out as panels, of which the last is filled with zeros.
+// panelsOf lays the rows with the indices in block out as panels (see lanes). The last panel is padded with zeros.
 func panelsOf(rows Rows, block []int32) []float32 {
 	panels := make([]float32, (len(block)+lanes-1)/lanes*lanes*rows.Dim)
 	for q, i := range block {
@@ -40,8 +40,8 @@ func panelsOf(rows Rows, block []int32) []float32 {
 	return panels
 }
 
-// score returns the scores of at most galleryBlock rows: those of row j begin at j*width, the first n
-// count. They are valid until the next call.
+// score returns the scores of at most galleryBlock rows. The scores of row j begin at j*width, and only the first n
+// of them belong to queries. They are valid until the next call.
 func (s *scorer) score(rows []float32) []float32 {
 	for q := 0; q < s.width; q += lanes {
 		s.opt.kernel(s.scores[q:], s.width, rows, s.panels[q*s.dim:(q+lanes)*s.dim], s.dim)
@@ -49,13 +49,13 @@ func (s *scorer) score(rows []float32) []float32 {
 	return s.scores
 }
 
-// scoreRows is score of rows that do not lie side by side.
+// scoreRows is like score, for gallery rows that are given by index and need not be adjacent.
 func (s *scorer) scoreRows(gallery Rows, rows []int32) []float32 {
 	s.rows = gallery.gather(s.rows, rows)
 	return s.score(s.rows)
 }
 
-// sweepRows is sweep of some rows, in their order.
+// sweepRows is like sweep, for the gallery rows with the given indices, in that order.
 func (s *scorer) sweepRows(ctx context.Context, gallery Rows, rows []int32, visit func(row int, scores []float32)) {
 	for chunk := range slices.Chunk(rows, s.opt.galleryBlock) {
 		if ctx.Err() != nil {
@@ -83,7 +83,7 @@ func (s *scorer) sweep(ctx context.Context, gallery []float32, visit func(row in
 }
 
 // Products writes the inner product of every row of a with every row of b to dst, a.Len() x b.Len() values. The rows may have any
-// length. Like all scores, each depends on its two rows alone.
+// norm. Like all scores, each product depends on its two rows alone.
 func Products(ctx context.Context, dst []float32, a, b Rows, opt Options) error {
 	if err := checkDims(b, a); err != nil {
 		return err

@@ -11,14 +11,14 @@ import (
 
 // Neighbor is a gallery row found by Search.
 type Neighbor struct {
-	Index int32   // in the gallery
+	Index int32   // index of the row in the gallery
 	Score float32 // inner product with the query
 }
 
 // Search returns the k >= 1 nearest gallery rows of each query in [lo, hi), nearest first, without
-// the query itself; fewer where the gallery has fewer. Labels are not needed. It is made for small k.
-// Where there are fewer blocks of queries than threads, each searches a part of the gallery, so that a single
-// query, too, is answered as fast as all threads together read memory.
+// the query itself. It returns fewer if the gallery has fewer. Labels are not needed. It is meant for small k.
+// If there are fewer blocks of queries than threads, each thread searches a part of the gallery, so that even a single
+// query uses the memory bandwidth of all threads.
 func Search(ctx context.Context, queries, gallery Rows, lo, hi, k int, opt Options) ([][]Neighbor, error) {
 	return search(ctx, queries, subset{Rows: gallery}, lo, hi, k, opt)
 }
@@ -41,8 +41,8 @@ type subset struct {
 	rows []int32 // nil for all
 }
 
-// sweep is scorer.sweep of one of so many parts. If most rows belong to the subset, it is faster to score all of them in place, so
-// that others are visited, too.
+// sweep runs scorer.sweep on one part of the subset, out of parts. If most rows belong to the subset, it is faster to score all rows
+// in place, so visit may also get rows outside the subset.
 func (g subset) sweep(ctx context.Context, s *scorer, part, parts int, visit func(row int, scores []float32)) {
 	if g.rows != nil && 2*len(g.rows) < g.Len() {
 		from, to := run.Part(len(g.rows), run.Rank(part), parts)
@@ -74,7 +74,7 @@ func search(ctx context.Context, queries Rows, gallery subset, lo, hi, k int, op
 	if blocks > 0 {
 		parts = max(1, min(opt.Threads/blocks, gallery.Len()/opt.galleryBlock))
 	}
-	found := make([][][]Neighbor, parts) // of each part, for each query
+	found := make([][][]Neighbor, parts) // the neighbours of each query, for each part of the gallery
 	for p := range found {
 		found[p] = make([][]Neighbor, hi-lo)
 	}
@@ -101,7 +101,7 @@ func search(ctx context.Context, queries Rows, gallery subset, lo, hi, k int, op
 
 // searchPart finds the nearest rows of one part of the gallery for each query of a block.
 func searchPart(ctx context.Context, found [][]Neighbor, queries Rows, gallery subset, block []int32, part, parts, k int, opt Options) {
-	floors := make([]float32, len(block)) // what a row must beat
+	floors := make([]float32, len(block)) // for each query, the score that a row must beat
 	for q := range floors {
 		floors[q] = float32(math.Inf(-1))
 	}
@@ -117,7 +117,8 @@ func searchPart(ctx context.Context, found [][]Neighbor, queries Rows, gallery s
 	})
 }
 
-// insert puts n behind all that are as near, which have smaller indices, and keeps the k nearest.
+// insert adds n to the sorted list, after all neighbours that are at least as near, and keeps the k nearest. Rows arrive in
+// ascending order, so ties go to the smaller index.
 func insert(list []Neighbor, n Neighbor, k int) []Neighbor {
 	at := len(list)
 	for at > 0 && n.Score > list[at-1].Score {

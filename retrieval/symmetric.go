@@ -9,7 +9,8 @@ import (
 // mostMatches bounds the memory of a symmetric search, which holds the matches of all queries at once, at 12 bytes each.
 const mostMatches = 8 << 20
 
-// isSymmetric reports whether each similarity can serve two queries, because query i is gallery row i.
+// isSymmetric reports whether each similarity can serve two queries, because query i is gallery row i. It also requires that
+// the matches of all queries are within mostMatches.
 func isSymmetric(queries, gallery Rows, classes map[int32][]int32) bool {
 	matches := 0
 	for _, label := range queries.Labels {
@@ -19,8 +20,8 @@ func isSymmetric(queries, gallery Rows, classes map[int32][]int32) bool {
 }
 
 // sweepSymmetric fills the tracks, which have their matches, from half of the similarity matrix. The rows form a ring of blocks, and each
-// block is multiplied with itself and with the half of the ring that follows it. The results are those of ranker.sweep: the kernels give
-// a.b and b.a the same bits, and a track does not depend on the order of its rows.
+// block is multiplied with itself and with the half of the ring that follows it. The results equal those of ranker.sweep: the kernels
+// give a.b and b.a the same bits, and a track does not depend on the order of its rows.
 func sweepSymmetric(ctx context.Context, queries, gallery Rows, tracks []track, opt Options) error {
 	n, size := len(tracks), opt.galleryBlock
 	all := &ranker{queries: queries, gallery: gallery, block: consecutive(0, n), tracks: tracks, floors: make([]float32, n)}
@@ -28,12 +29,12 @@ func sweepSymmetric(ctx context.Context, queries, gallery Rows, tracks []track, 
 		all.floors[q] = tracks[q].floor()
 	}
 	blocks := (n + size - 1) / size
-	locks := make([]sync.Mutex, blocks) // of the tracks and floors of each block
+	locks := make([]sync.Mutex, blocks) // each lock guards the tracks and floors of one block
 	return opt.blocks(ctx, n, size, func(lo, hi int) {
 		own, s := lo/size, newScorer(opt, queries, all.block[lo:hi])
 		for ahead := 0; 2*ahead <= blocks && ctx.Err() == nil; ahead++ {
 			other := (own + ahead) % blocks
-			if 2*ahead == blocks && other < own { // opposite blocks follow each other
+			if 2*ahead == blocks && other < own { // each of two opposite blocks follows the other, so only one multiplies them
 				break
 			}
 			first, last := other*size, min((other+1)*size, n)
@@ -53,9 +54,9 @@ func sweepSymmetric(ctx context.Context, queries, gallery Rows, tracks []track, 
 	})
 }
 
-// countQuery notes the scores of query q with the gallery rows from first on.
+// countQuery records the scores of query q with the gallery rows from first on.
 func (r *ranker) countQuery(q, first int, scores []float32) {
-	floor := r.floors[q] // it only rises, so an old one misses no row
+	floor := r.floors[q] // the floor only rises, so a stale value misses no row
 	for j, score := range scores {
 		if score >= floor {
 			r.count(q, first+j, score)

@@ -9,21 +9,22 @@ import (
 	"sync"
 )
 
-// bins is the number of equal steps from -1 to 1 in which the similarities of pairs are counted.
+// bins is the number of bins of the histograms of pair similarities, which divide [-1, 1] evenly.
 const bins = 1 << 14
 
-// Verification is what a threshold on the similarity would accept. It is read in two ways:
+// Verification has the similarities from which the true and false accept rates (TAR, FAR) of a threshold follow, for two tasks:
 //
 //   - Pairs (1:1 verification): a pair of a query and a gallery row is accepted if its similarity is at least the threshold. TAR is
-//     the accepted share of the pairs of one class, FAR that of the other pairs.
+//     the accepted share of the same-class pairs, and FAR the accepted share of the other pairs.
 //   - Searches (1:N open-set identification): a query gets the class of its nearest row if their similarity is at least the
-//     threshold. TAR is the share of queries that get their own class; FAR the share that would get one if theirs were not in the gallery.
+//     threshold. TAR is the share of queries that get their own class. FAR is the share that would get some class if their own
+//     were not in the gallery.
 type Verification struct {
-	// Genuine has, for each query with a match, the similarity of its nearest row, or -Inf if that is of another class. Impostor has, for
-	// each query, that of its nearest row of another class.
+	// Genuine has, for each query with a match, the similarity of its nearest row, or -Inf if that row is of another class. Impostor
+	// has, for each query, the similarity of its nearest row of another class.
 	Genuine, Impostor []float32
 
-	same, other []int64 // pairs in each bin
+	same, other []int64 // histograms of the same-class pairs and of the other pairs
 }
 
 // OperatingPoint is a threshold with its true and false accept rates, in [0, 1].
@@ -81,7 +82,7 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 
 // PairsAt returns the lowest threshold, in steps of 1/8192, at which the FAR of pairs is at most far.
 func (v *Verification) PairsAt(far float64) OperatingPoint {
-	var all, accepted [2]float64 // of one class, of two
+	var all, accepted [2]float64 // counts of same-class pairs, and of other pairs
 	for bin := range v.same {
 		all[0], all[1] = all[0]+float64(v.same[bin]), all[1]+float64(v.other[bin])
 	}

@@ -1,5 +1,5 @@
-// Package run holds the vocabulary that every part of a training run shares: who takes part, in
-// which membership, at which step. The types are distinct so that a rank cannot be passed where a
+// Package run holds the types that every part of a training run shares: the run's ID, ranks, generations,
+// steps and shards. The types are distinct so that a rank cannot be passed where a
 // shard is meant.
 package run
 
@@ -9,8 +9,8 @@ type ID string
 // Rank is a worker's position in the ring of one generation, 0 <= Rank < world size.
 type Rank int
 
-// Generation numbers the memberships of a run. Every join, leave or loss of a worker makes
-// generation g+1; whatever carries an older generation is stale. The first is 1.
+// Generation numbers the periods of a run that have a fixed set of workers. Every join, leave or loss of a worker makes
+// generation g+1; whatever carries an older generation is stale. The first generation is 1.
 type Generation uint64
 
 // Step counts optimizer updates. A run at step s has applied s updates; the next batch is batch s.
@@ -26,8 +26,8 @@ type Shards struct {
 	Count int   `json:"count"`
 }
 
-// Part returns the things [lo, hi) of n that fall to a rank if they are dealt evenly, in the order of ranks: where world does not
-// divide n, the first ranks get one more.
+// Part returns the range [lo, hi) of n items that a rank gets if they are divided evenly, in the order of ranks. If world does not
+// divide n, the first ranks get one item more.
 func Part(n int, rank Rank, world int) (lo, hi int) {
 	first := func(rank int) int { return rank*(n/world) + min(rank, n%world) }
 	return first(int(rank)), first(int(rank) + 1)

@@ -7,9 +7,9 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Assign gives worker i a contiguous range of the shards, so that the last one is done as soon as possible where
-// worker i has the speed weights[i], in any unit: one shard each, and every other one to the worker that would be
-// done with it first; ties go to the lower index. There must be 1 to shards workers, with positive finite weights.
+// Assign gives each worker a contiguous range of the shards, so that the last worker finishes as early as possible.
+// weights[i] is the speed of worker i, in any unit. Every worker gets one shard, and each further shard goes to the worker that would
+// finish it first; ties go to the lower index. There must be 1 to shards workers, with positive finite weights.
 func Assign(shards int, weights []float64) ([]run.Shards, error) {
 	if err := checkAssign(shards, weights); err != nil {
 		return nil, err
@@ -19,7 +19,7 @@ func Assign(shards int, weights []float64) ([]run.Shards, error) {
 		sum += w
 	}
 	out, left := make([]run.Shards, len(weights)), shards
-	for i, w := range weights { // no worker comes to less than this share, which saves most rounds below
+	for i, w := range weights { // no worker ends with less than this share, which saves most rounds below
 		out[i].Count = max(1, int(float64(shards-len(weights))*(w/sum)))
 		left -= out[i].Count
 	}

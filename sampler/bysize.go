@@ -9,16 +9,16 @@ import (
 )
 
 // With Config.BySize, a class of n images is cut into floor(n/K) or ceil(n/K) groups, and a pass draws each group once. The groups stand
-// in a queue, and a batch takes the first P that are of different classes. The pass ends when fewer than P classes have a group left.
+// in a queue, and a batch takes the first P groups of different classes. The pass ends when fewer than P classes have a group left.
 //
 // The order of the queue decides which groups are left over, which matters if P is large:
 //   - "drop" shuffles the classes, keeps the groups of each together, and then shuffles the batches, as RS@k's authors do.
-//   - "pad" shuffles the groups, so that a class is drawn in proportion to those that it has left, as XBM's authors do.
+//   - "pad" shuffles the groups, so that a class is drawn in proportion to the groups that it has left, as XBM's authors do.
 //
 // Passes differ a little in length, and epochs must not. An epoch therefore has the steps of a typical pass, and takes as many passes as
-// it needs for them. Planning takes time in the number of groups.
+// it needs for them. Planning takes time proportional to the number of groups.
 
-// groupsOf is the number of groups of a class with so many images.
+// groupsOf is the number of groups of a class that has the given number of images.
 func (c Config) groupsOf(images int) int {
 	if c.BySize == "drop" {
 		return images / c.Images
@@ -26,7 +26,7 @@ func (c Config) groupsOf(images int) int {
 	return ceilDiv(images, c.Images)
 }
 
-// sizeEpoch gives an epoch the steps of a typical pass.
+// sizeEpoch checks Config.BySize, and sets the length of an epoch to the steps of a typical pass.
 func (s *Sampler) sizeEpoch() error {
 	cfg := s.cfg
 	if cfg.BySize != "drop" && cfg.BySize != "pad" {
@@ -52,7 +52,7 @@ func (s *Sampler) sizeEpoch() error {
 	return nil
 }
 
-// typicalPass is the median number of batches of so many classes in a few passes. It does not depend on the seed.
+// typicalPass is the median number of batches in a few trial passes, with the given classes per batch. It does not depend on the seed.
 func (s *Sampler) typicalPass(classes int) int {
 	var lengths [5]int
 	for i := range lengths {
@@ -62,7 +62,7 @@ func (s *Sampler) typicalPass(classes int) int {
 	return lengths[len(lengths)/2]
 }
 
-// passBySize returns the classes of each batch of a pass. There is at least one batch if so many classes have a group.
+// passBySize returns the classes of each batch of a pass. There is at least one batch if enough classes have a group to fill it.
 func (s *Sampler) passBySize(classes int, r *random.Rand) [][]int {
 	var queue []int
 	for _, class := range r.Perm(len(s.classes)) {
@@ -76,9 +76,10 @@ func (s *Sampler) passBySize(classes int, r *random.Rand) [][]int {
 	return shuffled(takeBatches(queue, classes, len(s.classes)), r)
 }
 
-// takeBatches cuts a queue of classes below all into batches of n different ones. A class that a batch has already waits for the next.
+// takeBatches cuts a queue of class indices, each below all, into batches of n different classes. A class that is already in the
+// batch waits for the next one.
 func takeBatches(queue []int, n, all int) (batches [][]int) {
-	held := make([]int, all) // groups in the current batch, or waiting
+	held := make([]int, all) // for each class, its groups that are in the current batch or waiting
 	var batch []int
 	for {
 		for ; len(batch) < n && len(queue) > 0; queue = queue[1:] {
@@ -111,7 +112,8 @@ func shuffled[T any](list []T, r *random.Rand) []T {
 	return out
 }
 
-// walkBySize fills the rows of an epoch. It shuffles the classes of each batch, since the large ones would gather in the first shards.
+// walkBySize fills the rows of an epoch. It shuffles the classes of each batch, since the large classes would otherwise gather in
+// the first shards.
 func (s *Sampler) walkBySize(plan []pick, epoch int, cursors []cursor) {
 	r := random.Of(s.cfg.Seed, random.ClassOrder, uint64(epoch))
 	var batches [][]int

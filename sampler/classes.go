@@ -7,11 +7,11 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// SampleClasses returns the classes whose proxies take part in a step of Partial FC (An et al. 2022), in ascending order: those
-// of labels, and a uniform sample of the others without replacement, n in all. There are more only if labels has more. Labels
-// are below classes; negative ones are ignored. n is at most classes.
+// SampleClasses returns the classes whose proxies take part in a step of Partial FC (An et al. 2022), in ascending order. These are
+// the classes in labels, and a uniform sample of the other classes without replacement, n in all. There are more than n only if labels
+// has more classes. Labels are below classes; negative labels are ignored. n is at most classes.
 //
-// It takes time in n + classes/64 if n is small, and classes log classes at most.
+// It takes O(n + classes/64) time if n is small, and O(classes log classes) at most.
 func SampleClasses(seed uint64, step run.Step, labels []int32, classes, n int) []int32 {
 	taken, count := make([]uint64, (classes+63)/64), 0
 	take := func(class int) {

@@ -12,8 +12,9 @@
 //
 // The global batch has P classes with K images each, P*K rows. It is made of S equal
 // shards; S divides P, so a shard contributes P/S classes to every step. A worker owns a contiguous
-// range of shards (Assign). An epoch consists of a number of passes; a pass shows every class. There are so
-// many that an epoch sees about every image once; with Config.EpochByImages it ends after as many batches as fit into the images.
+// range of shards (Assign). An epoch consists of a number of passes; a pass shows every class. The number of passes is chosen so
+// that an epoch sees about every image once. With Config.EpochByImages, an epoch ends after as many batches as fit into the images.
+// A visit of a class is one appearance in a batch, with K images. A round of a class uses each of its images once.
 //
 // An epoch is planned from (seed, epoch) in three layers:
 //
@@ -36,24 +37,24 @@
 // augmentation makes different (it is keyed by Item.Use). Such a class has only itself as positive;
 // whether that is wanted is for the owner of the data to say ("metrix data verify" counts them).
 //
-// With Config.Spread, the planned rows of a step are then given to the shards anew, so that the images of a class lie in
-// different ones (spread.go). A shard still has P*K/S labelled rows, ordered by class, but a class's rows are not adjacent in the batch.
+// With Config.Spread, the planned rows of a step are then redistributed among the shards, so that the images of a class lie in
+// different shards (spread.go). A shard still has P*K/S labelled rows, ordered by class, but a class's rows are not adjacent in the batch.
 //
-// Where the labels of some images are not known, a step also has U of these, U/S in every shard, behind its
+// If some images have no label, a step also has U unlabelled images, U/S in every shard, after the shard's
 // labelled rows:
 //
 //	shard 0                shard 1                ...
 //	P*K/S labelled | U/S   P*K/S labelled | U/S
 //
-// They have rounds of their own, which know no epoch: a round is ceil(M/U) steps and shows each of the M
-// images once, in an order drawn for the round, before its last step is completed with the first images of
+// The unlabelled images have their own rounds, which ignore epochs. A round is ceil(M/U) steps and shows each of the M
+// images once, in an order drawn for the round. Its last step is completed with the first images of
 // that order. So no step holds an image twice.
 //
-// Batches that are balanced over super classes are dealt otherwise, see superclasses.go: a class is not bound to a shard, and of the
-// invariants the first does not hold. The same is true of classes that are drawn by their size (bysize.go), and of a registered Rule,
-// which takes the place of deal and order. Of batches that are drawn anew (independent.go), only the last invariant holds, and no
-// step holds a class twice.
+// Batches that are balanced over super classes are planned differently, see superclasses.go: a class is not bound to a shard, and the
+// first invariant does not hold. The same is true of classes that are drawn by their size (bysize.go), and of a registered Rule,
+// which takes the place of deal and order. For batches that are drawn independently (independent.go), only the last invariant holds,
+// and no step holds a class twice.
 //
 // Cost: a plan of Stanford Online Products (59 551 images, 11 318 classes) takes about 5 ms and
-// 12 bytes per row of the epoch, a round 8 bytes per unlabelled image; the two used last are kept.
+// 12 bytes per row of the epoch, a round 8 bytes per unlabelled image. The last two plans and the last two rounds are cached.
 package sampler

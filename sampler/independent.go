@@ -24,15 +24,15 @@ func (s *Sampler) drawIndependent(plan []pick, epoch int) {
 	}
 }
 
-// drawClasses returns the classes of a step: those of the rule, or else a uniform sample. It takes time in P, by a Fisher-Yates shuffle
-// that stores only the places that it has changed.
+// drawClasses returns the classes of a step: the rule's choice, or else a uniform sample. It takes O(P) time, by a Fisher-Yates shuffle
+// that stores only the entries that it has changed.
 func (s *Sampler) drawClasses(step run.Step, r *random.Rand) []int {
 	if s.rule != nil {
 		chosen, _ := s.rule.ask(s.cfg, step) // Check reports the error.
 		return chosen
 	}
 	chosen := make([]int, s.cfg.Classes)
-	offset := make(map[int]int, len(chosen)) // The class at place i is i + offset[i].
+	offset := make(map[int]int, len(chosen)) // The class at index i is i + offset[i].
 	for i := range chosen {
 		from := i + r.IntN(len(s.classes)-i)
 		chosen[i] = from + offset[from]

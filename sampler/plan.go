@@ -6,7 +6,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// pick is a labelled row of a plan: the index-th image of a class.
+// pick is a labelled row of a plan: the index-th image of a class. use counts the earlier uses of that image in the epoch.
 type pick struct{ class, index, use int32 }
 
 // newPlan returns the labelled rows of all steps of one epoch, step by step in the order of a batch. It deals
@@ -46,8 +46,8 @@ func (s *Sampler) newPlan(epoch int) []pick {
 	return plan
 }
 
-// walk fills the rows of one shard in one pass. The order of the shard's classes is read on from
-// its start when it ends before the last step does; as a shard has at least P/S classes, no step
+// walk fills the rows of one shard in one pass; hand has the shard's classes. Their shuffled order wraps around to
+// its start if it ends before the last step does. As a shard has at least P/S classes, no step
 // can hold a class twice.
 func (s *Sampler) walk(plan []pick, epoch, pass, shard int, hand []int, cursors []cursor) {
 	order := random.Of(s.cfg.Seed, random.ClassOrder, uint64(epoch), uint64(pass), uint64(shard)).Perm(len(hand))
@@ -70,7 +70,7 @@ type cursor struct {
 
 	order []int // permutation of the current round
 	next  int   // position in order
-	round int   // rounds begun
+	round int   // number of rounds begun
 }
 
 // visit fills dst with the next len(dst) images.
@@ -84,8 +84,8 @@ func (c *cursor) visit(dst []pick) {
 	}
 }
 
-// shuffle begins a round. In the middle of a visit the images that the visit holds least often come
-// first: so none is repeated before the visit holds all of the class, and those put back are used
+// shuffle begins a round. visit has the images that the current visit has taken so far. The images that it holds least often come
+// first in the new round. So no image is repeated before the visit holds all images of the class, and the postponed images are used
 // later in the same round.
 func (c *cursor) shuffle(visit []pick) {
 	c.order = random.Of(c.seed, random.ImageOrder, uint64(c.epoch), uint64(c.class), uint64(c.round)).Perm(c.size)

@@ -26,12 +26,12 @@ type Class struct {
 	Images int
 }
 
-// Chooser returns the classes of a step's batch: n different indices into the classes given to Rule.Build, which are at least n. Shards
-// take consecutive ranges of them, unless Config.Spread is set. The result must depend on the arguments alone, since every worker asks
-// for the same steps, in any order and from several goroutines.
+// Chooser returns the classes of a step's batch: n different indices into the classes given to Rule.Build, of which there are at least n.
+// Shards take consecutive ranges of the result, unless Config.Spread is set. The result must depend on the arguments alone, since every
+// worker asks for the same steps, in any order and from several goroutines.
 type Chooser func(seed uint64, step run.Step, n int) []int
 
-// ErrRule is wrapped by the error for a wrong batch of a Rule. Every worker would meet that error.
+// ErrRule is wrapped by the error for a batch that a Rule has chosen wrongly. Every worker would get the same error.
 var ErrRule = errors.New("the sampler has failed")
 
 var registered registry.List[Rule]
@@ -50,8 +50,8 @@ func Names() (names []string) {
 // trialSteps is how many batches of a rule are checked before a run begins.
 const trialSteps = 64
 
-// Use lets the rule with one of Names choose the classes, and checks its first batches. labels has the name of each class given to
-// New. Call it before Batch, and then call Check before training on a step. An empty name changes nothing.
+// Use makes the registered rule of that name choose the classes, and checks its first batches. labels has the name of each class given
+// to New. Call Use before Batch, and then call Check before training on a step. An empty name changes nothing.
 func (s *Sampler) Use(name string, labels []string) error {
 	if name == "" {
 		return nil
@@ -105,7 +105,7 @@ type builtRule struct {
 	classes []Class
 }
 
-// ask returns the classes of a step, or a clause that says what is wrong with them.
+// ask returns the classes that the rule chooses for a step. An error is a clause without a subject, which Check completes.
 func (r *builtRule) ask(cfg Config, step run.Step) (_ []int, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {

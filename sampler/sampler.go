@@ -20,11 +20,11 @@ type Config struct {
 	Images int
 	// Unlabelled is U, the number of images without label in a global batch, >= 0.
 	Unlabelled int
-	// SuperClasses, if not 0, is the number of super classes that the classes of a global batch come from, as many from
-	// each: it must divide Classes.
+	// SuperClasses, if not 0, is the number of super classes that the classes of a global batch come from, equally many from
+	// each. It must divide Classes.
 	SuperClasses int
-	// Supers is an []int with the super class of each class given to New. A field of that type would keep programs from
-	// comparing Configs; as it is, only those that both have Supers cannot be compared.
+	// Supers is an []int with the super class of each class given to New. It has the type any so that Configs stay comparable.
+	// Comparing two Configs panics only if both have Supers.
 	Supers any
 	// EpochByImages makes an epoch as many batches as fit into the labelled images, at least one. Its last pass is cut short.
 	EpochByImages bool
@@ -35,10 +35,10 @@ type Config struct {
 	// the remainder is left out, and so is a smaller class; with "pad" it is filled up with other images of the class. An epoch is one
 	// pass over the groups, whatever FullEpochs says, unless EpochByImages is set. SuperClasses must be 0.
 	BySize string
-	// BaseClasses, if not 0, gives an epoch of BySize about as many rows as it would have with so many Classes.
+	// BaseClasses, if not 0, gives an epoch of BySize about as many rows as it would have with BaseClasses classes per batch.
 	BaseClasses int
 	// Spread gives the images of each class to different shards, at random and as evenly as their number allows. The batch has the
-	// same rows, in another order. Use it with live batch norm, whose statistics would otherwise give the positives away.
+	// same rows, in another order. Use it with live batch norm, whose per-shard statistics would otherwise reveal the positives.
 	Spread bool
 	// Independent draws each batch anew: its classes uniformly without replacement, and their images with replacement. An epoch keeps
 	// its length. A registered Rule still chooses the classes. SuperClasses must be 0, and BySize empty.
@@ -63,21 +63,21 @@ type Item struct {
 // Sampler computes global batches. It is safe for concurrent use.
 type Sampler struct {
 	cfg        Config
-	classes    [][]int // images of each class that has any
-	numbers    []int   // of these classes, as given to New
+	classes    [][]int // images of each class that is not empty
+	numbers    []int   // index that each of these classes had in the argument of New
 	unlabelled []int
-	supers     [][]int    // classes of each super class, if batches are balanced over these
-	steps      int        // per pass
-	passes     int        // per epoch
+	supers     [][]int    // classes of each super class, if batches are balanced over super classes
+	steps      int        // steps per pass
+	passes     int        // passes per epoch
 	cut        int        // steps that are left out of the last pass
 	rule       *builtRule // nil for the built-in sampling
 
-	plans  recent[[]pick] // by epoch
+	plans  recent[[]pick] // cached plans, by epoch
 	rounds recent[[]int]  // orders of the unlabelled images, by round
 }
 
-// New prepares the batches of a training set; classes[c] holds the image indices of class c. One without
-// images is left out, without changing the numbers of the others. No image may be listed twice. An error says
+// New prepares the batches of a training set; classes[c] holds the image indices of class c. A class without
+// images is left out, without changing the numbers of the other classes. No image may be listed twice. An error says
 // that cfg is outside its ranges, or that a batch needs more classes or unlabelled images than there are.
 func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 	if err := cfg.check(); err != nil {
@@ -123,7 +123,7 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 	return s, nil
 }
 
-// setEpoch gives an epoch so many steps, by cutting its last pass short.
+// setEpoch sets the length of an epoch in steps, by cutting its last pass short.
 func (s *Sampler) setEpoch(steps int) {
 	s.passes = ceilDiv(steps, s.steps)
 	s.cut = s.steps*s.passes - steps
@@ -141,9 +141,9 @@ func (s *Sampler) Rows() int { return s.labelled() + s.cfg.Unlabelled }
 // labelled returns P*K.
 func (s *Sampler) labelled() int { return s.cfg.Classes * s.cfg.Images }
 
-// Batch returns the global batch of a step: Rows items ordered by shard; in a shard the labelled ones by
-// class, then by draw, then the unlabelled ones. Shard i owns the items [i*Rows/S, (i+1)*Rows/S). The slice
-// belongs to the caller. Any step may be asked for, in any order; one of another epoch costs a plan.
+// Batch returns the global batch of a step: Rows items, ordered by shard. Within a shard the labelled items come first, by
+// class and then by draw, followed by the unlabelled items. Shard i owns the items [i*Rows/S, (i+1)*Rows/S). The slice
+// belongs to the caller. Any step may be asked for, in any order; a step of an epoch that is not cached costs a new plan.
 func (s *Sampler) Batch(step run.Step) []Item {
 	epoch := s.Epoch(step)
 	first := int(step%run.Step(s.StepsPerEpoch())) * s.labelled()
@@ -181,7 +181,7 @@ func (s *Sampler) withoutLabel(step run.Step) []Item {
 	return items
 }
 
-// recent keeps the two values used last, the latest first. Two, because a prefetching loader works on both
+// recent is an LRU cache of two values, the latest first. It has two, because a prefetching loader works on both
 // sides of the end of an epoch.
 type recent[T any] struct {
 	mu   sync.Mutex
@@ -191,7 +191,7 @@ type recent[T any] struct {
 	}
 }
 
-// get returns the value of a number, which it makes unless it is kept.
+// get returns the value of a number, and calls newValue unless the value is cached.
 func (r *recent[T]) get(number int, newValue func(number int) T) T {
 	r.mu.Lock()
 	defer r.mu.Unlock()

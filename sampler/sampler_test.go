@@ -314,7 +314,7 @@ func TestEpochByImages(t *testing.T) {
 }
 
 func TestFullEpochsDropAtMostATenth(t *testing.T) {
-	classes := make([][]int, 512) // of 5.5 images on average
+	classes := make([][]int, 512) // classes of 5.5 images on average
 	images := 0
 	for c := range classes {
 		for range 5 + c%2 {

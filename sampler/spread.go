@@ -7,11 +7,11 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// spread returns the labelled rows of a step, which are given class by class, in the order of their shards.
+// spread redistributes the labelled rows of a step among the shards. picks is ordered by class, and the result by shard.
 //
 // The rows are dealt in rounds. A round gives every shard one row, in an order that is drawn for the round, so the shards get equally
-// many. If a round begins within a class, the shards that have the fewest of its images come first. The counts of a class in two shards
-// therefore differ by at most 1.
+// many rows. If a round begins within a class, the shards that have the fewest of its images come first. The counts of a class in two
+// shards therefore differ by at most 1.
 func (s *Sampler) spread(step run.Step, picks []pick) []pick {
 	shards := s.cfg.Shards
 	rounds := len(picks) / shards
@@ -19,7 +19,7 @@ func (s *Sampler) spread(step run.Step, picks []pick) []pick {
 	var order []int
 	for round := range rounds {
 		first := round * shards
-		// Whole rounds of a class favour no shard. Its other rows so far are the last of the previous round.
+		// Whole rounds of a class favour no shard. So only its leftover rows count, which were the last of the previous round.
 		ahead := make([]int, shards)
 		for _, shard := range order[len(order)-first%s.cfg.Images%shards:] {
 			ahead[shard] = 1

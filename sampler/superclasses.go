@@ -9,11 +9,11 @@ import (
 )
 
 // Batches that are balanced over super classes have c = P/G classes of each of G super classes, so that most classes of a
-// batch look alike. In a pass a super class of n classes takes part in ceil(n/c) steps, or in more: there are as many steps
-// as the largest one needs, and the others fill them by turns. So a step never has a super class twice, and a pass shows
-// every class.
+// batch look alike. In a pass, a super class of n classes takes part in at least ceil(n/c) steps. There are at least as many steps
+// as the largest super class needs, and the other super classes fill them by turns. So a step never has a super class twice, and a
+// pass shows every class.
 //
-// Super classes with fewer than c classes are taken together.
+// Super classes with fewer than c classes are merged.
 
 // balance groups the classes by super class and counts the steps of a pass. given is the number of classes that New was given.
 func (s *Sampler) balance(given int) error {
@@ -69,7 +69,7 @@ func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
 					order := orders[super]
 					class := s.supers[super][order[next[super]%len(order)]]
 					next[super]++
-					slot := k*len(supers) + j // each shard gets classes of several
+					slot := k*len(supers) + j // interleaved, so that each shard gets classes of several super classes
 					row := (pass*s.steps+i)*s.labelled() + slot*s.cfg.Images
 					cursors[class].visit(plan[row : row+s.cfg.Images])
 				}
@@ -78,8 +78,8 @@ func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
 	}
 }
 
-// dealSupers returns the super classes of each step of a pass. They are laid side by side, each as often as it takes part,
-// and dealt to the steps by turns: as none takes part more often than there are steps, no step gets one twice.
+// dealSupers returns the super classes of each step of a pass. It lists each super class as often as it takes part,
+// and deals that list to the steps round-robin. No super class takes part more often than there are steps, so no step gets one twice.
 func (s *Sampler) dealSupers(epoch, pass int) [][]int {
 	r := random.Of(s.cfg.Seed, random.SuperClass, uint64(epoch), uint64(pass))
 	order, steps := r.Perm(len(s.supers)), r.Perm(s.steps)

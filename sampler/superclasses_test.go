@@ -9,13 +9,13 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Each batch has c classes of each of G super classes, where those with fewer than c count as one; a pass shows every class.
+// Each batch has c classes of each of G super classes, where super classes with fewer than c are merged. A pass shows every class.
 func TestBatchesAreBalancedOverSuperClasses(t *testing.T) {
 	for _, name := range []string{"super classes", "a large one"} {
 		sc := scenarios()[name]
 		s, err := New(sc.cfg, sc.classes, nil)
 		require.NoError(t, err)
-		group := map[int]int{} // of each class
+		group := map[int]int{} // the group of each class
 		for i, classes := range s.supers {
 			for _, c := range classes {
 				group[s.numbers[c]] = i

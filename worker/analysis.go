@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// isAnalysed reports whether an evaluation is the one to analyse so far: that of the best model, or the last if this worker has not scored all
-// queries for the best.
+// isAnalysed reports whether an evaluation should be kept for the error analysis. That is the evaluation of the best model so far, or
+// the last evaluation if this worker has not scored all queries for the best model.
 func (t *trainer) isAnalysed(e *scoring.Evaluation) bool {
 	if e.Metrics.Queries == 0 { // a catalogue without test images
 		return false
@@ -25,14 +25,14 @@ func (t *trainer) isAnalysed(e *scoring.Evaluation) bool {
 	return t.endsWith(e) && (t.scored == nil || t.scored.Step != int64(best.BestAt))
 }
 
-// keepScored keeps an evaluation for analyse: one of the run, and then that of the test stage.
+// keepScored keeps the embeddings and results of an evaluation for analyse. The test stage's replace any from training.
 func (t *trainer) keepScored(step run.Step, images string, of method.Embedded, results []retrieval.Result) {
 	t.scored = &analysis.Scored{Step: int64(step), Images: images, Split: of.Split, Rows: of.Rows, Results: results, Known: of.Known}
 	t.scored.Rule = t.cfg.Recipe.Eval.Prediction
 	t.scored.Transform = t.cfg.Recipe.Data.Transform()
 }
 
-// analyse makes the error analysis for the report due. The run can do without it, so the only error is that of ctx.
+// analyse computes the error analysis for the report, and queues its files. The run can do without it, so only an error of ctx is returned.
 func (t *trainer) analyse(ctx context.Context) error {
 	if t.scored == nil {
 		return nil

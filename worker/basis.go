@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// basis is what decides the bits that this worker computes, beside the recipe.
+// basis returns everything besides the recipe that determines this worker's results bit for bit.
 func (c *Config) basis() *api.Basis {
 	parts := append([]string{fmt.Sprint("numerics ", numerics)}, c.revisions()...)
 	return &api.Basis{
@@ -25,8 +25,8 @@ func (c *Config) basis() *api.Basis {
 	}
 }
 
-// basisOfRun returns a basis with the part for which the coordinators have refused it replaced by the run's, or nil if this worker must
-// not continue that run. The run may know this engine by an earlier description.
+// basisOfRun returns the basis with which to retry a join that was refused with err: own, with the differing part replaced by the
+// run's. It returns nil if this worker must not continue the run. The run may know this engine by an earlier description.
 func (c *Config) basisOfRun(own api.Basis, err error) *api.Basis {
 	var refusal *api.Error
 	if !errors.As(err, &refusal) {
@@ -44,7 +44,7 @@ func (c *Config) basisOfRun(own api.Basis, err error) *api.Basis {
 	return &own
 }
 
-// shorten makes a text fit into a basis; others remain others.
+// shorten makes a text fit into a field of a basis. A checksum keeps different texts different.
 func shorten(text string) string {
 	if len(text) <= api.MaxName {
 		return text

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
-// outline describes contents without their values.
+// outline describes a checkpoint's contents without the values of its tensors.
 type outline struct {
 	Manifest checkpoint.Manifest
 	Tensors  []tensorOutline
@@ -24,7 +24,7 @@ type tensorOutline struct {
 	Values     int
 }
 
-// broadcastContents gives the contents of the root to all ranks.
+// broadcastContents replaces c on all ranks by the contents of the rank root.
 func (g *generation) broadcastContents(ctx context.Context, phase string, root int, c *rundir.Contents) error {
 	own := outline{Manifest: c.Manifest}
 	var values [][]float32
@@ -61,7 +61,7 @@ func (g *generation) broadcastContents(ctx context.Context, phase string, root i
 
 // broadcastBytes returns the bytes of the root on all ranks.
 func (g *generation) broadcastBytes(ctx context.Context, phase string, root int, own []byte) ([]byte, error) {
-	sizes, err := g.gatherSums(ctx, phase, uint64(len(own)))
+	sizes, err := g.allGatherUint64(ctx, phase, uint64(len(own)))
 	if err != nil || sizes[root] == 0 {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (g *generation) broadcastBytes(ctx context.Context, phase string, root int,
 	return dtype.Bytes(x)[:sizes[root]], g.ring.Broadcast(ctx, 0, phase, g.only(root), x)
 }
 
-// only says by rank that the root alone has a vector.
+// only returns the mask for Ring.Broadcast which says that only the rank root has the data.
 func (g *generation) only(root int) []bool {
 	has := make([]bool, g.World)
 	has[root] = true

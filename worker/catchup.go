@@ -16,13 +16,13 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Workers meet first, and load a checkpoint only if it is ahead of all of them. Whether one is, they know without asking the store: from
-// the plan, or from rank 0's last batch of writes.
+// Workers meet first, and load a checkpoint only if it is ahead of all of them. They learn of such a checkpoint without asking the
+// store: from the plan, or from rank 0's last batch of writes.
 
 // start prepares the state of a worker that has not joined yet. If the run has a checkpoint, the state stays empty until the workers meet.
 func (s *state) start(ctx context.Context) error {
 	address, c, err := s.cfg.folder.Describe(rundir.ImagesFile, split.RecordFile)
-	if err != nil { // restore passes over damaged checkpoints, and words the other errors
+	if err != nil { // restore skips damaged checkpoints, and reports other errors
 		defer s.closeDownloads()
 		return s.restore(ctx)
 	}
@@ -66,7 +66,7 @@ func (s *state) loadAfter(ctx context.Context, step run.Step) error {
 
 // catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. It returns the new greetings.
 func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([]greeting, error) {
-	known, err := g.gatherSums(ctx, "newest checkpoint", uint64(max(g.committed, t.out.takeAhead())))
+	known, err := g.allGatherUint64(ctx, "newest checkpoint", uint64(max(g.committed, t.out.takeAhead())))
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([
 		return nil, failure
 	}
 	if reached == noStep {
-		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave") // which these never enter
+		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave") // the workers that failed to load never enter this barrier
 	}
 	if failure != nil {
 		t.log.Warn("the checkpoints cannot be read; continuing from the state in memory", "step", reached, "error", failure)
@@ -110,11 +110,12 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([
 }
 
 const (
-	longestLoad = time.Hour       // after which the watchdog takes loading for a hang
-	reloadPause = 2 * time.Second // while the store is away
+	longestLoad = time.Hour       // time after which the watchdog takes loading for a hang
+	reloadPause = 2 * time.Second // pause between retries while the store is unreachable
 )
 
-// loadPatiently loads a checkpoint after the step that the workers have reached. If they have not trained, it waits for a store that is away.
+// loadPatiently loads a checkpoint after the step that the workers have reached. If they have not trained yet, it retries while the
+// store is unreachable.
 func (t *trainer) loadPatiently(ctx context.Context, reached run.Step) (err error) {
 	defer t.progress.busyFor(longestLoad, t.cfg.patience.every())()
 	for end := time.Now().Add(t.cfg.patience.hangs); ; {
@@ -136,7 +137,7 @@ func (t *trainer) loadPatiently(ctx context.Context, reached run.Step) (err erro
 	}
 }
 
-// busyFor counts as progress until the returned function is called, at most for a time.
+// busyFor signals progress to the watchdog at the interval every, until end is called or limit has passed.
 func (p *progress) busyFor(limit, every time.Duration) (end func()) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	var counting sync.WaitGroup

@@ -60,7 +60,7 @@ type crew struct {
 	reached chan arrival
 	goOn    chan struct{}
 
-	carrier  int // of what they send each other: byMemory, byServer or byLink
+	carrier  int // transport between the workers: byMemory, byServer or byLink
 	cables   cables
 	mail     mail
 	silent   int        // the NATS server that is silent, or -1
@@ -82,9 +82,9 @@ type arrival struct {
 }
 
 const (
-	byMemory = iota // of the machine
+	byMemory = iota // shared memory of one machine
 	byServer
-	byLink // as on different machines
+	byLink // direct connections, as between machines
 	carriers
 )
 
@@ -95,7 +95,7 @@ const servers = 2
 type hand struct {
 	name        string
 	leave       context.CancelFunc
-	ways        [servers]*proxytest.Proxy // to the NATS servers
+	ways        [servers]*proxytest.Proxy // proxies in front of the NATS servers
 	connections []*nats.Conn
 	images      string   // folder of its own copy
 	step        run.Step // the last that it has done
@@ -199,7 +199,7 @@ func (c *crew) sail(fates map[run.Step]bool) {
 				}
 			}
 			c.goOn <- struct{}{}
-		case <-time.After(10 * time.Millisecond): // to look who is done
+		case <-time.After(10 * time.Millisecond): // check which workers are done
 			c.mount()
 		}
 		if c.frozen != nil && time.Now().After(c.thaw) {
@@ -337,7 +337,7 @@ func requireSameFate(t *testing.T, seed, carrier int, r *recipe.Recipe, eng engi
 		carrier: carrier, silent: -1, kept: seed%5 < 2,
 		random: random.Of(uint64(seed), random.Test), reached: make(chan arrival), goOn: make(chan struct{}),
 	}
-	c.create("run", r, 1+seed%2) // with one, the first fates may meet a worker that has not joined yet
+	c.create("run", r, 1+seed%2) // with one required worker, the first faults may hit a worker that has not joined yet
 	for range 2 + c.random.IntN(2) {
 		c.hire(forever)
 	}

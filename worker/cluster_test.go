@@ -81,8 +81,8 @@ type cluster struct {
 	t      *testing.T
 	nats   *natsd.Server
 	nodes  []*coordinator.Node
-	given  map[string]coordinator.Config // to each node
-	lost   coordinator.Config            // of the last leader that was lost
+	given  map[string]coordinator.Config // configuration of each node
+	lost   coordinator.Config            // configuration of the last leader that was lost
 	client *api.Client
 }
 

@@ -9,18 +9,18 @@ import (
 
 // The spread of a batch is 1 minus the mean cosine similarity between its embeddings of different classes.
 const (
-	collapsedSpread = 1e-3 // the least of healthy runs is about 0.03
+	collapsedSpread = 1e-3 // the smallest spread of healthy runs is about 0.03
 	recoveredSpread = 1e-2
-	collapseFactor  = 10  // by which the spread must have shrunk, since untrained embeddings can be very similar
-	collapseSteps   = 3   // in a row
-	settlingSteps   = 200 // after these and the warm-up, a small spread counts also if it has never been larger
+	collapseFactor  = 10  // factor by which the spread must have shrunk, since untrained embeddings can be very similar
+	collapseSteps   = 3   // consecutive steps with a collapsed spread
+	settlingSteps   = 200 // after the warm-up and these steps, a small spread counts even if it has never been larger
 )
 
 // collapse watches for a model that maps all images to one point. It only reports, so it is not part of the run's state.
 type collapse struct {
 	widest  float64 // the largest spread that this process has seen
 	narrow  int     // steps in a row with a collapsed spread
-	warning string  // for people; empty unless the embeddings have collapsed
+	warning string  // message for the user; empty unless the embeddings have collapsed
 }
 
 // observe takes the spread of a step, and reports whether the embeddings are collapsed.

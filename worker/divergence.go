@@ -6,11 +6,11 @@ import (
 	"fmt"
 )
 
-// All workers hold the same state, to the last bit, unless memory, a processor or a GPU is faulty. They compare checksums
-// every compareEvery steps, and before every evaluation and checkpoint. If the states differ, no worker can be trusted
-// since the last comparison, because gradients of the faulty one are part of all sums. So all of them return to the
-// last checkpoint and repeat the steps since. A worker that differs from the majority is known to be the faulty one: it
-// leaves and joins again, and stops when that has happened to it too often.
+// All workers hold the same state, to the last bit, unless memory, a processor or a GPU is faulty. They compare checksums every
+// compareEvery steps, and before every evaluation and checkpoint. If the states differ, no worker can be trusted since the last
+// comparison, because the faulty worker's gradients are part of every all-reduce. So all workers return to the last checkpoint and
+// repeat the steps since. A worker that differs from the majority is known to be the faulty one: it leaves and joins again, and
+// stops when that has happened to it too often.
 
 // compareEvery is the most steps between two comparisons.
 const compareEvery = 500
@@ -42,25 +42,25 @@ func (t *trainer) compare(ctx context.Context, g *generation) error {
 	return err
 }
 
-// checkAlike looks at the states of the ranks that have done as many steps as the given one. If they differ, it gives up this
-// state, so that the next generation loads the last checkpoint, and says why this one ends.
+// checkAlike compares the states of the ranks that have done as many steps as the rank as. If they differ, it discards this state, so
+// that the next generation loads the last checkpoint, and returns the error that ends this generation.
 func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generation, as int) error {
 	step, total, largest := greetings[as].Step, 0, 0
-	alike := map[bits]int{}
+	alike := map[stateChecksum]int{}
 	for _, other := range greetings {
 		if other.Step == step {
-			alike[other.bits]++
-			total, largest = total+1, max(largest, alike[other.bits])
+			alike[other.stateChecksum]++
+			total, largest = total+1, max(largest, alike[other.stateChecksum])
 		}
 	}
 	if len(alike) == 1 {
 		return nil
 	}
 	s.log.Error("the weights of the workers differ; they repeat the steps since the last checkpoint", "step", step, "workers", total, "alike", largest)
-	mine := alike[greetings[g.Rank].bits]
+	mine := alike[greetings[g.Rank].stateChecksum]
 	s.forget()
-	// All must know before the first one leaves the ring: who did not hear of it would go on from the wrong state. An
-	// error says that others know, and have left.
+	// All ranks must know of the difference before the first one leaves the ring, or a rank could continue from the wrong state. An
+	// error from the barrier means that other ranks know, and have left.
 	_ = g.ring.Barrier(ctx, 0, "return to the last checkpoint")
 	if mine == 0 || mine == largest && 2*largest > total {
 		return errDiffer

@@ -39,8 +39,8 @@ func (r *faultyReplica) Update(lr float64, headOnly bool) error {
 	return err
 }
 
-// The states of the workers are compared before the checkpoint of step 10. All return to that of step 5, and the run has
-// the bits of one on good machines. Of three workers the faulty one is named; of two it is not known.
+// The states of the workers are compared before the checkpoint of step 10. All return to the checkpoint of step 5, and the result is
+// bitwise identical to a run without the fault. Of three workers the faulty one is named; of two it is not known.
 func TestAFlippedBitIsFoundAndUndone(t *testing.T) {
 	t.Parallel()
 	r := parse(t, "train.checkpoint_every_steps=5")

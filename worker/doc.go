@@ -1,5 +1,5 @@
-// Package worker trains a run together with other workers. A training method leads from step to step; this package does
-// the rest: it joins the run, connects to the other workers, evaluates, and writes the step log and checkpoints.
+// Package worker trains a run together with other workers. A training method computes each step; this package does the rest: it
+// joins the run, connects to the other workers, evaluates, and writes the step log and checkpoints.
 //
 // # Use
 //
@@ -11,7 +11,8 @@
 // A run is described by a recipe and consists of steps. The global batch of a step is divided into shards. A
 // worker owns a contiguous range of shards, and therefore of the rows of the batch. The coordinator sends plans:
 // the number of a generation, its members with their ranks, and which shards each of them owns. A generation is
-// a period in which the members do not change; a change ends it and starts the next one.
+// a period in which the members do not change; a change ends it and starts the next one. The ring is the process group of a
+// generation. Its workers first meet, that is, bring their states in line. Rank 0 writes the output folder.
 //
 //	Run ── joins ──> plan g ──> meet ──> step, step, step … ──> finish
 //	                   ^                       │

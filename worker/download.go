@@ -10,7 +10,7 @@ import (
 // download is a checkpoint on its way from the output folder. It outlives its generation, so a change of workers neither waits for it
 // nor restarts it.
 type download struct {
-	after  run.Step // the checkpoint is of a later step
+	after  run.Step // only a checkpoint after this step is wanted
 	cancel context.CancelFunc
 	done   chan struct{}
 

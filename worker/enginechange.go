@@ -13,7 +13,7 @@ func (s *state) noteEngine(m *checkpoint.Manifest) {
 	}
 }
 
-// warnOfEngine says so if the run goes on from a checkpoint with other rounding.
+// warnOfEngine warns if the run continues from a checkpoint whose engine may have rounded differently.
 func (s *state) warnOfEngine(m checkpoint.Manifest) {
 	if e := s.cfg.Engine; engine.Has(e.Name(), engine.Compiles) && m.Step > 0 && m.Extra[checkpoint.Engine] != e.Description() {
 		s.log.Warn(checkpoint.OtherEngine, "checkpoint's engine", m.Extra[checkpoint.Engine])

@@ -43,8 +43,8 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *scoring.Evalu
 	return e, queries, sample, nil
 }
 
-// addEvaluatedQueries adds the per-query scores of an evaluation. They outlast the next one if they are the test scores of the
-// initial or the best model, since comparisons pair these.
+// addEvaluatedQueries adds the per-query scores of an evaluation. The next evaluation replaces them, unless they are the test scores
+// of the initial or the best model, which are kept for paired comparisons.
 func (s *state) addEvaluatedQueries(q *scoring.Queries, e *scoring.Evaluation, best bool) error {
 	err := s.addQueries(rundir.EvaluatedQueries, q)
 	switch {
@@ -58,7 +58,7 @@ func (s *state) addEvaluatedQueries(q *scoring.Queries, e *scoring.Evaluation, b
 	return nil
 }
 
-// look scores the test images with all workers. Rank 0, which writes the result, adds what else their embeddings show.
+// look scores the test images with all workers. Rank 0, which writes the result, also derives the other findings from their embeddings.
 func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings, test method.Embedded) error {
 	queries, gallery := evaluate.Queries(test.Split, test.Rows)
 	results, err := t.training.Score(ctx, t.group(g), queries, gallery, test.Split.HasCameras())
@@ -86,8 +86,8 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 	return f.Look(ctx, t.training.Plan, test.Rows, t.cfg.Threads)
 }
 
-// scoreSplit scores the run's sample of the queries, and all of them if this is its last evaluation. There is a result for
-// every query; those that were left out are not valid.
+// scoreSplit scores the run's sample of the queries, and all queries if this is the run's last evaluation. There is a result for
+// every query; the results of queries outside the sample are not valid.
 func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.Split, rows retrieval.Rows, known int) (*scoring.Evaluation, []retrieval.Result, error) {
 	queries, gallery := evaluate.Queries(split, rows)
 	r, all := t.cfg.Recipe, queries.Len()
@@ -118,7 +118,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 	return e, results, err
 }
 
-// endsWith reports whether an evaluation is the last: that of the last step, or the one that exhausts the patience.
+// endsWith reports whether an evaluation is the run's last: it follows the last step, or it triggers early stopping.
 func (t *trainer) endsWith(e *scoring.Evaluation) bool {
 	after := t.state
 	after.best.Offer(t.cfg.Recipe, e)

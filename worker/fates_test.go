@@ -25,7 +25,7 @@ type fate struct {
 var fates = []fate{
 	{"workers join", func(c *crew, _ *hand) bool {
 		if len(c.present()) > 5 {
-			return false // on a machine of two cores
+			return false // more workers would overload a machine of two cores
 		}
 		for range 1 + c.random.IntN(3) {
 			c.hire(forever)
@@ -115,7 +115,7 @@ func (c *crew) mislay(what mishap) bool {
 	return true
 }
 
-// cut cuts the direct connections, and those that would take their place.
+// cut cuts the direct connections, and any new connections that would replace them.
 func (c *crew) cut(ways int32) bool {
 	if c.carrier != byLink || len(c.present()) == 1 {
 		return false

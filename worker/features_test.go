@@ -116,7 +116,7 @@ func TestFeaturesAreComputedOnce(t *testing.T) {
 	c.create("again", r, 1)
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o644))
-	kept = file // in which nothing can be kept
+	kept = file // a file, so no features can be cached in it
 	out = t.TempDir()
 	requireUndisturbed(t, r, out, start(context.Background(), configure("again", "w3", out)))
 }

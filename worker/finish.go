@@ -16,9 +16,9 @@ import (
 	"github.com/metrixml/metrix/internal/train/method"
 )
 
-// finish ends a run that has done its last step. Rank 0 writes the result and tells the coordinator;
-// the others wait for its word, so that nobody is missed while that is going on. Should rank 0 die
-// before, the next generation has another. The result counts also if no coordinator is left to be told.
+// finish ends a run that has done its last step. Rank 0 writes the result and tells the coordinator. The other ranks wait for that, so
+// that no worker is reported missing meanwhile. If rank 0 dies first, the next generation has another rank 0. The result counts even
+// if no coordinator is left to be told.
 func (t *trainer) finish(ctx context.Context, g *generation) error {
 	t.enter(phase.Writing)
 	if err := t.settle(ctx, g, outbox.Delivery); err != nil {
@@ -75,7 +75,7 @@ func (t *trainer) test(ctx context.Context, g *generation) error {
 		return fmt.Errorf("test: %w", err)
 	}
 	if g.Rank == 0 {
-		t.noteSums()
+		t.noteHashes()
 		t.showTest(f.Scores)
 	}
 	f.Before, t.findings = t.seenBefore, f
@@ -100,7 +100,7 @@ func (t *trainer) awaitResult(ctx context.Context, g *generation) error {
 			}
 		}
 	})
-	err := g.ring.Barrier(waiting, t.step, "the end of the run") // which rank 0 never enters
+	err := g.ring.Barrier(waiting, t.step, "the end of the run") // rank 0 never enters this barrier
 	found := waiting.Err() != nil && ctx.Err() == nil
 	stop()
 	looking.Wait()

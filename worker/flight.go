@@ -18,14 +18,15 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// flight is a batch on its way to the output folder. It outlives its generation, and training goes on meanwhile.
+// flight is a batch of writes (rundir.Batch) on its way to the output folder. It outlives its generation, and training goes on meanwhile.
 type flight struct {
 	step    run.Step
 	best    *snapshot
-	saves   bool         // a checkpoint
+	saves   bool         // the batch includes a checkpoint
 	size    int          // MiB of the checkpoint
-	written atomic.Int64 // MiB
-	moved   atomic.Pointer[time.Time]
+	written atomic.Int64 // MiB of the checkpoint written so far
+	// moved is when the disk last accepted data.
+	moved atomic.Pointer[time.Time]
 
 	staged chan struct{} // is closed once this machine's disk has done its part
 	done   chan struct{}
@@ -34,7 +35,7 @@ type flight struct {
 	err     error
 }
 
-// hangs reports whether the disk has taken nothing for a time. The flight may be nil.
+// hangs reports whether the disk has accepted no data for the time limit. The flight may be nil.
 func (f *flight) hangs(limit time.Duration) bool {
 	return f != nil && !isClosed(f.staged) && time.Since(*f.moved.Load()) >= limit
 }

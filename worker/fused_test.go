@@ -33,7 +33,7 @@ func xlaOnCPU(t *testing.T) engine.Engine {
 	return e
 }
 
-// A lone worker's fused step leaves a check to the next one, and that of two workers does not.
+// With a single worker, a fused step defers a check to the next step. With two workers it does not.
 func TestFusedStepsSurviveFaults(t *testing.T) {
 	testenv.LongConcurrent(t)
 	e := xlaOnCPU(t)

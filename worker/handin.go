@@ -12,25 +12,26 @@ import (
 	"github.com/metrixml/metrix/internal/results/outbox"
 )
 
-// A worker that is asked to stop saves its state if it was rank 0, or if it is the last. That only decides who works: the output folder
-// is safe if any number of workers do so, however far behind.
+// A worker that is asked to stop saves its state if it was rank 0, or if it is the last worker. That rule only saves work: the output
+// folder stays consistent if any number of workers save, however far behind they are.
 
-// standing is what a worker was in the last generation that began.
+// standing is a worker's role in the last generation that began.
 type standing int
 
 const (
-	outsider standing = iota // it has not trained, or the run has gone on without it
+	outsider standing = iota // the worker has not trained, or the run has gone on without it
 	follower
 	writer // rank 0
 )
 
-// handInTime is how long a worker that was asked to stop waits for an output folder that takes nothing.
+// handInTime is how long a worker that was asked to stop waits for an output folder that accepts no data.
 const handInTime = 20 * time.Second
 
-// handIn writes everything that is due, and the state at hand, before this worker leaves. Of several that were not rank 0, one does.
+// handIn writes everything that is due, and a checkpoint of the current state, before this worker leaves. If several workers other
+// than rank 0 call it, only one of them writes.
 func (t *trainer) handIn(ctx context.Context) error {
 	o, limit := &t.out, handInTime
-	if o.fault != "" { // unlikely to end just now
+	if o.fault != "" { // the fault is unlikely to end just now
 		limit /= 4
 	}
 	ctx = context.WithoutCancel(ctx)
@@ -46,12 +47,12 @@ func (t *trainer) handIn(ctx context.Context) error {
 	o.box.Hurry()
 	err := o.flush(ctx, deadline)
 	o.owesLog = err == nil
-	o.notes.settle(lastNotes) // who continues the run must know of it
+	o.notes.settle(lastNotes) // the worker that continues the run must learn of the checkpoint
 	return err
 }
 
-// flush delivers until everything is stored. The time of writing or uploading does not count against the deadline. What
-// fails after the deadline is not tried again.
+// flush delivers until everything is stored. Time spent writing or uploading does not count against the deadline. A write that
+// fails after the deadline is not retried.
 func (o *output) flush(ctx context.Context, deadline time.Time) error {
 	for idle := time.Until(deadline); idle > 0; {
 		if err := o.deliver(true); err != nil || o.isBehind() || !o.box.Unstored().Urgent() {

@@ -58,7 +58,7 @@ func openSlowStore(_ context.Context, address string) (bucket.Store, error) {
 
 var registerSlowStore = sync.OnceFunc(func() { bucket.Register(openSlowStore) })
 
-// unheardNotes are those of a worker without a coordinator.
+// unheardNotes returns the notes of a worker without a coordinator.
 func unheardNotes(t *testing.T) *notes {
 	n := &notes{queue: make(chan note, mostNotes), cancel: func() {}}
 	t.Cleanup(func() { close(n.queue) })

@@ -171,7 +171,7 @@ func survivesAWorker(t *testing.T, r *recipe.Recipe, every int32) *scoring.Candi
 	return want.Final.Chosen()
 }
 
-// With a given test split, the reported scores are those of the checkpoint.
+// With a given test split, the reported scores are the scores of the checkpoint.
 func TestTheSearchReportsTheDeliveredModel(t *testing.T) {
 	t.Parallel()
 	r, set := searchingRecipe(t, "data.protocol=halves", "model.search=whitening"), lit(t)

@@ -2,7 +2,8 @@ package worker
 
 import "github.com/metrixml/metrix/internal/engine"
 
-// watchLossPlace warns once if the GPUs have left the loss to the host. That can begin at any step, as the cross-batch memory fills.
+// watchLossPlace warns once if the loss is computed on the host instead of the GPUs. That can begin at any step, as the cross-batch
+// memory fills.
 func (t *trainer) watchLossPlace() {
 	if t.hostLoss != "" || !t.training.Batches.Accelerated {
 		return

@@ -26,8 +26,8 @@ func ownImages(t *testing.T) *dataset.Set {
 	return set
 }
 
-// An image that no worker can load ends the run for all of them at once, also for those that would wait
-// for more, and the sentence names the file.
+// An image that no worker can load ends the run for all workers at once, including workers that would wait for more to join. The
+// error names the file.
 func TestABrokenImageEndsTheRun(t *testing.T) {
 	t.Parallel()
 	r := parse(t, "train.steps=8")

@@ -13,29 +13,29 @@ import (
 	"github.com/metrixml/metrix/internal/storage/filehash"
 )
 
-// All workers must have the same pictures, not only the same names of files. They tell each other so when they meet, and
-// checkpoints say it to those who continue a run (dataset.Files has how, and what it costs). A worker hashes its
-// images in the background, or before it joins if it continues from a checkpoint of other files.
+// All workers must have the same images, not only the same file names. They compare content hashes when they meet, and checkpoints
+// store the hashes for workers that continue a run (dataset.Files explains the method and its cost). A worker hashes its images in
+// the background, or before it joins if it continues from a checkpoint of other files.
 
-// imageFiles is what a worker knows of the files of its data set.
+// imageFiles is what a worker knows of the image files of its dataset, above all their content hashes.
 type imageFiles struct {
 	*dataset.Files
 	ctx     context.Context // ends with the worker, and when it is asked to stop
 	cancel  context.CancelFunc
 	reading *reading
-	read    atomic.Int64 // files so far: progress
+	read    atomic.Int64 // files hashed so far; counts as progress
 	working sync.WaitGroup
-	show    func(phase.Status) // how far the reading is, while somebody waits for it
+	show    func(phase.Status) // shows the progress of hashing while a caller waits for it
 
-	tried  bool        // A reading has begun, so later ones are of few files, or of this worker alone.
-	shared *sharedSums // shared is nil unless this worker has looked for one.
+	tried  bool          // Hashing has begun before, so a later pass covers few files, or concerns this worker alone.
+	shared *sharedHashes // shared is nil unless this worker has tried to share the hashing with others.
 
 	stored checkpointImages // stored comes from the checkpoint that was loaded, until checkImages has accepted it.
 }
 
 // reading is one pass that hashes the images.
 type reading struct {
-	from   int64 // imageFiles.read when it began
+	from   int64 // value of imageFiles.read when the pass began
 	done   chan struct{}
 	hashes imageHashes
 	err    error
@@ -59,10 +59,11 @@ func (im *imageFiles) close() {
 	im.shared.remove()
 }
 
-// begin begins to read all images in the background, unless that has been done.
+// begin starts to hash all images in the background, unless a pass has already been started.
 func (im *imageFiles) begin() *reading { return im.beginAfter(func() {}) }
 
-// beginShared is begin for one of some workers. A head search has its hashes already.
+// beginShared is begin for a run with the given number of workers, which may let one of them hash for all. A head search has its
+// hashes already.
 func (im *imageFiles) beginShared(c *Config, workers int) {
 	if im.tried || workers < 2 || im.Len() < leastShared || c.Plan != nil && c.Plan.Hashes != nil {
 		im.begin()
@@ -71,7 +72,7 @@ func (im *imageFiles) beginShared(c *Config, workers int) {
 	im.beginAfter(func() { im.share(c) })
 }
 
-// beginAfter is begin that calls first in the background, and then reads the images that still lack their sums.
+// beginAfter is like begin, but the background goroutine calls first before it hashes the images that still lack a hash.
 func (im *imageFiles) beginAfter(first func()) *reading {
 	im.tried = true
 	if im.reading == nil {
@@ -102,7 +103,7 @@ func (im *imageFiles) hashes(ctx context.Context) (imageHashes, error) {
 	return r.hashes, nil
 }
 
-// look has the files that could not be read hashed again, or without keep all of them, as they are now. No image may be in use.
+// look makes the next pass hash again the files that could not be read, or all files if keep is false. No image may be in use.
 func (im *imageFiles) look(ctx context.Context, keep bool) error {
 	if im.reading != nil {
 		<-im.reading.done
@@ -114,13 +115,13 @@ func (im *imageFiles) look(ctx context.Context, keep bool) error {
 	return im.Refresh(ctx)
 }
 
-// digest is a sum of all sums.
+// digest returns a 48-bit hash of all image hashes.
 func digest(sums []float32) uint64 {
 	sum := sha256.Sum256(dtype.Bytes(sums))
 	return binary.LittleEndian.Uint64(sum[:]) >> 16
 }
 
-// differences returns the places of the images that two lists of sums have not in common.
+// differences returns the indices of the images whose hashes differ between two lists.
 func differences(a, b []float32) (at []int) {
 	for i := range len(a) / 2 {
 		if a[2*i] != b[2*i] || a[2*i+1] != b[2*i+1] {

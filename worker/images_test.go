@@ -58,8 +58,8 @@ func trainCopies(t *testing.T, r *recipe.Recipe, sets ...*dataset.Set) (out stri
 	return out, ends
 }
 
-// Workers with copies of the images train together. One with another picture under the same name is told which, and the result
-// is that of the others.
+// Workers with copies of the images train together. A worker with another image under the same name is told which, and the other
+// workers produce the result.
 func TestOtherPicturesUnderTheSameNames(t *testing.T) {
 	t.Parallel()
 	set, r := ownImages(t), parse(t, "train.steps=8")
@@ -135,7 +135,8 @@ func TestContinuingWithOtherPictures(t *testing.T) {
 	}
 }
 
-// An image that cannot be read is missing, and no other picture. One that could not be read before is none either.
+// An image that cannot be read counts as missing, not as a different image. An image that could not be read before is not
+// different either.
 func TestAMissingImageIsNoOtherPicture(t *testing.T) {
 	t.Parallel()
 	cfg := &Config{Data: copyImages(t, ownImages(t)), Recipe: parse(t)}
@@ -213,7 +214,7 @@ func TestOverwrittenImages(t *testing.T) {
 	for _, restored := range []bool{false, true} {
 		c, out, set := newCluster(t, 1, patient), t.TempDir(), copyImages(t, images(t))
 		c.create("run", r, 2)
-		a, b := set.Test.File(0), set.Test.File(len(set.Test.Images)-1) // those for training stay decoded in memory
+		a, b := set.Test.File(0), set.Test.File(len(set.Test.Images)-1) // the training images stay decoded in memory
 		var workers []<-chan outcome
 		for _, name := range []string{"w0", "w1"} {
 			cfg := c.config("run", name, r, out)

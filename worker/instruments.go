@@ -25,7 +25,7 @@ const scope = counters.Scope
 type instruments struct {
 	counters.Worker
 	tracer   trace.Tracer
-	traceKey string // random; the ranks of a generation take it from one of them
+	traceKey string // random seed of the trace ids; all ranks of a generation adopt one rank's key
 	loss     metric.Float64Gauge
 	recall   metric.Float64Gauge
 	fault    metric.Int64Gauge
@@ -46,15 +46,15 @@ func newInstruments() (*instruments, error) {
 	return i, errors.Join(errs[:]...)
 }
 
-// span runs f inside a span of this worker, in a trace that all workers have in common: its id follows from traceKey,
-// from what is done and at which step. Samplers decide by the id, so that all workers keep the same traces.
+// span runs f inside a span of this worker, in a trace that all workers have in common: the trace id is a hash of traceKey, the span's
+// name and the step. Samplers decide by the id, so all workers keep the same traces.
 func (i *instruments) span(ctx context.Context, name string, g *generation, id run.ID, step run.Step, f func(context.Context) error) error {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d", i.traceKey, name, step))
 	if name != "step" {
-		clear(sum[8:16]) // samplers keep the lowest ids: what is rare always
+		clear(sum[8:16]) // samplers keep the lowest ids, so these rare spans are always traced
 	}
-	backbone := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID(sum[:16])})
-	ctx, s := i.tracer.Start(trace.ContextWithSpanContext(ctx, backbone), name, trace.WithAttributes(attribute.String("run", string(id)),
+	parent := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID(sum[:16])})
+	ctx, s := i.tracer.Start(trace.ContextWithSpanContext(ctx, parent), name, trace.WithAttributes(attribute.String("run", string(id)),
 		attribute.Int64("step", int64(step)), attribute.Int64("generation", int64(g.number)), attribute.Int("rank", int(g.Rank)), attribute.Int("workers", g.World)))
 	defer s.End()
 	err := f(ctx)

@@ -28,7 +28,7 @@ func TestCutByName(t *testing.T) {
 	requireSameRun(t, want, got, wantResult, gotResult)
 }
 
-// Images that are fetched from their owners are those that a worker would load.
+// Images that are fetched from their owners equal the images that a worker would load itself.
 func TestFetchedImagesAreTheLoadedOnes(t *testing.T) {
 	t.Parallel()
 	set := []string{"mix.level=input", "mix.input.hardest=2", "train.steps=6"}

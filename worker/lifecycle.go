@@ -116,16 +116,16 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	return t.compare(ctx, g)
 }
 
-// faultChanged tells that the output folder can no longer be written, or again.
+// faultChanged reports that the output folder has become unwritable, or writable again.
 func (t *trainer) faultChanged() {
 	t.instruments.fault.Record(context.Background(), int64(min(len(t.out.fault), 1)))
 	t.report()
 }
 
-// report tells the coordinator's beats how far this worker is.
+// report updates the progress that this worker's heartbeats carry to the coordinator.
 func (t *trainer) report() { t.tell("") }
 
-// tell is report with long work beside the steps, until the next one.
+// tell is like report, and adds a description of long work other than steps. The description lasts until the next report.
 func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
 		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.ofGeneration(), Late: t.late, Fault: cmp.Or(t.out.fault, t.doubt),
@@ -142,7 +142,7 @@ func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation
 	}
 	g.reason = ""
 	if out != nil {
-		loss := t.lastLoss // a copy, for the next step has another
+		loss := t.lastLoss // a copy, because the next step overwrites lastLoss
 		rec.Loss, rec.Replaced = &loss, out.Replaced
 		rec.LearningRate = t.schedule.LR(int64(t.step-1), t.sampler.StepsPerEpoch())
 		rec.ImagesPerSecond = round3(t.rate.perSecond() * float64(t.sampler.Rows()) / float64(max(g.rows(), 1)))
@@ -170,14 +170,14 @@ func round3(x float64) float64 {
 	return r
 }
 
-// noteWaits adds up whom the ring waited for: it names a slow worker, which no other time does.
+// noteWaits adds up how long the ring waited for each rank. No other timing identifies a slow worker.
 func (f *figures) noteWaits(s allreduce.Stats) {
 	for rank, d := range s.Late {
 		f.waits[strconv.Itoa(rank)] += d.Seconds()
 	}
 }
 
-// result tells how far this worker came.
+// result returns the run's result, as far as this worker came.
 func (t *trainer) result() *scoring.Result {
 	r := &scoring.Result{
 		Run: t.cfg.Run, Steps: t.step, World: t.world, Finished: t.finished, FinalLoss: t.lastLoss,
@@ -202,7 +202,8 @@ func (t *trainer) result() *scoring.Result {
 			r.FinalLoss = *rec.Loss
 		}
 	}
-	if r.Best == nil && t.best.Best >= 0 && t.findings != nil { // the checkpoint is of an earlier release, and the line is damaged
+	// This happens if the checkpoint is from an earlier release, and the evaluation's line in the step log is damaged.
+	if r.Best == nil && t.best.Best >= 0 && t.findings != nil {
 		if r.Best = t.storedBest(); r.Best != nil {
 			r.BestCheckpoint = best
 		}
@@ -241,7 +242,7 @@ func (r *rate) add(at time.Time, images int) {
 	}
 }
 
-// skip leaves the time since the last step out, such as that of an evaluation.
+// skip excludes the time since the last step from the rate, such as the time of an evaluation.
 func (r *rate) skip(now time.Time) {
 	if len(r.times) == 0 {
 		return
@@ -252,7 +253,7 @@ func (r *rate) skip(now time.Time) {
 	}
 }
 
-// fasterThan reports whether the steps of a whole window took less than a time on average.
+// fasterThan reports whether a full window of steps took less than the given time per step on average.
 func (r *rate) fasterThan(step time.Duration) bool {
 	n := len(r.times)
 	return n == rateWindow && r.times[n-1].Sub(r.times[0]) < time.Duration(n-1)*step

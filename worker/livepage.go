@@ -17,15 +17,15 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// shown is what people see of a run while it goes on: a page served by coordinators, and TensorBoard.
+// shown is what users see of a run while it goes on: the dashboard that coordinators serve, and TensorBoard.
 type shown struct {
 	cfg       *Config
-	total     run.Step    // of the run
-	course    history.Run // on every rank, as any may have to go on with it
-	whole     bool        // the course has what was before this process, too
+	total     run.Step    // steps of the whole run
+	course    history.Run // the run's history; kept on every rank, since any may become rank 0
+	whole     bool        // course includes the history from before this process
 	published time.Time
 
-	best          *scoring.Selection // is that of the state
+	best          *scoring.Selection // points to state.best
 	selectsOnTest bool
 	refits        bool
 }
@@ -38,10 +38,10 @@ func newShown(t *trainer) shown {
 	}
 }
 
-// publishEvery is the least time between two courses that rank 0 publishes.
+// publishEvery is the least time between two updates of the run's history that rank 0 publishes.
 const publishEvery = time.Second
 
-// recallCourse adds what was before this process became rank 0, as soon as it has read the stored log.
+// recallCourse adds the history from before this process became rank 0, as soon as the stored step log has been read.
 func (t *trainer) recallCourse() {
 	if _, known := t.cfg.folder.StoredLog(); t.shown.whole || !known {
 		return
@@ -50,7 +50,7 @@ func (t *trainer) recallCourse() {
 	t.shown.course = t.wholeLog().History()
 }
 
-// show adds a record to what people see.
+// show adds a record to the dashboard and to TensorBoard.
 func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Neighbours) {
 	rundir.AddTo(&t.shown.course, &rec)
 	if g.Rank != 0 {
@@ -59,7 +59,7 @@ func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Ne
 	t.recallCourse()
 	t.out.addEvents(events(&rec, sample))
 	if sample != nil {
-		if f, err := rundir.NeighboursFile(sample); err == nil { // a run can do without it
+		if f, err := rundir.NeighboursFile(sample); err == nil { // a run can do without the file
 			t.addFile(f)
 		}
 		t.shown.tell(api.NewsNeighbours, struct {
@@ -72,7 +72,7 @@ func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Ne
 	}
 }
 
-// publish tells those who watch how the run has gone.
+// publish sends the run's history to the dashboard.
 func (s *shown) publish() {
 	c := &s.course
 	c.Run, c.Folder, c.Total = string(s.cfg.Run), s.cfg.folder.Address(s.cfg.Out), int64(s.total)
@@ -84,7 +84,7 @@ func (s *shown) publish() {
 	s.published = time.Now()
 }
 
-// tell publishes news. The run does not need those who watch.
+// tell publishes news for the dashboard. A failure is only logged, since the run does not depend on it.
 func (s *shown) tell(news string, v any) {
 	if err := s.cfg.Coordinator.Publish(s.cfg.Run, news, v); err != nil {
 		s.cfg.Logger.Debug("dashboard update not published", "news", news, "error", err)
@@ -107,7 +107,7 @@ func (t *trainer) sample(ctx context.Context, split *dataset.Split, test retriev
 	return n
 }
 
-// events are those of a record for TensorBoard.
+// events encodes a record as TensorBoard events.
 func events(rec *scoring.StepRecord, sample *history.Neighbours) (b []byte) {
 	step := int64(rec.Step)
 	if l := rec.Loss; l != nil {
@@ -132,7 +132,7 @@ func events(rec *scoring.StepRecord, sample *history.Neighbours) (b []byte) {
 	return b
 }
 
-// scoreEvents are the events of scores, whose tags begin with the kind of their images.
+// scoreEvents encodes scores as TensorBoard events, whose tags begin with the kind of images that were scored.
 func scoreEvents(step int64, images string, m retrieval.Metrics) []byte {
 	scores := []tfevents.Scalar{{Tag: images + "/map_at_r", Value: m.MAPAtR}, {Tag: images + "/r_precision", Value: m.RPrecision}}
 	for _, r := range m.Recall {

@@ -10,7 +10,7 @@ import (
 // A stage is what a run is doing, such as training or evaluating. A phase, in this file and in package progress, is a piece of work
 // whose progress is counted, such as hashing images. The type phases is about something else: the timed parts of a training step.
 
-// showPhases returns what tells the progress of long phases to the log, and to those who watch the run.
+// showPhases returns a function that reports the progress of long phases to the log and to the coordinator.
 func (t *trainer) showPhases() func(phase.Status) {
 	log := phase.Log(t.log)
 	return func(s phase.Status) {
@@ -51,7 +51,7 @@ func (t *trainer) beginPhaseOf(stage, what string, total int) (add func(n int)) 
 
 // await waits until all images are hashed, and shows how far that is.
 func (im *imageFiles) await(ctx context.Context, r *reading) error {
-	shown := im.read.Load() // the time left follows from the speed from now on
+	shown := im.read.Load() // the estimate of the time left uses only the speed from now on
 	hashed := phase.Begin(phase.With(ctx, im.show), "images hashed", im.Len()-int(shown-r.from))
 	defer hashed(im.Len())
 	for tick := time.Tick(time.Second); ; {

@@ -50,7 +50,7 @@ func TestALongPhaseIsShownAndCountsForTheWatchdog(t *testing.T) {
 	})
 }
 
-// At the end of a run, rank 0 looks at such a checkpoint again and again. The alert for a stalled run must not take that for progress.
+// At the end of a run, rank 0 polls a hanging checkpoint again and again. The alert for a stalled run must not take that for progress.
 func TestACheckpointThatHangsIsNoProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		viewer := new(countedWriting)

@@ -50,7 +50,7 @@ func cutStoredMoments(stored []checkpoint.Tensor, o *optim.Optimizer) (tensors [
 	return tensors
 }
 
-// withoutFrozenMoments replaces the optimizer's block among those of a state by trainedMoments.
+// withoutFrozenMoments returns the blocks of a state, with the optimizer's block replaced by the views from trainedMoments.
 func withoutFrozenMoments(blocks [][]float32, o *optim.Optimizer) (kept [][]float32) {
 	moments := o.Block()
 	for _, b := range blocks {

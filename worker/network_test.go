@@ -135,7 +135,8 @@ func TestWhatCountsAsWaitingForTheNetwork(t *testing.T) {
 	require.InDelta(t, 0.1, typical(stalled, stalled).waited, 1e-6)
 }
 
-// Sums beside which the GPUs compute are no waiting, and those of the embeddings are, in whichever phase the host waits for them.
+// All-reduces that overlap with computation do not count as waiting. The all-reduces of the embeddings do, in whichever phase the host
+// waits for them.
 func TestWhatCountsAsWaitingForNCCL(t *testing.T) {
 	const ms = time.Millisecond
 	tr, _ := timed(100 * ms)

@@ -22,13 +22,13 @@ type output struct {
 	viewer outputViewer
 
 	flight *flight   // nil unless a batch is being written, or its outcome has not been taken
-	copied []float32 // the memory of a checkpoint that is being written; each uses it again
+	copied []float32 // buffer for the copy of a checkpoint that is being written; reused
 	fault  string    // why the folder cannot be written; empty if it can
-	ahead  run.Step  // of a stored checkpoint that is later than the state; 0 if none was seen
+	ahead  run.Step  // step of a stored checkpoint that is later than the state; 0 if none was seen
 
-	events   []byte // for TensorBoard, until the folder takes them
+	events   []byte // TensorBoard events that the folder has not taken yet
 	wholeLog bool   // the run stops or fails, so no segment may stay beside the step log
-	owesLog  bool   // this worker is the last that it knows to have written
+	owesLog  bool   // as far as it knows, this worker wrote last, and so must complete the step log
 }
 
 // outputViewer is what output needs of the trainer.
@@ -44,8 +44,8 @@ func (o *output) addEvents(events []byte) {
 	}
 }
 
-// deliver begins what is due. compared says whether the state may become a checkpoint. An error says that this worker cannot get
-// at its own state, or cannot deliver the best model. Any other is a fault, which is reported.
+// deliver begins the writes that are due. compared says whether the state may become a checkpoint. deliver returns an error only if
+// this worker cannot access its own state, or cannot deliver the best model. Any other failure is reported as a fault, and retried.
 func (o *output) deliver(compared bool) error {
 	o.owesLog = true
 	if compared && o.box.Due().Has(outbox.Checkpoint) {
@@ -62,8 +62,8 @@ func (o *output) deliver(compared bool) error {
 		o.box.Check()
 	}
 	writes := o.box.Next(time.Now(), compared)
-	if writes.Has(outbox.Checkpoint) { // it waits for the sums anyway
-		o.state.noteSums()
+	if writes.Has(outbox.Checkpoint) { // a checkpoint waits for the image hashes anyway
+		o.state.noteHashes()
 	}
 	if err := o.append(); err != nil || writes == 0 {
 		return err
@@ -71,8 +71,9 @@ func (o *output) deliver(compared bool) error {
 	return o.launch(writes)
 }
 
-// makeRoom lets a due checkpoint begin now, because a folder gets every checkpoint of the recipe. It queues behind other writes, and waits
-// only for the last checkpoint, whose memory it needs. A bucket gets that of a later step instead, so that training outlasts an outage.
+// makeRoom lets a due checkpoint begin now, because a folder on a disk gets every checkpoint that the recipe asks for. The checkpoint
+// queues behind other writes, and waits only for the previous checkpoint, whose buffer it needs. An object store gets the checkpoint
+// of a later step instead, so that training outlasts an outage.
 func (o *output) makeRoom() {
 	s, f := o.state, o.flight
 	switch {
@@ -84,7 +85,7 @@ func (o *output) makeRoom() {
 	}
 }
 
-// append hands the folder what people follow: the step log, the events and the split.
+// append hands the folder the files that users follow during a run: the step log, the TensorBoard events and the split.
 func (o *output) append() (err error) {
 	s := o.state
 	a := rundir.Additions{Progress: s.reached(), Events: o.events}
@@ -128,9 +129,9 @@ func (o *output) collect() error {
 	return nil
 }
 
-// follow takes over what rank 0 has yet to store. Only rank 0 reports faults.
+// follow makes a rank other than 0 track the writes that rank 0 has yet to store. Only rank 0 reports faults.
 func (o *output) follow(unstored outbox.Writes) {
-	_ = o.collect() // a batch from a time as rank 0, whose writes are now those of the successor
+	_ = o.collect() // a batch from when this worker was rank 0; its successor now owes those writes
 	o.box.Follow(time.Now(), unstored)
 	o.owesLog = false
 	o.setFault("")
@@ -139,14 +140,14 @@ func (o *output) follow(unstored outbox.Writes) {
 // isBehind reports whether the output folder has a checkpoint of a later step.
 func (o *output) isBehind() bool { return o.ahead > o.state.step }
 
-// takeAhead returns the step of a later checkpoint that was seen, once.
+// takeAhead returns the step of a later checkpoint that was seen, or 0, and forgets it.
 func (o *output) takeAhead() run.Step {
 	step := o.ahead
 	o.ahead = 0
 	return step
 }
 
-// rest waits for the batch in flight, at most for a time.
+// rest waits for the batch in flight, at most for the time limit.
 func (o *output) rest(ctx context.Context, limit time.Duration) {
 	var done <-chan struct{}
 	if o.flight != nil {
@@ -159,7 +160,7 @@ func (o *output) rest(ctx context.Context, limit time.Duration) {
 	}
 }
 
-// close gives up an upload, and lets a write to a disk end.
+// close abandons an upload, but lets a write to a disk finish.
 func (o *output) close() {
 	o.awaitStaged()
 	if f := o.flight; f != nil && isClosed(f.staged) {

@@ -7,16 +7,16 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// numerics is raised with every change of what workers compute from any recipe. Stored runs have it in their basis. What concerns
-// some recipes alone is a revision.
+// numerics is raised with every change of the program that alters the results of all recipes. Stored runs have it in their basis.
+// A change that affects only some recipes is a revision.
 const numerics = 4
 
 // releasedFrames ends the build in every basis, because runs of version 0.1.0 have it there. Today's version is Basis.Frames.
 const releasedFrames = "frames 7"
 
-// A revision is a change since version 0.1.0 that alters the results of some runs. A run's basis names those that concern it.
+// A revision is a change since version 0.1.0 that alters the results of some runs. A run's basis names the revisions that affect it.
 
-// recipeRevisions are those that follow from the recipe and the name of the engine.
+// recipeRevisions are the revisions that follow from the recipe and the name of the engine.
 var recipeRevisions = []struct {
 	name    string
 	affects func(r *recipe.Recipe, engineName string) bool
@@ -39,7 +39,7 @@ func freezes(r *recipe.Recipe) bool {
 	return r.Model.Frozen != "" || r.Model.LoRA > 0 || r.Optimizer.BackboneLRScale == 0
 }
 
-// revisions lists those that affect this worker's run: by its recipe, its data and its engine.
+// revisions lists the revisions that affect this worker's run, through its recipe, its data or its engine.
 func (c *Config) revisions() (all []string) {
 	for _, r := range recipeRevisions {
 		if r.affects(c.Recipe, c.Engine.Name()) {
@@ -60,7 +60,8 @@ func (c *Config) corrections() []string {
 	return names
 }
 
-// featureCorrections lists those that belong in the feature cache's key. The others are older than the cache, so all cached features have them.
+// featureCorrections lists the corrections that belong in the feature cache's key. The others are older than the cache, so all cached
+// features have them.
 func (c *Config) featureCorrections() []string {
 	older := []string{"small maps without oneDNN's reference", "class token alone", "split folders", "WebP", "equal labels"}
 	return slices.DeleteFunc(c.corrections(), func(name string) bool { return slices.Contains(older, name) })

@@ -33,9 +33,9 @@ func requireSameRun(t *testing.T, want, got []scoring.StepRecord, wantResult, go
 	require.Equal(t, wantResult.Final.Geometry, gotResult.Final.Geometry)
 }
 
-// A run is a function of recipe and seed: the number of workers does not change a single bit of it. Of three, one has two
-// of the four shards and the others one each, which have their own ways to sum gradients. Package step proves it for the
-// steps of every setting; here are those that other parts of a worker know, too.
+// A run is a function of recipe and seed: the number of workers does not change a single bit of it. With three workers, one has two
+// of the four shards and the others one each, and these cases sum gradients in different ways. Package step proves this for the steps
+// of every setting; this test covers the settings that also affect other parts of a worker.
 func TestSameRunWhateverTheWorkers(t *testing.T) {
 	t.Parallel()
 	for name, set := range map[string][]string{

@@ -12,21 +12,21 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
-// Workers that have the same files, such as those of a shared disk, let one of them hash the images. It passes the sums on in a file of the
-// output folder, whose name has the identity of the files. A worker that cannot use that folder hashes its images itself.
+// Workers that have the same files, as on a shared disk, let one of them hash the images. That worker passes the hashes on in a file in
+// the output folder, whose name includes the identity of the files. A worker that cannot use that folder hashes its images itself.
 
-// leastShared is the number of images from which that is worth the wait.
+// leastShared is the smallest number of images for which sharing the hashes is worth the wait.
 const leastShared = 512
 
-// sharedSums is that file.
-type sharedSums struct {
+// sharedHashes is the file in the output folder that holds the image hashes.
+type sharedHashes struct {
 	folder *parts.Folder
 	name   string
 }
 
-func (s *sharedSums) mark() string { return s.name + "-begun" }
+func (s *sharedHashes) mark() string { return s.name + "-begun" }
 
-// share returns when the images have their sums, or nobody else will provide them.
+// share returns when the images have their hashes, or when no other worker will provide them.
 func (im *imageFiles) share(c *Config) {
 	identity := im.Identity()
 	if identity == 0 {
@@ -36,15 +36,15 @@ func (im *imageFiles) share(c *Config) {
 	if err != nil {
 		return
 	}
-	s := &sharedSums{folder, fmt.Sprintf(".shared-sums-%x-%s", identity, c.Data.Digest())}
+	s := &sharedHashes{folder, fmt.Sprintf(".shared-sums-%x-%s", identity, c.Data.Digest())}
 	im.shared = s
 	once := parts.Once{
 		Folder: folder, Mark: s.mark(), Owner: c.Name, Beat: 2 * time.Second,
 		Done:  func(ctx context.Context) bool { return s.adopt(ctx, im.Files) },
 		State: func() string { return fmt.Sprint(im.read.Load()) },
 		Seen: func(state string) {
-			read, _ := strconv.ParseInt(state, 10, 64) // It is only shown.
-			im.read.Store(max(read, im.read.Load()+1)) // This worker does not hang, and takes over if the other does.
+			read, _ := strconv.ParseInt(state, 10, 64) // The count is only displayed.
+			im.read.Store(max(read, im.read.Load()+1)) // Count as progress: this worker does not hang, and takes over if the hashing worker does.
 		},
 	}
 	err = once.Do(im.ctx, func() error {
@@ -60,8 +60,8 @@ func (im *imageFiles) share(c *Config) {
 	}
 }
 
-// adopt gives some files their sums, and reports whether another worker has written them.
-func (s *sharedSums) adopt(ctx context.Context, files *dataset.Files) bool {
+// adopt gives files the hashes that another worker has written, and reports whether it found them.
+func (s *sharedHashes) adopt(ctx context.Context, files *dataset.Files) bool {
 	size := 8 * files.Len()
 	data, err := s.folder.ReadAll(ctx, s.name, int64(size))
 	if err != nil || len(data) != size {
@@ -75,13 +75,13 @@ func (s *sharedSums) adopt(ctx context.Context, files *dataset.Files) bool {
 	return true
 }
 
-// remove deletes the file, which may be nil. A worker that joins later finds the sums in a checkpoint, or reads them.
-func (s *sharedSums) remove() {
+// remove deletes the file; s may be nil. A worker that joins later finds the hashes in a checkpoint, or computes them.
+func (s *sharedHashes) remove() {
 	if s == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	_ = s.folder.Remove(ctx, s.name, s.mark()) // What stays is still true of these files.
+	_ = s.folder.Remove(ctx, s.name, s.mark()) // A file that stays behind is still correct for these images.
 	_ = s.folder.Close()
 }

@@ -27,17 +27,17 @@ const (
 )
 
 const (
-	slowShare = 1. / 3  // of a step, spent waiting for the network
-	fewBytes  = 1 << 20 // in a step: then latency counts, and compression does not help
+	slowShare = 1. / 3  // fraction of a step spent waiting, above which the network is slow
+	fewBytes  = 1 << 20 // bytes per step below which latency dominates, and compression does not help
 )
 
 // stepTraffic is what a worker has measured of a step.
 type stepTraffic struct {
-	seconds float32 // of the whole step
-	waited  float32 // seconds in which it only communicated
-	busy    float32 // seconds in which it communicated, also beside the backward pass
-	bytes   float32 // that it sent
-	nccl    bool    // NCCL has summed the step, so busy and bytes are its own; the same on all ranks
+	seconds float32 // duration of the whole step
+	waited  float32 // seconds in which the worker only communicated
+	busy    float32 // seconds of communication, including any that overlaps the backward pass
+	bytes   float32 // bytes sent
+	nccl    bool    // NCCL did the step's all-reduces, so busy and bytes are NCCL's; the same on all ranks
 }
 
 const trafficFloats = 4
@@ -47,10 +47,10 @@ type traffic struct {
 	steps  int
 	recent []stepTraffic
 
-	all, waited time.Duration // up to the last step
+	all, waited time.Duration // total time and total waiting up to the last step
 	ring        allreduce.Stats
 	sums        gpulink.Tally
-	clock       idletime.Clock // after the last step, if the next one is timed
+	clock       idletime.Clock // reading after the last step, if the next step is timed
 }
 
 // observe takes the totals after a step, and reports whether a comparison is due.
@@ -69,7 +69,7 @@ func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
 }
 
 // addSums takes NCCL's tally after the step that was just observed. waited is that step's time in the phases of communication, which
-// include the wait for the last sums. The others count as far as the GPUs could not compute beside them.
+// include the wait for the last all-reduces. Earlier all-reduces count as far as the GPUs could not compute during them.
 func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
 	before := t.sums
 	t.sums = now
@@ -84,9 +84,9 @@ func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
 	last.nccl = true
 }
 
-// discountWork limits the last step's waiting to the time in which the worker was idle. One that is short of cores is slow to
-// communicate too, whatever its network. That does not hold for NCCL, whose threads poll while it waits. Only the steps of the next
-// comparison are measured.
+// discountWork limits the last step's waiting to the time in which the worker was idle, because a worker that is short of cores is slow
+// to communicate on any network. NCCL is exempt, since its threads poll while it waits. Only the steps of the next comparison are
+// measured.
 func (t *traffic) discountWork(now func() idletime.Clock) {
 	toGo := (firstComparison - t.steps%comparisonEvery + comparisonEvery) % comparisonEvery
 	if toGo > timedSteps {
@@ -99,8 +99,8 @@ func (t *traffic) discountWork(now func() idletime.Clock) {
 	}
 }
 
-// typicalTraffic returns the step with the median share of waiting. Of each step it takes the rank that has waited least: the others
-// have also waited for that rank, and it only for the network.
+// typicalTraffic returns the step with the median share of waiting. For each step it takes the rank that has waited least: that rank
+// waited only for the network, whereas the others also waited for that rank.
 func typicalTraffic(byRank [][]stepTraffic) stepTraffic {
 	steps := slices.Clone(byRank[0])
 	for _, rank := range byRank[1:] {
@@ -144,10 +144,10 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	return nil
 }
 
-// networkWatch has the warning for people, once there is one.
+// networkWatch holds the warning about a slow network, once there is one.
 type networkWatch struct {
 	warning        string
-	ofRing, ofNCCL bool // there has been one
+	ofRing, ofNCCL bool // a warning has been given for the default transport, and for NCCL
 }
 
 // judge warns if a typical step waits too long, once for each transport.
@@ -192,7 +192,8 @@ func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepT
 	return slices.Collect(slices.Chunk(steps, timedSteps)), nil
 }
 
-// networkRemedy names the setting that helps most, with so many training classes. scales says whether the engine can scale gradients.
+// networkRemedy names the setting that helps most. classes is the number of training classes, and scales says whether the engine can
+// scale gradients.
 func networkRemedy(cfg *Config, classes int, scales bool, s stepTraffic) string {
 	r := cfg.Recipe
 	scales = scales && (r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw")

@@ -18,9 +18,9 @@ import (
 type snapshot struct {
 	manifest checkpoint.Manifest
 	tensors  []checkpoint.Tensor
-	record   *split.Record // nil for that of this run
-	stored   bool          // by this worker
-	visible  <-chan bool   // says whether this worker sees it on its disk; nil unless it is looking
+	record   *split.Record // the images that the model has seen; nil means this run's record
+	stored   bool          // this worker has stored the snapshot
+	visible  <-chan bool   // delivers whether this worker sees the model on its disk; nil unless a check is running
 }
 
 // snapshotOf returns the network of a best model.
@@ -45,18 +45,20 @@ func cloned(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	return tensors
 }
 
-// defersBest reports whether the run delivers its last model, and has yet to evaluate that. Until then its newest checkpoint stands for it.
+// defersBest reports whether the run delivers its last model, and has yet to evaluate it. Until then, the newest checkpoint stands in
+// for the best model.
 func (s *state) defersBest() bool {
 	return s.best.IsInterim(s.cfg.Recipe, s.training.Evaluated, s.training.Total)
 }
 
-// holdBest holds the network at hand as that of the best evaluation. All ranks do until it is written: whoever is rank 0 by then has it.
+// holdBest keeps a copy of the current network as the best model. All ranks hold it until it is written, so that whichever worker is
+// rank 0 by then has it.
 func (s *state) holdBest(e *scoring.Evaluation) error {
 	now, err := s.steps.State()
 	if err != nil {
 		return err
 	}
-	if len(now.ProxyState) > 0 { // too many for a copy, and of use only to a checkpoint
+	if len(now.ProxyState) > 0 { // sampled proxies are too many to copy, and only a checkpoint needs them
 		now.Proxies = nil
 	}
 	m, err := s.manifest(e)
@@ -70,7 +72,7 @@ func (s *state) holdBest(e *scoring.Evaluation) error {
 	return err
 }
 
-// recordAt says which images the model of a step has seen; nil if this worker is to stop before it knows them.
+// recordAt returns the record of the images that the model of a step has seen; nil if this worker has to stop before they are hashed.
 func (s *state) recordAt(step int64) *split.Record {
 	if step == 0 {
 		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, nil)
@@ -81,8 +83,8 @@ func (s *state) recordAt(step int64) *split.Record {
 	return nil
 }
 
-// noteSums tells the split what is in the files, so that the stored split identifies the data. It waits until they are hashed.
-func (s *state) noteSums() {
+// noteHashes gives the split the content hashes of the images, so that the stored split identifies the data. It waits for the hashes.
+func (s *state) noteHashes() {
 	if s.training.Plan != nil {
 		s.training.Plan.NoteSums(s.cfg.Data, s.cfg.images.unpackedHashes())
 	}
@@ -129,7 +131,7 @@ func copyTo(c *rundir.Contents, room []float32, threads int) {
 	parallel.For(threads, len(from), func(_, i int) { bulk.Copy(to[i], from[i]) })
 }
 
-// hashedOf returns the parameters, which come first among the tensors of a model, and the proxies.
+// hashedOf returns the tensors that the parameter hash covers: the first params tensors of a model, and the proxies.
 func hashedOf(model []checkpoint.Tensor, params int) []checkpoint.Tensor {
 	hashed := slices.Clone(model[:params])
 	for _, t := range model[params:] {

@@ -9,12 +9,12 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// activity is what a worker does just now, for those who watch the run.
+// activity is what a worker is doing now, for the run's status.
 type activity struct {
 	stage string
-	phase phase.Status // the latest of the stage. A finished one stays, since other ranks may still work on their shares
+	phase phase.Status // the stage's latest phase; a finished one stays, since other ranks may still work on their shares
 
-	firstStep run.Step // the first that this generation has finished, which also compiles and connects
+	firstStep run.Step // the first step that this generation has finished, which also compiles and connects
 	firstAt   time.Time
 }
 
@@ -33,7 +33,7 @@ func (a *activity) stepped(step run.Step) {
 	}
 }
 
-// describe returns the stage after so many steps. Any step may become the best, so the time left counts the longest refit.
+// describe returns the stage after the given step. Any step may become the best, so the time left assumes the longest refit.
 func (a *activity) describe(step, total run.Step, refit refitLength) api.Stage {
 	s := a.phase
 	if a.stage == phase.Training && s.Finished() {
@@ -53,7 +53,8 @@ func (a *activity) describe(step, total run.Step, refit refitLength) api.Stage {
 	}
 }
 
-// timeFor estimates how long so many steps take, with evaluations at their rate so far. It is 0 before the second step.
+// timeFor estimates how long the given number of further steps takes, with evaluations at their rate so far. done is the current step.
+// The result is 0 before the second step.
 func (a *activity) timeFor(done, steps run.Step) time.Duration {
 	if a.firstAt.IsZero() || done <= a.firstStep {
 		return 0

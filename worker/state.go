@@ -19,16 +19,16 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// state is what all workers of a run hold alike, and what one gives to others when they meet.
+// state is what all workers of a run hold alike, and what one worker gives to the others when they meet.
 type state struct {
 	cfg        *Config
 	log        *slog.Logger
-	network    *model.Network // that the steps train
+	network    *model.Network // the network that the steps train
 	method     method.Method
 	training   *method.Training // what the method trains; its Plan is nil if the run has no test stage
-	classes    *dataset.Split   // that are trained on
-	inherited  trained.Classes  // that the weights were trained on when this process took them
-	seenBefore split.Seen       // by the initial model
+	classes    *dataset.Split   // the training split, with its classes
+	inherited  trained.Classes  // classes that the weights had been trained on when this process loaded them
+	seenBefore split.Seen       // what the initial model has seen
 	form       metrix.Form
 	steps      *step.Trainer // weights, statistics, the optimizer's state
 
@@ -40,17 +40,17 @@ type state struct {
 	evaluated bool     // rank 0 has evaluated this step
 	lastLoss  scoring.Loss
 	last      scoring.StepRecord // of the last step
-	best      scoring.Selection  // every rank knows it, as any may have to save the next one
+	best      scoring.Selection  // model selection; every rank tracks it, since any may have to save the next best model
 	products
 
-	standIn        *snapshot // is saved as the best model of step 0, in place of the state at hand; nil for most runs
-	faults         int       // how often it was not what others had, and may have been wrong
-	doubt          string    // why this worker may be faulty, for people
+	standIn        *snapshot // saved as the best model of step 0, in place of the current state; nil for most runs
+	faults         int       // how often this state differed from other workers' and may have been the wrong one
+	doubt          string    // message that says why this worker may be faulty
 	lastCheckpoint string    // address of the checkpoint that this process has last read or written
 
-	download    *download // nil unless one is under way, or has not been taken
+	download    *download // nil unless a download is running or has not been used yet
 	downloading *sync.WaitGroup
-	newest      run.Step // of the checkpoints that the workers knew when they last met
+	newest      run.Step // step of the newest checkpoint that the workers knew when they last met
 }
 
 // initialize sets the state of a run that has not begun. It counts as empty until its weights are loaded.
@@ -59,7 +59,7 @@ func (s *state) initialize() error {
 	return s.training.Initialize()
 }
 
-// forget gives up the state.
+// forget discards the state, and marks it as empty.
 func (s *state) forget() {
 	s.empty = true
 	s.step = 0
@@ -75,8 +75,8 @@ func (s *state) reached() rundir.Progress {
 	return rundir.Progress{Step: s.step, Lines: s.lines, Final: s.evaluated && s.times.over(s)}
 }
 
-// parameterHash is the SHA-256 of parameters and proxies as they are saved, as hexadecimal digits; empty if a device that
-// has them does not give them any more.
+// parameterHash returns the SHA-256 of the parameters and proxies as they are saved, in hexadecimal. It returns "" if they can no longer
+// be read from the device.
 func (s *state) parameterHash() string {
 	sum := sha256.New()
 	err := s.steps.Averaged(s.step, func() error {

@@ -50,7 +50,7 @@ func stateOf(t *testing.T, tr *trainer) step.State {
 	return s
 }
 
-// store saves the trainer's state as that of step, and returns the checkpoint's folder.
+// store saves the trainer's state as a checkpoint of the given step, and returns the checkpoint's folder.
 func store(t *testing.T, tr *trainer, step run.Step) string {
 	t.Helper()
 	tr.step = step

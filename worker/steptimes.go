@@ -10,14 +10,14 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// phases accumulates the seconds that each part of the step takes. Waiting for other workers is
-// inside the communication phases: allreduce.Ring's own statistics say whom it was waited for.
+// phases accumulates the time that each part of a step takes. Waiting for other workers is part of the communication phases; the
+// statistics of allreduce.Ring say which rank was waited for.
 type phases struct {
 	total   map[string]time.Duration
 	earlier map[string]time.Duration // the totals as this generation began
 	started time.Time
 	hist    metric.Float64Histogram
-	trace   context.Context // of the step at hand, whose parts the phases are
+	trace   context.Context // trace context of the current step, the parent of the phases' spans
 }
 
 func newPhases(hist metric.Float64Histogram) *phases {
@@ -27,7 +27,7 @@ func newPhases(hist metric.Float64Histogram) *phases {
 // start begins the clock of the next phase.
 func (p *phases) start() { p.started = time.Now() }
 
-// done books the time since the last start or done under name.
+// done adds the time since the last start or done to the phase name.
 func (p *phases) done(name string) {
 	now := time.Now()
 	d := now.Sub(p.started)

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// stranding is a time in which no worker of the run can read the images. Workers that come back without taking a step do not end it.
+// stranding is a period in which no worker of the run can read the images. Workers that come back without taking a step do not end it.
 type stranding struct {
 	since time.Time
 	step  run.Step
@@ -44,7 +44,7 @@ func (m *member) strand(ctx context.Context, cause error) time.Duration {
 func (m *member) stepOfRun(ctx context.Context) run.Step {
 	ctx, cancel := context.WithTimeout(ctx, lastPatience)
 	defer cancel()
-	s, _ := m.cfg.Coordinator.Status(ctx) // without an answer, it lists no run
+	s, _ := m.cfg.Coordinator.Status(ctx) // after an error, the status lists no run
 	for _, r := range s.Runs {
 		if r.Run == m.cfg.Run {
 			return max(r.Step, m.trainer.step)
@@ -87,7 +87,7 @@ func (im *imageFiles) wasHashed(file string) bool {
 	return false
 }
 
-// manyAreUnreadable tries some images from all over the dataset.
+// manyAreUnreadable samples images from all over the dataset, and reports whether at least half of them cannot be read.
 func (im *imageFiles) manyAreUnreadable() bool {
 	const tried = 8
 	unreadable := 0

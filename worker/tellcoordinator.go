@@ -10,12 +10,12 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// notes are what the coordinators are to hear of a run: for people, and for who continues it. They are told in the background, one
-// after the other, however long no coordinator answers: training does not wait for them.
+// notes is a queue of messages to the coordinators, such as scores for users and checkpoints for the worker that continues the run.
+// They are sent in order in the background, and retried for as long as no coordinator answers. Training does not wait for them.
 type notes struct {
 	log     *slog.Logger
 	queue   chan note
-	pending sync.WaitGroup // counts those that no coordinator has yet
+	pending sync.WaitGroup // counts the notes that no coordinator has received yet
 	cancel  context.CancelFunc
 	done    chan struct{}
 
@@ -28,10 +28,10 @@ type note struct {
 	tell func(context.Context) error
 }
 
-// mostNotes is how many can wait. Then the oldest is forgotten: newer ones say more.
+// mostNotes is the capacity of the queue. When it is full, the oldest note is dropped, since newer notes say more.
 const mostNotes = 64
 
-// lastNotes bounds how long a worker that leaves, or has finished the run, waits until all is told.
+// lastNotes bounds how long a worker that leaves, or has finished the run, waits until all notes are sent.
 const lastNotes = 5 * time.Second
 
 func openNotes(ctx context.Context, log *slog.Logger) *notes {
@@ -41,7 +41,8 @@ func openNotes(ctx context.Context, log *slog.Logger) *notes {
 		defer close(n.done)
 		for next := range n.queue {
 			err := next.tell(ctx)
-			if err != nil && ctx.Err() == nil && !errors.Is(err, api.ErrConflict) { // then others have told more
+			// A conflict means that other workers have sent newer information.
+			if err != nil && ctx.Err() == nil && !errors.Is(err, api.ErrConflict) {
 				log.Warn("the coordinator could not be informed", "what", next.what, "error", err)
 			}
 			n.pending.Done()
@@ -50,7 +51,7 @@ func openNotes(ctx context.Context, log *slog.Logger) *notes {
 	return n
 }
 
-// add tells something as soon as it can be told.
+// add queues a note. tell sends it, and what describes it in the log.
 func (n *notes) add(what string, tell func(context.Context) error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -72,14 +73,14 @@ func (n *notes) add(what string, tell func(context.Context) error) {
 	}
 }
 
-// settle waits until everything is told, but no longer than limit.
+// settle waits until all notes are sent, but no longer than limit.
 func (n *notes) settle(limit time.Duration) {
-	timer := time.AfterFunc(limit, n.cancel) // then what is left fails at once
+	timer := time.AfterFunc(limit, n.cancel) // the remaining notes then fail at once
 	n.pending.Wait()
 	timer.Stop()
 }
 
-// close tells what is left, for a moment.
+// close sends the remaining notes, for at most lastNotes, and stops the goroutine.
 func (n *notes) close() {
 	n.mu.Lock()
 	n.closed = true

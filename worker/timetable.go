@@ -7,15 +7,15 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// timetable says after which steps something is due.
+// timetable says after which steps an evaluation or a checkpoint is due, and when the run is over.
 type timetable struct {
 	train        recipe.Train
 	epoch, total run.Step    // steps of an epoch, and of the whole run
 	twoHeads     bool        // the last step replaces the head, and model selection compares the two
-	refits       refitLength // is nil unless a second run follows
+	refits       refitLength // nil unless a refit run follows
 }
 
-// refitLength returns the steps of the refit of a model that was trained for so many.
+// refitLength returns the number of steps of the refit of a model that was trained for the given number of steps.
 type refitLength func(steps int64) int64
 
 func newTimetable(t *method.Training) timetable {
@@ -26,7 +26,7 @@ func newTimetable(t *method.Training) timetable {
 	return times
 }
 
-// evaluates reports whether the state after so many steps is evaluated.
+// evaluates reports whether the state after the given step is evaluated.
 func (t *timetable) evaluates(step run.Step) bool {
 	return t.regular(step) || t.twoHeads && step == t.total-1
 }
@@ -37,14 +37,14 @@ func (t *timetable) regular(step run.Step) bool {
 	return method.IsEvaluated(t.train, step, t.epoch, t.total)
 }
 
-// saves reports whether the recipe asks for a checkpoint of the state after so many steps.
+// saves reports whether the recipe asks for a checkpoint after the given step.
 func (t *timetable) saves(step run.Step) bool {
 	return step < t.total && every(run.Step(t.train.CheckpointEverySteps), step)
 }
 
 func every(n, step run.Step) bool { return n > 0 && step%n == 0 }
 
-// over reports whether a state is the last: all steps are done, or the last evaluations were none the better.
+// over reports whether a state is the run's last: all steps are done, or early stopping ends the run.
 func (t *timetable) over(s *state) bool {
 	return s.step == t.total || s.evaluated && method.StopsEarly(t.train, s.best.BestAt, s.step, t.epoch, t.total)
 }

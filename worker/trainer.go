@@ -17,15 +17,15 @@ import (
 
 // trainer takes a run from one step to the next. It outlives generations. Its parts can be read by themselves.
 type trainer struct {
-	state          // of the run
-	out     output // what is due in the output folder
-	shown   shown  // what people see meanwhile
-	figures        // what it tells of its own part
+	state          // the state of the run
+	out     output // writes to the output folder
+	shown   shown  // the dashboard and TensorBoard
+	figures        // this worker's own timings and counts
 
 	sampler     *sampler.Sampler
-	inTraining  *generation // the latest that has come to its steps
+	inTraining  *generation // the latest generation that has reached its training steps
 	schedule    optim.Schedule
-	findings    *evaluate.Findings // of the test stage, once it is done
+	findings    *evaluate.Findings // findings of the test stage, once it is done
 	scored      *analysis.Scored   // see keepScored
 	finished    bool
 	standing    standing
@@ -37,7 +37,8 @@ type trainer struct {
 	progress    progress
 	onProgress  func(api.Progress)
 
-	// worksAtStart says that the method does its work as a generation starts. A newcomer would make all repeat it, and so waits for the end.
+	// worksAtStart says that the method does its work as a generation starts. A joining worker would make all workers repeat that work,
+	// so it has to wait for the end of the run.
 	worksAtStart bool
 }
 
@@ -80,7 +81,7 @@ func (t *trainer) close() error {
 	return t.steps.Close()
 }
 
-// figures are what a worker tells of its own part in a run.
+// figures are the timings and counts that a worker reports about its own part in a run.
 type figures struct {
 	phases      *phases
 	trained     run.Step // steps done by this process
@@ -90,7 +91,7 @@ type figures struct {
 	generations int
 	world       int
 	rate        rate
-	announced   time.Time // when a step was last logged for people
+	announced   time.Time // when a step was last logged
 	slowNetwork networkWatch
 	hostLoss    string // the warning of watchLossPlace, or empty
 }

@@ -12,10 +12,11 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// A worker that cannot read its images leaves the run to those who can, and joins again when its images are back. The run
-// fails only if nobody is left, or comes in time, who could read them (stranded.go).
+// A worker that cannot read its images leaves the run to the workers that can, and joins again when its images are back. The run
+// fails only if no worker that can read them is left or arrives in time (stranded.go).
 
-// The pause before an absent worker looks at its images again doubles from the first to the last, as long as it comes back for nothing.
+// An absent worker checks its images again after a pause. The pause doubles from firstAbsence to lastAbsence, as long as the worker
+// comes back without completing a step.
 const (
 	firstAbsence = time.Second
 	lastAbsence  = 5 * time.Minute
@@ -28,7 +29,7 @@ func imageError(err error) *dataset.FileError {
 	return image
 }
 
-// imageFailure is the error of an image in the words with which a run fails.
+// imageFailure wraps the error of an image with the message with which the run fails.
 type imageFailure struct {
 	error
 	text string
@@ -54,21 +55,22 @@ func (c *Config) nameImageFirst(err error) error {
 // hasTrained reports whether this worker's images have been accepted as the run's. From then on they must not change.
 func (m *member) hasTrained() bool { return m.trainer.generations > 0 }
 
-// readableAgain reports whether the image of an error can be used again. One that was the run's must have its content back.
+// readableAgain reports whether the image of an error can be used again. Once the worker has trained, the image must also have its
+// old content.
 func (m *member) readableAgain(cause error) bool {
 	f, im := imageError(cause), m.cfg.images
 	if m.hasTrained() {
 		for i := range im.Len() {
 			if im.File(i) == f.File {
 				err := im.Usable(i)
-				return err == nil || imageError(err) != nil && imageError(err).Broken // as it was before, and for all
+				return err == nil || imageError(err) != nil && imageError(err).Broken // a broken image was broken before, and is so for all workers
 			}
 		}
 	}
 	return f.Mended()
 }
 
-// sitOut leaves the run until the images can be read, and reports whether the run was over before.
+// sitOut leaves the run until the images can be read again. over says that the run ended first.
 func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error) (over bool, err error) {
 	if m.trainer.step > m.absentAt {
 		m.absences = 0
@@ -76,11 +78,12 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 	pause := min(firstAbsence<<min(m.absences, 10), lastAbsence)
 	m.absences, m.absentAt = m.absences+1, m.trainer.step
 	m.log.Error("this worker cannot read its images; it leaves the run to the others, and joins again when it can", "host", m.cfg.Host, "next try in", pause, "error", cause)
-	reason := fmt.Sprintf("it cannot read its images on host %s: %.400v", m.cfg.Host, cause) // so that the code fits in api.MaxReason
+	// The cause is truncated, so that the event's code fits in api.MaxReason.
+	reason := fmt.Sprintf("it cannot read its images on host %s: %.400v", m.cfg.Host, cause)
 	m.stepAside(ctx, event.Event{Code: event.NoImages, Text: reason}.Tagged())
 	looks := time.NewTicker(pause)
 	defer looks.Stop()
-	var nobody <-chan time.Time // has come for too long
+	var nobody <-chan time.Time // fires when the run has had no members for too long
 	for {
 		select {
 		case plan, ok := <-plans:
@@ -92,7 +95,7 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 			case len(plan.Members) > 0:
 				nobody = nil
 				m.leaveOutput(plan)
-			case nobody == nil && event.NoImages.In(plan.Reason): // the last one left for the same reason
+			case nobody == nil && event.NoImages.In(plan.Reason): // the last member left for the same reason
 				nobody = time.After(m.strand(ctx, cause))
 			}
 			continue

@@ -14,24 +14,24 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// A worker may be slow: the others wait for it as long as it makes progress. Progress is an image loaded, a frame
-// received from another worker, and every time that a computation asks its context whether to continue, as it
-// does for each shard and each block of an evaluation. So is a part of a checkpoint written, or of the proxies initialised.
-// While the workers ask each other about their sums with NCCL, frames are no progress, and the sums say who waits.
+// A worker may be slow: the others wait for it as long as it makes progress. Progress is an image loaded, a frame received from
+// another worker, and every time that a computation checks its context, as it does for each shard and each block of an evaluation.
+// So is a part of a checkpoint written, or of the proxies initialised. While the workers poll each other about unfinished NCCL
+// all-reduces, frames do not count as progress, and the state of the all-reduces says which worker waits.
 
-// patience is how long a worker waits for what may never come.
+// patience has a worker's timeouts.
 type patience struct {
-	hangs  time.Duration // without progress of its own: then it leaves the run until it continues
-	stuck  time.Duration // after that, for a call that ignores its context: then Run returns, so that the process can be replaced
-	lost   time.Duration // while all wait for each other: then frames were lost, and they meet again
-	writes time.Duration // without the output folder, as rank 0: then a worker that can write takes its place
-	alone  time.Duration // for others who can read the images that it cannot: then the run fails
-	word   time.Duration // for coordinators, once the result is written
-	sums   time.Duration // for a sum of NCCL that has all its summands; zero leaves it to package fabric
-	result time.Duration // between two looks whether it is, while no coordinator says so
+	hangs  time.Duration // time without own progress, after which the worker leaves the run until it continues
+	stuck  time.Duration // further wait for a call that ignores its context; then Run returns, so that the process can be replaced
+	lost   time.Duration // time in which all ranks wait for each other; then frames were lost, and the ranks meet again
+	writes time.Duration // time in which rank 0 cannot write the output folder; then a worker that can write replaces it
+	alone  time.Duration // wait for a worker that can read the images that this one cannot; then the run fails
+	word   time.Duration // wait for a coordinator's answer, once the result is written
+	sums   time.Duration // wait for an NCCL all-reduce that has all its inputs; zero leaves it to package fabric
+	result time.Duration // interval between checks for the written result, while no coordinator announces it
 }
 
-// orDefault fills in what is zero.
+// orDefault returns p with defaults in place of zero values.
 func (p patience) orDefault() patience {
 	return patience{
 		hangs: cmp.Or(p.hangs, 5*time.Minute), stuck: cmp.Or(p.stuck, 5*time.Minute),
@@ -41,7 +41,7 @@ func (p patience) orDefault() patience {
 	}
 }
 
-// every is the time between two looks.
+// every returns the interval between the watchdog's checks.
 func (p patience) every() time.Duration { return min(p.hangs, p.lost) / 10 }
 
 var (
@@ -50,7 +50,7 @@ var (
 	errLost  = errors.New("all workers wait for each other: frames were lost")
 )
 
-// counted is a context that counts how often it is asked whether to go on.
+// counted is a context that counts the calls of Err, which the watchdog takes as progress.
 type counted struct {
 	context.Context
 	asked *atomic.Int64
@@ -61,23 +61,24 @@ func (c counted) Err() error {
 	return c.Context.Err()
 }
 
-// progress is what a watch looks at while the trainer works.
+// progress has the counters that the watchdog reads while the trainer works.
 type progress struct {
 	done   atomic.Int64
-	ring   atomic.Pointer[allreduce.Ring] // of the latest generation
-	fabric atomic.Pointer[fabric.Ring]    // of the latest generation with one
+	ring   atomic.Pointer[allreduce.Ring] // ring of the latest generation
+	fabric atomic.Pointer[fabric.Ring]    // fabric of the latest generation that had one
 	hung   int                            // how often the worker has left because it hung
 }
 
-// watch looks after one generation of a member.
+// watch is the watchdog's state during one generation of a member.
 type watch struct {
 	progress *progress
 	images   *imageFiles
+	// seen is the count of all progress at the last check.
 	seen     int64
-	since    time.Time // nothing new was seen
-	own      int64     // the part of seen that is no frames
-	ownSince time.Time // nothing new of that was seen, and this worker has waited for no sum
-	left     bool      // the run, since this worker hangs
+	since    time.Time // when seen last changed
+	own      int64     // the part of seen that does not come from frames
+	ownSince time.Time // when own last changed, or this worker last waited for an all-reduce
+	left     bool      // this worker has left the run because it hangs
 	leftAt   time.Time
 }
 
@@ -97,7 +98,8 @@ func (w *watch) look(now time.Time) (silence time.Duration, waits bool) {
 // work counts all progress but frames.
 func (w *watch) work() int64 { return w.progress.done.Load() + w.images.read.Load() }
 
-// discountQuestions corrects what look has found, if the workers are asking each other about their sums.
+// discountQuestions corrects the results of look while the workers poll each other about NCCL all-reduces. The frames of those polls
+// are no progress.
 func (w *watch) discountQuestions(now time.Time, silence time.Duration, waits bool) (time.Duration, bool) {
 	var watched, waitsForSum bool
 	if f := w.progress.fabric.Load(); f != nil {
@@ -113,8 +115,8 @@ func (w *watch) discountQuestions(now time.Time, silence time.Duration, waits bo
 	return now.Sub(w.ownSince), waitsForSum
 }
 
-// lookAfter ends a generation in which this worker hangs, which the others learn, or in which frames were lost. It reports whether
-// the generation does not end even so.
+// lookAfter is one check of the watchdog. It ends a generation in which frames were lost, or in which this worker hangs; in that case
+// the worker also leaves the run. stuck says that the generation has still not ended after patience.stuck.
 func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan api.Plan, rank run.Rank, end context.CancelCauseFunc) (stuck bool) {
 	silence, waits := w.look(now)
 	m.mu.Lock()
@@ -133,12 +135,12 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 	silence, waits = w.discountQuestions(now, silence, waits)
 	limit := m.cfg.patience
 	limit.lost <<= min(m.fruitless, 3) // a link may be so slow that a frame takes longer
-	if plan.World() == 1 {             // nobody takes its step over, so one that is merely very long must get through in the end
+	if plan.World() == 1 {             // no other worker can take over the step, so a very long step must succeed in the end
 		limit.hangs <<= min(w.progress.hung, 10)
 	}
 	switch {
 	case w.left:
-	case ctx.Err() != nil: // it was asked to stop, and its heartbeats have ended
+	case ctx.Err() != nil: // the worker was asked to stop, and its heartbeats have ended
 		w.left = true
 		w.leftAt = now
 	case !waits && silence >= limit.hangs:
@@ -170,7 +172,7 @@ func (m *member) allWait(ctx context.Context, plan api.Plan, lost time.Duration)
 				return false
 			}
 		}
-		return r.Generation >= plan.Generation // a newer one may wait for the end of this step
+		return r.Generation >= plan.Generation // a newer generation may be waiting for the end of this step
 	}
 	return false
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// whiteningRecipe takes one step that hardly moves the weights, so that its scores are those of the initial head.
+// whiteningRecipe takes one step that hardly moves the weights, so that the run scores like the initial head.
 func whiteningRecipe(t *testing.T, set ...string) *recipe.Recipe {
 	return parse(t, append([]string{
 		"model={arch: conv4, width: 8, head: residual, search: whitening}", "mix.level=none", "data.protocol=halves", "train.steps=1", "optimizer.lr=1e-9",

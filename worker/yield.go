@@ -10,8 +10,8 @@ import (
 // A rank 0 that cannot write the output folder asks the others to try, and yields only to one that can. If the store is down for
 // all, the ring stays as it is.
 
-// findWriter has the other ranks probe the output folder while rank 0 seeks a writer. The ranks before the first that can write then
-// leave, and join again behind it. Training continues until the coordinator answers, whose log may be on the same full disk.
+// findWriter has the other ranks probe the output folder while rank 0 seeks a writer. All ranks below the first rank that can write
+// then leave, and join again behind it. Training continues until the coordinator answers, whose log may be on the same full disk.
 func (t *trainer) findWriter(current context.Context, g *generation, votes []vote) {
 	sought := votes[0].says(seeksWriter)
 	if g.Rank != 0 {
@@ -38,12 +38,13 @@ func (t *trainer) findWriter(current context.Context, g *generation, votes []vot
 
 // writeProbe finds out in the background whether this worker can write the output folder.
 type writeProbe struct {
-	done  chan struct{} // of the last attempt; nil before the first
+	done  chan struct{} // closed when the last attempt ends; nil before the first
 	began time.Time
 	wrote atomic.Bool
 }
 
-// keepUp begins an attempt if one is wanted and the last is older than the interval. An outcome counts only while it is wanted.
+// keepUp begins an attempt to write if one is wanted and the last attempt is older than the interval. A success is forgotten once no
+// attempt is wanted.
 func (p *writeProbe) keepUp(wanted bool, interval time.Duration, write func() error) {
 	if !wanted {
 		p.wrote.Store(false)

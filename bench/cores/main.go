@@ -5,8 +5,8 @@
 //	go run -overlay bench/cores/overlay.json ./bench/cores -work step -cores 1,16,64 model.arch=resnet18
 //
 // The overlay replaces the loops of package parallel with those of package virtual. Arguments are overrides of the recipe finetune.
-// The speed-up is against the first number of cores, so work that smaller tasks add counts against it. A machine's speed
-// drifts, so each round times all numbers of cores in turn, and the round with the median speed-up is shown.
+// The speed-up is relative to the first number of cores, so any overhead of splitting the work into smaller tasks lowers it.
+// A machine's speed drifts, so each round times all numbers of cores in turn, and the round with the median speed-up is shown.
 package main
 
 import (
@@ -58,12 +58,14 @@ type machine struct {
 	timings []timing
 }
 
+// timing is one round's measurement of a machine. Its speed-up is relative to the first machine in the same round.
 type timing struct {
 	*virtual.Profile
 	speedUp float64
 }
 
-// prepare calls the work once on each machine, so that it makes its programs and its memory.
+// prepare builds the named workload for each number of cores in counts. set has overrides of the recipe. Each workload is called
+// once, so that building its programs and allocating its memory are not timed.
 func prepare(name string, counts, set []string) (machines []*machine, err error) {
 	open := map[string]workload{"step": trainingStep, "embed": embedding, "search": headSearch}[name]
 	if open == nil {
@@ -90,6 +92,7 @@ func prepare(name string, counts, set []string) (machines []*machine, err error)
 	return machines, nil
 }
 
+// timeRound measures one call on each machine, and appends the timing to that machine.
 func timeRound(machines []*machine) error {
 	var first float64
 	for _, m := range machines {
@@ -106,7 +109,7 @@ func timeRound(machines []*machine) error {
 	return nil
 }
 
-// report prints a line for each machine. All must have the same result.
+// report prints a line for each machine. It fails unless all machines have computed the same result.
 func report(machines []*machine, loops int) error {
 	var firstHash string
 	fmt.Println("cores  CPU, s  elapsed, s  speed-up  least   most  result")
@@ -134,11 +137,11 @@ func report(machines []*machine, loops int) error {
 
 func hashOf(x []float32) string {
 	h := sha256.New()
-	_ = binary.Write(h, binary.LittleEndian, x) // A hash takes any floats.
+	_ = binary.Write(h, binary.LittleEndian, x) // Writing floats to a hash cannot fail.
 	return fmt.Sprintf("%.8x", h.Sum(nil))
 }
 
-// printLoops lists the places where cores are idle longest.
+// printLoops lists the loops in which cores are idle longest. most limits the length of the list.
 func printLoops(p *virtual.Profile, cores, most int) {
 	rest := p.Cost
 	for _, c := range p.Loops {

@@ -23,13 +23,13 @@ import (
 // workload prepares some work for a number of cores. Its memory is kept until the program ends.
 type workload func(ctx context.Context, r *recipe.Recipe, cores int) (*work, error)
 
-// work can be called repeatedly. result returns what the calls have computed.
+// work is a prepared workload. call runs it once, and may be repeated. result returns what the calls have computed.
 type work struct {
 	call   func() error
 	result func() ([]float32, error)
 }
 
-// withoutDownload gives the recipe finetune its usual shapes, with random weights.
+// withoutDownload returns overrides that give the recipe finetune its usual shapes, but random weights instead of pretrained ones.
 func withoutDownload() []string {
 	return []string{`model.pretrained=""`, "model.arch=vit_s14", "model.search=none", "data.fit=crop", "data.size=224", "data.resize=256", "batch.shards=2"}
 }
@@ -43,8 +43,8 @@ func noise(n int, stream uint64) []float32 {
 	return x
 }
 
-// index lists 1 600 images of 32 classes.
-func index() *dataset.Split {
+// syntheticSplit lists 1 600 images of 32 classes. Their files do not exist.
+func syntheticSplit() *dataset.Split {
 	s := &dataset.Split{}
 	for class := range 32 {
 		s.Classes = append(s.Classes, fmt.Sprint(class))
@@ -55,17 +55,17 @@ func index() *dataset.Split {
 	return s
 }
 
-// trainingStep is a step of one worker, on images that are loaded.
+// trainingStep prepares a training step of one worker, on images that are already in memory.
 func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*work, error) {
 	cpu, err := onednn.Find(engine.F32)
 	if err != nil {
 		return nil, err
 	}
-	batches, err := r.NewSampler(index())
+	batches, err := r.NewSampler(syntheticSplit())
 	if err != nil {
 		return nil, err
 	}
-	c, err := method.StepConfig(method.Config{Recipe: r, Engine: cpu, Threads: cores}, index(), batches)
+	c, err := method.StepConfig(method.Config{Recipe: r, Engine: cpu, Threads: cores}, syntheticSplit(), batches)
 	if err != nil {
 		return nil, err
 	}
@@ -138,10 +138,10 @@ func embedding(_ context.Context, r *recipe.Recipe, cores int) (*work, error) {
 	return &work{call, func() ([]float32, error) { return rows, nil }}, nil
 }
 
-// headSearch is the search among whitenings, on generated features of DINOv2's size. It has only four fits at a time.
+// headSearch prepares the head search among whitenings, on generated features of DINOv2's size. Only four of its fits can run at a time.
 func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*work, error) {
 	const dim = 384
-	plan, err := split.New(&dataset.Set{Train: index(), Test: &dataset.Split{}, Halved: true}, recipe.Default())
+	plan, err := split.New(&dataset.Set{Train: syntheticSplit(), Test: &dataset.Split{}, Halved: true}, recipe.Default())
 	if err != nil {
 		return nil, err
 	}

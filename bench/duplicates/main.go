@@ -4,8 +4,8 @@
 //
 //	go run ./bench/duplicates DATASET...
 //
-// For each, it prints a row: the images, the share of them that is joined with another file of its class, the CPU time for each
-// image, and the share of the copies that are found. It makes each kind of copy of 100 images.
+// For each dataset, it prints a row: the number of images, the share of them that is joined with another file of its class as a
+// near-duplicate, the CPU time per image, and the share of artificial copies that are found. It makes each kind of copy of 100 images.
 package main
 
 import (
@@ -31,9 +31,10 @@ const copied = 100
 
 // kind is a way to copy an image.
 type kind struct {
-	name          string
-	quality       int
-	percent, crop int // These are the size of the copy, and what is cut off at each edge, in percent.
+	name    string
+	quality int
+	// percent is the size of the copy, and crop is what is cut off at each edge. Both are in percent.
+	percent, crop int
 }
 
 func main() {
@@ -92,7 +93,7 @@ func measure(ctx context.Context, path string, kinds []kind) error {
 
 func cpuTime() time.Duration {
 	var usage syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // Its arguments are valid.
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // The arguments are valid, so the call cannot fail.
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 

@@ -1,5 +1,5 @@
-// Command model estimates how busy H100s are on two and four nodes, and with fine-tuning on one. It prints the tables of
-// docs/reference/performance.md and of README.md, which also says where each input is from. The model itself is package throughput.
+// Command model estimates how busy H100s are on two and four nodes, and with fine-tuning on one node. It prints the tables of
+// docs/reference/performance.md and of README.md, which also gives the source of each input. The model itself is in package throughput.
 package main
 
 import (
@@ -13,15 +13,15 @@ import (
 
 // The cluster of the tables.
 const (
-	gpus  = 8  // of a node
-	cores = 48 // of a node, which are free for the all-reduce
+	gpus  = 8  // GPUs per node
+	cores = 48 // cores per node that are free for the all-reduce
 )
 
 func cluster(nodes int, gbit float64) throughput.Cluster {
 	return throughput.Cluster{Nodes: nodes, Workers: 1, GPUs: gpus, Cores: cores, Gbit: gbit}
 }
 
-// with returns a step in which each GPU of some nodes has so many shards.
+// with returns the work of a step on the given number of nodes. shards is the number of shards per GPU, and wire is train.wire.
 func (n network) with(wire string, nodes, shards int) throughput.Work {
 	w := n.Work
 	w.Wire = wire
@@ -31,21 +31,21 @@ func (n network) with(wire string, nodes, shards int) throughput.Work {
 
 func networks() []network { return []network{resNet(), smallShards(), proxyAnchor(), vitL()} }
 
-// Fine-tuning of DINOv2 ViT-S/14, in images, seconds and bytes.
+// The inputs of the estimate for fine-tuning DINOv2 ViT-S/14. The units are images, seconds and bytes.
 const (
 	training, validation = 20000, 5000
-	rows, dim            = 64, 384 // of a shard
+	rows, dim            = 64, 384 // images of a shard, and the embedding's dimension
 	weights              = 21.6e6 + 0.15e6
 	shardOnGPU           = 16.1e-3
 	shardOnHost          = 84e-3 / gpus
 	block                = 32            // images that a GPU embeds at a time
-	blockOnHost          = 4.0e-3 / gpus // CPU time for them, which the GPU waits for
-	search               = 30e-3         // of an evaluation, on the host
-	state                = 12 * weights  // with their moments
+	blockOnHost          = 4.0e-3 / gpus // CPU time for a block, which the GPU waits for
+	search               = 30e-3         // time of an evaluation's search, on the host
+	state                = 12 * weights  // bytes of the weights and their optimizer moments
 	memory               = 25e9          // bandwidth of the copy for the checkpoint and the best model
 )
 
-// fineTuning returns the GPUs' busy time and the whole time of so many epochs and the evaluation and checkpoint that follow them.
+// fineTuning returns the GPUs' busy time and the total time of some epochs, including the evaluation and checkpoint that follow them.
 func fineTuning(epochs float64) (busy, whole float64) {
 	steps, blocks := epochs*training/(gpus*rows), math.Ceil(float64(validation)/(gpus*block))
 	forward := (1 - throughput.Backward) * shardOnGPU * block / rows
@@ -86,7 +86,7 @@ func printLinks(out io.Writer) {
 	}
 }
 
-// speed is that of a step on several nodes, relative to the same batch on one.
+// speed returns the speed of a step on several nodes, relative to the same batch on one node.
 func (n network) speed(nodes int, gbit float64) float64 {
 	k, w := throughput.Measured(), n.with("exact", nodes, 1)
 	return k.Seconds(w, cluster(1, 0)) / k.Seconds(w, cluster(nodes, gbit))

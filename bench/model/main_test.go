@@ -36,7 +36,7 @@ func TestTheAssumptionsStay(t *testing.T) {
 	for _, c := range []struct {
 		network
 		wire string
-		want [3]float64 // at 100, 25 and 10 Gbit/s
+		want [3]float64 // busy time in percent at 100, 25 and 10 Gbit/s
 	}{
 		{resNet(), "exact", [...]float64{67, 34, 16}},
 		{resNet(), "byte", [...]float64{66, 61, 42}},

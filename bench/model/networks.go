@@ -12,8 +12,8 @@ type network struct {
 	throughput.Work
 }
 
-// resNet is sop/metrix_32gpu. Its time is that of the kernels, and of pooling the mixes. The shares of its legs are estimated from their
-// activations and FLOPs.
+// resNet is the work of the recipe sop/metrix_32gpu. Its GPU time is the time of the kernels plus that of pooling the mixed features.
+// A leg is a part of the backward pass. Each leg's share of the time is estimated from its activations and FLOPs.
 func resNet() network {
 	return network{"ResNet-50", throughput.Work{
 		Compute: 24.5e-3 + 2e-3, Launch: throughput.Launch(161), Embeddings: 125 * 512, Head: 1.05e6,
@@ -49,8 +49,8 @@ func proxyAnchor() network {
 	return n
 }
 
-// vitL is sop/vit_l14_8gpu. Its 16 images of 336 pixels take 18.3 TFLOP, at the dry run's 135 TFLOP/s. Its host's time is assumed to be
-// the ResNet's.
+// vitL is the work of the recipe sop/vit_l14_8gpu. Its 16 images of 336 pixels take 18.3 TFLOP, at the dry run's 135 TFLOP/s.
+// The host's time for launching its kernels is assumed to equal the ResNet's.
 func vitL() network {
 	const legs = 48
 	leg := throughput.Leg{Gradients: 304e6 / legs, Compute: 1. / legs, Launch: 1. / legs}

@@ -53,7 +53,7 @@ func compare(ctx context.Context) error {
 		got, err = ranker.Evaluate(ctx, rows, rows, 0, rows.Len(), false)
 		return err
 	}
-	if err := beside(); err != nil { // which records the device's answers
+	if err := beside(); err != nil { // This untimed call records the device's answers.
 		return err
 	}
 	for range *rounds {

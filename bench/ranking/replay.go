@@ -7,8 +7,8 @@ import (
 	"github.com/metrixml/metrix/internal/eval/ranking/rankingtest"
 )
 
-// replaying is a device that computes each block once, and afterwards only copies its answer. It serves one search again and again, in
-// which a block is known by its first query.
+// replaying is a device that computes each block of queries once, and afterwards only copies the recorded answer. It serves
+// repetitions of one search, so the id of a block's first query identifies the block.
 type replaying struct {
 	gpurank.Gallery
 	tallies      map[int64][]gpurank.Tally
@@ -32,7 +32,7 @@ func (r *replaying) Count(dst []gpurank.Tally, b gpurank.Block) error {
 	return replay(dst, r.tallies, b.IDs[0], func() error { return r.Gallery.Count(dst, b) })
 }
 
-// Similarities tells the sample from a block that begins with the same query.
+// Similarities records the sample under a key of its own, because a later block may begin with the same query.
 func (r *replaying) Similarities(dst []float32, b gpurank.Block) error {
 	key := b.IDs[0]
 	if r.sampling {

@@ -15,15 +15,16 @@ import (
 // bucket is how many gradients a step sums at a time.
 const bucket = 2 << 20
 
-// returned is how the sums come back, for each train.wire.
+// returned maps each value of train.wire to the format in which the sums come back to the ranks.
 var returned = map[string]allreduce.Wire{"exact": allreduce.Float32, "short": allreduce.BFloat16, "byte": allreduce.Float8}
 
-// gradients are the synthetic ones of a rank. They are integers in Exact if they stand for several shards, and otherwise floats in Sums.
+// gradients are the synthetic gradients of a rank. They are integers in Exact if they stand for several shards, and otherwise
+// floats in Sums.
 type gradients struct {
 	engine.Blocks
 	training engine.Training
 	back     allreduce.Wire
-	layers   []float32 // are repeated
+	layers   []float32 // pattern of gradients that is repeated to fill Sums
 }
 
 func newGradients(cfg allreduce.Config, o options) (*gradients, error) {
@@ -42,8 +43,8 @@ func newGradients(cfg allreduce.Config, o options) (*gradients, error) {
 	return g, exact.Add(g.Exact, g.Sums, cfg.World)
 }
 
-// layers returns gradients like those of seven layers. For the wire byte they are whole steps, with so many outliers that each takes the
-// 1.1 bytes that it takes in training.
+// layers returns gradients like those of seven layers. For the wire format byte, they are multiples of the quantisation step.
+// They then have enough outliers to take 1.1 bytes each on average, as gradients do in training.
 func layers(rank run.Rank, wire string) []float32 {
 	const layer, step = 1 << 16, 1. / 512
 	r := random.Of(1, random.Test, uint64(rank))
@@ -58,7 +59,8 @@ func layers(rank run.Rank, wire string) []float32 {
 	return x
 }
 
-// renew writes the floats, which a sum overwrites. A sum leaves the integers as they are.
+// renew fills Sums with the gradients again, since an all-reduce overwrites them. It does nothing if the gradients are the
+// integers in Exact, which an all-reduce leaves unchanged.
 func (g *gradients) renew() {
 	for at := 0; at < len(g.Sums) && g.Exact == nil; {
 		at += copy(g.Sums[at:], g.layers)
@@ -87,7 +89,7 @@ func (g *gradients) sum(ctx context.Context, ring *allreduce.Ring, step run.Step
 	return ring.AllReduceBuckets(ctx, step, "gradients", buckets)
 }
 
-// pieces cuts n gradients into whole blocks for each rank. The last rank gets the rest.
+// pieces cuts n gradients into one piece of whole blocks for each rank, and returns the lengths. The last rank also gets the remainder.
 func pieces(n, world int) []int {
 	cut := func(r int) int { return n * r / world &^ (exact.Block - 1) }
 	lengths := make([]int, world)

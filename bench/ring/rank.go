@@ -16,18 +16,18 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// warmUp is the number of sums that connect and fill buffers, and are not timed.
+// warmUp is the number of initial all-reduces, which open connections and fill buffers, and are not timed.
 const warmUp = 2
 
-// result is what one sum costs a rank.
+// result is what one all-reduce costs a rank.
 type result struct {
-	seconds float64 // the median
-	cpu     float64 // the mean, in seconds
-	sent    int64   // bytes
-	hash    uint64  // of the sums
+	seconds float64 // median elapsed time
+	cpu     float64 // mean CPU time, in seconds
+	sent    int64   // bytes sent
+	hash    uint64  // hash of the summed gradients
 }
 
-// rank is one end of the ring.
+// rank is one member of the ring.
 type rank struct {
 	options
 	cfg       allreduce.Config
@@ -97,10 +97,10 @@ func (r *rank) measure(ctx context.Context) (all result, err error) {
 	return all, nil
 }
 
-// round measures one sum. Its processor time includes what this rank still does for slower ranks.
+// round measures one all-reduce. Its CPU time includes what this rank still does for slower ranks.
 func (r *rank) round(ctx context.Context, step run.Step) (one result, err error) {
 	r.gradients.renew()
-	used, err := r.processor()
+	used, err := r.cpuSeconds()
 	if err != nil {
 		return one, err
 	}
@@ -116,16 +116,16 @@ func (r *rank) round(ctx context.Context, step run.Step) (one result, err error)
 	if err := r.ring.Barrier(ctx, step, "end"); err != nil {
 		return one, err
 	}
-	one.cpu, err = r.processor()
+	one.cpu, err = r.cpuSeconds()
 	one.cpu -= used
 	return one, err
 }
 
-// processor is the processor time in seconds that counts for this rank.
-func (r *rank) processor() (float64, error) {
+// cpuSeconds returns the CPU time that counts for this rank. With -nats, rank 0 adds the CPU time of the server.
+func (r *rank) cpuSeconds() (float64, error) {
 	if !r.nats || r.cfg.Rank != 0 {
-		return processor(), nil
+		return cpuSeconds(), nil
 	}
-	server, err := serverProcessor(r.nc)
-	return server + processor(), err
+	server, err := serverCPUSeconds(r.nc)
+	return server + cpuSeconds(), err
 }

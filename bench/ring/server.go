@@ -16,12 +16,12 @@ import (
 
 // The subjects on which the server's process listens.
 const (
-	processorSubject = "bench.processor" // is answered with its processor seconds
+	processorSubject = "bench.processor" // asks for the server's CPU time in seconds
 	leftSubject      = "bench.left"      // a rank has received all that it needs
 )
 
-// patience bounds the wait for the server, and the server's wait for all rounds.
-const patience = 5 * time.Minute
+// serverTimeout bounds a rank's wait for the server, and the server's wait for all rounds.
+const serverTimeout = 5 * time.Minute
 
 // server is the NATS server that metrix train starts.
 type server struct {
@@ -58,7 +58,7 @@ func startServer(o options, world int) (s *server, err error) {
 		return nil, err
 	}
 	_, err = s.nc.Subscribe(processorSubject, func(m *nats.Msg) {
-		_ = m.Respond(fmt.Append(nil, processor())) // the rank reports a missing answer
+		_ = m.Respond(fmt.Append(nil, cpuSeconds())) // the rank reports a missing answer
 	})
 	return s, err
 }
@@ -66,7 +66,7 @@ func startServer(o options, world int) (s *server, err error) {
 // wait stops the server once all ranks have left.
 func (s *server) wait() error {
 	for range s.world {
-		if _, err := s.left.NextMsg(patience); err != nil {
+		if _, err := s.left.NextMsg(serverTimeout); err != nil {
 			return fmt.Errorf("waiting for the ranks: %w", err)
 		}
 	}
@@ -81,12 +81,12 @@ func connect(o options, own *credentials.Credentials) (*nats.Conn, error) {
 		settings = append(settings, nats.Secure(own.With(credentials.NATS)))
 	}
 	var err error
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(serverTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		var nc *nats.Conn
 		if nc, err = nats.Connect(o.address, settings...); err != nil {
 			continue
 		}
-		if _, err = serverProcessor(nc); err == nil {
+		if _, err = serverCPUSeconds(nc); err == nil {
 			return nc, nil
 		}
 		nc.Close()
@@ -100,18 +100,18 @@ func leave(nc *nats.Conn) error {
 	return errors.Join(nc.Flush(), nc.Publish(leftSubject, nil))
 }
 
-// serverProcessor is the processor time of the server's process in seconds.
-func serverProcessor(nc *nats.Conn) (float64, error) {
-	answer, err := nc.Request(processorSubject, nil, patience)
+// serverCPUSeconds asks the server's process for its CPU time.
+func serverCPUSeconds(nc *nats.Conn) (float64, error) {
+	answer, err := nc.Request(processorSubject, nil, serverTimeout)
 	if err != nil {
 		return 0, fmt.Errorf("asking the server for its processor time: %w", err)
 	}
 	return strconv.ParseFloat(string(answer.Data), 64)
 }
 
-// processor is the processor time of this process in seconds.
-func processor() float64 {
+// cpuSeconds returns the CPU time of this process.
+func cpuSeconds() float64 {
 	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // cannot fail
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // The call cannot fail.
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()).Seconds()
 }

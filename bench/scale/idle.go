@@ -4,8 +4,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// idle is an engine that computes nothing: its embeddings are constant, its loss and gradients zero. Steps on it
-// consist of what workers tell each other.
+// idle is an engine that computes nothing: its embeddings are constant, and its loss and gradients are zero. A step on it
+// consists only of the communication between workers.
 type idle struct{}
 
 func (idle) Name() string        { return "idle" }
@@ -39,10 +39,12 @@ func (r replica) Backward(_ engine.Tape, _ []float32, b engine.Backward) ([]floa
 	return nil, nil
 }
 
-func (r replica) Reduce(_ engine.Part, sum func(engine.Summands) error) error { return sum(nothing{}) }
-func (r replica) Update(float64, bool) error                                  { return nil }
-func (r replica) Fetch() error                                                { return nil }
-func (r replica) Close() error                                                { return nil }
+func (r replica) Reduce(_ engine.Part, sum func(engine.Summands) error) error {
+	return sum(zeroSummands{})
+}
+func (r replica) Update(float64, bool) error { return nil }
+func (r replica) Fetch() error               { return nil }
+func (r replica) Close() error               { return nil }
 
 type tape []float32
 
@@ -50,12 +52,12 @@ func (t tape) Embeddings() []float32 { return t }
 func (t tape) Maps() []float32       { return nil }
 func (t tape) Release()              {}
 
-// nothing is added to the sums of others.
-type nothing struct{}
+// zeroSummands are the gradients of the idle engine. They add nothing to the sums of other workers.
+type zeroSummands struct{}
 
-func (nothing) Load(dst []int64, _ int) error {
+func (zeroSummands) Load(dst []int64, _ int) error {
 	clear(dst)
 	return nil
 }
-func (nothing) Add([]int64, int) error    { return nil }
-func (nothing) Finish([]int64, int) error { return nil }
+func (zeroSummands) Add([]int64, int) error    { return nil }
+func (zeroSummands) Finish([]int64, int) error { return nil }

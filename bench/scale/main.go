@@ -1,5 +1,5 @@
-// Command scale measures for bench/scale.sh how a group of coordinators and a ring stand many members. Coordinators are
-// processes; members are workers of this one, with connections of their own and an engine that computes nothing.
+// Command scale measures for bench/scale.sh how a group of coordinators and a ring cope with many members. The coordinators are
+// child processes. The members are workers inside this process, each with its own connections and an engine that computes nothing.
 package main
 
 import (
@@ -36,7 +36,7 @@ func main() {
 	program := flag.String("coordinator", "bin/coordinator", "")
 	verbose := flag.Bool("v", false, "")
 	flag.Parse()
-	debug.SetGCPercent(400) // one process has the garbage of all
+	debug.SetGCPercent(400) // This one process collects the garbage of all members.
 	dir, err := os.MkdirTemp("", "metrix-scale-")
 	if err == nil {
 		b := &bench{dir: dir, members: *members, verbose: *verbose, steps: make(chan time.Time, 1<<16), cancel: map[int]func(){}}
@@ -70,12 +70,14 @@ type bench struct {
 	recipe  *recipe.Recipe
 	data    *dataset.Set
 	running sync.WaitGroup
-	steps   chan time.Time // when a member has done one
-	cancel  map[int]func() // by member: ends it without a word, as a power cut does
+	steps   chan time.Time // times at which members finish steps
+	// cancel has a function for each member that ends it without notice, as a power cut does.
+	cancel map[int]func()
 
 	mu      sync.Mutex
 	planned run.Generation // the newest generation of which a member has heard
-	heard   time.Time
+	// heard is when the first member heard of that generation.
+	heard time.Time
 }
 
 func (b *bench) measure(program string) error {
@@ -149,7 +151,7 @@ func (b *bench) report(what string, event func()) {
 	}
 }
 
-// startCoordinators starts a group of three, which ends with ctx.
+// startCoordinators starts a group of three coordinators, which are killed when ctx ends.
 func (b *bench) startCoordinators(ctx context.Context, program string) error {
 	peers := map[string]string{}
 	for _, id := range []string{"c0", "c1", "c2"} {
@@ -200,7 +202,7 @@ train: {steps: 1000000, eval_every_epochs: 0}
 // start runs a member.
 func (b *bench) start(i int) {
 	ctx, cancel := context.WithCancel(context.Background())
-	control, err := nats.Connect(b.nats.URL(), nats.Timeout(time.Minute)) // the machine is busy
+	control, err := nats.Connect(b.nats.URL(), nats.Timeout(time.Minute)) // The timeout is long because the machine is busy.
 	ring, err2 := nats.Connect(b.nats.URL(), nats.Timeout(time.Minute))
 	if err = errors.Join(err, err2); err != nil {
 		b.giveUp(err)
@@ -229,7 +231,7 @@ func (b *bench) start(i int) {
 		OnStep: func(run.Step, scoring.Loss) {
 			select {
 			case b.steps <- time.Now():
-			default: // nobody reads just now
+			default: // Nobody is reading, so the time is dropped.
 			}
 		},
 	}
@@ -250,7 +252,7 @@ func (b *bench) hear(g run.Generation) {
 	}
 }
 
-// joined is the number of members.
+// joined returns the number of members that have joined the run.
 func joined(ctx context.Context, client *api.Client) (int, error) {
 	s, err := client.Status(ctx)
 	if err != nil || len(s.Runs) == 0 {

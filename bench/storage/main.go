@@ -90,7 +90,7 @@ func count(ctx context.Context) error {
 // report prints the counts, and what follows for a server that takes 1 ms for each request.
 func report(phases []*phase) {
 	const sopImages, sopTest, sopClasses, sampled = 120053, 60502, 22634, 1024
-	seconds := map[string]float64{} // for one item
+	seconds := map[string]float64{} // seconds per item, by phase
 	fmt.Printf("%-28s %18s %10s\n", "", "requests per item", "in flight")
 	for _, p := range phases {
 		each := float64(p.requests) / float64(p.items)

@@ -30,7 +30,7 @@ const (
 	training   = "training"
 )
 
-// The traced phases decode tiny images on so many threads.
+// The side of the tiny images that the traced phases decode, in pixels, and the number of threads that decode them.
 const (
 	tracedSide    = 8
 	tracedThreads = 8
@@ -71,7 +71,7 @@ func runPhases(ctx context.Context, folder string) error {
 			set, files, err = dataset.NewFiles(ctx, set)
 			return err
 		}},
-		{sampling, images / 2, func() error { // It takes every second image.
+		{sampling, images / 2, func() error { // The sample has every second image.
 			set.Corrections()
 			return nil
 		}},
@@ -93,7 +93,7 @@ func runPhases(ctx context.Context, folder string) error {
 	return nil
 }
 
-// augmentation is that of the SOP recipes.
+// augmentation returns the augmentation of the SOP recipes.
 func augmentation(side int) *dataset.Transform {
 	return &dataset.Transform{
 		Size: side, Resize: side, Scale: [2]float64{0.08, 1}, Ratio: [2]float64{0.75, 4.0 / 3}, Flip: 0.5, Filter: dataset.FilterBilinear,

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// A request is a call that names a path of the dataset, a read that returns something, or a close. That is an NFS 4 client with
-// empty caches, which gets a file's attributes when it opens it. Each item begins with one of the delayed calls.
+// A request is a system call that names a path of the dataset, a read that returns data, or a close. This models an NFS 4 client
+// with empty caches, which gets a file's attributes when it opens the file. strace delays the calls in delayed. The work on each
+// item (an image or a class) begins with one of them, so overlapping delays show how many requests are in flight.
 const (
 	delayed  = "openat,newfstatat,pread64"
 	delay    = 200 * time.Millisecond
@@ -32,7 +33,7 @@ type phase struct {
 
 // mark writes the beginning of a phase into the trace.
 func mark(name string, items int) {
-	_, _ = os.Stat(fmt.Sprintf("/phase/%s/%d", name, items)) // It does not exist.
+	_, _ = os.Stat(fmt.Sprintf("/phase/%s/%d", name, items)) // The path does not exist; only the traced call matters.
 }
 
 // readTrace reads the files that strace has written for all threads.
@@ -46,14 +47,14 @@ func readTrace(prefix string) ([]*phase, error) {
 		}
 		lines = slices.AppendSeq(lines, strings.Lines(string(text)))
 	}
-	slices.Sort(lines) // Each begins with its time.
+	slices.Sort(lines) // Each line begins with its time.
 	var phases []*phase
-	var waiting []float64 // the starts of the calls that are still delayed
+	var waiting []float64 // start times of the calls that are still delayed
 	p := new(phase)
 	for _, line := range lines {
 		if m := markerLine.FindStringSubmatch(line); m != nil {
 			p = &phase{name: m[1]}
-			p.items, _ = strconv.Atoi(m[2]) // It is digits.
+			p.items, _ = strconv.Atoi(m[2]) // The pattern matches only digits.
 			phases = append(phases, p)
 		}
 		m := callLine.FindStringSubmatch(line)
@@ -62,7 +63,7 @@ func readTrace(prefix string) ([]*phase, error) {
 		}
 		p.requests++
 		if strings.Contains(line, "(DELAYED)") {
-			now, _ := strconv.ParseFloat(m[1], 64) // It is a number.
+			now, _ := strconv.ParseFloat(m[1], 64) // strace prints the time as a number.
 			waiting = append(slices.DeleteFunc(waiting, func(began float64) bool { return began+delay.Seconds() <= now }), now)
 			p.inFlight = max(p.inFlight, len(waiting))
 		}

@@ -1,4 +1,4 @@
-// Command coordinator: see 'coordinator --help'.
+// Command coordinator is the service that tracks a run's workers and assigns their shards. See 'coordinator --help'.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Command metrix: see 'metrix --help'.
+// Command metrix trains, evaluates and uses image embedding models. See 'metrix --help'.
 package main
 
 import (

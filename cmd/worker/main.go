@@ -1,4 +1,4 @@
-// Command worker: see 'worker --help'.
+// Command worker is one training process of a distributed run. See 'worker --help'.
 package main
 
 import (

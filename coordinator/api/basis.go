@@ -1,18 +1,18 @@
 package api
 
-// Basis is what decides the bits of a run beside its recipe. The first member fixes it; a worker that has
-// another is refused.
+// Basis is everything besides the recipe that determines a run's results bit for bit. The first member fixes the run's basis,
+// and a worker with another basis is rejected.
 type Basis struct {
-	Data       string `json:"data"`       // digest of the index: images, their order and classes
-	Engine     string `json:"engine"`     // with its library's version, precision and processor instructions
+	Data       string `json:"data"`       // hash of the data index: images, their order and classes
+	Engine     string `json:"engine"`     // compute backend, with library version, precision and processor instructions
 	Arithmetic string `json:"arithmetic"` // how the program's own functions round on this processor
 	Build      string `json:"build"`      // version of what workers compute
-	// Frames is the version in which a worker speaks to others, or 0 for that of the release. It is no part of a run: the leader
-	// compares it with that of those who train it.
+	// Frames is the version of the messages that a worker sends to other workers, or 0 for the released version. It is not stored
+	// with a run: the leader compares it with the versions that the current members report.
 	Frames int `json:"frames,omitempty"`
 }
 
-// part is a part of a basis: its names in JSON and for people, its value, and what to do about two that differ.
+// part is one field of a basis: its JSON key, its name in messages, its value, and the remedy if two workers differ in it.
 type part struct{ key, name, value, remedy string }
 
 // parts lists causes before their effects: another kind of processor also changes the engine, and the build's revisions depend on all
@@ -38,7 +38,7 @@ func (b *Basis) validate(worker string) *Error {
 	return nil
 }
 
-// Admit refuses a worker with this basis for a run that has another. Nil fits everything.
+// Admit returns an error if the worker's basis b differs from the run's. A nil basis matches any other.
 func (b *Basis) Admit(worker string, run *Basis) *Error {
 	if b == nil || run == nil {
 		return nil

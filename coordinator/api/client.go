@@ -28,41 +28,40 @@ type Client struct {
 	leader string // the node that led last, "" if unknown
 }
 
-// Dial returns a client of the group over nc, which stays the caller's. It sends nothing yet.
+// Dial returns a client of the group that uses nc, which the caller has to close. It sends nothing yet.
 func Dial(nc *nats.Conn, group string) *Client { return &Client{nc: nc, group: group} }
 
-// Create makes the run, or agrees that it exists with the same hash. Another hash under the same
-// id is ErrConflict; a run that is over is ErrRunOver unless spec.Resume.
+// Create creates the run, and also succeeds if the run exists with the same hash. It returns ErrConflict for another hash under
+// the same id, and ErrRunOver for a run that is over, unless spec.Resume is set.
 func (c *Client) Create(ctx context.Context, spec Spec) error {
 	return c.command(ctx, Command{Op: OpCreate, Run: spec.Run, Spec: &spec})
 }
 
-// Describe returns the spec a run was created with; ErrUnknownRun if it was not.
+// Describe returns the spec that a run was created with, or ErrUnknownRun.
 func (c *Client) Describe(ctx context.Context, id run.ID) (Spec, error) {
 	reply, err := c.query(ctx, Query{What: AskSpec, Run: id})
 	return reply.Spec, err
 }
 
-// Join makes the worker a member, ready to train. Joining twice is joining once. Watch must begin
-// within the lease (about a second), or the membership ends. ErrUnknownRun, ErrRunOver.
+// Join makes the worker a member, ready to train. It is idempotent. Watch must begin within the lease (about a second), or the
+// membership ends. Join may return ErrUnknownRun or ErrRunOver.
 func (c *Client) Join(ctx context.Context, id run.ID, m Member) error {
 	return c.command(ctx, Command{Op: OpJoin, Run: id, Member: &m})
 }
 
 // Leave ends a membership at once; a supervisor that saw the worker's process die may call it too.
-// Leaving without being a member is no error. The reason, if there is one, is for people.
+// Leaving without being a member is no error. The optional reason is shown to users.
 func (c *Client) Leave(ctx context.Context, id run.ID, worker, reason string) error {
 	return c.command(ctx, Command{Op: OpLeave, Run: id, Worker: worker, Reason: clip(reason)})
 }
 
 // Regroup asks for a new generation with the same members, because a collective of generation gen
-// failed. If gen is over already, nothing happens. ErrNotMember, ErrRunOver.
+// failed. If gen is over already, nothing happens. Regroup may return ErrNotMember or ErrRunOver.
 func (c *Client) Regroup(ctx context.Context, id run.ID, worker string, gen run.Generation, reason string) error {
 	return c.command(ctx, Command{Op: OpRegroup, Run: id, Worker: worker, Generation: gen, Reason: clip(reason)})
 }
 
-// Commit records a checkpoint that was written whole. An older step than the committed one is
-// ErrConflict.
+// Commit records a completely written checkpoint. It returns ErrConflict if a later step has been committed.
 func (c *Client) Commit(ctx context.Context, id run.ID, cp Checkpoint) error {
 	return c.command(ctx, Command{Op: OpCommit, Run: id, Checkpoint: &cp})
 }
@@ -72,7 +71,7 @@ func (c *Client) Score(ctx context.Context, id run.ID, s Score) error {
 	return c.command(ctx, Command{Op: OpScore, Run: id, Score: &s})
 }
 
-// Finish ends the run well, at the given step. Finishing twice is finishing once.
+// Finish ends the run successfully at the given step. It is idempotent.
 func (c *Client) Finish(ctx context.Context, id run.ID, step run.Step) error {
 	return c.command(ctx, Command{Op: OpFinish, Run: id, Step: step})
 }
@@ -82,15 +81,15 @@ func (c *Client) Fail(ctx context.Context, id run.ID, reason string) error {
 	return c.command(ctx, Command{Op: OpFail, Run: id, Reason: clip(reason)})
 }
 
-// Remove makes the coordinators forget a run, whose name is free then. A run that is not over yet fails first, for the given
-// reason, so that its workers end; Remove returns when they have. Its files stay. ErrUnknownRun.
+// Remove makes the coordinators forget a run, which frees its name. A run that is not over is first failed with the given reason,
+// so that its workers end, and Remove returns when they have. The run's files stay. Remove may return ErrUnknownRun.
 func (c *Client) Remove(ctx context.Context, id run.ID, reason string) error {
 	if err := c.Fail(ctx, id, reason); err != nil && !errors.Is(err, ErrRunOver) {
 		return err
 	}
 	for {
 		err := c.command(ctx, Command{Op: OpRemove, Run: id})
-		if errors.Is(err, ErrInvalid) { // else this client would have refused it
+		if errors.Is(err, ErrInvalid) { // the command passed this client's validation, so a coordinator does not know it
 			return fmt.Errorf("run %s has ended, but is not forgotten, as a coordinator is of an earlier version: replace it first (%w)", id, err)
 		}
 		if !errors.Is(err, errMembers) {
@@ -108,8 +107,8 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return reply.Status, err
 }
 
-// AddNode has the group admit a node that has been started and asks for it, and returns when it is a member. The others
-// reach it at address, host:port. With certificates only coordinators' may ask, as in RemoveNode.
+// AddNode makes the group admit a running node that asks to join, and returns when that node is a member. The other nodes reach it
+// at address, host:port. With TLS, AddNode and RemoveNode need a coordinator's certificate.
 func (c *Client) AddNode(ctx context.Context, id, address string) error {
 	for {
 		if _, err := c.ask(ctx, "add coordinator "+id, "admit", Admission{Node: id, Address: address}); err != nil {
@@ -131,7 +130,7 @@ func (c *Client) RemoveNode(ctx context.Context, id string) error {
 	return err
 }
 
-// Publish sends news of a run to those who watch just now. It waits for nobody.
+// Publish sends v to the current subscribers of one kind of a run's news, such as NewsCourse. It does not wait for delivery.
 func (c *Client) Publish(id run.ID, news string, v any) error {
 	b, err := Encode(v)
 	if err != nil {

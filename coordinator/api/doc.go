@@ -1,6 +1,5 @@
-// Package api is what crosses the wire between a coordinator and everybody else: the types, the
-// subjects, and a Client that finds the leader and retries. Workers and tools import only this
-// package; package coordinator (and raft with it) stays on the other side, and explains the terms.
+// Package api is the coordinator's wire protocol: the message types, the NATS subjects, and a Client that finds the leader and
+// retries. Workers and tools import only this package, so they do not link raft. Package coordinator explains the terms.
 //
 // # How a worker uses it
 //

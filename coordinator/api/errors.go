@@ -7,7 +7,7 @@ import (
 // Code says what kind of refusal an Error is.
 type Code string
 
-// The refusals. NotLeader never reaches a caller of Client, which follows it.
+// These are the kinds of refusal. CodeNotLeader never reaches a caller of Client, which retries with the leader.
 const (
 	CodeInvalid    Code = "invalid"
 	CodeUnknownRun Code = "unknown_run"
@@ -43,12 +43,12 @@ var (
 	ErrUnfit      = &Error{Code: CodeUnfit, Message: "the worker would compute other bits than the run's"}
 )
 
-// Errorf makes an Error with a sentence.
+// Errorf returns an Error with a formatted message.
 func Errorf(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// Error returns the sentence.
+// Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
 // Is reports whether target is an Error of the same kind.

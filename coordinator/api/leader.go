@@ -15,19 +15,19 @@ import (
 
 const (
 	findWindow  = 250 * time.Millisecond // how long the first node may take to say whether it leads
-	findSettle  = 30 * time.Millisecond  // how long the others may take after it
+	findSettle  = 30 * time.Millisecond  // how long the other nodes may take after the first answer
 	attempt     = 500 * time.Millisecond // how long a leader may take to answer before it is asked again
 	lateAnswer  = 30 * time.Second       // how long the answer to an earlier attempt still counts
 	backoffMin  = 10 * time.Millisecond
 	backoffMax  = 100 * time.Millisecond
-	patient     = time.Second // between two questions of a worker that has to wait before it may join
+	patient     = time.Second // pause between the requests of a worker that has to wait before it may join
 	nodesToName = 9           // how many nodes an error lists
 )
 
 var errNoConnection = errors.New("coordinator: the NATS connection is nil; open one with nats.Connect")
 
-// ask sends v, a message of a kind, to the leader until it answers or ctx ends. v carries its own identity, so
-// that sending it again is harmless.
+// ask sends v to the leader's subject of the given kind, and retries until the leader answers or ctx ends. v carries its own id, so
+// a retry is harmless. what describes the request in errors.
 func (c *Client) ask(ctx context.Context, what string, kind string, v any) (Reply, error) {
 	if c.nc == nil {
 		return Reply{}, errNoConnection
@@ -131,7 +131,7 @@ func (c *Client) try(ctx context.Context, kind string, payload []byte) (Reply, e
 	return c.request(ctx, node, kind, payload, attempt)
 }
 
-// request asks a node, and forgets that it leads unless it answers as the leader within a time.
+// request sends one request to a node. The node is no longer cached as the leader unless it answers as the leader within limit.
 func (c *Client) request(ctx context.Context, node, kind string, payload []byte, limit time.Duration) (Reply, error) {
 	once, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -157,7 +157,7 @@ func (c *Client) request(ctx context.Context, node, kind string, payload []byte,
 	return reply, reply.Error
 }
 
-// follow replaces the cached leader from by to, unless another call has replaced it already.
+// follow changes the cached leader to the node to, unless another call has already replaced the node from.
 func (c *Client) follow(from, to string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -205,8 +205,7 @@ func (c *Client) find(ctx context.Context) (string, error) {
 	return node, nil
 }
 
-// Greet asks all nodes of a group who they are, and passes on what they answer until ctx ends or heard
-// returns false.
+// Greet asks all nodes of a group who they are, and calls heard with each answer until ctx ends or heard returns false.
 func Greet(ctx context.Context, nc *nats.Conn, group string, heard func(Hello) bool) error {
 	if nc == nil {
 		return errNoConnection
@@ -215,7 +214,7 @@ func Greet(ctx context.Context, nc *nats.Conn, group string, heard func(Hello) b
 		return errors.New("coordinator: greet: the function heard is nil")
 	}
 	inbox := nc.NewInbox()
-	answers := make(chan *nats.Msg, 64) // SubscribeSync would make room for 64 thousand
+	answers := make(chan *nats.Msg, 64) // SubscribeSync would allocate room for 64 thousand messages
 	sub, err := nc.ChanSubscribe(inbox, answers)
 	if err != nil {
 		return err
@@ -227,16 +226,17 @@ func Greet(ctx context.Context, nc *nats.Conn, group string, heard func(Hello) b
 	for {
 		select {
 		case <-ctx.Done():
-			return nil // those who have not answered are missing
+			return nil // a timeout is no error: nodes that have not answered are left out
 		case m := <-answers:
 			hello, err := Decode[Hello](m.Data)
-			if err == nil && ValidToken(hello.ID) && !heard(hello) { // else "no responders": a node may subscribe within the time
+			if err == nil && ValidToken(hello.ID) && !heard(hello) { // "no responders" is skipped: a node may still subscribe in time
 				return nil
 			}
 		}
 	}
 }
 
+// leaderless returns the error for a search that found no leader. seen has the nodes that answered, and faults what they reported.
 func (c *Client) leaderless(seen, faults []string) error {
 	if len(seen) == 0 {
 		return fmt.Errorf("no coordinator of group %s answers on %s: check that one runs there with the same group", c.group, strings.Join(c.nc.Servers(), ", "))

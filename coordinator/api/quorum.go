@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// ElectionTimeout is the default. It suffices for disks whose fsync takes 150 ms.
+	// ElectionTimeout is the coordinators' default election timeout. It suffices for disks whose fsync takes 150 ms.
 	ElectionTimeout = 2500 * time.Millisecond
-	// HeartbeatsPerElection is the election timeout in heartbeat timeouts. Those can be shorter, since a heartbeat waits for no disk.
+	// HeartbeatsPerElection is the election timeout divided by the heartbeat timeout, which can be shorter: a heartbeat waits for no disk.
 	HeartbeatsPerElection = 5
 )
 

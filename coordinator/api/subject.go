@@ -25,7 +25,7 @@ func Subject(group, node, kind string) string {
 	return "metrix." + group + ".coordinator." + node + "." + kind
 }
 
-// The news of a run that rank 0 publishes.
+// These are the kinds of news that rank 0 publishes: the run's progress, and sample neighbours after an evaluation.
 const (
 	NewsCourse     = "course"
 	NewsNeighbours = "neighbours"

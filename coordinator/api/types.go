@@ -23,19 +23,19 @@ const (
 	Failed   Phase = "failed"
 )
 
-// Over reports whether the run has ended, well or not.
+// Over reports whether the run has finished or failed.
 func (p Phase) Over() bool { return p == Finished || p == Failed }
 
-// Spec describes a run when it is created; nothing of it changes afterwards, except that a resume
-// may bring another MinWorkers, and a recipe that goes on with what the old one began.
+// Spec describes a run when it is created. It does not change afterwards, except that a resume may set another MinWorkers,
+// or a recipe that continues the old one (see Replaces).
 type Spec struct {
 	Run        run.ID `json:"run"`
 	Recipe     []byte `json:"recipe"`           // at most MaxRecipe bytes, opaque to the coordinator
-	Hash       string `json:"hash"`             // of what decides the run; the same run is the same hash
-	Shards     int    `json:"shards"`           // S, 1..MaxShards
-	MinWorkers int    `json:"min_workers"`      // training starts once so many joined; 0 means 1, at most Shards
+	Hash       string `json:"hash"`             // hash of the settings that determine the run; equal for the same run
+	Shards     int    `json:"shards"`           // number of shards of the global batch, 1..MaxShards
+	MinWorkers int    `json:"min_workers"`      // workers that must join before training starts; 0 means 1, at most Shards
 	Resume     bool   `json:"resume,omitempty"` // a finished or failed run with this hash goes back to waiting
-	// Replaces is the hash of a recipe in whose place a resumed run without members takes this one.
+	// Replaces is the hash of the recipe that this one replaces, if the run is resumed while it is over or has no members.
 	Replaces string `json:"replaces,omitempty"`
 	// Out is the output folder of the worker that created the run, as an absolute path or a URL; empty if that is not known.
 	Out string `json:"out,omitempty"`
@@ -45,11 +45,11 @@ type Spec struct {
 // Shards are the coordinator's answer in a Plan.
 type Member struct {
 	Worker string     `json:"worker"`           // unique instance id, 1..128 printable characters
-	Host   string     `json:"host,omitempty"`   // where it runs
+	Host   string     `json:"host,omitempty"`   // host on which the worker runs
 	Weight float64    `json:"weight,omitempty"` // relative speed, 0.001..1000; 0 means 1. Faster workers own more shards
 	Rank   run.Rank   `json:"rank"`             // NoRank while it does not train
 	Shards run.Shards `json:"shards"`           // owned shards; Count is 0 without a rank
-	Basis  *Basis     `json:"basis,omitempty"`  // only of one that joins; nil fits any run
+	Basis  *Basis     `json:"basis,omitempty"`  // set only in a join command; nil matches any run
 }
 
 // Plan says who trains. It is immutable; every change makes a new one with a higher Revision.
@@ -58,7 +58,7 @@ type Plan struct {
 	Generation run.Generation `json:"generation"` // rises whenever ranks or shards may have changed
 	Revision   uint64         `json:"revision"`   // rises with every change of generation, phase or members
 	Phase      Phase          `json:"phase"`
-	Members    []Member       `json:"members"`              // in order of joining; ranks 0..World()-1 come first, then spares
+	Members    []Member       `json:"members"`              // ranks 0..World()-1, grouped by host, then the spares in order of joining
 	Checkpoint *Checkpoint    `json:"checkpoint,omitempty"` // the last one committed when the plan was made
 	Reason     string         `json:"reason"`               // why this plan replaced the one before, for people
 }
@@ -109,37 +109,37 @@ func (p Plan) Rank(worker string) (run.Rank, bool) {
 	return m.Rank, m.Rank != NoRank
 }
 
-// Checkpoint names a checkpoint that was written whole.
+// Checkpoint names a completely written checkpoint.
 type Checkpoint struct {
 	Step run.Step `json:"step"`
-	Path string   `json:"path"` // as the workers see it
+	Path string   `json:"path"` // path as the workers see it
 	Hash string   `json:"hash"`
 }
 
 // Score is the result of one evaluation. The run keeps the best by RecallAt1 and the last.
 type Score struct {
 	Step      run.Step        `json:"step"`
-	RecallAt1 float64         `json:"recall_at_1"`       // finite
+	RecallAt1 float64         `json:"recall_at_1"`       // must be finite
 	Metrics   json.RawMessage `json:"metrics,omitempty"` // any JSON, at most MaxMetrics bytes
 	// Replaces says that the run delivers its latest model whatever it scores, so this result also takes the place of the best.
 	Replaces bool `json:"replaces,omitempty"`
 }
 
-// Progress is what a worker tells with every beat. It stays in the leader's memory.
+// Progress is what a worker reports with every beat. It stays in the leader's memory.
 type Progress struct {
 	Step            run.Step           `json:"step"`              // updates applied
 	Loss            Real               `json:"loss"`              // global loss of the last step; may be NaN
 	ImagesPerSecond float64            `json:"images_per_second"` // this worker's own rate
 	Phases          map[string]float64 `json:"phases,omitempty"`  // seconds by phase of the step, summed over this generation
 	Waiting         float64            `json:"waiting,omitempty"` // seconds without a frame, while it waits for other workers
-	Awaits          string             `json:"awaits,omitempty"`  // the worker of which nothing has come in a collective, while it waits
-	Late            float64            `json:"late,omitempty"`    // share of the time in which the rank before this one was waited for
-	Fault           string             `json:"fault,omitempty"`   // what somebody has to mend while training goes on, for people
-	Frames          int                `json:"frames,omitempty"`  // as in Basis
-	Doing           string             `json:"doing,omitempty"`   // long work beside the steps, for people
-	Warning         string             `json:"warning,omitempty"` // what is wrong with the model or the network, for people
+	Awaits          string             `json:"awaits,omitempty"`  // during a wait in a collective, the worker from which nothing has arrived
+	Late            float64            `json:"late,omitempty"`    // fraction of the time spent waiting for the previous rank
+	Fault           string             `json:"fault,omitempty"`   // message about a fault that a user has to fix while training goes on
+	Frames          int                `json:"frames,omitempty"`  // version of the worker's frames; see Basis.Frames
+	Doing           string             `json:"doing,omitempty"`   // message about long work other than training steps
+	Warning         string             `json:"warning,omitempty"` // message about a problem with the model or the network
 
-	// Workers and coordinators up to release 0.3.0 leave these out.
+	// Workers and coordinators up to release 0.3.0 omit the following fields.
 	Stage      Stage `json:"stage,omitzero"`
 	Unwritable bool  `json:"unwritable,omitempty"` // the Fault is that the output folder cannot be written
 }
@@ -151,7 +151,7 @@ type Stage struct {
 	Done        int     `json:"done"`
 	Total       int     `json:"total"`                  // 0 if nothing is counted
 	SecondsLeft float64 `json:"seconds_left,omitempty"` // an estimate; 0 if there is none
-	Shared      bool    `json:"shared,omitempty"`       // the counts are of this worker's share
+	Shared      bool    `json:"shared,omitempty"`       // Done and Total count only this worker's share
 
 	RunSecondsLeft float64 `json:"run_seconds_left,omitempty"` // an estimate for the whole run, with its refit; 0 if there is none
 }
@@ -163,7 +163,7 @@ type Status struct {
 	Term   uint64      `json:"term"`
 	Index  uint64      `json:"index"` // last log entry applied
 	Nodes  []Node      `json:"nodes"`
-	Runs   []RunStatus `json:"runs"` // by id
+	Runs   []RunStatus `json:"runs"` // sorted by id
 
 	// FailureTolerance is how many more nodes may fail without the loss of the majority. It is nil, and no node is marked
 	// as unreachable, in the status of a follower or of a leader up to release b7d18421.
@@ -176,8 +176,8 @@ type Node struct {
 	Address string `json:"address"`
 	Leader  bool   `json:"leader"`
 
-	Unreachable bool   `json:"unreachable"`     // it did not answer the leader's last heartbeat
-	Fault       string `json:"fault,omitempty"` // what is wrong with its disk or its certificate, for people
+	Unreachable bool   `json:"unreachable"`     // the node did not answer the leader's last heartbeat
+	Fault       string `json:"fault,omitempty"` // message about a problem with the node's disk or certificate
 }
 
 // RunStatus is one run as the leader sees it.
@@ -192,24 +192,24 @@ type RunStatus struct {
 	Created         time.Time      `json:"created"`
 	Since           time.Time      `json:"since"` // when the phase began
 	Members         []MemberStatus `json:"members"`
-	Step            run.Step       `json:"step"`              // the most advanced member's, or where the run ended
-	Loss            Real           `json:"loss"`              // of that member
+	Step            run.Step       `json:"step"`              // step of the most advanced member, or at which the run ended
+	Loss            Real           `json:"loss"`              // loss of the most advanced member
 	ImagesPerSecond float64        `json:"images_per_second"` // sum over the members that train
 	Checkpoint      *Checkpoint    `json:"checkpoint,omitempty"`
 	Best            *Score         `json:"best,omitempty"`
 	Last            *Score         `json:"last,omitempty"`
-	Absent          []Absence      `json:"absent,omitempty"` // by host
+	Absent          []Absence      `json:"absent,omitempty"` // hosts in backoff, sorted by name
 }
 
-// Absence says that workers of a host have to wait before they may join a run again, as they kept the others from their work.
+// Absence says that the workers of a host have to wait before they may join a run again, because they disrupted its training.
 type Absence struct {
 	Worker  string  `json:"worker"`
 	Host    string  `json:"host"`
 	Reason  string  `json:"reason"`
-	Seconds float64 `json:"seconds"` // still to wait
+	Seconds float64 `json:"seconds"` // remaining wait
 }
 
-// MemberStatus is a member with what its beats said.
+// MemberStatus is a member with the progress from its last beat.
 type MemberStatus struct {
 	Member
 	Progress Progress `json:"progress"`

@@ -18,11 +18,10 @@ const Interval = 150 * time.Millisecond
 // beatPatience is how long a beat waits for its answer; a leader answers from memory.
 const beatPatience = 400 * time.Millisecond
 
-// Watch beats to the leader every Interval with what beat returns (called from Watch's goroutine;
-// it must not block), and delivers every new plan, pushed by the leader or learnt from the answer
-// to a beat. The channel holds one plan, the newest. A plan that does not list the worker means the
-// membership is lost (the lease ran out): join again, the same Watch goes on. The channel is closed
-// when ctx ends. While no leader answers, Watch keeps trying and delivers nothing.
+// Watch sends a heartbeat to the leader every Interval, with the progress that beat returns. beat is called from Watch's goroutine
+// and must not block. The returned channel delivers every new plan, whether the leader pushed it or sent it in reply to a beat.
+// It holds only the newest plan, and is closed when ctx ends. A plan that does not list the worker means that its lease has
+// expired: join again, and keep using the same Watch. While no leader answers, Watch keeps trying and delivers nothing.
 func (c *Client) Watch(ctx context.Context, id run.ID, worker string, beat func() Progress) (<-chan Plan, error) {
 	if !ValidToken(c.group) || !run.ValidID(id) {
 		return nil, fmt.Errorf("coordinator: watch run %.80q in group %.80q: names are 1 to 64 letters, digits, '-' or '_'", id, c.group)
@@ -50,8 +49,8 @@ func (c *Client) Watch(ctx context.Context, id run.ID, worker string, beat func(
 	return box.plans, nil
 }
 
-// beats sends a beat every Interval until ctx ends, also while no leader answers: many workers that ask more often
-// would keep a busy one busy.
+// beats sends a beat every Interval until ctx ends. It retries no faster while no leader answers, because many workers that did
+// so would keep an overloaded leader overloaded.
 func (c *Client) beats(ctx context.Context, box *mailbox, b Beat, progress func() Progress) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -89,12 +88,12 @@ func (c *Client) beat(ctx context.Context, box *mailbox, b Beat) {
 
 // mailbox holds the newest plan for a reader that may be busy.
 type mailbox struct {
-	plans chan Plan // of capacity 1
+	plans chan Plan // has capacity 1
 
 	mu       sync.Mutex
-	revision uint64 // of the newest plan offered
-	last     Plan   // that was delivered
-	lost     bool   // the coordinator does not know the run; said once
+	revision uint64 // revision of the newest plan offered
+	last     Plan   // the last plan delivered
+	lost     bool   // the loss of the run has been delivered, which happens only once
 	closed   bool
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/testenv/simnet"
 )
 
-// TestWatch: plans arrive by push and by beat; older ones, and those of other runs, do not; the
-// channel holds the newest and is closed in the end.
+// TestWatch: plans arrive by push and by beat. Older plans and plans of other runs do not arrive. The channel holds the newest
+// plan, and is closed in the end.
 func TestWatch(t *testing.T) {
 	simulate(t, func(t *testing.T, server *simnet.Broker) {
 		n := newNode(t, server, "a", true, func(int) *Reply { return &Reply{} })

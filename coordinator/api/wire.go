@@ -18,9 +18,9 @@ const (
 	MaxShards  = 1 << 16
 )
 
-// Version is the newest of commands. A coordinator stops when it reads one of a newer version than it knows, as it would
-// carry it out differently. So every command keeps the version in which it came to be (Op.Version), and the leader commits
-// none that another coordinator does not know.
+// Version is the newest version of the commands. A coordinator stops when it reads a command of a newer version than it knows,
+// since it would apply that command differently. So every command keeps the version that introduced it (Op.Version), and the
+// leader commits no command that another coordinator does not know.
 const Version = 2
 
 // Op names what a Command does.
@@ -40,7 +40,7 @@ const (
 	OpRemove  Op = "remove" // since version 2
 )
 
-// Version is the first version of commands that has this one.
+// Version returns the version of the commands that introduced this operation.
 func (o Op) Version() int {
 	if o == OpRemove {
 		return 2
@@ -48,7 +48,7 @@ func (o Op) Version() int {
 	return 1
 }
 
-// Command is one change of the replicated state. Which fields count depends on Op.
+// Command is one change of the replicated state. Which fields count depends on Op; a field's comment names the operations that use it.
 type Command struct {
 	ID         string         `json:"id"`                // unique; a repeated id changes nothing
 	Version    int            `json:"version,omitempty"` // stamped by the leader; before Version 1 there was none
@@ -62,11 +62,11 @@ type Command struct {
 	Step       run.Step       `json:"step,omitempty"`       // finish
 	Checkpoint *Checkpoint    `json:"checkpoint,omitempty"` // commit
 	Score      *Score         `json:"score,omitempty"`      // score
-	Reason     string         `json:"reason,omitempty"`     // regroup, fail, expire
+	Reason     string         `json:"reason,omitempty"`     // leave, regroup, fail
 	Leases     []Lease        `json:"leases,omitempty"`     // expire
 }
 
-// Lease is one membership, from one join on: a worker that joined again holds another.
+// Lease identifies one membership, which begins with a join. A worker that joins again holds another lease.
 type Lease struct {
 	Run    run.ID `json:"run"`
 	Worker string `json:"worker"`
@@ -77,7 +77,7 @@ type Lease struct {
 type Beat struct {
 	Run      run.ID   `json:"run"`
 	Worker   string   `json:"worker"`
-	Revision uint64   `json:"revision"` // of the newest plan known, 0 for none
+	Revision uint64   `json:"revision"` // revision of the newest plan that the worker knows; 0 for none
 	Progress Progress `json:"progress"`
 }
 
@@ -87,7 +87,7 @@ type Query struct {
 	Run  run.ID `json:"run,omitempty"`
 }
 
-// The questions.
+// These are the values of Query.What.
 const (
 	AskSpec   = "spec"
 	AskStatus = "status"
@@ -97,32 +97,32 @@ const (
 type Reply struct {
 	Error  *Error `json:"error,omitempty"`
 	Leader string `json:"leader,omitempty"` // with CodeNotLeader: the node that may lead, if known
-	Wait   bool   `json:"wait,omitempty"`   // with CodeNotLeader: it does lead, but the worker has to wait before it may join
+	Wait   bool   `json:"wait,omitempty"`   // with CodeNotLeader: the node does lead, but the worker has to wait before it may join
 	Spec   Spec   `json:"spec,omitzero"`
-	Plan   *Plan  `json:"plan,omitempty"` // to a beat: only if the worker knows another revision
+	Plan   *Plan  `json:"plan,omitempty"` // in a reply to a beat, if the worker knows another revision
 	Status Status `json:"status,omitzero"`
 }
 
 // Hello answers a client that looks for the leader.
 type Hello struct {
 	ID      string   `json:"id"`
-	Leading bool     `json:"leading"`         // leads and has applied everything committed before
-	Empty   bool     `json:"empty"`           // holds no group's state, and no leader is adding it
-	Nodes   []string `json:"nodes,omitempty"` // ids of the group's nodes, if it leads
+	Leading bool     `json:"leading"`         // the node leads and has applied all earlier entries
+	Empty   bool     `json:"empty"`           // the node holds no group's state, and no leader is adding it
+	Nodes   []string `json:"nodes,omitempty"` // ids of the group's nodes; sent only by a leader
 
-	Version  int    `json:"version,omitempty"`  // of the commands that it knows; 0 means 1
-	Instance string `json:"instance,omitempty"` // of the process: two with one id differ
+	Version  int    `json:"version,omitempty"`  // newest command version that the node knows; 0 means 1
+	Instance string `json:"instance,omitempty"` // random id of the process; distinguishes two nodes with the same ID
 	Index    uint64 `json:"index,omitempty"`    // last log entry applied
 	Last     uint64 `json:"last,omitempty"`     // last log entry
-	Fault    string `json:"fault,omitempty"`    // what is wrong with its disk or its certificate, for people
+	Fault    string `json:"fault,omitempty"`    // message about a problem with the node's disk or certificate
 }
 
 // Admission asks the leader to change the group. A node asks for itself, with Open; an operator gives Address or Remove.
 type Admission struct {
 	Node    string `json:"node"`
-	Open    bool   `json:"open,omitempty"`    // its raft port is
-	Address string `json:"address,omitempty"` // host:port at which the others reach it: it may be a member from now on
-	Remove  bool   `json:"remove,omitempty"`  // it is to be none any more
+	Open    bool   `json:"open,omitempty"`    // the node's raft port is open
+	Address string `json:"address,omitempty"` // allows the node to join; the others reach it at this host:port
+	Remove  bool   `json:"remove,omitempty"`  // removes the node from the group
 }
 
 // Decode reads a message from the wire or the log. It checks its form, not its meaning: that is

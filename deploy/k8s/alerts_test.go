@@ -17,8 +17,8 @@ import (
 	"github.com/metrixml/metrix/internal/testenv"
 )
 
-// series are the samples of each series, one a minute, in promtool's notation: "0+5x9" is ten samples that rise by 5, "_x9" is nine
-// minutes without one, and "stale" ends a series. checkMonitoring holds them against those of the programs.
+// series has the samples of each time series, one a minute, in promtool's notation: "0+5x9" is ten samples that rise by 5, "_x9" is
+// nine minutes without a sample, and "stale" ends a series. checkMonitoring compares them with the series that the programs export.
 type series map[string]string
 
 // with returns a copy in which further series are added, or replace those of their names.
@@ -64,7 +64,7 @@ const (
 	ends    = "0+5x60 stale"
 )
 
-// controlPlane is that of three healthy coordinators.
+// controlPlane returns the series of three healthy coordinators.
 func controlPlane() series {
 	all := series{
 		ofCoordinator(0, "metrix_coordinator_unreachable"):       zero,

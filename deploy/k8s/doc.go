@@ -8,5 +8,5 @@
 //	monitoring      for the Prometheus operator and Grafana
 //	chart           the Helm chart, which holds all of these
 //
-// `metrix job` makes the workers, and the tests take them from there.
+// The workers have no manifest here. `metrix job` generates theirs, and the tests use its output.
 package k8s

@@ -20,7 +20,7 @@ import (
 )
 
 // natsOptions reads the configuration of the NATS servers of a kustomization, in a folder with the certificates of
-// a NATS server, as its container does. certs has those of all roles.
+// a NATS server, as its container does. certs is the folder with the certificates of all roles.
 func natsOptions(t *testing.T, m *manifests) (opts *server.Options, certs string) {
 	t.Helper()
 	w := m.find(t, "nats")

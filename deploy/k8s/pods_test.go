@@ -21,7 +21,7 @@ func eachPod(t *testing.T, check func(t *testing.T, m *manifests, w workload)) {
 	})
 }
 
-// containers lists a pod's containers, those of its start included.
+// containers lists a pod's containers, including its init containers.
 func (w workload) containers() []corev1.Container {
 	return append(append([]corev1.Container{}, w.pod.InitContainers...), w.pod.Containers...)
 }

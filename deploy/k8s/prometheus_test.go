@@ -31,7 +31,7 @@ type monitored struct {
 	t           *testing.T
 	bin, dir    string
 	nats, certs string
-	address     string            // of Prometheus
+	address     string            // address of Prometheus
 	pods        map[string]string // the address of each
 }
 

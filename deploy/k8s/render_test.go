@@ -24,7 +24,7 @@ import (
 // roots are the kustomizations that somebody may apply.
 var roots = []string{"base", "overlays/small"}
 
-// jobFlags are those of the run with which a kustomization is tested: every option once, and none.
+// jobFlags has the flags of metrix job with which each kustomization is tested: every option for one, and none for the other.
 var jobFlags = map[string][]string{
 	"base":           {"--gpu", "--image=metrix-worker-gpu:dev", "--queue=queue", "--node-selector=pool=gpu", "--workers=4", "--data=s3://bucket/sop", "--place=pack"},
 	"overlays/small": nil,

@@ -25,7 +25,7 @@ const pollInterval = 100 * time.Millisecond
 type cluster struct {
 	processes
 	screen *screen
-	url    string // of NATS
+	url    string // URL of the NATS server
 	nats   *nats.Conn
 	client *api.Client
 }
@@ -113,7 +113,7 @@ func (c *cluster) awaitTraining(ctx context.Context, id run.ID, step run.Step, w
 	})
 }
 
-// killAndRecover kills a process, and waits until the workers that are left have taken further steps without it.
+// killAndRecover kills the process victim, and waits until the workers in left have taken further steps without it.
 func (c *cluster) killAndRecover(ctx context.Context, before state, victim string, left ...string) (state, error) {
 	c.kill(victim)
 	after, err := c.awaitTraining(ctx, before.Run, before.Step, left...)
@@ -157,7 +157,7 @@ func freeAddresses(n int) (addresses []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close() // only at the end, so that no port is handed out twice
+		defer l.Close() // Listeners are closed only on return, so that no port is handed out twice.
 		addresses = append(addresses, l.Addr().String())
 	}
 	return addresses, nil

@@ -14,7 +14,7 @@ import (
 type processes struct {
 	programs, dir string
 	children      map[string]child
-	fail          func(error) // is called when a child fails by itself
+	fail          func(error) // called when a child fails without having been killed
 }
 
 type child struct {

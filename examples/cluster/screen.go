@@ -17,7 +17,7 @@ var errDiffer = errors.New("the parameter hashes differ; please report this bug,
 // screen writes the same lines to a terminal and to a log. A terminal also gets a live line.
 type screen struct {
 	out      io.Writer
-	terminal *console.Console // nil in a log
+	terminal *console.Console // nil unless out is a terminal
 }
 
 func newScreen(out io.Writer) *screen { return &screen{out, console.Open(out)} }

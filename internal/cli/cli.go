@@ -1,4 +1,4 @@
-// Package cli is what all binaries under cmd/ share: exit codes, signals, flags from the environment,
+// Package cli has what all binaries under cmd/ share: exit codes, signal handling, flags from the environment, and
 // the connection to NATS.
 package cli
 
@@ -18,17 +18,17 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// Exit codes of all binaries. deploy/k8s relies on ExitUsage: a Job must not retry it. It is that of
-// sysexits.h, not 2, with which a Go program ends that panics.
+// Exit codes of all binaries. deploy/k8s relies on ExitUsage: a Job must not retry a pod that ends with it. Its value is
+// EX_USAGE of sysexits.h. It is not 2, because that is the exit code of a Go program that panics.
 const (
 	ExitOK          = 0
 	ExitFailure     = 1
 	ExitUsage       = 64
-	ExitElsewhere   = 75 // of ErrElsewhere; a Job replaces the pod, and counts no failure
+	ExitElsewhere   = 75 // the code of ErrElsewhere; a Job replaces the pod, and counts no failure
 	ExitInterrupted = 130
 )
 
-// Usage marks err as one that the user must mend; nil stays nil.
+// Usage marks err as an error that the user must fix; nil stays nil.
 func Usage(err error) error { return usererror.Mark(err) }
 
 // Main runs a command with the process's arguments and returns its exit code. An error is printed
@@ -70,8 +70,9 @@ func printError(cmd *cobra.Command, e event.Event) {
 	screen.Paragraph(console.Failure, "error", e.Text)
 }
 
-// Prepare makes errors ours to print, and wrong flags and arguments usage errors that say where to look. No name that
-// a command prints can carry an escape sequence to the terminal, and help is wrapped to its width.
+// Prepare sets a command up for Main. It stops cobra from printing errors, and turns wrong flags and arguments into usage
+// errors that point to the help. It escapes all output, so that no printed name can carry an escape sequence to the terminal,
+// and it wraps help to the terminal's width.
 func Prepare(cmd *cobra.Command) {
 	cmd.SetOut(usertext.NewWriter(cmd.OutOrStdout()))
 	cmd.SetErr(usertext.NewWriter(cmd.ErrOrStderr()))
@@ -86,7 +87,7 @@ func Prepare(cmd *cobra.Command) {
 	watchInputs(cmd)
 }
 
-// explainArgs adds the line of usage to what cobra says about the arguments of cmd and of the commands below.
+// explainArgs adds the usage line to cobra's errors about the arguments of cmd and of its subcommands.
 func explainArgs(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(c *cobra.Command, args []string) error {
@@ -135,7 +136,8 @@ func ExitCode(err error) int {
 // ErrInterrupted is returned by commands that a signal ended.
 var ErrInterrupted = errors.New("interrupted")
 
-// ErrElsewhere ends the error of a worker whose machine does not suit a run that others train.
+// ErrElsewhere is wrapped by the error of a worker whose hardware does not suit a run that other workers train. Its text is
+// the end of that error's message.
 var ErrElsewhere = errors.New("the other workers continue")
 
 // Until cancels the context when ended is closed.

@@ -49,7 +49,7 @@ func TestWhichSignalGivesUpTheCheckpoint(t *testing.T) {
 		insists bool
 	}{
 		{"Ctrl-C twice", []syscall.Signal{interrupt, interrupt}, 0, true, true},
-		{"kill twice", []syscall.Signal{term, term}, echo, false, true},
+		{"kill twice", []syscall.Signal{term, term}, duplicateWindow, false, true},
 		{"timeout", []syscall.Signal{term, term}, time.Millisecond, false, false},
 		{"Slurm", []syscall.Signal{term, term}, time.Minute, true, false},
 		{"a closed terminal", []syscall.Signal{interrupt, hup, hup}, time.Minute, false, false},

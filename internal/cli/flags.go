@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Setting is a flag written key=value, which may be repeated: for pflag's Func.
+// Setting returns a parser, for pflag's Func, of a repeatable key=value flag. It appends each value to list.
 func Setting(list *[]string) func(string) error {
 	return func(text string) error {
 		if !strings.Contains(text, "=") {
@@ -18,10 +18,11 @@ func Setting(list *[]string) func(string) error {
 	}
 }
 
-// MaxThreads is the limit of --threads, and that of a recipe's engine.threads.
+// MaxThreads is the upper limit of --threads and of a recipe's engine.threads.
 const MaxThreads = 1024
 
-// Threads is the flag --threads, for pflag's Func. least is 0 for a command in which that means the default, and else 1.
+// Threads returns the parser of --threads, for pflag's Func. least is the lowest valid value: 0 for a command in which 0
+// means the default, and otherwise 1.
 func Threads(n *int, least int) func(string) error {
 	return func(text string) error {
 		x, err := strconv.Atoi(text)
@@ -33,7 +34,7 @@ func Threads(n *int, least int) func(string) error {
 	}
 }
 
-// Positive is a flag that is a whole number of 1 or more: for pflag's Func.
+// Positive returns a parser, for pflag's Func, of a flag that is a whole number of 1 or more.
 func Positive(n *int) func(string) error {
 	return func(text string) error {
 		x, err := strconv.Atoi(text)

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/console"
 )
 
-// WriteHelp writes a help text: wrapped on a terminal, and as it is for a program that searches it.
+// WriteHelp writes a help text. It wraps the text on a terminal, and otherwise leaves it unchanged for programs that search it.
 func WriteHelp(out io.Writer, text string) error {
 	if screen := console.Open(out); screen != nil {
 		return screen.Help(text)
@@ -21,7 +21,7 @@ func WriteHelp(out io.Writer, text string) error {
 	return err
 }
 
-// wrapHelp passes the help of a command, and of those below it, through WriteHelp.
+// wrapHelp passes the help of a command and of its subcommands through WriteHelp.
 func wrapHelp(root *cobra.Command) {
 	plain := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
@@ -36,13 +36,13 @@ func wrapHelp(root *cobra.Command) {
 	})
 }
 
-// FlagGroup is a heading in a command's help.
+// FlagGroup is a heading in a command's help, with the flags that are listed under it.
 type FlagGroup struct {
 	Title string
-	Flags string // their names in the order of the help, separated by spaces
+	Flags string // flag names in the order of the help, separated by spaces
 }
 
-// GroupFlags makes the help of a command without subcommands list its flags in groups. Flags that are in none come last.
+// GroupFlags makes the help of a command without subcommands list its flags in groups. Flags that are in no group come last.
 func GroupFlags(cmd *cobra.Command, groups ...FlagGroup) {
 	cmd.SetUsageFunc(func(cmd *cobra.Command) error {
 		text := fmt.Sprintf("Usage:\n  %s\n", cmd.UseLine())

@@ -32,7 +32,7 @@ func (f *inputFlag) Set(value string) error {
 	return f.Value.Set(value)
 }
 
-// watchInputs makes a command and those below it warn when an input replaces another.
+// watchInputs makes a command and its subcommands warn when a repeated input flag replaces its earlier value.
 func watchInputs(cmd *cobra.Command) {
 	for _, name := range []string{"data", "model", "from", "checkpoint", "recipe", "index", "gallery", "embeddings"} {
 		flag := cmd.Flags().Lookup(name)

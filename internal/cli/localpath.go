@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// LocalPath refuses a URL for an output that cannot be in a bucket. It would be taken for a relative path.
+// LocalPath refuses a URL for an output that cannot be in a bucket, because the URL would be taken for a relative path.
+// what names the output in the error.
 func LocalPath(what, path string) error {
 	if !strings.Contains(path, "://") {
 		return nil

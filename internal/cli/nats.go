@@ -13,11 +13,11 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
-// DefaultGroup names the coordinators that belong together.
+// DefaultGroup is the default name of a group of coordinators that belong together.
 const DefaultGroup = "metrix"
 
-// A server that has fallen silent, frozen or behind a dead link, is left for another within 5 seconds: it
-// answers none of unanswered+1 pings in a row, and perhaps takes no more bytes before that is seen.
+// These timeouts make a client leave a silent server (frozen, or behind a dead link) for another within 5 seconds. The client
+// leaves after unanswered+1 pings in a row get no answer. Before it notices that, a write may block for writeTimeout.
 const (
 	pingInterval = 500 * time.Millisecond
 	unanswered   = 4
@@ -33,7 +33,7 @@ func ConnectNATS(urls, name string, more ...nats.Option) (*nats.Conn, error) {
 	options := []nats.Option{
 		nats.Name(name), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(reconnectWait), nats.Timeout(dialTimeout),
 		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(unanswered), nats.FlusherTimeout(writeTimeout),
-		nats.SkipHostLookup(), // the dialer looks names up, too, and ends with its time-out
+		nats.SkipHostLookup(), // the dialer resolves names too, and is bounded by its timeout
 	}
 	var guard *guardedDialer
 	findGuard := func(o *nats.Options) error {
@@ -43,7 +43,7 @@ func ConnectNATS(urls, name string, more ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(urls, append(append(options, more...), findGuard)...)
 	var unread *url.Error
 	switch {
-	case errors.As(err, &unread): // it would quote the token
+	case errors.As(err, &unread): // the error's own message would quote the token
 		return nil, Usage(errors.New("--nats must be a URL such as nats://HOST:4222, or several separated by commas"))
 	case err != nil && guard != nil && guard.refusal.Load() != nil:
 		return nil, Usage(*guard.refusal.Load())
@@ -53,10 +53,10 @@ func ConnectNATS(urls, name string, more ...nats.Option) (*nats.Conn, error) {
 	return nc, nil
 }
 
-// AwaitNATS is ConnectNATS for a process that may be started before its server: it waits for one until
-// ctx ends, and says why. Later it says when a server is lost, why no other one takes its place, and which one does.
+// AwaitNATS is ConnectNATS for a process that may start before its server: it retries until ctx ends, and logs the reason
+// with say. Later it logs the loss of a server, the reasons why reconnecting fails, and the server that it reconnects to.
 func AwaitNATS(ctx context.Context, say func(string, ...any), urls, name string, more ...nats.Option) (*nats.Conn, error) {
-	n := &news{say: say, name: name}
+	n := &connectionLog{say: say, name: name}
 	for {
 		nc, err := ConnectNATS(urls, name, append(n.options(), more...)...)
 		if err == nil {
@@ -79,8 +79,8 @@ func AwaitNATS(ctx context.Context, say func(string, ...any), urls, name string,
 	}
 }
 
-// WhileOpen returns a context that also ends when a connection is closed for good, which a server may do to a client that
-// breaks a new rule of its. The context's cause is then ErrClosed.
+// WhileOpen returns a context that also ends when a connection is closed for good. A server may do that to a client that
+// breaks one of the server's new rules. The context's cause is then ErrClosed.
 func WhileOpen(parent context.Context, connections ...*nats.Conn) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	for _, nc := range connections {
@@ -100,7 +100,7 @@ func WhileOpen(parent context.Context, connections ...*nats.Conn) (context.Conte
 // ErrClosed says that a process has lost its connection for good.
 var ErrClosed = errors.New("the NATS server has closed the connection permanently")
 
-// withoutSecrets leaves out what stands before the addresses of servers: user, password, token.
+// withoutSecrets removes the user, password and token from a comma-separated list of server URLs.
 func withoutSecrets(urls string) string {
 	list := strings.Split(urls, ",")
 	for i, u := range list {

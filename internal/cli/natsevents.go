@@ -11,20 +11,20 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// news tells people what happens to a connection: that it is lost, why it does not come back, and that it has. A reason
-// is said once, however often it is met.
-type news struct {
+// connectionLog logs what happens to a NATS connection: its loss, the reasons why reconnecting fails, and its return. Each
+// reason is logged once, however often it occurs.
+type connectionLog struct {
 	say  func(string, ...any)
 	name string
 	nc   atomic.Pointer[nats.Conn]
 
 	mu   sync.Mutex
-	said map[string]bool // reasons, since the connection was last made
+	said map[string]bool // reasons logged since the connection was last made
 }
 
-// options makes nats.go tell what happens. It reports some refusals of a new connection, such as a certificate's, only as
-// the last error, which is therefore read before each new attempt.
-func (n *news) options() []nats.Option {
+// options returns the nats.go callbacks that log these events. nats.go reports some refusals of a new connection, such as a
+// bad certificate, only through LastError, which is therefore read before each new attempt.
+func (n *connectionLog) options() []nats.Option {
 	return []nats.Option{
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
@@ -56,23 +56,23 @@ func (n *news) options() []nats.Option {
 	}
 }
 
-// refused says why a new connection fails.
-func (n *news) refused(err error) {
+// refused logs why an attempt to connect has failed, unless that reason was logged before.
+func (n *connectionLog) refused(err error) {
 	if err != nil && !errors.Is(err, nats.ErrStaleConnection) && n.fresh(err) {
 		n.say("cannot connect to NATS, trying again", "connection", n.name, "reason", err)
 	}
 }
 
-// begin forgets the reasons, as the connection is made.
-func (n *news) begin() {
+// begin forgets the logged reasons. It is called when the connection is made.
+func (n *connectionLog) begin() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.said)
 }
 
-// fresh reports whether a reason has not been said yet. That of a network error is without its addresses, as the own port
-// differs each time.
-func (n *news) fresh(err error) bool {
+// fresh reports whether err is a reason that has not been logged yet, and records it. A network error is compared without
+// its addresses, because the local port differs each time.
+func (n *connectionLog) fresh(err error) bool {
 	text := strings.ToLower(strings.TrimPrefix(err.Error(), "nats: "))
 	var op *net.OpError
 	if errors.As(err, &op) {

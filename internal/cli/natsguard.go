@@ -11,14 +11,14 @@ import (
 	"github.com/metrixml/metrix/internal/machine/netdevice"
 )
 
-// ErrUnencrypted is the refusal of GuardNATS.
+// ErrUnencrypted is wrapped by the error with which GuardNATS refuses a connection.
 var ErrUnencrypted = errors.New("gradients and images would cross the network unencrypted")
 
-// InsecureUsage explains --insecure of the commands that train.
+// InsecureUsage is the help text of --insecure in the commands that train.
 const InsecureUsage = "allow unencrypted connections to a NATS server and to workers on other machines"
 
-// GuardNATS returns the options of a connection that carries gradients or images. If those are Confined, it sends nothing to a server on
-// another machine without TLS. That holds for each server that it tries, also for one that a cluster announces later.
+// GuardNATS returns the options of a connection that carries gradients or images. If Confined is true, the connection sends
+// nothing without TLS to a server on another machine. That holds for every server, also for one that a cluster announces later.
 func GuardNATS(insecure bool, t Transport) []nats.Option {
 	if !Confined(insecure, t) {
 		return nil
@@ -28,8 +28,9 @@ func GuardNATS(insecure bool, t Transport) []nats.Option {
 
 // guardedDialer opens the connections of GuardNATS.
 type guardedDialer struct {
-	isOwn   func(net.IP) bool
-	refusal atomic.Pointer[error] // The client reports only the last server's error.
+	isOwn func(net.IP) bool
+	// refusal keeps the last refusal by tlsOnly, because the client reports only the error of the last server that it tried.
+	refusal atomic.Pointer[error]
 }
 
 // Dial implements nats.CustomDialer.
@@ -41,15 +42,15 @@ func (d *guardedDialer) Dial(network, address string) (net.Conn, error) {
 	return &tlsOnly{Conn: conn, dialer: d}, nil
 }
 
-// tlsOnly is a connection whose first bytes must begin a TLS handshake. A URL does not tell whether they will, since the client also
-// turns to TLS when the server asks for it.
+// tlsOnly is a connection whose first written bytes must begin a TLS handshake. The URL does not tell whether TLS will be
+// used, since the client also switches to TLS when the server asks for it.
 type tlsOnly struct {
 	net.Conn
 	dialer *guardedDialer
 	begun  atomic.Bool
 }
 
-// handshakeRecord is the first byte of a TLS client.
+// handshakeRecord is the TLS record type of a handshake, and so the first byte that a TLS client sends.
 const handshakeRecord = 22
 
 // Write implements net.Conn.

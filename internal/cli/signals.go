@@ -15,14 +15,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/dircache"
 )
 
-// echo is how soon after a SIGTERM another one is the same request: timeout(1) signals its child, and then the child's group.
-const echo = time.Second
+// duplicateWindow is the time after a SIGTERM in which another SIGTERM counts as the same request. timeout(1) signals its
+// child, and then the child's process group.
+const duplicateWindow = time.Second
 
-// stopRequests decides what the signals of a process mean. The first SIGINT, SIGTERM or SIGHUP asks it to stop and to save its work.
-// Only a person or a script that insists gives that up.
+// stopRequests interprets the signals of a process. The first SIGINT, SIGTERM or SIGHUP asks the process to stop and to save
+// its work. It aborts without saving only if a person or a script insists with another signal.
 type stopRequests struct {
-	relayed bool      // SIGTERM may come by several ways: Slurm repeats it, and sends it to supervised processes as well
-	asked   time.Time // of the first SIGINT or SIGTERM
+	// relayed says that SIGTERM may arrive more than once: Slurm repeats it, and sends it to supervised processes as well.
+	relayed bool
+	asked   time.Time // time of the first SIGINT or SIGTERM
 }
 
 // insists reports whether a signal asks to stop at once. A hang-up does not count: a terminal that is closed may send it twice, and
@@ -35,11 +37,11 @@ func (r *stopRequests) insists(s os.Signal, now time.Time) bool {
 		r.asked = now
 		return false
 	}
-	return s == os.Interrupt || !r.relayed && now.Sub(r.asked) >= echo
+	return s == os.Interrupt || !r.relayed && now.Sub(r.asked) >= duplicateWindow
 }
 
-// listen calls stop at the first signal, and abort at one that insists. Later signals have their default effect again. A SIGHUP that is
-// ignored, as under nohup, stays so. release gives the signals back.
+// listen calls stop at the first signal, and abort at a signal that insists. Later signals have their default effect again.
+// An ignored SIGHUP, as under nohup, stays ignored. release stops listening.
 func listen(stop func(), abort func(syscall.Signal)) (release func()) {
 	var hangUp []os.Signal
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -76,11 +78,11 @@ func listen(stop func(), abort func(syscall.Signal)) (release func()) {
 	}
 }
 
-// outlive keeps signals from ending this process. Unlike signal.Ignore, it leaves the programs that the process starts as they are.
+// outlive keeps signals from ending this process. Unlike signal.Ignore, it does not affect the programs that the process starts.
 func outlive(signals ...os.Signal) { signal.Notify(make(chan os.Signal, 1), signals...) }
 
-// Interrupts is for commands that stop in two stages. The first signal closes stop, and one that insists cancels the context.
-// release gives the signals back and must be called.
+// Interrupts is for commands that stop in two stages. The first signal closes stop, and a signal that insists cancels the
+// context. release stops listening for signals, and must be called.
 func Interrupts(parent context.Context) (ctx context.Context, stop <-chan struct{}, release func()) {
 	ctx, cancel := context.WithCancel(parent)
 	stopped := make(chan struct{})
@@ -91,8 +93,8 @@ func Interrupts(parent context.Context) (ctx context.Context, stop <-chan struct
 	}
 }
 
-// Interruptible runs a command with a context that the first signal ends. One that insists ends the process.
-// The command lists each folder of its datasets once, however often it opens them.
+// Interruptible runs a command with a context that the first signal cancels. A signal that insists ends the process.
+// The context has a dircache.Cache, so the command lists each folder of its datasets once, however often it opens them.
 func Interruptible(run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		ctx, cancel := context.WithCancel(cmd.Context())

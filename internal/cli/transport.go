@@ -16,7 +16,7 @@ const (
 	TransportNCCL Transport = "nccl"
 )
 
-// TransportUsage explains the flag.
+// TransportUsage is the help text of --transport.
 const TransportUsage = "how workers exchange gradients: tls (direct and encrypted), tcp (direct and authenticated, but unencrypted), nats (a ring through the NATS server), " +
 	"or nccl (from GPU to GPU and unencrypted, for InfiniBand and RoCE)"
 

@@ -12,11 +12,11 @@ const release = "0.8.0"
 // The linker sets these variables, with the flags that scripts/version.sh prints.
 var (
 	version  string
-	registry string // HOST/PATH of the images that were built with this program
+	registry string // HOST/PATH of the container images that were built with this program
 	imageTag string
 )
 
-// Revision is the commit that the program was built from, if the build noted it.
+// Revision returns the commit that the program was built from, or "" if the build did not record it.
 func Revision() string {
 	info, _ := debug.ReadBuildInfo()
 	return buildSetting(info, "vcs.revision")

@@ -21,8 +21,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// suggestFlags lets a command and those below it say what is meant by a flag that they do not have: a key of the recipe, for
-// those who come from other tools, or a flag with a similar name.
+// suggestFlags makes a command and its subcommands answer an unknown flag with a suggestion. That is a recipe key if other
+// tools have such a flag, or else a flag with a similar name.
 func suggestFlags(cmd *cobra.Command) {
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		hint := ""
@@ -41,7 +41,7 @@ func suggestFlags(cmd *cobra.Command) {
 	}
 }
 
-// typedValue returns what the user has written behind a flag that the command lacks, or "".
+// typedValue returns the value that the user has written after an unknown flag, or "".
 func typedValue(args []string, name string) string {
 	for i, arg := range args {
 		value, joined := strings.CutPrefix(arg, "--"+name+"=")
@@ -55,7 +55,8 @@ func typedValue(args []string, name string) string {
 	return ""
 }
 
-// withValue puts the user's value into the settings that stand for a flag of other tools. A switch, such as --amp, has none.
+// withValue puts the user's value into the recipe settings that correspond to a flag of other tools. A switch, such as --amp,
+// has no value.
 func withValue(settings []string, value string) []string {
 	key, example, _ := strings.Cut(settings[0], "=")
 	number, notWhole := strconv.Atoi(value)
@@ -63,7 +64,7 @@ func withValue(settings []string, value string) []string {
 	_, exampleIsText := strconv.ParseFloat(example, 64)
 	switch {
 	case value == "" || exampleIsText == nil && notNumber != nil:
-	case key == "batch.classes": // a batch size
+	case key == "batch.classes": // The value is a batch size, which becomes classes x images.
 		images := 4
 		for images > 1 && (number%images != 0 || number < 2*images) {
 			images--
@@ -71,12 +72,13 @@ func withValue(settings []string, value string) []string {
 		if notWhole == nil {
 			return []string{fmt.Sprint(key, "=", number/images), fmt.Sprint("batch.images=", images)}
 		}
-	case !strings.HasPrefix(key, "engine."): // whose values have other names elsewhere
+	case !strings.HasPrefix(key, "engine."): // Other tools have different names for the values of engine keys.
 		return []string{quote(key + "=" + value)}
 	}
 	return settings
 }
 
+// meantFlag returns the hint that is appended to the error for an unknown flag.
 func meantFlag(c *cobra.Command, name, value string) string {
 	settings := recipe.Elsewhere(name)
 	if c.Flags().Lookup("set") != nil && len(settings) > 0 {
@@ -87,7 +89,7 @@ func meantFlag(c *cobra.Command, name, value string) string {
 	return recipe.Suggestion("--"+name, known)
 }
 
-// oneRecipe are the arguments of train, for people who write the images behind the recipe, too.
+// oneRecipe checks that train has one argument. It explains the usual mistakes: images after the recipe, or a value after --resume.
 func oneRecipe(c *cobra.Command, args []string) error {
 	if len(args) == 2 && c.Flags().Changed("resume") && slices.Contains(args, resumeAuto) {
 		return errors.New("write --resume=auto with the equals sign")
@@ -101,13 +103,13 @@ func oneRecipe(c *cobra.Command, args []string) error {
 	return cobra.ExactArgs(1)(c, args)
 }
 
-// resumeWithPath is the error for those who write a run or a checkpoint behind --resume, as other trainers take it.
+// resumeWithPath returns the error for a run or a checkpoint after --resume, which is how other trainers take that flag.
 func resumeWithPath(path string) error {
 	return fmt.Errorf("--resume takes no path: use --resume --out %s to continue a run from its last checkpoint, or --from %s to start a new run from a model",
 		quote(cmp.Or(runOf(path), path)), quote(path))
 }
 
-// runOf returns the output folder that a path is, or whose checkpoint it is. It is empty for any other path.
+// runOf returns the output folder of a run, given that folder or one of its checkpoints. It returns "" for any other path.
 func runOf(path string) string {
 	if bucket.Is(path) {
 		return ""
@@ -124,7 +126,7 @@ func runOf(path string) string {
 	return ""
 }
 
-// networkFirst checks the order of arguments: the network comes first, then images or pictures.
+// networkFirst checks the order of the arguments: the model comes first, then the images. Its error shows the corrected command.
 func networkFirst(c *cobra.Command, args []string) error {
 	wrong := func(problem string, right ...string) error {
 		for i, word := range right {
@@ -152,13 +154,14 @@ func networkFirst(c *cobra.Command, args []string) error {
 		return wrong(args[0]+" holds embeddings", append(append([]string{network}, args[1:]...), rest...)...)
 	case len(args) == 1 && c.Flag("index") == nil && job.IsImages(args[0]) && !holdsNetwork(args[0]):
 		return wrong("which model should embed "+args[0]+"?", append([]string{job.ExampleNetwork, args[0]}, rest...)...)
-	case len(args) == 2 && job.IsImages(args[0]) && !holdsNetwork(args[0]) && holdsNetwork(args[1]): // The last one lists the images.
+	// holdsNetwork(args[1]) comes last, because in a correct call it would list the folder of the images.
+	case len(args) == 2 && job.IsImages(args[0]) && !holdsNetwork(args[0]) && holdsNetwork(args[1]):
 		return wrong(args[1]+" holds a model and no images", append([]string{args[1], args[0]}, rest...)...)
 	}
 	return nil
 }
 
-// holdsNetwork reports whether a folder has a checkpoint or the files of a published network.
+// holdsNetwork reports whether a folder has a checkpoint or the files of a pretrained model.
 func holdsNetwork(folder string) bool {
 	if bucket.Is(folder) {
 		return false
@@ -178,7 +181,7 @@ func ordered(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// takeArgs lets the arguments of a command stand for flags, in this order.
+// takeArgs sets the named flags from the positional arguments, in order. It refuses an argument whose flag is given too.
 func takeArgs(cmd *cobra.Command, args []string, flags ...string) error {
 	for i, arg := range args {
 		if cmd.Flags().Changed(flags[i]) {

@@ -18,8 +18,8 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/audit"
 )
 
-// misplaced are folders with five JPEG files of one picture each, in which two files of the training split have
-// changed places. It returns these files with the class that they belong to.
+// misplaced writes class folders, each with five JPEG versions of one image, and swaps two files of the training split.
+// It returns the root, and the swapped files with the classes that they belong to.
 func misplaced(t *testing.T, w workspace) (root string, moved map[string]string) {
 	t.Helper()
 	set, err := dataset.Open(w.data, "auto")

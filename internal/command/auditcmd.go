@@ -123,14 +123,14 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	}
 	sayCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
 	halved := set.Halved
-	if halved && !halves { // it has no splits, and clean.csv gets none
+	if halved && !halves { // The dataset has no splits of its own, so clean.csv gets none.
 		set = set.Divide(set.Pool().Select(nil), set.Pool())
 	}
 	if err := rundir.Make(o.out); err != nil {
 		return err
 	}
 	view, file := newPrinter(cmd, o.json), filepath.Join(o.out, auditVectors)
-	if err := disk.Unshare(file); err != nil { // a target follows a link, which the user has not named here
+	if err := disk.Unshare(file); err != nil { // OpenTarget would write through a link, but the user has not named this file.
 		return err
 	}
 	target, err := vectors.OpenTarget(ctx, file, parts.Task{})
@@ -138,7 +138,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	defer target.Close()
-	if err := o.checkOut(); err != nil { // another audit may have ended since
+	if err := o.checkOut(); err != nil { // Another audit may have finished in the meantime.
 		return err
 	}
 	progress := &counter{view: view}

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/testenv/browsertest"
 )
 
-// In a real browser, the page writes the table that the command has written, and after clicks that of the decisions.
+// In a real browser, the page saves the same table as the command. After clicks, it saves a table with the user's decisions.
 func TestAuditPageInABrowser(t *testing.T) {
 	browser := browsertest.Find(t)
 	w := newWorkspace(t)

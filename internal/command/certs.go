@@ -42,7 +42,7 @@ in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
 				return err
 			}
 			defer release()
-			made := false // with an earlier command
+			made := false // whether an earlier command has issued the certificates
 			if secrets {
 				_, err := credentials.Load(filepath.Join(args[0], string(credentials.Worker)), credentials.Worker)
 				made = err == nil

@@ -103,7 +103,7 @@ func TestEveryCommandNoticesChangedData(t *testing.T) {
 				require.NotContains(t, says(t, "eval", "runs/tiny-s1", "pack"), "Since that run")
 			}
 
-			require.NoError(t, os.Remove("runs/tiny-s1/split.json")) // as in a run of the first releases
+			require.NoError(t, os.Remove("runs/tiny-s1/split.json")) // Runs of the first releases lack this file.
 			require.Contains(t, says(t, sweep("removed")...), "has not recorded its images")
 			require.Contains(t, says(t, "compare", "runs/tiny-s1", "other"), "has not recorded its images")
 		})

@@ -94,7 +94,7 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 			return err
 		}
 	}
-	numbers := map[int]int{} // of a dataset, by the first run that has it
+	numbers := map[int]int{} // number of each dataset, by the index of the first run that has it
 	reference := slices.IndexFunc(inventories, func(v *split.Inventory) bool { return v != nil })
 	for i, first := range split.Distinguish(inventories) {
 		r, inventory := &runs[i], inventories[i]

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// stopped makes the output folder of a finished run that of one which was stopped after some of its steps.
+// stopped turns the output folder of a finished run into the folder of a run that was stopped after some of its steps.
 func stopped(t *testing.T, finished, out string) {
 	t.Helper()
 	require.NoError(t, os.CopyFS(out, os.DirFS(finished)))
@@ -24,7 +24,7 @@ func stopped(t *testing.T, finished, out string) {
 	require.NoError(t, os.WriteFile(filepath.Join(out, "steps.jsonl"), []byte(strings.Join(lines[:8], "")), 0o644))
 }
 
-// compare reads finished runs and one that was stopped; those that differ only in their seed share a row.
+// metrix compare reads finished runs and a stopped run. Runs that differ only in their seed share a row.
 func TestCompare(t *testing.T) {
 	essential(t)
 	w := newWorkspace(t)
@@ -33,7 +33,7 @@ func TestCompare(t *testing.T) {
 		w.train(t, "--out", path(name), "--workers", "1", "--set", set)
 	}
 	stopped(t, path("one"), path("stopped"))
-	require.NoError(t, os.Remove(filepath.Join(path("two"), "recipe.yaml"))) // as in the folder of a cluster's run
+	require.NoError(t, os.Remove(filepath.Join(path("two"), "recipe.yaml"))) // The folder of a cluster's run lacks this file.
 	page := path("page.html")
 	out, _, _, err := execute(NewMetrix(), "compare", path("one"), path("two"), path("plain"), path("stopped"), "--page", page)
 	require.NoError(t, err)

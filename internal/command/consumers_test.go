@@ -30,7 +30,7 @@ func TestEveryModelInEveryConsumer(t *testing.T) {
 	elongated, files := patterned(t)
 	backbone := disturbed(t, "arch: vit4, width: 16, head: none, pretrained: elsewhere", "size: 16, resize: 18, fit: crop_down")
 	const plain = "--set=model.inner_blocks=no"
-	const f32 = "--set=engine.precision=f32" // in which exports compute
+	const f32 = "--set=engine.precision=f32" // the precision in which exported models compute
 
 	for _, kind := range []struct {
 		name, recipe, data string

@@ -9,7 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/watch"
 )
 
-// repeatCommand returns the continuation that repeats this process's command, with more flags.
+// repeatCommand returns the dashboard's advice for continuing a stopped run: this process's command line, with more flags.
 func repeatCommand(more ...string) watch.Continuation {
 	folder, _ := os.Getwd() // A folder that is gone has no relative paths either.
 	return watch.Continuation{
@@ -18,7 +18,8 @@ func repeatCommand(more ...string) watch.Continuation {
 	}
 }
 
-// commandLine writes a command for a shell in any folder. It leaves out a NATS server with a password, as the embedded one serves too.
+// commandLine returns a shell command that works from any folder. It drops --nats if the URL has a password, since the embedded
+// NATS server works too.
 func commandLine(folder string, args, more []string) string {
 	flagsEnd := slices.Index(args, "--")
 	if flagsEnd < 0 {
@@ -55,7 +56,7 @@ func (o trainOptions) continuation(more ...string) watch.Continuation {
 	return c
 }
 
-// resuming returns the flags that this command lacks to resume its run, once that has begun in the output folder at an address.
+// resuming returns the flags that must be added to this command to resume its run. out is the address of the run's output folder.
 func (o trainOptions) resuming(out string) (more []string) {
 	if !slices.ContainsFunc(os.Args, func(arg string) bool { return arg == "--out" || strings.HasPrefix(arg, "--out=") }) {
 		more = []string{"--out", out}

@@ -39,7 +39,7 @@ coordinator's certificate.`,
 	var g group
 	g.flags(cmd.PersistentFlags())
 
-	// with does something with the group, and lists its nodes afterwards.
+	// with returns a command's body, which calls do on the group and then lists the group's nodes.
 	with := func(do func(context.Context, *api.Client, api.Status) error, roles ...credentials.Role) func(*cobra.Command) error {
 		return func(cmd *cobra.Command) error {
 			s, err := g.with(cmd, do, roles...)

@@ -150,7 +150,7 @@ func TestAPretrainedModelSharesTheFeaturesOfARunInBF16(t *testing.T) {
 	n, err := trained.Open(t.Context(), "net", nil)
 	require.NoError(t, err)
 	computesIn(t, "bf16", hasBF16, "train", "photos", "--model", "net", "--out", "run",
-		"--set=model.search=whitening", "--set=model.pool=mean", "--set=data.decoder="+n.Recipe.Data.Decoder) // as for JPEG files
+		"--set=model.search=whitening", "--set=model.pool=mean", "--set=data.decoder="+n.Recipe.Data.Decoder) // the decoder for JPEG files
 	filled := files()
 	require.Equal(t, cold, embedded("warm.npy"))
 	require.Equal(t, filled, files(), "nothing is computed again")

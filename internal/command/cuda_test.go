@@ -33,8 +33,8 @@ type cudaSize struct {
 	precisions []string
 	recipe     string // keys of data, model and batch, with | between them
 	follow     int    // steps of the run whose loss follows the CPU's
-	steps      int    // of the runs compared bit by bit
-	side, rows int    // of the images whose memory is watched
+	steps      int    // steps of the runs that are compared bit by bit
+	side, rows int    // side and number of the images in the test that watches memory
 	calls      int
 }
 

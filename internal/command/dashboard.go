@@ -13,11 +13,11 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// pageAddress is where the live page of the first metrix train of a machine is; others take a free port.
+// pageAddress is the address of the dashboard of the first metrix train on a machine. Further processes take a free port.
 const pageAddress = "127.0.0.1:8484"
 
-// openPage serves a live page of all runs of this process until the returned function is called, and says where
-// it is. A run can do without.
+// openPage serves the dashboard for all runs of this process until the returned function is called, and prints its address.
+// If the dashboard cannot start, the runs go on without it.
 func openPage(board *watch.Board, view *printer) (close func()) {
 	board.ContinueWith(repeatCommand())
 	page, path := board.Private()
@@ -38,7 +38,7 @@ func openPage(board *watch.Board, view *printer) (close func()) {
 	view.Send(event.Event{Topic: "dashboard", Prefix: "live page   ", Text: text})
 	return func() {
 		board.End()
-		_ = server.Close() // it ends with the process anyway
+		_ = server.Close() // The server ends with the process anyway.
 		forget()
 	}
 }
@@ -54,8 +54,8 @@ func (p *printer) intoLaunchersLog() bool {
 	return p.tagged || inPod || err != nil || tasks.Launcher != "" || tasks.Requeues || oneMPITask
 }
 
-// onContainersTerminal reports whether this process writes where the first one of its container does. With tty: true, that terminal is
-// the pod's log. kubectl exec opens another.
+// onContainersTerminal reports whether this process writes to the same terminal as the first process of its container. With tty: true,
+// that terminal is the pod's log. kubectl exec opens another terminal.
 func onContainersTerminal() bool {
 	log, err := os.Stat("/proc/1/fd/1")
 	return err == nil && slices.ContainsFunc([]*os.File{os.Stdout, os.Stderr}, func(f *os.File) bool {
@@ -64,7 +64,8 @@ func onContainersTerminal() bool {
 	})
 }
 
-// withoutSecret stores the URL of a page in a private file until forget is called. The text has the address and the file's name.
+// withoutSecret keeps the dashboard's secret path out of a log. It stores the full URL in a private file until forget is called.
+// text has only the server's address and the file's name.
 func withoutSecret(address, path string) (text string, forget func()) {
 	failed := func(err error) string {
 		return fmt.Sprintf("%s cannot be opened, since there is no private place for its secret: %v", address, err)
@@ -78,6 +79,6 @@ func withoutSecret(address, path string) (text string, forget func()) {
 	if err := os.WriteFile(file, []byte(address+path+"\n"), 0o600); err != nil {
 		return failed(err), forget
 	}
-	host, _ := os.Hostname() // the launcher knows it too
+	host, _ := os.Hostname() // The launcher knows the host too, so an error is ignored.
 	return fmt.Sprintf("%s on %s; the URL with its secret is in %s", address, host, file), forget
 }

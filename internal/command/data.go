@@ -42,7 +42,7 @@ folder of the download. The layout is detected. docs/reference/datasets.md says 
 	return onlyCommands(cmd)
 }
 
-// onlyCommands lets a command that does nothing by itself refuse the names of commands that it does not have.
+// onlyCommands sets up a command that only groups subcommands: it prints its help, and refuses unknown subcommands.
 func onlyCommands(cmd *cobra.Command) *cobra.Command {
 	cmd.SuggestionsMinimumDistance = 2
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -135,7 +135,7 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 		if err := writeClean(cmd, set, report, out); err != nil {
 			return cli.Usage(err)
 		}
-		report.OK = !report.Leaks() // the table can be used
+		report.OK = !report.Leaks() // The written table omits broken images, so only a leak still fails.
 	}
 	switch {
 	case refusal != nil:
@@ -149,14 +149,14 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 	return nil
 }
 
-// openEvenUnlabelled opens a set for training, or else all its images if it is a pack or has no labels. Of files without labels, it also
-// returns why they cannot be trained on.
+// openEvenUnlabelled opens a dataset for training. If that fails for a pack or for files without labels, it opens all their images
+// instead. For files without labels, refusal says why they cannot be trained on.
 func openEvenUnlabelled(ctx context.Context, reading dataset.Reading, path string) (set *dataset.Set, refusal, err error) {
 	set, refusal = reading.OpenContext(ctx, path)
 	if refusal == nil {
 		return set, nil, nil
 	}
-	if bucket.Is(path) { // Shards are not copied for this.
+	if bucket.Is(path) { // Shards in a bucket are not copied for this, so only a pack is tried.
 		reading.Layout = dataset.LayoutPack
 	}
 	set, err = reading.OpenImagesContext(ctx, path)
@@ -171,7 +171,7 @@ func openEvenUnlabelled(ctx context.Context, reading dataset.Reading, path strin
 	return nil, nil, errors.Join(refusal, set.Close())
 }
 
-// writeClean writes the table of the images of a set that can be used.
+// writeClean writes a table of the usable images of a dataset.
 func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, file string) error {
 	err := writeNewTable(file, func() ([]byte, error) { return set.Table(report) })
 	if err != nil {
@@ -183,7 +183,7 @@ func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, fi
 	}
 	args := quote(file)
 	if dataset.IsBenchmark(set.Layout) {
-		args = "RECIPE --data " + args + " --set data.exif_rotation=off" // as auto means for the files, and not for a table
+		args = "RECIPE --data " + args + " --set data.exif_rotation=off" // auto means off for a benchmark's files, but not for a table.
 	}
 	newPrinter(cmd, true).events().Detailf("%s lists the images that can be used: metrix train %s", file, args)
 	return nil
@@ -225,7 +225,7 @@ type dataInfo struct {
 
 func (i dataInfo) String() string { return i.Info.String() + "metrix train " + i.Protocol + "\n" }
 
-// defaultSplit describes the split of metrix train DIR. Duplicates that a run finds in the files can move a few images.
+// defaultSplit describes how metrix train DIR would split the dataset. A run may move a few images, if it finds duplicates in the files.
 func defaultSplit(set *dataset.Set) string {
 	if len(set.Train.Images) == 0 || len(set.Test.Images) == 0 || slices.Contains(slices.Concat(set.Train.Classes, set.Test.Classes), "") {
 		return "refuses it: it lacks labels or a split, so it can only be embedded"

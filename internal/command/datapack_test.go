@@ -107,7 +107,7 @@ train: {steps: 1, eval_every_epochs: 0}
 	}
 }
 
-// Rows in the order of the table, with those that have no label, are found again in the pack.
+// The rows of an index are in the order of the table, and include images without a label. Each row is found again in the pack.
 func TestIndexOfAPackShowsEveryRow(t *testing.T) {
 	inFolder(t)
 	tiled(t, "photos/%d-%d.png", 0, 3, 0, 1)

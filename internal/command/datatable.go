@@ -45,7 +45,7 @@ table, and give it in place of the folder.`,
 	return cmd
 }
 
-// writeNewTable writes a file that does not exist yet, since the user may have edited an earlier one.
+// writeNewTable writes a table to a new file. It refuses an existing file, which the user may have edited.
 func writeNewTable(file string, contents func() ([]byte, error)) error {
 	release, err := disk.Claim(file)
 	if err != nil {

@@ -1,2 +1,2 @@
-// Package command is the commands of metrix: their flags, what they ask other packages for, and what they print.
+// Package command implements the subcommands of metrix: their flags, their calls into other packages, and their output.
 package command

@@ -61,7 +61,7 @@ of --train fails; 64 for wrong usage.`,
 				return cli.Interruptible(func(cmd *cobra.Command, _ []string) error { return checkTraining(cmd, e, asJSON) })(cmd, nil)
 			}
 			trialLog := io.Discard
-			if asJSON { // for a program, such as doctor --train
+			if asJSON { // A program, such as doctor --train, reads the output.
 				trialLog = cmd.ErrOrStderr()
 			}
 			r, err := devices.Examine(e, device, func(precision string, device int) error { return tryXLA(precision, device, trialLog) })
@@ -113,7 +113,8 @@ func checkTraining(cmd *cobra.Command, e recipe.Engine, asJSON bool) (err error)
 	return err
 }
 
-// tryXLA is the trial of doctor, which says what to install if it fails on a GPU. log gets what its process prints.
+// tryXLA runs doctor's trial, one convolution with XLA. If the trial fails on a GPU, the error says what to install.
+// log gets what the trial's process prints.
 func tryXLA(precision string, device int, log io.Writer) error {
 	if !devices.Accelerated() {
 		return devices.TryXLA(precision, device)
@@ -154,10 +155,10 @@ func logTrial(ctx context.Context, precision string, device int, log io.Writer) 
 	}
 }
 
-// trialLines marks each line of the trial, so that its crash is not taken for one of this process.
+// trialLines is a writer that prefixes each line of the trial, so that the trial's crash is not taken for a crash of this process.
 type trialLines struct {
 	to     io.Writer
-	within bool // a line
+	within bool // whether the last write ended within a line
 }
 
 // Write implements io.Writer. The trial goes on if its lines cannot be written.
@@ -172,7 +173,7 @@ func (t *trialLines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// checkEngineFlags refuses what no recipe could ask for.
+// checkEngineFlags refuses an engine or a precision that no recipe could name.
 func checkEngineFlags(e recipe.Engine) error {
 	if !devices.IsName(e.Name) {
 		return fmt.Errorf("--engine is %q; it must be %s", e.Name, devices.Usage)

@@ -97,7 +97,7 @@ func TestEmbedUpdates(t *testing.T) {
 	require.ErrorContains(t, err, "holds embeddings of another model")
 }
 
-// All images of a folder have a vector, wherever they lie; those of a split come first.
+// Every image of a folder gets an embedding, wherever it lies. The images of a split come first.
 func TestEmbedFindsAllImagesOfAFolder(t *testing.T) {
 	network, _ := savedNetwork(t)
 	photos := album(t)

@@ -28,7 +28,9 @@ type embedOptions struct {
 	reading       dataset.Reading
 	force, update bool
 	skipBroken    bool
-	guardsRebuild bool // with --update --force, another model does not remove many images; Python's force asks for that
+	// guardsRebuild keeps --update --force from removing many images when another model rebuilds the index. The Python package
+	// sets it unless it is given remove=True.
+	guardsRebuild bool
 }
 
 func newEmbed() *cobra.Command {
@@ -73,11 +75,11 @@ folder of parts (docs/guides/large.md).`,
 	return cmd
 }
 
-// errBegunOtherwise says that the unfinished work on an index does not fit a pretrained model in its default of bf16.
+// errBegunOtherwise says that an unfinished index cannot be continued in bf16, which was chosen as a pretrained model's default.
 var errBegunOtherwise = errors.New("it was begun with other settings")
 
-// embed writes the index. An unfinished one keeps f32, in which an earlier release or another processor has begun it. The names of its parts
-// have only a hash of the precision, so it takes an attempt to find that out.
+// embed writes the index. If an earlier release or another processor has begun the index in f32, it is continued in f32.
+// The names of the index's parts contain only a hash of the precision, so only a failed attempt in bf16 reveals that case.
 func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	inF32 := *o
 	inF32.precision = "f32"
@@ -89,12 +91,14 @@ func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
 	return inF32.write(cmd, folder, images)
 }
 
-// choseBF16 reports whether the encoder computes in bf16 only because this processor has it. followed may be nil.
+// choseBF16 reports whether the encoder computes in bf16 only because this processor supports it. followed is the old index whose
+// settings the encoder takes over, or nil.
 func (o *embedOptions) choseBF16(e *encoder.Encoder, followed *vectors.Table) bool {
 	ofIndex := followed != nil && followed.Network == e.Maker.Network
 	return o.precision == "" && !ofIndex && e.Network.HasNoRun() && e.Recipe.Engine.Precision == "bf16"
 }
 
+// write opens the output, the images and the model, and embeds the images. It returns errBegunOtherwise if f32 should be tried.
 func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	ctx := bucket.ShareClients(cmd.Context())
 	target, err := vectors.OpenTarget(ctx, o.out, rendezvous.Task(os.Getenv))
@@ -169,7 +173,7 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	return view.Show(view.next("serve", folder, "--index", o.out))
 }
 
-// updateOf says what becomes of the old index, which may be nil.
+// updateOf decides from the flags whether the old index is updated, replaced or protected. old is nil if there is none.
 func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
 	switch {
 	case old != nil && !o.update && !o.force:
@@ -194,7 +198,8 @@ func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vec
 	return nil, nil
 }
 
-// deliverSource has the images of a source delivered as the model needs them, and says what one should know of them.
+// deliverSource sets up the images of a source to be decoded as the model needs them. It prints notes on images that are left out
+// or heavily cropped.
 func deliverSource(cmd *cobra.Command, view *printer, e *encoder.Encoder, source *indexer.Source) error {
 	set, err := e.Deliver(source.Set)
 	if err != nil {
@@ -208,7 +213,7 @@ func deliverSource(cmd *cobra.Command, view *printer, e *encoder.Encoder, source
 	return nil
 }
 
-// old reads the file that is to be updated or replaced; nil: there is none, or one that is replaced is no index.
+// old reads the index that is to be updated or replaced. It returns nil if there is no file, or if the file to be replaced is no index.
 func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vectors.Table, error) {
 	switch {
 	case !target.Exists:
@@ -216,7 +221,7 @@ func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vector
 	case !o.update && !o.force && target.Task.Alone():
 		return nil, o.exists()
 	}
-	read := target.Header // The task may be late, and need no more.
+	read := target.Header // One of several tasks may start late, and then needs only the header.
 	if target.Task.Alone() {
 		read = target.Old
 	}
@@ -224,7 +229,7 @@ func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vector
 	if errors.Is(err, bucket.ErrAway) {
 		return nil, err
 	}
-	if !o.update && !o.force && (err != nil || old.Plan == "") { // otherwise the other tasks of this job may have written it
+	if !o.update && !o.force && (err != nil || old.Plan == "") { // An index with a Plan may be the work of this job's other tasks.
 		return nil, o.exists()
 	}
 	if err != nil && !o.update {
@@ -240,11 +245,11 @@ var errExists = errors.New("exists; --update brings it up to date with the same 
 
 func (o *embedOptions) exists() error { return fmt.Errorf("%s %w", o.out, errExists) }
 
-// shareNode leaves this task its share of the cores, and one GPU if its node has a task for each. Flags take precedence.
+// shareNode limits this task to its share of the cores, and to one GPU if its node has a task for each GPU. Flags take precedence.
 func (o *embedOptions) shareNode(cmd *cobra.Command) error {
 	job, err := rendezvous.Detect(os.Getenv, 0)
 	if err != nil || job.LocalSize < 2 || job.Terminal && rendezvous.InShell() {
-		return nil // it works alone
+		return nil // This task works alone.
 	}
 	if !cmd.Flags().Changed("threads") {
 		o.threads = job.Cores(o.threads)
@@ -256,7 +261,8 @@ func (o *embedOptions) shareNode(cmd *cobra.Command) error {
 	return os.Setenv(devices.LocalRank, strconv.Itoa(job.LocalRank))
 }
 
-// labels says how the labels are read: as the flags say, or else as the old file did, if that is updated or of the same images.
+// labels returns how the labels are read. Without flags for that, an old index that is updated, or that has the same images, keeps
+// its way of reading them; recorded is then true.
 func (o *embedOptions) labels(cmd *cobra.Command, model, images string, old *vectors.Table) (reading dataset.Reading, recorded bool) {
 	if old == nil || old.Reading == nil || readingIsAsked(cmd) || !o.update && !isOf(old, images) {
 		reading, _ = readingFor(cmd.Context(), model, images, o.reading)
@@ -274,7 +280,7 @@ func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old 
 	return source, err
 }
 
-// readSource opens them with the reading that labels returns.
+// readSource opens the images with the reading that labels returns.
 func (o *embedOptions) readSource(cmd *cobra.Command, model, images string, old *vectors.Table) (indexer.Source, error) {
 	reading, recorded := o.labels(cmd, model, images, old)
 	if !recorded {

@@ -56,7 +56,7 @@ func newShardedShop(t *testing.T) shop {
 	return s
 }
 
-// requireIndexOfOneMachine compares an index with that of one task which opens the whole dataset.
+// requireIndexOfOneMachine compares an index with the index that a single task writes from the whole dataset.
 func (s shop) requireIndexOfOneMachine(t *testing.T, index string) {
 	t.Helper()
 	asTask(t, "")

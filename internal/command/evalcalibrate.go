@@ -13,8 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// calibration measures the threshold that --calibrate would store: that of --threshold, or else the one that some searches give. The
-// error says why it must not be stored.
+// calibration returns the threshold that --calibrate would store, with its error rates. The threshold is the value of --threshold,
+// or else is calibrated on the searches in rows. An error says why the threshold must not be stored.
 func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibration, error) {
 	searches := *rows.searches
 	searches.UseStandIns()
@@ -38,7 +38,7 @@ func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibrat
 	return c, nil
 }
 
-// store gives a model the threshold of a calibration, and writes the report of its run again.
+// store saves a calibrated threshold in a model, and rewrites the report of the model's run.
 func (o *evalOptions) store(ctx context.Context, cmd *cobra.Command, r *indexReport, n *trained.Network, c scoring.Calibration) error {
 	if err := n.StoreThreshold(ctx, c); err != nil {
 		return fmt.Errorf("the calibrated threshold, %.4f, cannot be stored: %w; pass it to search or serve as --threshold", c.Errors.Threshold, err)
@@ -57,7 +57,7 @@ func (o *evalOptions) store(ctx context.Context, cmd *cobra.Command, r *indexRep
 	return nil
 }
 
-// thresholdOf returns the threshold that a command uses with a model, which may be nil, and where it is from.
+// thresholdOf returns the threshold that a command uses, and its source: --threshold, or else the model. n may be nil.
 func (o *encoding) thresholdOf(n *trained.Network) (*float64, *scoring.ThresholdSource) {
 	switch {
 	case o.threshold != nil && n == nil:

@@ -27,7 +27,7 @@ type evalReport struct {
 	Split      string              `json:"split"`
 	Images     int                 `json:"images"`
 	Classes    int                 `json:"classes"`
-	Note       string              `json:"note,omitempty"` // on the choice of the images
+	Note       string              `json:"note,omitempty"` // remarks on how the images were chosen
 	Geometry   *retrieval.Geometry `json:"geometry,omitempty"`
 	scores
 
@@ -47,7 +47,7 @@ type evalOptions struct {
 	rerank, calibrate        bool
 	verbose                  bool
 
-	facts [][2]string // that were announced
+	facts [][2]string // keys and values that announce has passed to the Python package
 }
 
 func newEval() *cobra.Command {
@@ -101,7 +101,7 @@ in, which must not contain the queries.`,
 	f.StringVar(&o.split, "split", "", "images to evaluate: test, val, train or all; on a run's own data, as that run split it (default: test, or else all that the model was not fitted on)")
 	readingFlags(f, &o.reading)
 	f.Float64SliceVar(&o.far, "far", nil, "false accept `rates` at which to report the TAR (default: 0.001,0.01,0.1 if the model has a threshold)")
-	f.Lookup("far").DefValue = "" // not "[]"
+	f.Lookup("far").DefValue = "" // The help would otherwise show "[]".
 	f.BoolVar(&o.mAP, "map", false, "also measure mAP over the whole ranking (default: if the images have cameras)")
 	f.BoolVar(&o.rerank, "rerank", false, "also report the scores after k-reciprocal re-ranking")
 	f.IntSliceVar(&o.recall, "recall", nil, "the K of Recall@K (default: the recipe's, or 1,10,100,1000)")
@@ -238,7 +238,7 @@ func countClasses(rows retrieval.Rows) int {
 	return len(slices.Compact(slices.Sorted(slices.Values(rows.Labels))))
 }
 
-// clusterSeed draws the first centroids of NMI where no recipe gives a seed.
+// clusterSeed is the seed for the initial k-means centroids of NMI, where no recipe gives a seed.
 const clusterSeed = 1
 
 // embeddingsReport is what metrix eval --embeddings prints.
@@ -248,12 +248,12 @@ type embeddingsReport struct {
 	Rows       int      `json:"rows"`
 	Classes    int      `json:"classes"`
 	Dim        int      `json:"dim"`
-	Normalised []string `json:"normalised,omitempty"` // files whose rows were not unit
-	Note       string   `json:"note,omitempty"`       // on the choice of the rows
+	Normalised []string `json:"normalised,omitempty"` // files whose rows were not of unit length
+	Note       string   `json:"note,omitempty"`       // remarks on how the rows were chosen
 	scores
 }
 
-// measureEmbeddings evaluates embeddings that were stored, by whatever made them.
+// measureEmbeddings evaluates stored embeddings, which any program may have written.
 func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command) error {
 	queries, gallery, notes, err := evalset.Read(ctx, o.embeddings, o.gallery, o.split, o.threads)
 	if err != nil {
@@ -285,7 +285,7 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	return report.show(o.printer(cmd))
 }
 
-// checkEmbeddings refuses flags that say nothing about stored embeddings, and fills in the K's.
+// checkEmbeddings refuses flags that do not apply to stored embeddings, and sets the default K values of Recall@K.
 func (o *evalOptions) checkEmbeddings(cmd *cobra.Command) error {
 	for _, name := range []string{"checkpoint", "data", "layout", "pattern", "label", "engine", "precision", "fit", "geometry"} {
 		if cmd.Flags().Changed(name) {

@@ -26,7 +26,7 @@ func TestEveryCombinationOfEvalsInputsAndFlags(t *testing.T) {
 	says(t, "embed", model, "photos", "--out", "photos.npy")
 	says(t, "embed", model, "new", "--out", "new.parquet")
 	says(t, "embed", "m.safetensors", "new", "--out", "exported.npy")
-	inputs := map[string]string{ // with the flags that they refuse
+	inputs := map[string]string{ // each input, with the flags that are refused with it
 		model + " photos":                                   "",
 		"m.safetensors new":                                 "",
 		model + " new --index photos.npy":                   "--nmi --geometry",

@@ -24,18 +24,19 @@ import (
 // indexReport is what metrix eval --index prints.
 type indexReport struct {
 	evalReport
-	// Strangers is the number of queries whose class the index lacks. Without any, each query without its own class stands in for one.
+	// Strangers is the number of impostors: queries whose class the index lacks. If there are none, impostors are simulated by
+	// searching each query without its own class.
 	Strangers int `json:"strangers"`
-	// Errors are those at the threshold; nil if the model has none.
+	// Errors has the error rates at the threshold. It is nil if there is no threshold.
 	Errors   *scoring.Effect  `json:"errors,omitempty"`
 	TradeOff []scoring.Effect `json:"trade_off,omitempty"`
 	// Calibrated is the checkpoint in which --calibrate has stored the threshold of Errors.
 	Calibrated string `json:"calibrated,omitempty"`
-	// Report is that of the run, which was written again with that threshold.
+	// Report is the path of the run's report, which was rewritten with the calibrated threshold.
 	Report string `json:"report,omitempty"`
 }
 
-// impostors names those of the report.
+// impostors returns the word for the report's impostors, which says whether they are simulated.
 func (r *indexReport) impostors() string {
 	if r.Strangers == 0 {
 		return "simulated impostors"
@@ -101,7 +102,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		return err
 	}
 	rows.threshold, rows.source = o.thresholdOf(n)
-	var refused error // by --calibrate, after the scores that show why
+	var refused error // why --calibrate stores nothing; returned after the scores, which explain it
 	if o.calibrate {
 		var c scoring.Calibration
 		c, refused = o.calibration(&r, rows)
@@ -139,7 +140,8 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	return cmp.Or(r.show(o.printer(cmd)), cli.Usage(refused))
 }
 
-// openQueries leaves the queries of a calibration out of the index. They would find their own photo shoot, which later images cannot.
+// openQueries opens the queries. For a calibration, it excludes the index's rows that are queries themselves. Otherwise a query
+// would find images of its own photo shoot, which later queries cannot.
 func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, n *trained.Network, index *vectors.Table) (*evalset.Queries, error) {
 	readings := o.queryReadings(cmd, n, index.Reading)
 	q, err := evalset.OpenQueries(ctx, n, index, o.data, o.split, readings)
@@ -151,11 +153,12 @@ func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, n *tr
 		return q, nil
 	}
 	stderrEvents(cmd).Noticef("%d images of the index are queries, and the calibration does not search them.", rows)
-	_ = q.Set.Close() // nothing was written
+	_ = q.Set.Close() // Nothing was written, so the error does not matter.
 	return evalset.OpenQueries(ctx, n, index, o.data, o.split, readings)
 }
 
-// queryReadings lists how the labels of the queries may be read: as the flags say, or else as those of the index or of the model's run.
+// queryReadings lists the ways in which the queries' labels may be read: as the flags say, or else like the labels of the model's
+// run or of the index.
 func (o *evalOptions) queryReadings(cmd *cobra.Command, n *trained.Network, ofIndex *vectors.Reading) []dataset.Reading {
 	if readingIsAsked(cmd) {
 		return []dataset.Reading{o.reading}

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// NMI takes far longer than the other scores. So it is computed when its line is printed, which is after theirs.
+// NMI takes far longer than the other scores. So it is computed only when its line is printed, after the other scores.
 
 // lazyNMI returns a function that clusters the rows on its first call.
 func (o *evalOptions) lazyNMI(ctx context.Context, rows scored) func() (float64, error) {
@@ -41,7 +41,7 @@ func clusteringProgress(ctx context.Context, rows, centroids int) (count func(n 
 		add = progress.Begin(ctx, fmt.Sprintf("rows in k-means iteration %d (at most %d)", pass, retrieval.NMIPasses-1), total)
 	}
 	return count, func() {
-		if done > 0 { // it was interrupted
+		if done > 0 { // The clustering was interrupted within a pass.
 			add(total)
 		}
 	}
@@ -59,7 +59,8 @@ func (s *scores) finishNMI() error {
 	return err
 }
 
-// finishForJSON is finishNMI for an object that cannot be printed in parts. It first writes the recall for people.
+// finishForJSON is finishNMI for JSON output, which cannot be printed in parts. Before the slow clustering, it writes the recall
+// as text to people.
 func (s *scores) finishForJSON(people io.Writer) error {
 	if s.computeNMI == nil {
 		return nil

@@ -18,18 +18,19 @@ import (
 // evalOutcome is what the task that has evaluated passes to the other tasks of srun.
 type evalOutcome struct {
 	Output  []byte
-	Facts   [][2]string // for the Python package
+	Facts   [][2]string // announced keys and values, for the Python package
 	Failure string
 	ByUser  bool // the failure is one that the user must fix
 }
 
-// announce is cli.Announce for all tasks.
+// announce calls cli.Announce, and records the fact so that the other tasks can announce it too.
 func (o *evalOptions) announce(key, value string) {
 	o.facts = append(o.facts, [2]string{key, value})
 	cli.Announce(key, value)
 }
 
-// evaluateOnce takes the output and the exit code of another task of srun, if that has the same command.
+// evaluateOnce evaluates only once if several tasks of srun have the same command. One task does the work, and the others repeat
+// its output and its exit code.
 func (o *evalOptions) evaluateOnce(cmd *cobra.Command) error {
 	tasks, err := rendezvous.Detect(os.Getenv, 0)
 	if err != nil || !tasks.SharesCommands() {
@@ -50,13 +51,13 @@ func (o *evalOptions) evaluateOnce(cmd *cobra.Command) error {
 	return outcome.replay(cmd.OutOrStdout())
 }
 
-// lacksPredictions reports whether another task has written them to a disk of its own.
+// lacksPredictions reports whether the file of --predictions is missing here, because another task has written it to its own disk.
 func (o *evalOptions) lacksPredictions() bool {
 	_, err := os.Stat(o.predictions)
 	return o.predictions != "" && err != nil
 }
 
-// evaluateForAll also returns the outcome as JSON, unless the task is interrupted.
+// evaluateForAll evaluates, and returns an evalOutcome as JSON for the other tasks. The JSON is nil if this task is interrupted.
 func (o *evalOptions) evaluateForAll(cmd *cobra.Command) ([]byte, error) {
 	var output bytes.Buffer
 	cmd.SetOut(io.MultiWriter(cmd.OutOrStdout(), &output))
@@ -69,10 +70,11 @@ func (o *evalOptions) evaluateForAll(cmd *cobra.Command) ([]byte, error) {
 		outcome.Failure = usererror.Sentence(err)
 		outcome.ByUser = usererror.Is(err)
 	}
-	answer, _ := json.Marshal(outcome) // It has only text.
+	answer, _ := json.Marshal(outcome) // An evalOutcome can always be encoded.
 	return answer, err
 }
 
+// replay repeats the announcements, the output and the error of the task that has evaluated.
 func (e evalOutcome) replay(out io.Writer) error {
 	for _, fact := range e.Facts {
 		cli.Announce(fact[0], fact[1])

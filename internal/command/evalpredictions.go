@@ -17,8 +17,8 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// checkPredictions refuses a file for --predictions before any image is embedded. It replaces only an earlier table of predictions, and so
-// never a dataset's.
+// checkPredictions checks the file of --predictions before any image is embedded. Only an earlier table of predictions may be
+// replaced, so that a dataset's table is never overwritten.
 func (o *evalOptions) checkPredictions() error {
 	const header = "path,label,prediction,"
 	if o.predictions == "" {

@@ -16,12 +16,13 @@ type tarAtFAR struct {
 	FAR      float64                  `json:"far"`
 	Pairs    retrieval.OperatingPoint `json:"pairs"`
 	Searches retrieval.OperatingPoint `json:"searches"`
-	// These say that the rate is below one in all impostors, so that the point's threshold is merely above the highest of them.
+	// TooFewPairs and TooFewQueries say that the rate is below 1 in the number of impostor pairs or impostor searches. The point's
+	// threshold is then merely above the highest similarity of an impostor.
 	TooFewPairs   bool `json:"too_few_pairs,omitempty"`
 	TooFewQueries bool `json:"too_few_queries,omitempty"`
 }
 
-// predict predicts the class of every query, with its class in the gallery and without.
+// predict predicts the class of every query twice: with the query's class in the gallery, and without it.
 func (o *evalOptions) predict(ctx context.Context, rows scored) (*evaluate.Searches, error) {
 	s := &evaluate.Searches{Rule: rows.rule, All: true}
 	if rows.inIndex && rows.indexed == 0 {
@@ -91,7 +92,7 @@ func impostorPairs(queries, gallery retrieval.Rows) (n int64) {
 	return n
 }
 
-// rateTable has the true and false accept rates.
+// rateTable returns the table of true and false accept rates.
 func (s scores) rateTable() [][]string {
 	cells := func(p retrieval.OperatingPoint, tooFew bool) []string {
 		if tooFew {
@@ -106,7 +107,7 @@ func (s scores) rateTable() [][]string {
 	return table
 }
 
-// rates says what a threshold does in searches, of which so many are those of impostors.
+// rates describes the true and false accept rates of a threshold in searches. impostors is the number of searches by impostors.
 func rates(p retrieval.OperatingPoint, impostors int) string {
 	if p.FAR == 0 {
 		return fmt.Sprintf("a TAR of %s %% at a FAR below 1 in %d", report.Percent(p.TAR), impostors)

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// scores are what embeddings are worth.
+// scores has the metrics that metrix eval measures on embeddings.
 type scores struct {
 	// Gallery says in words what the queries were searched in.
 	Gallery string `json:"searched_in,omitempty"`
@@ -31,11 +31,11 @@ type scores struct {
 	// Accuracy is how often the rule Prediction gives a query its class, without a threshold.
 	Accuracy   *scoring.Rate `json:"accuracy,omitempty"`
 	Prediction string        `json:"prediction,omitempty"`
-	// Threshold is that of the model, with its rates in searches here.
+	// Threshold has the model's threshold, and its accept rates in the searches of this evaluation.
 	Threshold       *retrieval.OperatingPoint `json:"threshold,omitempty"`
 	ThresholdSource *scoring.ThresholdSource  `json:"threshold_source,omitempty"`
 	TARAtFAR        []tarAtFAR                `json:"tar_at_far,omitempty"`
-	// The false accept rates of searches and of pairs are shares of these numbers.
+	// Impostors and ImpostorPairs are the denominators of the false accept rates of searches and of pairs.
 	Impostors     int   `json:"impostor_searches,omitempty"`
 	ImpostorPairs int64 `json:"impostor_pairs,omitempty"`
 
@@ -45,19 +45,19 @@ type scores struct {
 	hidesMatches bool
 }
 
-// scored are rows to be scored.
+// scored has the embeddings to be scored, and the settings for scoring them.
 type scored struct {
 	queries, gallery, all retrieval.Rows
-	known                 int                      // of the queries, the first, are of the classes of the set's training split
-	threshold             *float64                 // of the model
-	source                *scoring.ThresholdSource // of threshold
-	seed                  uint64                   // draws the first centroids of NMI, which clusters all rows
-	rule                  string                   // of the model's predictions; empty for the nearest image
+	known                 int                      // number of queries of classes in the training split; they come first
+	threshold             *float64                 // threshold for "unknown"; nil if there is none
+	source                *scoring.ThresholdSource // where the threshold comes from
+	seed                  uint64                   // seed for the initial centroids of NMI, which clusters all rows
+	rule                  string                   // the model's prediction rule; empty for the nearest image
 	datasetOf             func(query int) string   // may be nil; see dataset.Split.Dataset
 
-	// These are of searches in an index.
+	// inIndex says that the gallery is an index (--index). The fields below describe the searches in it.
 	inIndex  bool
-	indexed  int // of the queries, the first, are of classes that the index has
+	indexed  int // number of queries of classes that the index has; they come first
 	searches *evaluate.Searches
 }
 
@@ -105,7 +105,7 @@ func (rows scored) hidesMatches(results []retrieval.Result) bool {
 	return false
 }
 
-// measure fills the scores.
+// measure computes all scores that the flags ask for. NMI is only prepared; see finishNMI.
 func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err error) {
 	if s, err = o.rank(ctx, rows, false); err != nil {
 		return s, err

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/models/trained"
 )
 
-// fitFlag is of the commands that can embed without an index. With one, they follow its fit.
+// fitFlag adds --fit to a command that can embed without an index. With an index, the default is the index's fit.
 func (o *encoding) fitFlag(f *pflag.FlagSet) {
 	const usage = "`fit` of images to a pretrained model's input: crop keeps their middle, and squeeze all of them (default: the index's, or else the model's)"
 	f.Func("fit", usage, func(text string) error {
@@ -23,13 +23,13 @@ func (o *encoding) fitFlag(f *pflag.FlagSet) {
 	})
 }
 
-// The remedies of sayCrop.
+// The remedies that sayCrop can suggest.
 const (
 	addSqueeze     = "add --fit squeeze"
 	rebuildSqueeze = "build the index with `metrix embed --force --fit squeeze`"
 )
 
-// sayCrop says so if a pretrained model crops much of the images away, unless the user has chosen that.
+// sayCrop warns if a pretrained model's centre crop discards much of the images, unless the user has chosen the fit.
 func sayCrop(cmd *cobra.Command, n *trained.Network, remedy string, splits ...*dataset.Split) {
 	if !n.Published || n.ChosenFit() != "" {
 		return

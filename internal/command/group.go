@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// group is the coordinators that a command asks.
+// group has the flags with which a command reaches a group of coordinators.
 type group struct{ url, tls, name string }
 
 func (g *group) flags(f *pflag.FlagSet) {
@@ -24,7 +24,8 @@ func (g *group) flags(f *pflag.FlagSet) {
 	f.StringVar(&g.name, "group", cli.DefaultGroup, "name of the group of coordinators")
 }
 
-// with does something with the group, if do is not nil, and returns its state afterwards.
+// with connects to the group, calls do unless it is nil, and returns the group's status afterwards. roles are the roles whose
+// certificates the command accepts.
 func (g *group) with(cmd *cobra.Command, do func(context.Context, *api.Client, api.Status) error, roles ...credentials.Role) (s api.Status, err error) {
 	if err := cli.FromEnvironment(cmd); err != nil {
 		return s, err

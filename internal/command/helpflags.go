@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 )
 
-// flagGroups returns the groups in the help of each command with many flags, by its path below metrix.
+// flagGroups returns the groups of flags in the help of each command that has many. The key is the command's path without "metrix".
 func flagGroups() map[string][]cli.FlagGroup {
 	group := func(title, flags string) cli.FlagGroup { return cli.FlagGroup{Title: title, Flags: flags} }
 	usual := func(flags string) cli.FlagGroup { return group("Common flags", flags) }
@@ -61,7 +61,7 @@ func flagGroups() map[string][]cli.FlagGroup {
 	}
 }
 
-// groupFlags applies flagGroups to a command and to those below it.
+// groupFlags applies flagGroups to a command and its subcommands.
 func groupFlags(cmd *cobra.Command) {
 	groups, found := flagGroups()[strings.TrimPrefix(cmd.CommandPath(), "metrix ")]
 	if found {

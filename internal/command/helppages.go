@@ -38,7 +38,7 @@ func addPageHelp(root, help *cobra.Command) {
 	addPageHints(root)
 }
 
-// addPageHints adds a pageHint to the help of a command and of those below it.
+// addPageHints adds a pageHint to the help of a command and its subcommands.
 func addPageHints(cmd *cobra.Command) {
 	if hint := pageHint(cmd.Long); hint != "" {
 		cmd.Long += "\n\n" + hint

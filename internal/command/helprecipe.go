@@ -10,8 +10,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// addRecipeHelp adds "help recipe", which explains the keys of recipes, and the manual to the help command, and makes it
-// refuse commands that there are not.
+// addRecipeHelp extends the help command with "help recipe", which explains the keys of recipes, and with the pages of the manual.
+// It also makes the help command refuse unknown commands.
 func addRecipeHelp(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	help, _, err := root.Find([]string{"help"})

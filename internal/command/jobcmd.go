@@ -93,7 +93,7 @@ All flags but --transport can also be set by environment variables: --image is M
 	f.Func("devices", "`number` of GPUs of each worker; implies --gpu", cli.Positive(&o.GPUs))
 	f.Var(&o.Transport, "transport", cli.TransportUsage)
 	f.StringToStringVar(&o.Pool, "node-selector", nil, "train only on nodes with this label, `key=value`")
-	f.Lookup("node-selector").DefValue = "" // not "[]"
+	f.Lookup("node-selector").DefValue = "" // The help would otherwise show "[]".
 	f.StringVar(&o.Queue, "queue", "", "`name` of the Kueue queue that admits the Jobs")
 	f.StringVar(&o.More, "more", "", "create additional Jobs with this `name` as a suffix, whose workers join the existing run")
 	f.StringVar(&o.Namespace, "namespace", "", "namespace of the Jobs "+namespaceDefault)

@@ -14,7 +14,8 @@ import (
 	"github.com/metrixml/metrix/internal/runner/kube"
 )
 
-// answerInPod does the part of metrix job that needs the volumes.
+// answerInPod runs in a temporary pod, and does the part of metrix job that needs the volumes. It reads questions from standard
+// input, and writes the answers to standard output.
 func answerInPod(cmd *cobra.Command) error {
 	return kube.Serve(cmd.InOrStdin(), usertext.Raw(cmd.OutOrStdout()), func(q kube.Question) (kube.Answer, error) {
 		return planOrSummary(cmd.Context(), q)
@@ -42,7 +43,8 @@ func planOrSummary(ctx context.Context, q kube.Question) (a kube.Answer, err err
 	}
 	a.Text = text.String()
 	for _, r := range a.Runs {
-		if q.Order.Begun[r.Folder] == "" { // The workers could not read it either, unless their run has its own reading.
+		// The workers could not read the dataset either, unless their run has begun and has its own way of reading it.
+		if q.Order.Begun[r.Folder] == "" {
 			a.Error = cmp.Or(a.Error, r.Unreadable)
 		}
 	}

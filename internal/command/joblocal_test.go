@@ -114,8 +114,8 @@ func enterEmptyNamespace(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", vfs.Abs("cache"))
 }
 
-// localJob enters a folder with an emptyNamespace, and with the run "here" that metrix train makes of a local model. It returns the
-// arguments of metrix job for the same run, and those that metrix train shares.
+// localJob enters a folder with an emptyNamespace, and with the run "here" that metrix train makes from a local model. It returns
+// the arguments of metrix job for the same run, and the arguments that both commands share.
 func localJob(t *testing.T) (job, shared []string) {
 	t.Helper()
 	w := newWorkspace(t)
@@ -148,7 +148,7 @@ func requireSameParameters(t *testing.T, want, got string) {
 	require.Equal(t, a.ParameterHash, b.ParameterHash)
 }
 
-// Local images and a local model become a run like that of metrix train, whose summary does not depend on the cleanup.
+// With local images and a local model, metrix job gives the same run as metrix train. Its summary does not depend on the cleanup.
 func TestAJobWithNothingInstalled(t *testing.T) {
 	job, shared := localJob(t)
 	require.NoError(t, os.WriteFile("stuck", nil, 0o644))

@@ -82,13 +82,13 @@ func (o *jobOptions) advise(view *printer) {
 			next = append(next, "--volume", v.Claim+":"+v.Path, "--image", o.Image)
 		}
 	}
-	if o.Mounted(from) || kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace { // the default is metrix only if the chart is there
+	if o.Mounted(from) || kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace { // The default namespace is metrix only if the chart is installed there.
 		next = append(next, "--namespace", o.Namespace)
 	}
 	_ = view.Show(output.Line{Audience: output.Detail}, view.next(next...)) // The Jobs' own error matters more.
 }
 
-// summarize prints the results. If only workers can read the output, a pod does.
+// summarize prints the results. If this machine cannot read the output, a temporary pod reads it.
 func (o *jobOptions) summarize(cmd *cobra.Command, view *printer) error {
 	ctx, out := cmd.Context(), o.Order.Out
 	if o.Fetches() {
@@ -116,7 +116,7 @@ func (p *printer) results(ctx context.Context, out string, runs []kube.Planned) 
 	return p.Show(sweepReport(table, vfs.Join(out, report.TableFile("", "md")))...)
 }
 
-// summaries prints what metrix train does at its end, for each run with its twin.
+// summaries prints the summary with which metrix train ends, for each run together with its twin without mixup.
 func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 	var folders []string
 	for i, r := range runs {

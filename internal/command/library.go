@@ -37,7 +37,7 @@ func (l Library) Train(ctx context.Context) (*scoring.Result, error) {
 	if l.Recipe == "" {
 		o.File, o.Data = l.Data, ""
 	}
-	stoppable, cancel := context.WithCancel(ctx) // whose Done is never nil
+	stoppable, cancel := context.WithCancel(ctx) // Unlike that of ctx, its Done channel is never nil.
 	defer cancel()
 	view := logPrinter(cmp.Or(l.Log, io.Discard))
 	view.notes = new(rundir.Notes)

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 )
 
-// NewMetrix is the command for people.
+// NewMetrix returns the root command metrix, with all its subcommands.
 func NewMetrix() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "metrix",

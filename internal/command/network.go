@@ -21,7 +21,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// openNetwork opens what a user has named as the network to use: see trained.Open.
+// openNetwork opens the model that the user has named; see trained.Open. It adds a note if a stage of the model's run is pending.
 func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	n, err := trained.Open(ctx, name, fetching())
 	if errors.Is(err, context.Canceled) {
@@ -33,7 +33,7 @@ func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	return n, cli.Usage(err)
 }
 
-// openNetwork also gives the network its fit and its precision. If its embeddings will be compared with those of an index, that is not nil.
+// openNetwork opens a model, and sets its fit and its precision. index is the index with which the embeddings will be compared, or nil.
 func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.Table) (*trained.Network, error) {
 	n, err := openNetwork(ctx, name)
 	if err != nil {
@@ -45,8 +45,8 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 		}
 	}
 	if index != nil {
-		if n.Published && o.fit == "" && index.Fit != "" { // also another pretrained model, which replaces the index
-			_ = n.SetFit(index.Fit) // only a run refuses it
+		if n.Published && o.fit == "" && index.Fit != "" { // This also applies to another pretrained model that replaces the index.
+			_ = n.SetFit(index.Fit) // SetFit fails only for the model of a run.
 		}
 		n.PrepareAs(index.Network, index.Preprocessing)
 	}
@@ -59,7 +59,7 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 	return n, devices.UseISA(as.ISA) // The feature cache is shared only with workers that use the same instructions.
 }
 
-// choosePrecision takes that of the flag, or else that of the model's index, or else the model's default.
+// choosePrecision sets the model's precision: that of --precision, or else of an index of the same model, or else the default.
 func (o *encoding) choosePrecision(n *trained.Network, index *vectors.Table) {
 	network, _ := n.Identity()
 	switch e := &n.Recipe.Engine; {
@@ -77,14 +77,14 @@ func (o *encoding) choosePrecision(n *trained.Network, index *vectors.Table) {
 // precisions are the values of --precision.
 func precisions() []string { return []string{"f32", "tf32", "bf16"} }
 
-// encoding are the flags of commands that embed images.
+// encoding has the flags that all commands that embed images share.
 type encoding struct {
 	engine    string
 	precision string // empty for the default
-	fit       string // of a pretrained model; empty for its own
+	fit       string // fit of a pretrained model; empty for the model's own
 	threads   int
 	devices   devices.Count // 0 for the default of the command
-	threshold *float64      // in place of the model's
+	threshold *float64      // replaces the model's threshold; nil without --threshold
 }
 
 func (o *encoding) flags(f *pflag.FlagSet) {
@@ -102,12 +102,12 @@ func (o *encoding) parsePrecision(text string) error {
 	return nil
 }
 
-// devicesFlag is of the commands that embed whole datasets.
+// devicesFlag adds --devices to a command that embeds whole datasets. usual is the default that the help shows.
 func (o *encoding) devicesFlag(f *pflag.FlagSet, usual string) {
 	f.Func("devices", "`number` of GPUs to use, or all (default: "+usual+")", o.devices.Parse)
 }
 
-// newEncoder opens a network on the devices that the flags ask for, and otherwise on all.
+// newEncoder loads a model on the devices that the flags ask for, or else on all devices.
 func (o *encoding) newEncoder(n *trained.Network) (*encoder.Encoder, error) {
 	if o.devices == 0 {
 		return encoder.New(n, o.engine, o.threads)
@@ -119,7 +119,7 @@ func (o *encoding) newEncoder(n *trained.Network) (*encoder.Encoder, error) {
 	return encoder.On(n, all, at, o.threads)
 }
 
-// thresholdFlag is of the commands that say which class an image is of.
+// thresholdFlag adds --threshold to a command that predicts the class of an image.
 func (o *encoding) thresholdFlag(f *pflag.FlagSet) {
 	f.Func("threshold", "`similarity` below which the class is \"unknown\" (default: what validation calibrated for the model)", func(text string) (err error) {
 		o.threshold, err = serve.ParseThreshold(text)
@@ -135,7 +135,7 @@ func sayPlacement(cmd *cobra.Command, at devices.Placement) {
 	}
 }
 
-// open opens a network for embedding. If its embeddings will be compared with those of an index, that is not nil.
+// open opens a model for embedding. index is the index with which the embeddings will be compared, or nil.
 func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, index *vectors.Table) (*encoder.Encoder, error) {
 	n, err := o.openNetwork(ctx, name, index)
 	if err != nil {
@@ -152,7 +152,7 @@ func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, in
 	return e, nil
 }
 
-// openIndex opens a network and, if a file is given, vectors that it has made.
+// openIndex opens a model and, unless file is empty, an index. It refuses an index that does not match the model.
 func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, file string) (*encoder.Encoder, *vectors.Set, error) {
 	if file == "" {
 		e, err := o.open(ctx, cmd, folder, nil)
@@ -173,5 +173,5 @@ func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, fi
 	return e, index, nil
 }
 
-// checkpointUsage says what --checkpoint takes.
+// checkpointUsage is the help text of --checkpoint.
 const checkpointUsage = "a run's folder (its refit, or else its best checkpoint), a folder of checkpoints (the newest), one checkpoint, or a pretrained model"

@@ -30,7 +30,8 @@ func TestASweepOutlivesItsParentButTakesNoOther(t *testing.T) {
 	require.ErrorContains(t, err, "model.parent is")
 }
 
-// The parent is trained anew and for longer, and only a test image has changed. So its losses are those of a parent that has trained on.
+// The parent is trained again from the start, for longer, and only a test image has changed. So its losses equal those of a parent
+// whose training was merely continued.
 func TestOnlyARequeuedJobContinuesTheRunOfAReplacedParent(t *testing.T) {
 	trains(t)
 	w := newWorkspace(t)

@@ -10,7 +10,8 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 )
 
-// localOutputs lists by command the outputs that cannot be in a bucket: flags, and arguments as its usage line names them.
+// localOutputs lists, for each command, the outputs that cannot be in a bucket. They are flags, or arguments with the names that
+// the command's usage line gives them.
 func localOutputs() map[string][]string {
 	return map[string][]string{
 		"certs":       {"DIR"},
@@ -25,10 +26,10 @@ func localOutputs() map[string][]string {
 	}
 }
 
-// refuseBuckets makes commands refuse a URL for those outputs, before they do any work.
+// refuseBuckets makes commands refuse a URL for their localOutputs, before they do any work.
 func refuseBuckets(root *cobra.Command) {
 	for name, outputs := range localOutputs() {
-		cmd, _, _ := root.Find(strings.Fields(name)) // a test runs each
+		cmd, _, _ := root.Find(strings.Fields(name)) // A test runs each command, so each exists.
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 			for _, output := range outputs {
 				err = cmp.Or(err, cli.LocalPath(strings.Trim(output, "[]")+" of "+name, givenFor(cmd, args, output)))
@@ -49,8 +50,9 @@ func givenFor(cmd *cobra.Command, args []string, name string) string {
 	return ""
 }
 
-// writers lists the commands that write files, each with the flags that make it do so. One without flags always does. A worker and a
-// coordinator say so themselves, because they are also programs of their own. metrix job only waits for Jobs, which go on without it.
+// writers lists the commands that write files, each with the flags that make it write. A command without flags always writes.
+// worker and coordinator call cli.OutliveReader themselves, because they are also separate programs. metrix job is not listed,
+// since it only waits for Jobs, which go on without it.
 func writers() map[string][]string {
 	return map[string][]string{
 		"audit":       nil,
@@ -70,10 +72,10 @@ func writers() map[string][]string {
 	}
 }
 
-// outliveReaders makes the commands that write files go on when nobody reads their messages any more.
+// outliveReaders makes the commands that write files go on after their pipe or terminal is closed.
 func outliveReaders(root *cobra.Command) {
 	for name, flags := range writers() {
-		cmd, _, _ := root.Find(strings.Fields(name)) // a test runs each
+		cmd, _, _ := root.Find(strings.Fields(name)) // A test runs each command, so each exists.
 		run := cmd.RunE
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			onlyPlans, _ := cmd.Flags().GetBool("dry-run") // false without that flag

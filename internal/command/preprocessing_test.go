@@ -16,10 +16,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// plane is a picture as somebody else would hold it: rows of pixels, each with three values from 0 to 255.
+// plane is an image as another program would hold it: rows of pixels, each with three values from 0 to 255.
 type plane [][][3]float64
 
-// follow prepares a picture by doing what the text beside an exported network says, step by step.
+// follow preprocesses an image by following the description that comes with an exported model, step by step.
 func follow(t *testing.T, text string, file []byte) plane {
 	var p plane
 	for _, step := range strings.Split(text, "; ") {

@@ -32,13 +32,13 @@ const (
 // counter shows how much of some work is done: in place on a terminal, otherwise in a line now and then.
 type counter struct {
 	view  *printer
-	what  string // is counted, such as "images"
-	stage string // of a run, which stays in the live line between two phases; may be empty
+	what  string // what is counted, such as "images"
+	stage string // stage of a run, which stays in the live line between two phases; may be empty
 
 	mu       sync.Mutex
 	counting bool // false between two phases
 	began    time.Time
-	due      time.Time // of the next line
+	due      time.Time // when the next line is due
 }
 
 // watch returns a context whose phases c shows.
@@ -90,7 +90,7 @@ func (p *printer) stage(ctx context.Context, name string) (_ context.Context, en
 	logger, flags, writer := slog.Default(), log.Flags(), log.Writer()
 	slog.SetDefault(slog.New(progress.Display{Handler: slog.NewTextHandler(p.out, nil), Show: c.show}))
 	return c.watch(ctx), func() {
-		slog.SetDefault(logger) // which leaves package log redirected
+		slog.SetDefault(logger) // This alone would leave package log redirected.
 		log.SetFlags(flags)
 		log.SetOutput(writer)
 		p.clear()
@@ -104,7 +104,7 @@ func (c *counter) Line(format string, args ...any) {
 	c.view.events().Detailf("%s", usertext.Line(fmt.Sprintf(format, args...)))
 }
 
-// interrupted says how to go on if err is that of a command that a signal ended while it embedded images.
+// interrupted handles the error of a command that embeds images. If a signal has ended the command, it says how to resume.
 func (c *counter) interrupted(err error) error {
 	if errors.Is(err, context.Canceled) {
 		c.Line("Interrupted; the embeddings so far are saved. Repeat the command to resume.")
@@ -113,7 +113,7 @@ func (c *counter) interrupted(err error) error {
 	return err
 }
 
-// fetching shows on standard error how much of a pretrained model has arrived, and the notes on it.
+// fetching shows on standard error the progress of a pretrained model's download, and notes about the model.
 func fetching() hub.Progress {
 	return &download{counter: counter{view: printerTo(usertext.NewWriter(os.Stderr))}}
 }
@@ -125,7 +125,7 @@ type download struct {
 
 // Arrived implements hub.Progress.
 func (d *download) Arrived(file string, done, total int64) {
-	if total < 1<<20 { // over before anybody has read it
+	if total < 1<<20 { // Such a download ends before anybody could read its progress.
 		return
 	}
 	if file != d.file {
@@ -145,7 +145,7 @@ func (d *download) Note(text string) {
 	d.view.Send(e)
 }
 
-// rankOf says why a run's status shows a score: it is the best, or the last of a run that selects none.
+// rankOf returns the label of the score in a run's status: "best", or "last" for a run that selects no model.
 func rankOf(s *api.Score) string {
 	if s.Replaces {
 		return "last"
@@ -153,7 +153,7 @@ func rankOf(s *api.Score) string {
 	return "best"
 }
 
-// onImages says which images a score is of, after a space. It is empty for the score of an earlier release.
+// onImages returns a phrase that names the images of a score, with a leading space. It is empty for the score of an earlier release.
 func onImages(s *api.Score) string {
 	var m scoring.Reported
 	if json.Unmarshal(s.Metrics, &m) != nil || m.Images == "" {

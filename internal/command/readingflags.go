@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// What the flags say that tell where the labels of images are.
+// The help texts of the flags for a dataset's labels and split.
 const (
 	patternUsage  = "regular `expression` whose first group finds the class in a file name, such as '^(.+)_\\d+\\.jpg$'; one named group finds related images"
 	labelUsage    = "`column` of a table that has the class (default: label, or a usual other name); or the extension or JSON key of label files beside the images"
@@ -23,19 +23,19 @@ const (
 
 func layoutUsage() string { return "layout of the images: " + strings.Join(dataset.Layouts(), ", ") }
 
-// readingFlags adds --layout, --pattern and --label to a command that reads a data set.
+// readingFlags adds --layout, --pattern and --label to a command that reads a dataset.
 func readingFlags(f *pflag.FlagSet, r *dataset.Reading) {
 	f.StringVar(&r.Layout, "layout", dataset.LayoutAuto, layoutUsage())
 	f.StringVar(&r.Pattern, "pattern", "", patternUsage)
 	f.StringVar(&r.Label, "label", "", labelUsage)
 }
 
-// readingIsAsked reports whether the user has given one of them.
+// readingIsAsked reports whether the user has given --layout, --pattern or --label.
 func readingIsAsked(cmd *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"layout", "pattern", "label"}, cmd.Flags().Changed)
 }
 
-// dataFlags adds them and --protocol to a command that takes a recipe, in which they are keys of data.
+// dataFlags adds --layout, --pattern, --label and --protocol to a command that takes a recipe. Each overrides the key data.NAME.
 func dataFlags(f *pflag.FlagSet, set *[]string) {
 	for name, usage := range map[string]string{"layout": layoutUsage(), "pattern": patternUsage, "label": labelUsage, "protocol": protocolUsage} {
 		f.Func(name, usage, func(value string) error {
@@ -45,10 +45,11 @@ func dataFlags(f *pflag.FlagSet, set *[]string) {
 	}
 }
 
-// readingFor returns how a command reads the images at a path for a model, and whether that model's run has halved their classes.
+// readingFor returns how a command reads the images at a path for a model. halves says that the model's run has split their classes
+// into a training half and a test half.
 func readingFor(ctx context.Context, model, path string, asked dataset.Reading) (_ dataset.Reading, halves bool) {
 	_, m, r, err := rundir.Checkpoint(model)
-	if err != nil { // a published model, or one that cannot be opened, as the command will say
+	if err != nil { // The model is a pretrained one, or the command will report that it cannot be opened.
 		return asked, false
 	}
 	return (&trained.Network{Manifest: m, Recipe: r}).Reading(ctx, path, asked)

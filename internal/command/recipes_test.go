@@ -42,9 +42,9 @@ func planned(t *testing.T, file, data string, set ...string) *dryrun.Plan {
 	return j.Needs
 }
 
-// Every recipe of the paper's experiments can be planned, and starts and steps on a small set in the layout of its data,
-// with its own loss, mixing and schedule, and is evaluated: In-Shop's by its queries. Of recipes that then differ only in
-// positive numbers or in their layout, one is trained, and of every layout at least one.
+// Every recipe of the paper's experiments can be planned. On a small dataset in the layout of its data, it starts, takes steps with
+// its own loss, mixup and schedule, and is evaluated (In-Shop by its queries). Of recipes that then differ only in positive numbers
+// or in their layout, only one is trained, but every layout is trained at least once.
 func TestEveryExperimentStepsOnItsFixture(t *testing.T) {
 	testenv.Long(t)
 	trains(t)
@@ -70,7 +70,7 @@ func TestEveryExperimentStepsOnItsFixture(t *testing.T) {
 			}
 			loaded[r.Model.Pretrained] = loaded[r.Model.Pretrained] || !ofOthers
 			plan := planned(t, file, "", withoutWeights...)
-			if ofOthers { // whose epochs are those of their authors' samplers
+			if ofOthers { // These recipes count epochs as their authors' samplers do.
 				require.LessOrEqual(t, 10*r.Train.CheckpointEverySteps, plan.Steps, "%s: checkpoints are timed, or ten and more", file)
 			} else if strings.HasSuffix(file, "gpu.yaml") { // whose epochs take seconds
 				require.Zero(t, int(r.Train.CheckpointEverySteps)%plan.PerEpoch, "%s: checkpoints are written after whole epochs of %d steps", file, plan.PerEpoch)

@@ -57,7 +57,7 @@ func TestResumeToEndWhereItWasStopped(t *testing.T) {
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "run")
 	w.train(t, "--out", out, "--workers", "1", "--set", "train.steps=12", "--set", "train.checkpoint_every_steps=10")
-	for _, later := range []string{"checkpoints/step-00000012", "coordinator", "best", "result.json"} { // as if it had been stopped before
+	for _, later := range []string{"checkpoints/step-00000012", "coordinator", "best", "result.json"} { // as if the run had been stopped before writing these
 		require.NoError(t, os.RemoveAll(filepath.Join(out, later)))
 	}
 	got := w.train(t, "--out", out, "--workers", "1", "--resume", "--set", "train.steps=10")

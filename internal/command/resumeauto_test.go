@@ -34,7 +34,7 @@ func TestResumeAutoBeginsARunAndContinuesIt(t *testing.T) {
 	require.ErrorContains(t, err, "--resume=auto")
 }
 
-// A job copies its inputs to a folder with its number. The run's name is that of the images, and its last stage loads the model again.
+// A job copies its inputs to a folder with the job's number. The run is named after the images, and its last stage reloads the model.
 func TestARunGoesOnAfterItsModelAndImagesHaveMoved(t *testing.T) {
 	w := newWorkspace(t)
 	trains(t)

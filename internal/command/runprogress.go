@@ -38,7 +38,7 @@ func (b *bar) Update(s *api.RunStatus, total int64) {
 	if s == nil {
 		return
 	}
-	if s.Last != nil && total > 1 { // the one step of a search has tables of its own
+	if s.Last != nil && total > 1 { // A head search has one step, and prints its own tables.
 		b.noteScore(s.Last)
 	}
 	b.noteProblems(s)
@@ -89,7 +89,7 @@ func (b *bar) draw(s *api.RunStatus) {
 	now.Stage = cmp.Or(now.Stage, progress.Writing)
 	var figures []string
 	if now.What == progress.Steps {
-		if s.Last != nil && now.Stage == progress.Training { // a refit scores the images that it trains on
+		if s.Last != nil && now.Stage == progress.Training { // A refit's score is on its training images, so it is not shown.
 			figures = append(figures, fmt.Sprintf("R@1 %.1f", 100*s.Last.RecallAt1))
 		}
 		figures = append(figures, stepFigures(s)...)
@@ -140,7 +140,7 @@ func stepFigures(s *api.RunStatus) []string {
 		return nil
 	}
 	figures := []string{fmt.Sprintf("loss %.4f", float64(s.Loss))}
-	if s.ImagesPerSecond > 0 { // known from the second step on
+	if s.ImagesPerSecond > 0 { // The throughput is known from the second step on.
 		figures = append(figures, fmt.Sprintf("%.0f images/s", s.ImagesPerSecond))
 	}
 	return figures

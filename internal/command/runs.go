@@ -23,7 +23,7 @@ import (
 // removalTime is how long the workers of a run may take to end.
 const removalTime = 15 * time.Second
 
-// newRuns is the command that lists and removes what the coordinators know.
+// newRuns returns the command that lists and removes the runs that the coordinators know.
 func newRuns() *cobra.Command {
 	var g group
 	var asJSON bool
@@ -45,7 +45,7 @@ longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 	g.flags(f)
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 
-	// with does something with the runs, and lists those that are left.
+	// with calls do on the group, and then lists the runs that are left.
 	with := func(cmd *cobra.Command, do func(context.Context, *api.Client, api.Status) error, roles ...credentials.Role) error {
 		s, err := g.with(cmd, do, roles...)
 		switch {
@@ -76,8 +76,8 @@ longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 	return cmd
 }
 
-// removeRun removes a run after its refits, apart from those that are named themselves. A refit's id has only 48 characters of
-// the run's, so for a longer one the folder decides.
+// removeRun removes a run's refits and then the run. It skips refits that are in named, the runs that the user has listed.
+// A refit's id has only the first 48 characters of its run's id, so for a longer id the output folder decides whose refit it is.
 func removeRun(ctx context.Context, c *api.Client, id run.ID, all []api.RunStatus, named []string) error {
 	ctx, cancel := context.WithTimeout(ctx, removalTime)
 	defer cancel()

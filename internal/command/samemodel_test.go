@@ -153,7 +153,7 @@ func TestAFileWithoutADescriptionSaysThatItsHeadIsNotUsed(t *testing.T) {
 	require.NoError(t, err)
 	m, err := n.Exported()
 	require.NoError(t, err)
-	m.Metadata = nil // as earlier releases wrote it
+	m.Metadata = nil // Earlier releases wrote no metadata.
 	file := filepath.Join(t.TempDir(), "old.safetensors")
 	require.NoError(t, weights.Export(file, weights.Safetensors, m, false))
 	notes := new(keptNotes)

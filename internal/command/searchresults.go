@@ -12,7 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// hitTable has a header and a row for each hit: path, similarity, class, the box if any has one, and some of the index's columns.
+// hitTable returns a header and a row for each hit: its path, similarity and class, its bounding box if any hit has one, and the
+// given columns of the index.
 func hitTable(header string, hits []serve.Hit, columns []string) [][]string {
 	boxes := slices.ContainsFunc(hits, func(h serve.Hit) bool { return !h.Box.IsZero() })
 	rows := [][]string{{header, "similarity", "class"}}

@@ -155,7 +155,7 @@ func TestServe(t *testing.T) {
 	require.Contains(t, e.Error.Message, "cannot be read any more")
 }
 
-// Most programs upload pictures as the fields of a form.
+// Most programs upload images as the fields of a form.
 func TestServeReadsForms(t *testing.T) {
 	network, photos, index := embedded(t)
 	s := startSite(t, network, "--index", index)

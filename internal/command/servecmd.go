@@ -78,11 +78,11 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 		return err
 	}
 	defer cli.SpareProcessor(o.threads)()
-	host, _ := os.Hostname() // only tells replicas apart
+	host, _ := os.Hostname() // The name only tells replicas apart, so an error is ignored.
 	measuring := telemetry.Install(ctx, "serve", host, func(text string) { slog.Warn(text) })
 	defer measuring.Shutdown()
 	o.config.Threads, o.config.Metrics, o.config.Log = o.threads, measuring.Metrics(), slog.Default()
-	if cli.Driven() { // Python raises what is refused
+	if cli.Driven() { // The Python package raises refused requests as exceptions.
 		o.config.Log = slog.New(slog.DiscardHandler)
 	}
 	listener, err := o.listener()
@@ -124,7 +124,8 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 	return errors.Join(<-served, shelf.Close())
 }
 
-// origin pins the model for Python, where a Model keeps its weights.
+// origin tells the server how to open the model and the index. For the Python package, the model is pinned, so that a Model
+// object keeps its weights when the files change.
 func (o *serveOptions) origin(cmd *cobra.Command, name string) serve.Origin {
 	return serve.Origin{
 		Model: name, Index: o.index, Pinned: cli.Driven(),
@@ -164,10 +165,10 @@ func (o *serveOptions) announce(cmd *cobra.Command, shelf *serve.Shelf, address 
 	}
 }
 
-// ownerOnly reports whether the flags let nobody else in.
+// ownerOnly reports whether only the server's own user and root may call it, because there is neither --token nor --public.
 func (o *serveOptions) ownerOnly() bool { return o.config.Token == "" && !o.config.Public }
 
-// listener listens, for other machines only with a token or --public.
+// listener opens the address of --listen. It refuses an address that other machines can reach, unless there is a token or --public.
 func (o *serveOptions) listener() (net.Listener, error) {
 	if (o.cert == "") != (o.key == "") {
 		return nil, errors.New("--cert and --key must be given together")

@@ -9,7 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 )
 
-// shortcutFlags adds the flags that other trainers have for keys of a recipe. They are overrides, in their place among those of --set.
+// shortcutFlags adds --model and --epochs, as other trainers have them. They append overrides of recipe keys to set, so they and
+// the flags --set apply in the order of the command line.
 func shortcutFlags(f *pflag.FlagSet, set *[]string) {
 	f.Func("model", "pretrained model: a `name` on huggingface.co, or a path; short for --set model.pretrained=NAME", func(name string) error {
 		*set = append(*set, "model.pretrained="+strconv.Quote(name))

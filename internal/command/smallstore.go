@@ -13,14 +13,14 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// namespaceFlag is that of a command that can reach the small object store of a cluster.
+// namespaceFlag adds --namespace to a command that can reach the small object store of a cluster.
 func namespaceFlag(cmd *cobra.Command, namespace *string) {
 	cmd.Flags().StringVar(namespace, "namespace", "", "Kubernetes namespace, also from METRIX_NAMESPACE "+namespaceDefault)
 }
 
 const namespaceDefault = "(default: " + kube.DefaultNamespace + " if the control plane is installed there, and otherwise that of kubectl's context)"
 
-// findNamespace returns the one that the flag or the environment names, or else the default.
+// findNamespace returns the Kubernetes namespace that the flag or the environment names, or else the default.
 func findNamespace(ctx context.Context, flag string) string {
 	if named := cmp.Or(flag, os.Getenv("METRIX_NAMESPACE")); named != "" {
 		return named
@@ -28,8 +28,8 @@ func findNamespace(ctx context.Context, flag string) string {
 	return kube.FindNamespace(ctx)
 }
 
-// reachSmallStore lets this process use the small object store of a cluster until stop is called, if one of the URLs is in its bucket and
-// the user has configured no other store.
+// reachSmallStore lets this process use the small object store of a Kubernetes cluster until stop is called, by forwarding a port.
+// It does nothing unless one of the URLs is in that store's bucket and the user has configured no other store.
 func reachSmallStore(cmd *cobra.Command, namespace string, urls ...string) (stop func(), err error) {
 	if !slices.ContainsFunc(urls, kube.InSmallStore) || bucket.HasEndpoint(cmd.Context()) {
 		return func() {}, nil
@@ -44,7 +44,7 @@ func reachSmallStore(cmd *cobra.Command, namespace string, urls ...string) (stop
 		return nil, err
 	}
 	undo := []func(){unforward}
-	for name, value := range variables { // every client of S3 in this process reads them
+	for name, value := range variables { // Every S3 client in this process reads these variables.
 		if old, set := os.LookupEnv(name); set {
 			undo = append(undo, func() { _ = os.Setenv(name, old) })
 		} else {

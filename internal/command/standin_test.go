@@ -92,7 +92,7 @@ eval: {recall: [1]}
 		require.Equal(t, [][]int{{0, 1, 2, 3}}, machine.Trace(t)["launch"])
 	})
 	t.Run("a GPU that fails ends its worker", func(t *testing.T) {
-		for _, fault := range []string{"launch 0 1", "launch 2 200", "launch 1 215", "completion 2 230"} { // in an evaluation, and over a step
+		for _, fault := range []string{"launch 0 1", "launch 2 200", "launch 1 215", "completion 2 230"} { // faults in an evaluation, and across a step
 			t.Setenv("STANDIN_FAULT", fault)
 			output, err := metrix(slices.Concat(train, []string{t.TempDir(), "--max-restarts=0", "--set=train.steps=50"}, onFour)...)
 			require.Error(t, err, output)

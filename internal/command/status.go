@@ -36,8 +36,8 @@ folder OUT. It warns of a coordinator that is unreachable or has a slow disk, an
 			} else if err != nil {
 				return cli.Usage(err)
 			}
-			for flag, value := range map[string]string{"nats": a.NATS, "group": a.Group, "tls": a.TLS} { // whatever the environment says
-				_ = cmd.Flags().Set(flag, value) // they are texts
+			for flag, value := range map[string]string{"nats": a.NATS, "group": a.Group, "tls": a.TLS} { // These values override the environment.
+				_ = cmd.Flags().Set(flag, value) // A string flag accepts any value.
 			}
 		}
 		s, err := g.with(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)

@@ -147,7 +147,8 @@ func faults(r *api.RunStatus) (all []string) {
 	return all
 }
 
-// modelWarning is what the workers of a run say is wrong with its model or its network, or "". One that has just joined may not know yet.
+// modelWarning returns the first warning of a run's workers about its model or its network, or "". All workers are asked, since
+// a worker that has just joined may not know the warning yet.
 func modelWarning(r *api.RunStatus) (text string) {
 	for _, m := range r.Members {
 		text = cmp.Or(text, m.Progress.Warning)

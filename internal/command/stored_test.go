@@ -59,7 +59,7 @@ func TestARunInAnObjectStore(t *testing.T) {
 	keys := []string{"--set", every, "--set", fmt.Sprintf("train.steps=%d", step+10)}
 	got := w.train(t, append(keys, "--out", out, "--resume")...)
 	local := filepath.Join(w.dir, "local")
-	want := here.train(t, append(keys, "--out", local, "--workers", "1", "--set", "data.decoder=go")...) // that of the pack
+	want := here.train(t, append(keys, "--out", local, "--workers", "1", "--set", "data.decoder=go")...) // the pack's decoder
 	require.Equal(t, want.ParameterHash, got.ParameterHash)
 	require.Equal(t, want.Final.Metrics, got.Final.Metrics)
 	require.Equal(t, fmt.Sprintf("%s/checkpoints/step-%08d", out, step+10), got.Checkpoint)

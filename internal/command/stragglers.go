@@ -8,14 +8,15 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// Workers of equal speed wait too: for the network, and for those with more shards, if the shards do not divide evenly. The functions
-// here therefore name only a wait that exceeds these.
+// Workers of equal speed wait too: for the network and, if the shards do not divide evenly, for workers with more shards.
+// The functions here therefore report only a wait that is longer than these causes explain.
 const (
-	longWait     = 0.2 // of a step
-	leastSeconds = 10  // of steps that a worker has timed; the first ones also compile and connect
+	longWait     = 0.2 // share of a step from which an unexplained wait is reported
+	leastSeconds = 10  // seconds of steps that a worker must have timed; the first steps also compile and connect
 )
 
-// timedRing returns the members that have a rank, in its order, or nil unless there are several and all have timed enough steps.
+// timedRing returns the members that have a rank, in rank order. It returns nil unless there are several such members, and all
+// have timed enough steps.
 func timedRing(members []api.MemberStatus) []api.MemberStatus {
 	ring := slices.DeleteFunc(slices.Clone(members), func(m api.MemberStatus) bool { return m.Rank == api.NoRank })
 	untimed := func(m api.MemberStatus) bool { return stepSeconds(m) < leastSeconds }
@@ -25,7 +26,8 @@ func timedRing(members []api.MemberStatus) []api.MemberStatus {
 	return ring
 }
 
-// slowest names the worker that waits least, if the others wait long for it, and would not if it computed a shard as fast as they do.
+// slowest returns the name of a straggler, or "". The straggler is the worker that waits least. It is named only if the others wait
+// long for it, and would not if it computed a shard as fast as they do.
 func slowest(members []api.MemberStatus) string {
 	ring := timedRing(members)
 	if ring == nil {
@@ -45,7 +47,8 @@ func slowest(members []api.MemberStatus) string {
 	return ""
 }
 
-// hop names the place where the ring waits much longer than elsewhere: each rank waits for the one before it.
+// hop describes the link between two ranks at which the ring waits much longer than elsewhere, or returns "". Each rank waits for
+// the rank before it.
 func hop(members []api.MemberStatus) string {
 	ring := timedRing(members)
 	if ring == nil {
@@ -72,7 +75,7 @@ func hop(members []api.MemberStatus) string {
 // median returns the upper median of at least one value.
 func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
-// waiting is the share of a worker's steps that goes into communication, most of it waiting for slower workers.
+// waiting returns the share of a worker's step time that goes into communication. Most of that is waiting for slower workers.
 func waiting(m api.MemberStatus) float64 {
 	phases := m.Progress.Phases
 	return (phases["gather"] + phases["scatter"] + phases["reduce"]) / max(stepSeconds(m), 1e-9)

@@ -81,7 +81,7 @@ Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. I
 
 func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	o.Tasks, err = rendezvous.Detect(os.Getenv, 0)
-	if err != nil || o.Tasks.Terminal && rendezvous.InShell() { // variables that describe no job leave this process alone
+	if err != nil || o.Tasks.Terminal && rendezvous.InShell() { // Launcher variables that describe no job are ignored.
 		o.Tasks = rendezvous.Job{}
 	}
 	if o.dryRun && o.Tasks.Rank > 0 {
@@ -114,7 +114,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if o.dryRun {
 		o.Purpose = job.DryRun
 	} else if o.NATS != "" {
-		if err := o.tryNATS(cmd.Context()); errors.Is(err, cli.ErrUnencrypted) { // Every run would fail for it.
+		if err := o.tryNATS(cmd.Context()); errors.Is(err, cli.ErrUnencrypted) { // Every run would fail with this error.
 			return err
 		}
 	}
@@ -129,7 +129,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 			return fmt.Errorf("%s: %w", row.Name, err)
 		}
 		jobs = append(jobs, j)
-		runtime.GC() // The row's split is garbage now. A collection that had counted it would let the heap grow to several times that.
+		runtime.GC() // The row's split is garbage now. A collection while it was live would let the heap grow to several times its size.
 	}
 	other, err := report.FindOtherTable(cmd.Context(), stored, o.Out, rows)
 	if err != nil {
@@ -183,7 +183,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if o.NATS != "" {
 		o.TryNATS = o.tryNATS
 	}
-	var trained sync.Map // of the runs' names, since an outage repeats a run
+	var trained sync.Map // set of run names; not a counter, since a run is repeated after an outage
 	table, err := o.Train(ctx, stop, rows, stored, o.Settings, func(j *job.Job, name string, share launch.Settings) error {
 		trained.Store(name, true)
 		runner, view := o.Runner, view

@@ -12,8 +12,8 @@ import (
 )
 
 // joinGPUs gives all GPUs of a task to one worker, if several tasks train one run with xla. The GPUs then sum their gradients among
-// themselves, and only one sum for each task goes through the host. Flags and the workers' variables that say otherwise keep their meaning.
-// The leader takes it back if the run would not fit; see job.Job.WorkerPerGPU.
+// themselves, and only one sum for each task goes through the host. Flags and the workers' environment variables take precedence.
+// The leading task undoes this choice if the run would not fit; see job.Job.WorkerPerGPU.
 func (o *trainOptions) joinGPUs(ctx context.Context, tasks rendezvous.Job) {
 	if o.statesGPUs() || tasks.Size < 2 && !tasks.Elastic {
 		return
@@ -36,10 +36,11 @@ func (o *trainOptions) statesGPUs() bool {
 	return flagged || o.inPod || slices.ContainsFunc([]string{"METRIX_DEVICE", "METRIX_DEVICES", "METRIX_WEIGHT"}, isSet)
 }
 
-// engineOfRun is engine.name of the run that is resumed, or else of the command. It is empty if the recipe can be read only once.
+// engineOfRun returns engine.name of the run that is resumed, or else of the command's recipe. It returns "" if the recipe can be read
+// only once, as from a pipe.
 func (o *trainOptions) engineOfRun(ctx context.Context) string {
 	if o.Out != "" && rundir.Holds(o.Out) {
-		if begun, _ := rundir.FindRecipe(ctx, o.Out); begun != nil { // a folder on a disk gives no error
+		if begun, _ := rundir.FindRecipe(ctx, o.Out); begun != nil { // A folder on a disk gives no error.
 			return begun.Engine.Name
 		}
 	}

@@ -37,7 +37,7 @@ func introduction(j *job.Job) output.Report {
 		data += fmt.Sprintf(": %d for %s, %d test queries", len(plan.Test.Train), plan.UseOfTrain(), len(plan.Test.Queries))
 	}
 
-	start, _, _ := strings.Cut(r.Model.Pretrained, "@") // without its commit
+	start, _, _ := strings.Cut(r.Model.Pretrained, "@") // drops the commit from the model's name
 	model := fmt.Sprintf("%s, %s px, %d dimensions; %s", cmp.Or(j.From, relative(start), r.Model.Arch), j.ImageSize(), r.Model.Dim, summary.Method(r))
 	if !r.Searches() {
 		model += fmt.Sprintf(" for %d steps", j.Needs.Steps)
@@ -137,7 +137,7 @@ func (p *printer) timeFineTuning(ctx context.Context, j *job.Job, own job.Run) *
 	return j.FineTuning(ctx, own.Out)
 }
 
-// selection says which model the scores are of.
+// selection describes the model that the scores belong to, and how it was selected.
 func selection(own job.Run, s *summary.Run) string {
 	switch {
 	case own.Recipe.Searches() && len(s.Candidates) > 1 && s.Candidates[1].Guessed > 0:
@@ -195,7 +195,7 @@ func scoreTable(s *summary.Run) []string {
 	return align(rows)
 }
 
-// align sets numbers right under their headings, and leaves out empty columns.
+// align formats rows as lines, with numbers right-aligned under their headings. It leaves out empty columns.
 func align(rows [][]string) []string {
 	var text bytes.Buffer
 	w := tabwriter.NewWriter(&text, 0, 0, 0, ' ', 0)
@@ -208,7 +208,7 @@ func align(rows [][]string) []string {
 		}
 		fmt.Fprintln(w)
 	}
-	_ = w.Flush() // to memory
+	_ = w.Flush() // Writing to memory cannot fail.
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
 }
 

@@ -26,7 +26,7 @@ import (
 type trainReport struct {
 	*scoring.Result
 	Recipe string `json:"recipe_hash"`
-	// WithoutMixing is the result of the twin run that a recipe with compare asks for.
+	// WithoutMixing is the result of the twin: the same run without mixup, which a recipe's key compare asks for.
 	WithoutMixing *scoring.Result `json:"without_mixing,omitempty"`
 	Report        string          `json:"report"`
 	Summary       *summary.Run    `json:"summary"`
@@ -113,7 +113,7 @@ func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs 
 	return p.Show(append(rest, verdictLine(s))...)
 }
 
-// amended returns a result with the threshold that the model of the last of some runs has now.
+// amended returns a copy of a result with the current threshold of the last run's model, and that run's description of its test.
 func amended(result *scoring.Result, runs []report.Ran) *scoring.Result {
 	now, read := *result, runs[len(runs)-1].Result()
 	now.Tested = cmp.Or(read.Tested, result.Tested)
@@ -122,13 +122,13 @@ func amended(result *scoring.Result, runs []report.Ran) *scoring.Result {
 	return &now
 }
 
-// reportFailure writes the report of a run that has failed. It leaves a folder alone that another run has taken, or whose resume was refused.
+// reportFailure writes the report of a failed run. It writes nothing if another run has taken the folder, or a resume was refused.
 func (p *printer) reportFailure(ctx context.Context, j *job.Job, own job.Run, folders []string, failure error) {
 	if errors.As(failure, new(*claim.Taken)) || errors.As(failure, new(rundir.Undone)) {
 		return
 	}
 	page, err := report.WriteFailed(ctx, own.Out, folders, failure)
-	if err == nil { // the failure itself matters more
+	if err == nil { // An error here is dropped, since the run's failure matters more.
 		p.Send(event.Field("report", j.Stored.Address(page)))
 	}
 }

@@ -37,7 +37,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	}
 	view, aside := o.printers(cmd)
 	o.File = arg
-	o.Planned.Transport = cmp.Or(string(o.Transport), os.Getenv("METRIX_TRANSPORT")) // which the workers inherit
+	o.Planned.Transport = cmp.Or(string(o.Transport), os.Getenv("METRIX_TRANSPORT")) // The workers inherit the variable.
 	if cli.Transport(o.Planned.Transport) == cli.TransportNCCL {
 		o.NCCLInterface = rendezvous.Interface(cmd.Context(), o.address)
 	}
@@ -71,7 +71,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		}
 		o.Planned.Tasks, o.Planned.Workers = tasks.Size, o.workersOf(tasks)
 		o.Planned.NodeTasks = tasks.LocalSize
-		o.Workers = 0 // as in asTask
+		o.Workers = 0 // As in asTask, --workers counts a task's workers, not the recipe's.
 	}
 	if o.dryRun && o.devices != 0 {
 		o.Planned.GPUs = o.devices.GPUs()
@@ -79,7 +79,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	return o.train(cmd.Context(), nil, cmd.OutOrStdout(), view)
 }
 
-// startOfJob tells a restart from a new command.
+// startOfJob reports whether the launcher has restarted this job, has started it for the first time, or does not say.
 func startOfJob() job.Start {
 	switch restarted, known := rendezvous.Restarted(os.Getenv); {
 	case restarted:
@@ -94,7 +94,7 @@ func startOfJob() job.Start {
 func (o *trainOptions) takeShare(tasks rendezvous.Job, aside *printer) {
 	o.InJob = tasks.Launcher != "" || tasks.Requeues
 	o.share = tasks
-	if tasks.GPUs == 0 { // otherwise a task cannot take the others
+	if tasks.GPUs == 0 { // A task with GPUs of its own cannot take the node's other GPUs.
 		o.NodeGPUs = tasks.NodeGPUs
 	}
 	o.Separate = tasks.Beside != ""
@@ -106,7 +106,7 @@ func (o *trainOptions) takeShare(tasks rendezvous.Job, aside *printer) {
 	}
 }
 
-// takeGPUs chooses the GPUs of a task with so many workers.
+// takeGPUs chooses the GPUs of a task that has the given number of workers.
 func (o *trainOptions) takeGPUs(workers int) {
 	if !o.InJob || o.dryRun {
 		return
@@ -149,7 +149,7 @@ func (o *trainOptions) printers(cmd *cobra.Command) (view, aside *printer) {
 	return view, aside
 }
 
-// detect finds out of which job this process is a task.
+// detect returns the job of which this process is a task.
 func (o *trainOptions) detect(cmd *cobra.Command) (rendezvous.Job, error) {
 	if o.inPod {
 		return rendezvous.InPod(), cli.FromEnvironment(cmd)
@@ -161,7 +161,7 @@ func (o *trainOptions) detect(cmd *cobra.Command) (rendezvous.Job, error) {
 	return tasks, err
 }
 
-// asTask takes part in a job of several tasks.
+// asTask runs this process as one task of a job. The tasks meet in the output folder, and their leader runs train.
 func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNew bool, view, aside *printer) error {
 	switch {
 	case o.Out == "" || bucket.Is(o.Out):
@@ -172,8 +172,9 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: aside.Send}
 	task.Flexible = !o.statesGPUs() && tasks.GPUs == 0
 	task.AwaitsPods = mustBeNew && cmd.Flags().Changed("timeout")
-	o.Workers = 0 // they are not the recipe's
-	// With --resume=false, a new leader still continues the job's own run. That begins only after all tasks have arrived.
+	o.Workers = 0 // --workers counts a task's workers, so it must not override the recipe's.
+	// ownRun says that the run in the output folder belongs to this job. A new leader continues such a run even with --resume=false.
+	// The job's run begins only after all tasks have arrived.
 	var ownRun atomic.Bool
 	ownRun.Store(!rundir.Holds(o.Out))
 	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
@@ -188,7 +189,7 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 		return own.train(ctx, stop, cmd.OutOrStdout(), view)
 	}
 	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) {
-		ownRun.Store(true) // for a task that joins later
+		ownRun.Store(true) // A task that joins later has found the job's run in the folder.
 		return job.Agree(ctx, o.Request, r)
 	}
 	ctx, stop, release := cli.Interrupts(cmd.Context())

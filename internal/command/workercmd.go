@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// NewWorker is the command that trains.
+// NewWorker returns the command that trains as one worker of a run.
 func NewWorker() *cobra.Command {
 	var p workerprocess.Process
 	cmd := &cobra.Command{
@@ -82,7 +82,7 @@ of the workers who train the run; 130 if stopped by a signal; 1 for any other er
 	return cmd
 }
 
-// clockFlags are those of train and worker that limit time.
+// clockFlags adds --timeout and --checkpoint-every to a command that trains.
 func clockFlags(f *pflag.FlagSet, timeout, checkpointEvery *time.Duration) {
 	f.DurationVar(timeout, "timeout", launch.Timeout, "how long to wait for missing or hung workers, a lost coordinator or the output folder before ending with an error; 0 is no limit")
 	f.DurationVar(checkpointEvery, "checkpoint-every", launch.CheckpointEvery, "maximum time between two checkpoints; 0 leaves them to the recipe")

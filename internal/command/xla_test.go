@@ -29,8 +29,8 @@ func onXLA(t *testing.T) {
 	t.Setenv(xla.EnvPlugin, folder)
 }
 
-// A run on the card whose plugin METRIX_XLA_PLUGIN names goes the way of the reference, and two workers compute that of one, to
-// the last bit. On XLA's plugin for the CPU, package enginetest holds steps to PyTorch's, and the test of a lost card compares runs.
+// On the GPU whose plugin METRIX_XLA_PLUGIN names, a run follows the reference engine's run, and two workers compute the same bits
+// as one. On XLA's CPU plugin, package enginetest compares steps with PyTorch's, and the test of a lost GPU compares runs.
 func TestXLARuns(t *testing.T) {
 	if os.Getenv(xla.EnvPlugin) == "" {
 		t.Skip("METRIX_XLA_PLUGIN names no plugin for a card")
@@ -59,7 +59,7 @@ func TestXLARuns(t *testing.T) {
 	}
 }
 
-// The engine xla resumes from a checkpoint that does not name it, as those of version 0.1.0, and says so in one line.
+// The engine xla resumes from a checkpoint that does not name its engine, as in version 0.1.0, and says so in one line.
 func TestXLAResumesAnEarlierCheckpoint(t *testing.T) {
 	testenv.Long(t)
 	trains(t)
@@ -113,8 +113,8 @@ func TestXLAOnTheCPUIsOnlyTakenByName(t *testing.T) {
 	require.NotContains(t, text, "computes on xla")
 }
 
-// A worker whose card fails leaves the run with code 1, and the other goes on to the same bits. The card is XLA's plugin
-// for the CPU behind a library that refuses to run programs after some time.
+// A worker whose GPU fails leaves the run with code 1, and the other worker goes on to the same bits. The GPU is simulated by XLA's
+// CPU plugin, behind a library that refuses to run programs after some time.
 func TestXLAWorkerWithALostCardLeaves(t *testing.T) {
 	testenv.Long(t)
 	trains(t)

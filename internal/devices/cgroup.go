@@ -9,14 +9,14 @@ import (
 
 // hierarchy is a tree of control groups that can limit memory.
 type hierarchy struct {
-	controller string // as /proc/self/cgroup names it; empty in version 2
+	controller string // name in /proc/self/cgroup; empty in version 2
 	limitFile  string
-	mount      string // below the root of the file system
-	top        string // the group that is mounted there
+	mount      string // mount point, relative to the root of the file system
+	top        string // the control group that is mounted at mount
 }
 
-// memoryLimit returns the lowest limit of this process's control group and of those above it, or 0. A container sees its own group at
-// the top. Slurm and systemd set their limits further down.
+// memoryLimit returns the lowest memory limit, in bytes, of this process's control group and its ancestors, or 0 if there is none.
+// A container sees its own group at the top of the hierarchy. Slurm and systemd set their limits further down.
 func memoryLimit(root fs.FS) (lowest uint64) {
 	for _, h := range hierarchies(root) {
 		for group := h.ownGroup(root); ; group = path.Dir(group) {
@@ -33,7 +33,7 @@ func memoryLimit(root fs.FS) (lowest uint64) {
 	return lowest
 }
 
-// hierarchies returns those of versions 2 and 1, at their usual places unless /proc/self/mountinfo has others.
+// hierarchies returns the cgroup hierarchies of versions 2 and 1 at their usual mount points, and those in /proc/self/mountinfo.
 func hierarchies(root fs.FS) []hierarchy {
 	v2 := hierarchy{limitFile: "memory.max", mount: "sys/fs/cgroup", top: "/"}
 	v1 := hierarchy{controller: "memory", limitFile: "memory.limit_in_bytes", mount: "sys/fs/cgroup/memory", top: "/"}

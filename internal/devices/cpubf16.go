@@ -11,7 +11,7 @@ import (
 )
 
 // FastBF16 reports whether this machine would compute a recipe with onednn at the level avx512_core_bf16, where bf16 is faster than f32.
-// A name that is not empty replaces engine.name. FastBF16 starts no library, so UseISA can follow.
+// A name that is not empty overrides engine.name. FastBF16 starts no library, so UseISA can still be called after it.
 func FastBF16(r *recipe.Recipe, name string) bool {
 	level := isaForBF16()
 	atLevel := level == isaBF16 || level == isaAMX && r.Engine.ISA == isaBF16
@@ -26,7 +26,8 @@ func mayTakeOneDNN(r *recipe.Recipe, name string) bool {
 	return err == nil && (e.Name == "onednn" || e.Name == "auto" && (!CanUseGPUs() || Visible() == 0))
 }
 
-// UseDefaultPrecision gives a pretrained model without a run the precision that a new run of it would have on this machine's CPU.
+// UseDefaultPrecision is for a pretrained model that has no run. It sets the precision that a new run of the model would have on
+// this machine's CPU.
 func UseDefaultPrecision(r *recipe.Recipe, name string) {
 	if r.PrefersBF16OnCPUs() && FastBF16(r, name) {
 		UsePrecision(&r.Engine, "bf16")

@@ -22,7 +22,7 @@ import (
 // DevicesUsage explains --devices.
 const DevicesUsage = "`number` of GPUs on which a worker computes at the same time, with engine xla; \"all\" takes all (default 1)"
 
-// Count is the value of --devices: 0 for one device, AllDevices for all of the machine.
+// Count is the value of --devices: a number of devices, 0 for the default of one, or allDevices for all devices of the machine.
 type Count int
 
 const allDevices Count = -1
@@ -41,7 +41,7 @@ func (n *Count) Parse(text string) error {
 	return nil
 }
 
-// String is what parse reads.
+// String returns the count in the form that Parse reads.
 func (n Count) String() string {
 	if n == allDevices {
 		return "all"
@@ -49,15 +49,15 @@ func (n Count) String() string {
 	return strconv.Itoa(max(1, int(n)))
 }
 
-// SumsAmongGPUs reports whether one worker with the engine of a name can compute on several of the GPUs here as well as one worker on each:
-// the engine is xla, and the GPUs are of one kind. Only NVIDIA's tell theirs.
+// SumsAmongGPUs reports whether one worker with the named engine can use several of this machine's GPUs as well as one worker per GPU
+// can. That needs the engine xla and GPUs of one kind. Only NVIDIA's GPUs report their kind.
 func SumsAmongGPUs(name string) bool {
 	kinds := Kinds()
 	return MayTakeXLA(name) && len(kinds) > 1 && len(slices.Compact(kinds)) == 1 && Accelerated()
 }
 
-// Kinds has a text for each visible GPU of NVIDIA, which is equal for those of one model and memory. Each MIG instance is of its own kind,
-// because NCCL cannot sum among those of one card.
+// Kinds returns a string for each visible NVIDIA GPU. The strings are equal for GPUs of the same model and memory size. Each MIG
+// instance is a kind of its own, because NCCL cannot sum among the instances of one physical GPU.
 func Kinds() (kinds []string) {
 	for i, d := range probe.Devices() {
 		kind := fmt.Sprint(d.Name, " ", d.MemoryBytes)
@@ -69,12 +69,13 @@ func Kinds() (kinds []string) {
 	return kinds
 }
 
-// isInstance reports whether a visible GPU is a MIG instance. From driver 570 on, a process can see several. A container may not list them.
+// isInstance reports whether a visible GPU is a MIG instance. From driver 570 on, a process can see several instances. In a
+// container, EnvVisible may not list them.
 func isInstance(d probe.Device) bool {
 	return strings.Contains(d.Name, " MIG ") || len(listedInstances()) > 0
 }
 
-// OpenDevices opens the engine of a worker that owns several devices; device is the first. The worker must log the Placement.
+// OpenDevices opens the engine of a worker that owns count devices, the first of which is device. The worker must log the Placement.
 func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand *gpumemory.Demand, log *slog.Logger) (engine.Engine, Placement, error) {
 	visible := Visible()
 	if count == allDevices {
@@ -106,10 +107,10 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand 
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	return configured(eng, e), placed("xla", e.Precision, numbers...), nil
+	return configured(eng, e), newPlacement("xla", e.Precision, numbers...), nil
 }
 
-// pluginFor returns the plugin that computes on several devices, and refuses a number that it cannot have.
+// pluginFor returns the XLA plugin and the engine settings for count devices. It refuses other engines, and more GPUs than are visible.
 func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.Engine, error) {
 	e, err := Of(r, name)
 	if err != nil {
@@ -132,7 +133,7 @@ func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.
 	return p, e, nil
 }
 
-// OpenCount is OpenAll for a number of devices. One is the first free GPU, or the CPU.
+// OpenCount is like OpenAll, but opens count devices. A count of one takes the first free GPU, or the CPU.
 func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Placement, error) {
 	if count == allDevices {
 		count = Count(Visible())
@@ -148,7 +149,7 @@ func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Pla
 	return openEachGPU(e, int(count))
 }
 
-// envGPUList names the variable with which a supervisor gives a worker GPUs that need not follow each other.
+// envGPUList names the variable with which a supervisor gives a worker GPUs whose numbers need not be consecutive.
 const envGPUList = "METRIX_GPU_LIST"
 
 // ListGPUs returns the entry of a worker's environment that gives it some GPUs.
@@ -157,7 +158,7 @@ func ListGPUs(numbers []int) string {
 	return envGPUList + "=" + string(list)
 }
 
-// devicesFrom are the numbers of a worker's devices. Without --device, each process of a host takes the next ones.
+// devicesFrom returns the numbers of a worker's devices. Without --device, each process of a host takes the next count devices.
 func devicesFrom(device, count, visible int) (numbers []int, err error) {
 	var listed []int
 	if json.Unmarshal([]byte(os.Getenv(envGPUList)), &listed) == nil && len(listed) == count {

@@ -27,7 +27,7 @@ func TestAutoTakesTheFirstEngineThatCanBeUsed(t *testing.T) {
 	require.ErrorContains(t, err, "use auto, xla, cuda, onednn or gorgonia")
 }
 
-// Processes of a host take the cards in turn, as those of torchrun do.
+// Processes of a host take the GPUs in turn, as torchrun's processes do.
 func TestEachRankTakesItsCard(t *testing.T) {
 	const four = 4
 	for rank, want := range map[string]int{"0": 0, "3": 3, "4": 0, "9": 1} {

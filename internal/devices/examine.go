@@ -22,30 +22,30 @@ type Report struct {
 	Machine Machine        `json:"machine"`
 	CUDA    *probe.Machine `json:"cuda"`
 	Engines []State        `json:"engines"`
-	// OpenBLAS says which library multiplies for the gorgonia engine.
+	// OpenBLAS says which library does the matrix products of the gorgonia engine.
 	OpenBLAS string `json:"openblas"`
-	// JPEGTurbo reports whether libjpeg-turbo is there, for data.decoder: turbo.
+	// JPEGTurbo reports whether libjpeg-turbo is installed, which data.decoder: turbo needs.
 	JPEGTurbo bool   `json:"jpeg_turbo"`
 	Precision string `json:"precision"`
-	// Asked is the engine that --engine names, Used the one that it comes to; empty if there is none.
+	// Asked is the engine that --engine names. Used is the engine that this resolves to, or empty if none is usable.
 	Asked string `json:"asked"`
 	Used  string `json:"used,omitempty"`
-	// Device is what Used computes on.
+	// Device names the CPU or the GPU on which the engine Used computes.
 	Device string `json:"device,omitempty"`
 	// Speed says why bf16 is slow on this CPU, or what a newer oneDNN would gain.
 	Speed string `json:"speed,omitempty"`
 }
 
-// Program is this binary.
+// Program describes this binary.
 type Program struct {
 	Revision string `json:"revision,omitempty"`
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
-	// GPU reports whether it was built with the CUDA engine.
+	// GPU reports whether the binary was built with the CUDA engine.
 	GPU bool `json:"gpu"`
 }
 
-// State is one engine, what it would compute with or why it cannot.
+// State says whether an engine is usable, with its description if it is and the reason if it is not.
 type State struct {
 	Name        string `json:"name"`
 	Usable      bool   `json:"usable"`
@@ -65,12 +65,13 @@ func TryXLA(precision string, device int) error {
 	return p.Try(engine.Precision(precision), device)
 }
 
-// Examine fills the report; the error says why the engine asked for cannot be used. try is TryXLA, in this process or another.
+// Examine tries every engine and returns the report. The error says why the requested engine cannot be used.
+// try must run TryXLA, in this process or in another.
 func Examine(e recipe.Engine, device int, try func(precision string, device int) error) (*Report, error) {
 	if p, err := xla.Look(); err == nil {
-		p.Preload() // as training does, so that the libraries in the report are the ones that it gets
+		p.Preload() // as training does, so that the report lists the libraries that training gets
 	}
-	if number, err := deviceFor("auto", device); err == nil { // otherwise the engines report it
+	if number, err := deviceFor("auto", device); err == nil { // the engines report an error themselves
 		device = number
 	}
 	tried := try(e.Precision, device)
@@ -105,7 +106,7 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 	if eng.Name() == "xla" && tried != nil {
 		return r, errors.Join(tried, Close(eng))
 	}
-	at := placed(eng.Name(), e.Precision, device)
+	at := newPlacement(eng.Name(), e.Precision, device)
 	r.Used, r.Device = eng.Name(), at.Device()
 	if r.Used == "onednn" {
 		r.Speed = speedNote(e.Precision, isaForBF16(), hasOneDNN2())

@@ -7,7 +7,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Expected names the engine that workers on this machine will take for a recipe. It opens no GPU, and is empty if only that could tell.
+// Expected returns the name of the engine that workers on this machine will use for a recipe. It opens no GPU, and returns ""
+// if the answer depends on opening one.
 func Expected(r *recipe.Recipe) string {
 	e, err := Of(r, "")
 	switch {
@@ -27,7 +28,7 @@ func Expected(r *recipe.Recipe) string {
 	return onCPU.Name()
 }
 
-// Change says so if this machine takes another engine for auto than the run of a resolved recipe did. Otherwise it is empty.
+// Change returns a warning if auto selects another engine on this machine than the run of a resolved recipe used, and otherwise "".
 func Change(r *recipe.Recipe) string {
 	used := r.Engine.Used
 	if used == "" || r.Engine.Name != "auto" {

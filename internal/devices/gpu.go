@@ -16,8 +16,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// OnGPU reports whether the engine xla would train a recipe on GPUs here. On a machine without any plugin, which can only plan the run,
-// that holds for a recipe that names the engine.
+// OnGPU reports whether the engine xla would train a recipe on this machine's GPUs. A machine without any plugin can only plan the
+// run; there the result is true if the recipe names the engine xla.
 func OnGPU(r *recipe.Recipe) bool {
 	e, err := Of(r, "")
 	if err != nil || !MayTakeXLA(e.Name) {
@@ -30,7 +30,7 @@ func OnGPU(r *recipe.Recipe) bool {
 	return p.Accelerates() && (e.Name == "xla" || Visible() > 0)
 }
 
-// Cards lists the kinds of NVIDIA GPUs that are visible here, from the smallest to the largest.
+// Cards lists the kinds of NVIDIA GPUs that are visible here, by increasing memory limit.
 func Cards() (cards []gpumemory.Card, err error) {
 	share, err := gpumemory.Fraction()
 	for _, d := range probe.Devices() {
@@ -42,7 +42,8 @@ func Cards() (cards []gpumemory.Card, err error) {
 	return cards, err
 }
 
-// budgeted gives NVIDIA's plugin a budget for the memory that some GPUs have free now. Without a demand, it may take its usual share.
+// budgeted gives NVIDIA's plugin a memory budget, based on what the given GPUs have free now. If demand is nil, the plugin may take
+// its usual share of the memory.
 func budgeted(p *xla.Plugin, demand *gpumemory.Demand, gpus ...int) (*xla.Plugin, error) {
 	if demand == nil || !isForNVIDIA(p) {
 		return p, nil
@@ -69,7 +70,7 @@ func isForNVIDIA(p *xla.Plugin) bool { return strings.Contains(filepath.Base(p.P
 // HasBF16 reports whether the GPUs here have tensor cores for bf16, which NVIDIA's lack before compute capability 8.
 func HasBF16() bool { return !olderThan(8) }
 
-// olderThan reports whether an NVIDIA GPU here has a lower compute capability.
+// olderThan reports whether an NVIDIA GPU here has a compute capability below least.
 func olderThan(least float64) bool {
 	return slices.ContainsFunc(probe.Devices(), func(d probe.Device) bool {
 		capability, err := strconv.ParseFloat(d.Capability, 64)
@@ -85,10 +86,10 @@ func (n Count) GPUs() int {
 	return max(1, int(n))
 }
 
-// Busy reports whether another process has filled an NVIDIA GPU, or it does not answer.
+// Busy reports whether an NVIDIA GPU has been filled by another process, or does not respond.
 func Busy(gpu int) bool { return probe.Busy(gpu) }
 
-// VoltaAdvice says what to install if a GPU here is older than those that CUDA 13 and the newest cuDNN support.
+// VoltaAdvice says what to install if a GPU here is too old for CUDA 13 and the newest cuDNN. Otherwise it returns "".
 func VoltaAdvice() string {
 	if !olderThan(7.5) {
 		return ""

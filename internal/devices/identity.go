@@ -18,10 +18,10 @@ import (
 // EnvVisible names the variable that restricts NVIDIA's GPUs.
 const EnvVisible = "CUDA_VISIBLE_DEVICES"
 
-// GPU is a card or a MIG instance that a worker can take.
+// GPU is a physical GPU or a MIG instance that a worker can take.
 type GPU struct {
 	UUID string
-	// Instance is the value of EnvVisible with which a worker sees this MIG instance as its GPU 0. It is empty for a card.
+	// Instance is the value of EnvVisible with which a worker sees this MIG instance as its GPU 0. It is empty for a physical GPU.
 	Instance string
 }
 
@@ -59,22 +59,23 @@ func listedInstances() (instances []string) {
 	return instances
 }
 
-// instancePatience bounds the wait for the driver's answers about MIG instances.
-const instancePatience = time.Minute
+// instanceTimeout bounds the wait for the driver's answers about MIG instances.
+const instanceTimeout = time.Minute
 
-// Instances lists the MIG instances in EnvVisible that have the first one's name: those of another size would be another engine. It is nil
-// unless that variable has several, with UUIDs. CUDA may show a process only the first, so this program is started once for each.
+// Instances lists the MIG instances in EnvVisible that have the same name as the first: an instance of another size would count as
+// another engine. The result is nil unless the variable lists several instances, with UUIDs. CUDA may show a process only the first
+// instance, so this program is started once for each.
 func Instances(ctx context.Context) []GPU {
 	listed := listedInstances()
 	if len(listed) < 2 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, instancePatience)
+	ctx, cancel := context.WithTimeout(ctx, instanceTimeout)
 	defer cancel()
 	answers := make([]gpudriver.GPU, len(listed))
 	var asking sync.WaitGroup
 	for i, instance := range listed {
-		asking.Go(func() { answers[i] = askAbout(ctx, instance) })
+		asking.Go(func() { answers[i] = queryInstance(ctx, instance) })
 	}
 	asking.Wait()
 	if answers[0].UUID == "" {
@@ -90,8 +91,8 @@ func Instances(ctx context.Context) []GPU {
 	return gpus
 }
 
-// askAbout returns what a process sees of a MIG instance, or nothing.
-func askAbout(ctx context.Context, instance string) gpudriver.GPU {
+// queryInstance starts a process that sees only the given MIG instance, and returns what it reports, or the zero GPU on failure.
+func queryInstance(ctx context.Context, instance string) gpudriver.GPU {
 	program, err := os.Executable()
 	if err != nil {
 		return gpudriver.GPU{}

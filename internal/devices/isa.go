@@ -15,18 +15,18 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Libraries choose their loops, and with them how sums round, by the processor's instructions. So that
-// different processors compute the same bits, a run fixes the level: the recipe's engine.isa, or for auto what
-// the machine has that creates the run. Every worker holds its libraries to it before they start.
+// Libraries choose their kernels by the processor's instruction set (ISA), and the kernels decide how sums round. So that different
+// processors compute the same bits, a run fixes the ISA level: the recipe's engine.isa, or for auto the level of the machine that
+// creates the run. Every worker limits its libraries to that level before they start.
 
-// The variables that hold oneDNN and OpenBLAS to a level.
+// The environment variables that limit oneDNN and OpenBLAS to an ISA level.
 const (
 	isaOneDNN   = "ONEDNN_MAX_CPU_ISA"
 	isaOpenBLAS = "OPENBLAS_CORETYPE"
 )
 
-// isaLevel is a level of instructions under oneDNN's name in small letters, and a processor that has it under
-// OpenBLAS's name.
+// isaLevel is an ISA level. name is oneDNN's name for it, in lower case, and processor is OpenBLAS's name for a processor that has it.
+// here says that this machine supports the level.
 type isaLevel struct {
 	name, processor string
 	here            bool
@@ -45,8 +45,8 @@ func isaLevels() []isaLevel {
 	}
 }
 
-// FixISA replaces auto in the recipe of a run that is created by the highest level that this machine has and
-// the precision uses. On processors without levels auto stays.
+// FixISA replaces engine.isa auto, in the recipe of a new run, by the highest level that this machine has and that
+// the precision uses. On processors other than x86, auto stays.
 func FixISA(e *recipe.Engine) {
 	if e.ISA != "auto" || runtime.GOARCH != "amd64" {
 		return
@@ -62,8 +62,8 @@ func FixISA(e *recipe.Engine) {
 	}
 }
 
-// UseISA holds the libraries of this process, which must not have started yet, to the level of a run, unless
-// the user holds them to another. Who does not reach it is refused when it joins.
+// UseISA limits the libraries of this process to the ISA level of a run, unless the user has set their variables. The libraries must
+// not have started yet. A worker whose processor lacks the level is refused when it joins the run.
 func UseISA(level string) error {
 	for _, l := range isaLevels() {
 		if l.name != level || !l.here {
@@ -81,8 +81,8 @@ func UseISA(level string) error {
 	return nil
 }
 
-// UseISAInProgram is UseISA for a run in another program, which may have started the libraries already. If oneDNN then computes at
-// another level, it refuses the run, and leaves the environment as it was.
+// UseISAInProgram is UseISA for a run inside another program, which may have started the libraries already. If oneDNN then computes at
+// another level, UseISAInProgram refuses the run, and leaves the environment as it was.
 func UseISAInProgram(r *recipe.Recipe, level string) error {
 	own := recipe.Engine{ISA: "auto", Precision: r.Engine.Precision}
 	FixISA(&own)

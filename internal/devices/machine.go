@@ -8,25 +8,25 @@ import (
 	"strings"
 )
 
-// Machine is what a computer is, as far as training cares.
+// Machine describes the processor and the memory of a computer.
 type Machine struct {
 	Processor string `json:"processor"`
-	// Vectors are the instruction sets that the CPU engines ask for.
+	// Vectors lists the processor's vector instruction sets that matter to the CPU engines.
 	Vectors []string `json:"vectors"`
 	Cores   int      `json:"cores"`
-	// Usable is how many of them this process uses: fewer in a container with a limit.
+	// Usable is the number of cores that this process uses, which is below Cores in a container with a CPU limit.
 	Usable int `json:"usable_cores"`
-	// MemoryBytes is the machine's, LimitBytes what the container or the job may use (0: all), FreeBytes what is
-	// left to new programs.
+	// MemoryBytes is the machine's memory. LimitBytes is the limit of the container or the job, or 0 if there is none.
+	// FreeBytes is the memory that is available to new programs.
 	MemoryBytes uint64 `json:"memory_bytes"`
 	LimitBytes  uint64 `json:"limit_bytes,omitempty"`
 	FreeBytes   uint64 `json:"free_bytes"`
 }
 
-// wantedVectors are the instruction sets worth naming, by the kernel's names.
+// wantedVectors lists the instruction sets that Machine.Vectors reports, as /proc/cpuinfo names them.
 var wantedVectors = [...]string{"avx2", "avx512f", "avx512_bf16", "amx_bf16", "asimd", "bf16"}
 
-// ReadMachine reads Linux's files below root, "/" in earnest. What is not there stays zero.
+// ReadMachine reads Linux's files below root, which is "/" except in tests. A field whose file is missing stays zero.
 func ReadMachine(root fs.FS) Machine {
 	m := Machine{Vectors: []string{}, Cores: runtime.NumCPU(), Usable: runtime.GOMAXPROCS(0)}
 	processor, memory := colonLines(root, "proc/cpuinfo"), colonLines(root, "proc/meminfo")
@@ -44,7 +44,7 @@ func ReadMachine(root fs.FS) Machine {
 	return m
 }
 
-// colonLines reads "key : value" lines, of each key the last.
+// colonLines reads a file of "key : value" lines. If a key repeats, its last value counts.
 func colonLines(root fs.FS, name string) map[string]string {
 	lines := map[string]string{}
 	text, _ := fs.ReadFile(root, name)
@@ -55,7 +55,7 @@ func colonLines(root fs.FS, name string) map[string]string {
 	return lines
 }
 
-// number reads what text begins with, 0 if that is no number.
+// number parses the first word of text, and returns 0 if that is not a number.
 func number(text string) uint64 {
 	word, _, _ := strings.Cut(strings.TrimSpace(text), " ")
 	n, _ := strconv.ParseUint(word, 10, 64)

@@ -17,7 +17,8 @@ var kernelParsers = map[string]func(description string) engine.Kernels{isaOpenBL
 // IsEarlierXLA reports whether an earlier revision of the engine xla has computed a checkpoint with this description.
 func IsEarlierXLA(description string) bool { return xla.IsEarlier(description) }
 
-// Remedy says how this machine gets the engine with the description want, in place of got. It is empty if that takes other hardware.
+// Remedy tells the user how to get the engine with the description want on this machine, which now has got. It returns "" if that
+// needs other hardware.
 func Remedy(got, want string) string {
 	own, needed := engine.ParseDescription(got).Name, engine.ParseDescription(want).Name
 	if needed != "" && own != needed {
@@ -39,7 +40,8 @@ func Remedy(got, want string) string {
 	return ""
 }
 
-// remedyForEngine is Remedy if engine.name auto takes another engine here than for the run. It takes the fastest that it finds.
+// remedyForEngine is Remedy for the case that engine.name auto selects another engine here than the run used. Since auto selects the
+// fastest engine that it finds, the remedy is to hide the faster ones.
 func remedyForEngine(own, needed string) string {
 	var hide []string
 	if (own == "xla" || own == "cuda") && (needed == "onednn" || needed == "gorgonia") {
@@ -54,7 +56,7 @@ func remedyForEngine(own, needed string) string {
 	return fmt.Sprintf("The run needs the engine %s, and this machine has a faster one; to continue, set %s", needed, strings.Join(hide, " and "))
 }
 
-// lacksKernels reports whether this processor is known to lack a level, which has oneDNN's or OpenBLAS's name.
+// lacksKernels reports whether this processor is known to lack an ISA level, given by oneDNN's or OpenBLAS's name.
 func lacksKernels(name string) bool {
 	levels := isaLevels()
 	at := slices.IndexFunc(levels, func(l isaLevel) bool { return l.name == name || l.processor == name })

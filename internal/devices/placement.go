@@ -21,19 +21,19 @@ const NoGPU = "no GPU is used"
 // Placement says where an engine computes.
 type Placement struct {
 	Engine, Precision string
-	GPUs              []int // by their numbers among the visible ones; none on the CPU
+	GPUs              []int // indices among the visible GPUs; empty on the CPU
 	// Unused says why GPUs are not used, and what to do. It is empty if they are used, or if there are none.
 	Unused string
 }
 
-// Note is what a user must be told beside the device; empty if there is nothing.
+// Note returns the warning to show beside the device, or "".
 func (p Placement) Note() string { return p.Unused }
 
-// IsGPU reports whether the engine of a name computes on GPUs here.
+// IsGPU reports whether the named engine computes on GPUs on this machine.
 func IsGPU(name string) bool { return name == "cuda" || name == "xla" && Accelerated() }
 
-// placed is the Placement of an engine that was opened for some devices.
-func placed(name, precision string, devices ...int) Placement {
+// newPlacement returns the Placement of an engine that was opened on the given devices.
+func newPlacement(name, precision string, devices ...int) Placement {
 	p := Placement{Engine: name, Precision: precision}
 	if !IsGPU(name) {
 		return p
@@ -66,7 +66,7 @@ func (p Placement) String() string {
 	return fmt.Sprintf("computing on %s with %s in %s", p.Device(), p.Engine, p.Precision)
 }
 
-// Log writes both sentences to the log of a worker.
+// Log writes the placement, and its Note if there is one, to a worker's log.
 func (p Placement) Log(log *slog.Logger) {
 	log.Info(p.String(), event.Device.Attr(""))
 	if note := p.Note(); note != "" {
@@ -91,17 +91,17 @@ func (n NonUse) String() string {
 	return fmt.Sprintf("%s, although this machine has %d: %s", NoGPU, n.GPUs, n.Reason)
 }
 
-// UnusedGPUs is the Unused of a recipe, as far as that is known without opening an engine.
+// UnusedGPUs returns Placement.Unused for a recipe, as far as that is known without opening an engine.
 func UnusedGPUs(r *recipe.Recipe) NonUse {
 	e, err := Of(r, "")
-	if err != nil || e.Name == "cuda" || e.Name == "xla" { // which fail rather than fall back
+	if err != nil || e.Name == "cuda" || e.Name == "xla" { // these engines fail rather than fall back
 		return NonUse{}
 	}
 	return whyUnused(r, r.Engine.Name, e.Name, nil)
 }
 
-// whyUnused explains why the engine that was asked for, which Of has made the chosen one, computes on the CPU. skipped is what Find
-// has passed over, if it was called.
+// whyUnused explains why an engine computes on the CPU. asked is the requested engine, and chosen is what Of has made of it.
+// skipped lists the engines that Find passed over, if it was called.
 func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) NonUse {
 	if list, set := os.LookupEnv(EnvVisible); set && (list == "" || list == "-1") {
 		return NonUse{} // the user has hidden them

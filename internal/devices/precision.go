@@ -17,10 +17,10 @@ const (
 	pairedKernels    = "paired"
 )
 
-// needsOneDNN3 is what a processor with AMX would gain from a newer oneDNN.
+// needsOneDNN3 is the message for a processor with AMX whose oneDNN is too old to use it.
 const needsOneDNN3 = "training in bf16 uses AMX only with oneDNN 3, which the wheel, the archive and the images have; with this one it is slower than f32"
 
-// configured returns the engine with the layout, the kernels and the attention of a recipe, as far as it has a choice. eng may be nil.
+// configured applies a recipe's layout, kernels and attention to an engine, as far as the engine supports them. eng may be nil.
 func configured(eng engine.Engine, settings recipe.Engine) engine.Engine {
 	if settings.Attention == "cudnn" {
 		xla.FuseAttention(eng)
@@ -44,13 +44,13 @@ func isaForBF16() string {
 
 // hasOneDNN2 reports whether this machine's oneDNN is older than version 3.
 func hasOneDNN2() bool {
-	eng, _ := onednn.Find(engine.F32) // nil if there is none
+	eng, _ := onednn.Find(engine.F32) // eng is nil if oneDNN is not installed
 	e, ok := eng.(onednn.Tunable)
 	return ok && e.LibraryMajor() < 3
 }
 
 // slowBF16 says why the engine onednn trains more slowly in bf16 than in f32, at the instruction set that e has or would get on this
-// machine. It is empty if that is not so.
+// machine. It returns "" if bf16 is not slower.
 func slowBF16(e recipe.Engine, oneDNN2 bool) string {
 	FixISA(&e)
 	switch {
@@ -65,7 +65,7 @@ func slowBF16(e recipe.Engine, oneDNN2 bool) string {
 	return ""
 }
 
-// SlowPrecision warns if a recipe trains on this machine's CPU in a precision that is slower than f32. Otherwise it is empty.
+// SlowPrecision returns a warning if a recipe trains on this machine's CPU in a precision that is slower than f32, and otherwise "".
 func SlowPrecision(r *recipe.Recipe) string {
 	if r.Engine.Precision != "bf16" || Expected(r) != "onednn" {
 		return ""
@@ -75,7 +75,7 @@ func SlowPrecision(r *recipe.Recipe) string {
 
 // speedNote is Report.Speed for the precision that was asked for, on a machine whose instruction set for bf16 is isa.
 func speedNote(precision, isa string, oneDNN2 bool) string {
-	if isa == isaAMX { // which has something to gain, whatever was asked for
+	if isa == isaAMX { // advice on AMX is useful whichever precision was requested
 		precision = "bf16"
 	}
 	return slowBF16(recipe.Engine{Precision: precision, ISA: isa}, oneDNN2)

@@ -18,10 +18,10 @@ const DeviceUsage = "number of the GPU, from 0 among the visible ones; -1 takes 
 // RankDevice asks for the GPU of this process's local rank, or the first that is free, instead of one by its number.
 const RankDevice = -1
 
-// LocalRank is how torchrun and metrix train tell the processes of one host apart.
+// LocalRank names the environment variable in which torchrun and metrix train number the processes of one host.
 const LocalRank = "LOCAL_RANK"
 
-// deviceOf is the GPU for --device.
+// deviceOf resolves the value of --device, which may be RankDevice, to the index of a GPU.
 func deviceOf(device int) (int, error) {
 	if device != RankDevice {
 		return device, nil
@@ -33,7 +33,7 @@ func deviceOf(device int) (int, error) {
 	return DeviceOfRank(rank, Visible())
 }
 
-// deviceFor is deviceOf if the engine of a name may take a GPU. Looking for a free one would disturb the GPUs in vain otherwise.
+// deviceFor is deviceOf if the named engine may use a GPU. Other engines skip the search for a free GPU, which disturbs the GPUs.
 func deviceFor(name string, device int) (int, error) {
 	if IsGPU(name) || name == "auto" && (Accelerated() || cuda.Built) {
 		return deviceOf(device)
@@ -41,7 +41,7 @@ func deviceFor(name string, device int) (int, error) {
 	return device, nil
 }
 
-// Visible counts the GPUs that this process sees: NVIDIA's, or else those of others.
+// Visible counts the GPUs that this process sees: NVIDIA's, or if there are none, AMD's or Intel's.
 func Visible() int {
 	if n := len(probe.Devices()); n > 0 {
 		return n
@@ -49,7 +49,7 @@ func Visible() int {
 	return otherGPUs(os.DirFS("/"), os.LookupEnv)
 }
 
-// visibleDevices are the variables that restrict the GPUs of AMD and Intel, by PCI vendor.
+// visibleDevices returns the environment variables that restrict the visible GPUs of AMD or Intel, given the PCI vendor ID.
 func visibleDevices(vendor string) []string {
 	return map[string][]string{
 		"0x1002": {"ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "CUDA_VISIBLE_DEVICES"},
@@ -57,8 +57,8 @@ func visibleDevices(vendor string) []string {
 	}[vendor]
 }
 
-// otherGPUs counts those of AMD or Intel. A render node is one only if it belongs to such a PCI device, unlike the idle partitions of an
-// MI300, and can be opened: control groups forbid that, but do not hide it.
+// otherGPUs counts the GPUs of AMD or Intel. A render node counts only if it belongs to a PCI device of these vendors, which the idle
+// partitions of an MI300 do not. It must also be possible to open it: control groups deny access to a node, but do not hide it.
 func otherGPUs(root fs.FS, lookup func(string) (string, bool)) (most int) {
 	nodes, _ := fs.Glob(root, "dev/dri/renderD*")
 	byVendor := map[string]int{}
@@ -81,8 +81,8 @@ func otherGPUs(root fs.FS, lookup func(string) (string, bool)) (most int) {
 	return most
 }
 
-// DeviceOfRank deals the visible GPUs to the processes of a host: process i takes GPU i, and where
-// there are more processes than GPUs they share them.
+// DeviceOfRank assigns the visible GPUs to the processes of a host: process i takes GPU i. If
+// there are more processes than GPUs, they share the GPUs.
 func DeviceOfRank(rank string, devices int) (int, error) {
 	i, err := strconv.Atoi(rank)
 	if err != nil || i < 0 {

@@ -22,7 +22,7 @@ import (
 // Usage lists the engines for the help of a flag.
 const Usage = "auto, xla, cuda, onednn or gorgonia"
 
-// Names are the engines in the order in which auto tries them: those for GPUs first.
+// Names lists the engines in the order in which auto tries them, the GPU engines first.
 var Names = [...]string{"xla", "cuda", "onednn", "gorgonia"}
 
 // IsName reports whether a recipe or a flag may name an engine so.
@@ -45,11 +45,11 @@ type Skipped struct {
 	Reason error
 }
 
-// Find returns the engine of a recipe; for auto the fastest that can be used, and the faster ones
-// that cannot. device counts the visible GPUs from 0, or is RankDevice.
+// Find opens the engine that a recipe names. For auto it opens the fastest usable engine, and also returns the faster engines that
+// it skipped. device is an index among the visible GPUs, or RankDevice.
 func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) { return find(e, device, nil) }
 
-// find is Find for a worker with a demand, which is nil for other programs.
+// find is Find with a worker's demand for GPU memory. demand is nil for programs other than workers.
 func find(e recipe.Engine, device int, demand *gpumemory.Demand) (engine.Engine, []Skipped, error) {
 	if e.Name != "auto" {
 		if !IsName(e.Name) {
@@ -68,7 +68,8 @@ func find(e recipe.Engine, device int, demand *gpumemory.Demand) (engine.Engine,
 		if err == nil {
 			return configured(eng, e), faster, nil
 		}
-		if cuda.FailureOf(err) == cuda.Lost || errors.Is(err, gpudriver.ErrCorrupts) { // it was there: going on without it would be another run
+		// The GPU exists but is faulty. Falling back to another engine would change the result of the run.
+		if cuda.FailureOf(err) == cuda.Lost || errors.Is(err, gpudriver.ErrCorrupts) {
 			return nil, faster, err
 		}
 		faster = append(faster, Skipped{name, err})
@@ -80,7 +81,7 @@ func find(e recipe.Engine, device int, demand *gpumemory.Demand) (engine.Engine,
 	return nil, faster, fmt.Errorf("no engine computes in %s here: %w", e.Precision, errors.Join(errs...))
 }
 
-// openNamed returns the engine of a name, or why it cannot be used.
+// openNamed opens the named engine, or returns why it cannot be used.
 func openNamed(name, precision string, device int, demand *gpumemory.Demand) (engine.Engine, error) {
 	switch {
 	case name == "xla":
@@ -103,8 +104,8 @@ func openCUDA(precision string, device int) (engine.Engine, error) {
 	return cuda.Find(engine.Precision(precision), device)
 }
 
-// Accelerated reports whether XLA's plugin for a GPU is installed. One for the CPU is slower than onednn and
-// only used when it is asked for.
+// Accelerated reports whether an XLA plugin for GPUs is installed. The plugin for the CPU is slower than onednn, and is
+// used only on request.
 func Accelerated() bool {
 	p, err := xla.Look()
 	return err == nil && p.Accelerates()
@@ -126,15 +127,15 @@ func openXLA(precision string, device int, demand *gpumemory.Demand) (engine.Eng
 	return p.Open(engine.Precision(precision), device)
 }
 
-// Of is the engine that a recipe asks for, or name instead if it is not empty. A network with layers of
-// the program's own has only one that computes it, and engine cuda does not compute all.
+// Of returns the engine settings of a recipe; a name that is not empty overrides engine.name. It also checks that the engine can
+// compute the network: only gorgonia computes user-defined layers, and cuda computes only some networks.
 func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	e := r.Engine
 	if name != "" {
 		e.Name = name
 	}
 	widest := *r
-	if r.Model.InnerBlocks == "auto" { // the network that computes the features
+	if r.Model.InnerBlocks == "auto" { // with auto, the network that computes the features has inner blocks
 		widest.Model.InnerBlocks = "yes"
 	}
 	network, err := widest.NewNetwork()
@@ -164,13 +165,13 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	return e, nil
 }
 
-// Open opens the engine of a recipe, or the one of a name if it is not empty, for programs that compute. They must show the Placement.
-// The log learns why auto goes on without oneDNN.
+// Open opens the engine of a recipe; a name that is not empty overrides engine.name. The caller must show the Placement to the user.
+// If auto falls back to a slower engine, such as from onednn, the reason is logged.
 func Open(r *recipe.Recipe, name string, device int, log *slog.Logger) (engine.Engine, Placement, error) {
 	return open(r, name, device, nil, log)
 }
 
-// open is Open for a worker with a demand, which is nil for other programs.
+// open is Open with a worker's demand for GPU memory. demand is nil for programs other than workers.
 func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, log *slog.Logger) (engine.Engine, Placement, error) {
 	e, err := Of(r, name)
 	if err != nil {
@@ -183,7 +184,7 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	at := placed(eng.Name(), e.Precision, device)
+	at := newPlacement(eng.Name(), e.Precision, device)
 	if len(at.GPUs) == 0 {
 		at.Unused = whyUnused(r, cmp.Or(name, r.Engine.Name), e.Name, faster).String()
 	}
@@ -195,8 +196,8 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 	return eng, at, nil
 }
 
-// Check refuses, before a run is begun, an engine that none of its workers could open. Visible are left
-// to them.
+// Check refuses, before a run starts, an engine that none of its workers could open. Opening GPUs is left
+// to the workers.
 func Check(r *recipe.Recipe) error {
 	e, err := Of(r, "")
 	if err != nil {
@@ -215,8 +216,8 @@ func Check(r *recipe.Recipe) error {
 	return Close(eng)
 }
 
-// Blame marks an engine that cannot be opened as the user's to mend. Not so if it is the machine
-// or its GPU that fails: then another try, here or elsewhere, may do, and a Job must make it.
+// Blame marks an error from opening an engine as a user error, unless the machine or its GPU has failed. In that case a retry,
+// here or on another machine, may succeed, and a Kubernetes Job must make it.
 func Blame(err error) error {
 	switch cuda.FailureOf(err) {
 	case cuda.Lost, cuda.Unavailable:
@@ -228,7 +229,7 @@ func Blame(err error) error {
 	return usererror.Mark(err)
 }
 
-// Close gives back what an engine holds, where it holds something.
+// Close releases the resources of an engine, if it has any.
 func Close(e engine.Engine) error {
 	if c, ok := e.(io.Closer); ok {
 		return c.Close()
@@ -236,7 +237,7 @@ func Close(e engine.Engine) error {
 	return nil
 }
 
-// CloseAll does it for those of OpenAll. The one that is there twice is the host's, which holds nothing.
+// CloseAll closes the engines that OpenAll returned. A CPU engine may be listed twice, which is harmless: it holds no resources.
 func CloseAll(all []engine.Engine) error {
 	var errs []error
 	for _, e := range all {
@@ -245,7 +246,7 @@ func CloseAll(all []engine.Engine) error {
 	return errors.Join(errs...)
 }
 
-// OpenAll opens an engine for each replica: one for each GPU. On the host two replicas take turns: while one
+// OpenAll opens an engine for each replica, which is one for each GPU. On the CPU two replicas take turns: while one
 // computes, the other's images are decoded.
 func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Placement, error) {
 	if e, err := Of(r, name); err == nil && MayTakeXLA(e.Name) && Accelerated() && Visible() > 1 {
@@ -279,7 +280,7 @@ func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Place
 	return all, at, nil
 }
 
-// openEachGPU opens the first GPUs in one call, because XLA gives a process only those of its first.
+// openEachGPU opens the first count GPUs in one call, because XLA gives a process only the GPUs of its first call.
 func openEachGPU(e recipe.Engine, count int) ([]engine.Engine, Placement, error) {
 	p, err := xla.Look()
 	if err != nil {
@@ -293,6 +294,6 @@ func openEachGPU(e recipe.Engine, count int) ([]engine.Engine, Placement, error)
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	all[0] = configured(all[0], e) // for all
-	return all, placed("xla", e.Precision, ordinals...), nil
+	all[0] = configured(all[0], e) // this configures all of the engines
+	return all, newPlacement("xla", e.Precision, ordinals...), nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The recipe versions that have changed what this package must know.
+// These are the recipe versions at which the reading or splitting of datasets changed.
 const (
 	withGroups        = 2  // Splits are stored, and keep related images together.
 	withExactShares   = 3  // data.validation is no longer rounded, and groups connect classes.
@@ -18,10 +18,11 @@ const (
 	withLastDetection = 10 // Datasets are read as in 0.7.0.
 )
 
-// isFirst reports whether a run is of the first three releases, which knew no groups and stored no split.
+// isFirst reports whether a run was started by one of the first three releases, which knew no groups and stored no split.
 func isFirst(r *recipe.Recipe) bool { return r.Version < withGroups || r.WasLegacy() }
 
-// MissingSplit returns what stands for the split.json that a begun run lacks. It is nil if the run's release would have written one.
+// MissingSplit returns an empty stand-in for the split.json that a resumed run lacks. It returns nil if the run's release
+// would have written that file.
 func MissingSplit(r *recipe.Recipe) *splitfile.File {
 	if isFirst(r) {
 		return new(splitfile.File)
@@ -31,14 +32,15 @@ func MissingSplit(r *recipe.Recipe) *splitfile.File {
 
 // Drawing says how the folds of a run follow from its stored groups and roles. The zero value is today's way.
 type Drawing struct {
-	Own             bool // Own says that the roles are the run's. A refit has the file of the run that it refits.
+	Own             bool // Own says that the stored roles are the run's own. A refit has the file of the run that it refits.
 	Ungrouped       bool // Ungrouped says that no images are related.
-	Evenly          bool // Evenly says that given splits are validated on whole classes, whatever their groups.
-	Refits          bool // Refits says that a drawn test is followed by a refit, whatever data.refit says.
+	Evenly          bool // Evenly says that given splits are validated on whole classes, whatever the groups of their images.
+	Refits          bool // Refits says that a drawn test split is followed by a refit, whatever data.refit says.
 	ValidationFolds int  // ValidationFolds, if not 0, takes the place of data.validation.
 }
 
-// DrawingOf returns that of a run whose file has no folds, and its images with or without splits, as it has seen them.
+// DrawingOf returns the Drawing of a run whose split.json has no folds. It also returns the dataset as the run saw it: with or
+// without given splits (Set.Halved).
 func DrawingOf(f *splitfile.File, set *dataset.Set, r *recipe.Recipe) (*dataset.Set, Drawing) {
 	isRefit := (r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain) && !agrees(f, r, "data.protocol")
 	how := Drawing{
@@ -57,7 +59,7 @@ func DrawingOf(f *splitfile.File, set *dataset.Set, r *recipe.Recipe) (*dataset.
 	return set, how
 }
 
-// agrees reports whether a recipe has the value of a key by which a file was drawn, if that states one.
+// agrees reports whether a recipe has the value of a key with which the split in f was drawn. It is true if f states no value.
 func agrees(f *splitfile.File, r *recipe.Recipe, key string) bool {
 	return !strings.Contains(f.DrawnBy, key+"=") || drawnWith(f, r.Settings(key)[0])
 }
@@ -66,7 +68,8 @@ func drawnWith(f *splitfile.File, setting string) bool {
 	return slices.Contains(strings.Fields(f.DrawnBy), setting)
 }
 
-// wasHalved reports whether a run has found no splits in its dataset. Its roles tell that, unless its protocol may have overruled the splits.
+// wasHalved reports whether a run found no splits in its dataset. The stored roles tell that, unless the run's protocol may
+// have overruled the splits; then today's reader decides.
 func wasHalved(f *splitfile.File, today *dataset.Set) bool {
 	if len(f.Images) == 0 {
 		return today.Halved
@@ -80,7 +83,7 @@ func wasHalved(f *splitfile.File, today *dataset.Set) bool {
 	return true
 }
 
-// testsSecondPart reports whether the test images of a file are just those of its set's test split.
+// testsSecondPart reports whether the images with the role test are exactly the dataset's test split, which f lists last.
 func testsSecondPart(f *splitfile.File) bool {
 	for i, im := range f.Images {
 		if (im.Role == splitfile.Test) != (i >= f.FirstHalf) {

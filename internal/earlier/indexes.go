@@ -11,14 +11,15 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// PlansOfShards returns the plans under which releases before 0.5.0 have written an index of shards in parts. plain is the hash of its
-// model, its data and its reading.
+// PlansOfShards returns the plan hashes under which releases before 0.5.0 wrote the parts of an index of a sharded dataset.
+// plain is the hash of the index's model, data and reading.
 func PlansOfShards(plain string) []string {
 	return []string{fmt.Sprintf("%.16x", sha256.Sum256(fmt.Append(nil, plain, 9))), plain}
 }
 
-// HasFolderLabels reports whether the classes of an index that does not record its reading are the folders directly below its root, or
-// below those of its splits. The first two releases read them so, also where detection now finds another layout.
+// HasFolderLabels reports whether the labels of an index are the folders directly below its root, or below its split folders.
+// It is for an index that does not record its reading. The first two releases labelled images that way, even where today's
+// reader detects another layout.
 func HasFolderLabels(paths, labels, splits []string) bool {
 	for i, file := range paths {
 		below, inSplit := strings.CutPrefix(file, splits[i]+"/")
@@ -45,7 +46,7 @@ func KeepLabels(set *dataset.Set, stored []string) {
 	}
 	for _, part := range []*dataset.Split{set.Test, set.Rest} {
 		for i := 0; part != nil && i < len(part.Images); i++ {
-			file, _ := filepath.Rel(set.Root, part.File(i)) // A file elsewhere has no such class.
+			file, _ := filepath.Rel(set.Root, part.File(i)) // A file outside the root has no such class.
 			label := classAbove(filepath.ToSlash(file), classes)
 			if label == "" || part.Classes[part.Images[i].Class] != "" {
 				continue
@@ -58,7 +59,8 @@ func KeepLabels(set *dataset.Set, stored []string) {
 	}
 }
 
-// classAbove returns that of some classes which is a folder above a file, or the end of its folder's path. It is empty if there is none.
+// classAbove returns the class that is named like a folder above a file, or like the end of the path of the file's folder.
+// It returns "" if there is no such class.
 func classAbove(file string, classes map[string]bool) string {
 	folders := strings.Split(path.Dir(file), "/")
 	for k, folder := range folders {

@@ -13,13 +13,14 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Open opens a dataset with today's reader: for training, or else with all its images. Whoever supplies it closes the sets.
+// Open opens a dataset with today's reader: for training, or with all its images if everything is true. Whoever supplies the
+// function closes the sets that it has opened.
 type Open func(ctx context.Context, data string, reading dataset.Reading, everything bool) (*dataset.Set, error)
 
-// Reads reports whether the images of a run are for Find to look for.
+// Reads reports whether an earlier release began the run with this split.json, so that its dataset must be opened with Find.
 func Reads(f *splitfile.File) bool { return f.Reading == nil || f.Reading.Earlier }
 
-// search is one for the images of a run.
+// search looks for the way in which a run of an earlier release read the dataset at the path data. file is the run's split.json.
 type search struct {
 	open   Open
 	data   string
@@ -27,8 +28,9 @@ type search struct {
 	recipe *recipe.Recipe
 }
 
-// Find returns the dataset at an absolute path as a run of an earlier release has read it, and the run's own images, which lack those that were added since.
-// If the dataset has changed in another way, own is nil, and read is the reading that shows the fewest changes, if any.
+// Find returns the dataset at an absolute path as a run of an earlier release read it. It also returns the run's own images,
+// which are the dataset without the images that were added since. If the dataset has changed in another way, own is nil, and
+// read is the reading that shows the fewest changes, if any.
 func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *recipe.Recipe) (read, own *dataset.Set) {
 	s := search{open, data, f, r}
 	var misfits []*dataset.Set
@@ -46,7 +48,7 @@ func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *rec
 		if set = s.asFirst(set, reading); set == nil {
 			continue
 		}
-		if f.Digest == "" { // The workers compare it with the checkpoint.
+		if f.Digest == "" { // No digest is stored here, so the workers compare the dataset with the checkpoint.
 			return set, set
 		}
 		found := f.Own(set)
@@ -60,7 +62,7 @@ func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *rec
 		if f.Annotations == "" || splitfile.AnnotationsOf(set) == f.Annotations || !f.Identifies(set) && splitfile.AnnotationsOf(found) == f.Annotations {
 			return set, found
 		}
-		if own == nil { // The groups may have been edited, unless another reading has the run's.
+		if own == nil { // The groups may have been edited, unless another reading gives the run's groups.
 			read, own = set, found
 		}
 	}
@@ -76,7 +78,8 @@ func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *rec
 	return read, own
 }
 
-// hasLaterRelations reports whether a set has groups, cameras or boxes that 0.7.0 did not read, if the file's digests cannot tell that.
+// hasLaterRelations reports whether a set has groups, cameras or boxes that 0.7.0 did not read. It checks only if split.json
+// has no digest of the annotations, which would reveal them.
 func (s search) hasLaterRelations(ctx context.Context, set *dataset.Set) bool {
 	related := func(im dataset.Image) bool { return im.Group > 0 || im.Camera > 0 || !im.Box.Empty() }
 	if s.file.Annotations != "" || !slices.ContainsFunc(set.Train.Images, related) && !slices.ContainsFunc(set.Test.Images, related) {
@@ -86,7 +89,7 @@ func (s search) hasLaterRelations(ctx context.Context, set *dataset.Set) bool {
 	return err == nil && (then.Digest() != set.Digest() || splitfile.AnnotationsOf(then) != splitfile.AnnotationsOf(set))
 }
 
-// distance counts the images that only a set or only the file has.
+// distance counts the images that are only in the set or only in split.json.
 func (s search) distance(set *dataset.Set) int {
 	listed := map[splitfile.Identity]bool{}
 	for _, im := range s.file.Images {
@@ -103,7 +106,7 @@ func (s search) distance(set *dataset.Set) int {
 	return added + len(listed)
 }
 
-// read opens the dataset. A verbatim reading also takes the names in a zip that can be read in two ways.
+// read opens the dataset. A verbatim reading also accepts ambiguous names in a zip, which it guesses as 0.7.0 did.
 func (s search) read(ctx context.Context, reading dataset.Reading, everything bool) (*dataset.Set, error) {
 	if reading.Verbatim {
 		ctx = archive.WithZipNames(ctx, GuessZipNames)
@@ -111,7 +114,7 @@ func (s search) read(ctx context.Context, reading dataset.Reading, everything bo
 	return s.open(ctx, s.data, reading, everything)
 }
 
-// readings returns those to try, the likeliest first.
+// readings returns the readings to try, the likeliest first.
 func (s search) readings() []dataset.Reading {
 	plain := s.recipe.Data.Reading()
 	all := []dataset.Reading{plain, s.verbatim()}
@@ -126,14 +129,14 @@ func (s search) readings() []dataset.Reading {
 	return all
 }
 
-// verbatim is the recipe's reading without the checks of text, the groups, cameras and boxes that came after 0.7.0.
+// verbatim is the recipe's reading without the text checks, groups, cameras and boxes that were added after 0.7.0.
 func (s search) verbatim() dataset.Reading {
 	reading := s.recipe.Data.Reading()
 	reading.Verbatim = true
 	return reading
 }
 
-// isUnrelated reports whether a set has none of the names of the listed images, so that no other reading is worth its time.
+// isUnrelated reports whether a set has none of the file names of the listed images, so that no other reading is worth trying.
 func (s search) isUnrelated(set *dataset.Set) bool {
 	if len(s.file.Images) == 0 || s.file.Identifies(set) {
 		return false
@@ -151,14 +154,14 @@ func (s search) isUnrelated(set *dataset.Set) bool {
 	return true
 }
 
-// mayRename reports whether today's reader may give another name to a whole class with a label. Since withLastDetection, only a
-// list of class names can have that effect, on numbers.
+// mayRename reports whether today's reader may give another name to the whole class with this label. From the version
+// withLastDetection on, only a list of class names can rename a class, and only if its label is a number.
 func (s search) mayRename(label string) bool {
 	_, err := strconv.Atoi(label)
 	return s.recipe.Version < withLastDetection || err == nil
 }
 
-// keepsLabels reports whether a set with the run's index has its labels, apart from what the reader may have renamed.
+// keepsLabels reports whether a set with the run's digest has the run's labels, apart from those that the reader may have renamed.
 func (s search) keepsLabels(set *dataset.Set) bool {
 	pool := set.Pool()
 	for i, im := range s.file.Images {
@@ -169,7 +172,8 @@ func (s search) keepsLabels(set *dataset.Set) bool {
 	return true
 }
 
-// asFirst returns a set as the releases read it that did not list their images. It is nil if they would have taken another layout.
+// asFirst returns a set as it was read by the oldest releases, which did not list their images in split.json. It returns nil
+// if they would have chosen another layout.
 func (s search) asFirst(set *dataset.Set, reading dataset.Reading) *dataset.Set {
 	r := s.recipe
 	if r.WasLegacy() && reading.Layout == dataset.LayoutAuto {
@@ -203,7 +207,7 @@ func withoutCamera(im dataset.Image) dataset.Image {
 	return im
 }
 
-// changeImages returns a set with a function applied to its images. It is the same set if that changes none.
+// changeImages returns a set with a function applied to its images. It returns the same set if no image changes.
 func changeImages(set *dataset.Set, change func(dataset.Image) dataset.Image) *dataset.Set {
 	differs := func(im dataset.Image) bool { return change(im) != im }
 	if !slices.ContainsFunc(set.Train.Images, differs) && !slices.ContainsFunc(set.Test.Images, differs) {
@@ -220,7 +224,8 @@ func changeImages(set *dataset.Set, change func(dataset.Image) dataset.Image) *d
 	return &out
 }
 
-// withUnlabelledClass returns class folders without splits, with the folder "unlabelled" as one of them.
+// withUnlabelledClass returns a set in which the folder "unlabelled" is an ordinary class, if the dataset consists of class
+// folders without splits. It returns any other set unchanged.
 func withUnlabelledClass(set *dataset.Set) *dataset.Set {
 	with := set.WithUnlabelled()
 	nested := set.Layout == dataset.LayoutNested

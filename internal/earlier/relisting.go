@@ -16,15 +16,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// A split.json has the paths, labels and boxes of its images in their order. Today's reader supplies the files, and their cameras and
-// groups. The few things that neither tells are tried, until the set has the stored digest.
+// This file rebuilds a run's dataset from its split.json, which lists the paths, labels and boxes of the images in order.
+// Today's reader supplies the files with their cameras and groups. A few details are in neither source, such as the numbering
+// of the classes. Their possible values are tried until the set has the stored digest.
 
-// row is an image as today's reader has it. Its Class is its rank among today's classes.
+// row is an image as today's reader sees it. Its Class is the rank of its class among today's classes of all splits.
 type row struct {
 	dataset.Image
 	label string
-	part  string // part is dataset.Set.Part.
-	place int    // place is that among all images, by which a pack knows it.
+	part  string // part is the result of dataset.Set.Part for the image.
+	place int    // place is the index among all images, by which a pack finds the image.
 }
 
 // These are the orders in which classes may have been numbered.
@@ -46,15 +47,16 @@ func validationFirst(a, b row) int {
 	return byRank(a, b)
 }
 
-// shelf has all images that today's reader finds.
-type shelf struct {
+// imageLookup holds all images that today's reader finds, by file.
+type imageLookup struct {
 	all    *dataset.Split
 	byFile map[string][]row // A file has several rows if it has several boxes.
 }
 
-// newShelf takes the images of a dataset. Those of its set for training, which may be nil, know more.
-func newShelf(everything, training *dataset.Set) shelf {
-	s := shelf{all: everything.Pool(), byFile: map[string][]row{}}
+// newImageLookup collects all images of a dataset. training is the same dataset opened for training, or nil. Its rows have more
+// details, so they replace the others.
+func newImageLookup(everything, training *dataset.Set) imageLookup {
+	s := imageLookup{all: everything.Pool(), byFile: map[string][]row{}}
 	if everything.Rest != nil {
 		s.all = (&dataset.Set{Train: s.all, Test: everything.Rest}).Pool()
 	}
@@ -67,6 +69,7 @@ func newShelf(everything, training *dataset.Set) shelf {
 	return s
 }
 
+// eachRow calls visit with every image of a set and the path of its file.
 func eachRow(set *dataset.Set, visit func(file string, r row)) {
 	place, classes := 0, 0
 	for _, part := range []*dataset.Split{set.Train, set.Test, set.Rest} {
@@ -99,9 +102,9 @@ func (h half) relabel(listed []splitfile.Image) {
 	}
 }
 
-// locate finds some listed images. The result has no rows if one is missing.
-func (s shelf) locate(ctx context.Context, listed []splitfile.Image, leftovers bool) half {
-	var fallback half                            // Its files may have been replaced, which the run then notices.
+// locate finds listed images, all below one root. The result has no rows if an image is missing. For leftovers, see take.
+func (s imageLookup) locate(ctx context.Context, listed []splitfile.Image, leftovers bool) half {
+	var fallback half                            // The fallback has the right names but other contents, which the run then notices.
 	for _, inPack := range []bool{false, true} { // The pool of a pack puts a folder before each path.
 		pathOf := func(im splitfile.Image) string {
 			if _, below, _ := strings.Cut(im.Path, "/"); inPack {
@@ -132,8 +135,9 @@ func (s shelf) locate(ctx context.Context, listed []splitfile.Image, leftovers b
 	return fallback
 }
 
-// hasContents reports whether the first files of a half have the listed sums, as far as these are known. Several folders may have its names.
-func (s shelf) hasContents(ctx context.Context, h half, listed []splitfile.Image) bool {
+// hasContents reports whether the first files of a half have the listed content hashes, as far as those are known. The names
+// alone do not decide, since several folders may have files with the same names.
+func (s imageLookup) hasContents(ctx context.Context, h half, listed []splitfile.Image) bool {
 	const most = 8
 	some, _ := splitOf(s.all, h.root, h.rows[:min(most, len(h.rows))], asListed, 0)
 	_, files, err := dataset.NewFiles(ctx, &dataset.Set{Train: some, Test: some.Select(nil)})
@@ -150,7 +154,7 @@ func (s shelf) hasContents(ctx context.Context, h half, listed []splitfile.Image
 }
 
 // rootsOf returns the folders from which a listed path leads to an image.
-func (s shelf) rootsOf(listed string) (roots []string) {
+func (s imageLookup) rootsOf(listed string) (roots []string) {
 	for file, rows := range s.byFile {
 		if strings.HasSuffix(file, "/"+listed) {
 			names := strings.Split(rows[0].Path, "/")
@@ -160,8 +164,9 @@ func (s shelf) rootsOf(listed string) (roots []string) {
 	return roots
 }
 
-// take returns the row of a listed image. With leftovers, it may lie in an archive that is no longer taken for a shard.
-func (s shelf) take(root, listed string, box image.Rectangle, leftovers bool) (r row, found bool) {
+// take returns the row of a listed image. With leftovers, the image may lie in an archive that today's reader no longer
+// treats as a shard of the dataset.
+func (s imageLookup) take(root, listed string, box image.Rectangle, leftovers bool) (r row, found bool) {
 	file := disk.Text(root) + "/" + listed
 	rows := s.byFile[file]
 	at := slices.IndexFunc(rows, func(r row) bool { return r.Box == box })
@@ -180,7 +185,7 @@ func (s shelf) take(root, listed string, box image.Rectangle, leftovers bool) (r
 	return row{Image: dataset.Image{Path: listed, Box: box}}, inside != ""
 }
 
-// relist returns the set that the file lists, or nil if the dataset was edited.
+// relist rebuilds the set that split.json lists. It returns nil if the dataset was edited.
 func (s search) relist(ctx context.Context) *dataset.Set {
 	f := s.file
 	if f.FirstHalf <= 0 || f.FirstHalf >= len(f.Images) {
@@ -191,7 +196,7 @@ func (s search) relist(ctx context.Context) *dataset.Set {
 		return nil
 	}
 	training, _ := s.read(ctx, s.verbatim(), false) // Today's reader may refuse what the run has read.
-	images := newShelf(everything, training)
+	images := newImageLookup(everything, training)
 	leftovers := s.recipe.Version < withLastDetection && everything.Layout != dataset.LayoutPack
 	train, test := images.locate(ctx, f.Images[:f.FirstHalf], leftovers), images.locate(ctx, f.Images[f.FirstHalf:], leftovers)
 	if train.rows == nil || test.rows == nil || s.wasRelabelled(slices.Concat(train.rows, test.rows)) || s.hasOtherSplits(training, test.rows) {
@@ -213,12 +218,12 @@ func (s search) relist(ctx context.Context) *dataset.Set {
 				return f.Own(annotated)
 			}
 		}
-		own = cmp.Or(own, f.Own(set)) // The file has the groups that decide, if not the declared ones.
+		own = cmp.Or(own, f.Own(set)) // split.json has the groups that count, even if it lacks the declared ones.
 	}
 	return own
 }
 
-// annotations returns a set with each of the groups and validation splits that the run may have seen.
+// annotations returns the variants of a set that the run may have seen: with and without groups and a validation split.
 func (s search) annotations(set *dataset.Set) (all []*dataset.Set) {
 	validates := map[string]bool{}
 	for _, im := range s.file.Images {
@@ -235,13 +240,14 @@ func (s search) annotations(set *dataset.Set) (all []*dataset.Set) {
 	return all
 }
 
-// hadOtherDetection reports whether the run has read its dataset by other rules than those of 0.7.0. The protocol legacy had its own in
-// every release, and a run has inherited it from its parent.
+// hadOtherDetection reports whether the run read its dataset by other rules than those of 0.7.0. The protocol legacy had its
+// own rules in every release, and a run inherited that protocol from its parent.
 func (s search) hadOtherDetection() bool {
 	return s.recipe.Version < withLastDetection || s.recipe.WasLegacy()
 }
 
-// wasRelabelled reports whether today's labels of the listed images show an edit. A rule of the reader changes whole classes.
+// wasRelabelled reports whether today's labels of the listed images show that the dataset was edited. A changed rule of the
+// reader differs from an edit in that it renames whole classes.
 func (s search) wasRelabelled(rows []row) bool {
 	classes, keeps, loses := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, im := range s.file.Images {
@@ -265,8 +271,8 @@ func (s search) wasRelabelled(rows []row) bool {
 	return false
 }
 
-// hasOtherSplits reports whether images were added to the given splits of a run, or moved between them. No later rule has that effect
-// on what was read with the last detection.
+// hasOtherSplits reports whether images were added to the given splits of a run, or moved between them. It checks only runs
+// that read their dataset as 0.7.0 did, since no later rule of the reader has that effect on them.
 func (s search) hasOtherSplits(today *dataset.Set, test []row) bool {
 	if today == nil || s.hadOtherDetection() || wasHalved(s.file, today) {
 		return false
@@ -275,7 +281,8 @@ func (s search) hasOtherSplits(today *dataset.Set, test []row) bool {
 	return today.Halved || len(today.Train.Images) > s.file.FirstHalf || len(today.Test.Images) > len(test) || slices.ContainsFunc(test, trains)
 }
 
-// candidates yields the sets that two halves can have been, the likeliest first.
+// candidates yields the sets that the run may have made of two halves, the likeliest first. They differ in the numbering of
+// the classes, the roots, the numbers of validation and query images, and the presence of cameras.
 func (s search) candidates(base *dataset.Set, all *dataset.Split, train, test half) iter.Seq[*dataset.Set] {
 	validating := slices.Compact([]int{
 		trailing(train.rows, func(i int) bool { return train.rows[i].part == splitfile.Val }),
@@ -312,7 +319,7 @@ func (s search) candidates(base *dataset.Set, all *dataset.Split, train, test ha
 	}
 }
 
-// trailing counts the last rows whose places satisfy a condition.
+// trailing counts the consecutive rows at the end whose indices satisfy a condition.
 func trailing(rows []row, satisfies func(i int) bool) (count int) {
 	for count < len(rows) && satisfies(len(rows)-1-count) {
 		count++
@@ -320,7 +327,7 @@ func trailing(rows []row, satisfies func(i int) bool) (count int) {
 	return count
 }
 
-// narrowings returns a half with each root that holds all its images, from its own downwards.
+// narrowings returns a variant of a half for each root that holds all its images, from its own root downwards.
 func (h half) narrowings() []half {
 	folder, _, below := strings.Cut(h.rows[0].Path, "/")
 	if !below || slices.ContainsFunc(h.rows, func(r row) bool { return !strings.HasPrefix(r.Path, folder+"/") }) {
@@ -333,8 +340,8 @@ func (h half) narrowings() []half {
 	return append([]half{h}, inner.narrowings()...)
 }
 
-// splitOf makes a split of some rows, whose files are among all. Their classes are numbered in an order, except that those of the last
-// so many rows come last. It also returns how many these are.
+// splitOf makes a split of some rows, whose files are in all. It numbers their classes by order, except that the classes of
+// rows[len(rows)-last:] come after the others. lastClasses is the number of those final classes.
 func splitOf(all *dataset.Split, root string, rows []row, order func(a, b row) int, last int) (s *dataset.Split, lastClasses int) {
 	places := make([]int, len(rows))
 	for i, r := range rows {

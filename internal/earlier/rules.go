@@ -2,7 +2,8 @@ package earlier
 
 import "github.com/metrixml/metrix/recipe"
 
-// ResumeNote is what a user is told when an unfinished run goes on. It is empty if this release computes as the run's release did.
+// ResumeNote returns the note that a user sees when an unfinished run resumes. It is empty if this release computes as the
+// run's release did.
 func ResumeNote(r *recipe.Recipe) string {
 	if !r.HasOlderRules() {
 		return ""
@@ -13,5 +14,5 @@ func ResumeNote(r *recipe.Recipe) string {
 // CanRepeatTest reports whether this release's test of a finished run gives the scores that the run has stored.
 func CanRepeatTest(r *recipe.Recipe) bool { return !r.HasOlderRules() }
 
-// AdmitsThisBuild reports whether a run goes on with this release's workers although its coordinators have recorded another build.
+// AdmitsThisBuild reports whether a run may resume with this release's workers although its coordinators recorded another build.
 func AdmitsThisBuild(r *recipe.Recipe) bool { return r.HasOlderRules() }

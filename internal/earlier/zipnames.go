@@ -24,7 +24,7 @@ func GuessZipNames(names []string) []string {
 	return singleByte
 }
 
-// withSlashes replaces the backslashes of a name, unless it is in a code page and has slashes already.
+// withSlashes replaces the backslashes in a name with slashes, unless the name is not UTF-8 and has slashes already.
 func withSlashes(name string) string {
 	if !utf8.ValidString(name) && strings.Contains(name, "/") {
 		return name
@@ -32,7 +32,7 @@ func withSlashes(name string) string {
 	return strings.ReplaceAll(name, `\`, "/")
 }
 
-// doubleByteWithSlashes is withSlashes for a double-byte code page, in which a byte above 0x80 begins a character of two.
+// doubleByteWithSlashes is withSlashes for a double-byte code page, in which a byte above 0x80 begins a two-byte character.
 func doubleByteWithSlashes(name string) string {
 	if utf8.ValidString(name) {
 		return withSlashes(name)

@@ -5,50 +5,51 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// Part is a part of a flat block.
+// Part is a range of indices in a flat block.
 type Part = optim.Range
 
-// Layout is the order of the flat blocks. Blocks.Weights holds the parameters of the backbone, those of the
-// head, and the proxies. Blocks.Sums holds their gradients, then what forwards in the mode Train add up
-// (batch statistics and the number of forwards), then what the caller sums.
+// Layout says where each part lies in the flat blocks. Blocks.Weights holds the parameters of the backbone, the parameters of the
+// head, and the proxies. Blocks.Sums holds their gradients, then what forward passes in the mode Train add up
+// (batch statistics and the number of passes), then the caller's own sums.
 type Layout struct{ Backbone, Head, Proxies, Statistics, Forwards, Extra Part }
 
-// Params is the part of the network's parameters.
+// Params returns the part that holds the network's parameters: the backbone and the head.
 func (l Layout) Params() Part { return Part{Hi: l.Head.Hi} }
 
-// Rest is all of Blocks.Sums behind the backbone.
+// Rest returns the part of Blocks.Sums that follows the backbone.
 func (l Layout) Rest() Part { return Part{Lo: l.Backbone.Hi, Hi: l.Extra.Hi} }
 
-// Blocks are the flat blocks of a run in the memory of the host. The caller owns them and shares them with
-// one replica, which may have newer weights and optimizer state on a device: Replica.Fetch comes before
-// they are read, and raising Version after they have been written.
+// Blocks are the state of a run as flat arrays in the host's memory. The caller owns them and shares them with
+// one replica, which may have newer weights and optimizer state on a device. So the caller must call Replica.Fetch before
+// it reads them, and increment Version after it has written them.
 type Blocks struct {
 	Layout
 	Weights   []float32
 	Buffers   []float32        // running means and variances of batch norms
-	Optimizer *optim.Optimizer // of Weights; nil where nothing is trained
-	// Live are the parts of Buffers that belong to batch norms which are trained, by model.Stage. The others stand still.
+	Optimizer *optim.Optimizer // updates Weights; nil if nothing is trained
+	// Live has, for each model.Stage, the parts of Buffers that belong to trained batch norms. The other buffers are frozen.
 	Live    [2][]Part
-	Version uint64 // raised whenever Weights, Buffers or the optimizer's state have been written
+	Version uint64 // incremented whenever Weights, Buffers or the optimizer's state have been written
 
 	// StillLive says that the backbone's running statistics also move in an update of the head alone. See Forward.StillLive.
 	StillLive bool
 
-	// Averages, if not empty, are the EMA of Weights, which a replica with Accelerators updates with them and Fetch brings:
-	// average += AverageRate x (weight - average).
+	// Averages, if not empty, is the exponential moving average of Weights. A replica with Accelerators updates it with the weights,
+	// and Fetch copies it here: average += AverageRate x (weight - average).
 	Averages    []float32
 	AverageRate float32
 
-	// Clipping, if not empty, is the state with which the scale of Training.Scaled follows Training.ClipNorm. An update changes it.
+	// Clipping, if not empty, is the state with which package gradscale adapts the scale of Training.Scaled to the clipping by
+	// Training.ClipNorm. An update changes it.
 	Clipping []float32
 
-	// Sums are what one step sums over all workers; nil where nothing is trained. Exact are the sums over own
-	// shards of Layout.Rest, in units of exact.Unit.
+	// Sums holds one step's sums over all workers; it is nil if nothing is trained. Exact holds the sums of the part Layout.Rest over
+	// this worker's shards, in units of exact.Unit.
 	Sums  []float32
 	Exact []int64
 }
 
-// NewBlocks makes room for the weights and statistics of a network, and for so many floats of proxies.
+// NewBlocks allocates the weights and statistics of a network. proxies is the number of floats that the proxies need.
 func NewBlocks(n *model.Network, proxies int) *Blocks {
 	_, backbone := n.StageRange(model.Backbone)
 	l := Layout{Backbone: Part{Hi: backbone}, Head: Part{Lo: backbone, Hi: n.NumParams()}}
@@ -65,7 +66,7 @@ func NewBlocks(n *model.Network, proxies int) *Blocks {
 	return b
 }
 
-// Train makes room for the sums of a step, extra of which are the caller's own.
+// Train sets the optimizer and allocates the sums of a step. extra is the number of sums that the caller adds for itself.
 func (b *Blocks) Train(o *optim.Optimizer, extra int) {
 	b.Optimizer = o
 	b.Extra.Hi = b.Extra.Lo + extra
@@ -79,7 +80,7 @@ func (b *Blocks) ExactOf(p Part) []int64 { return b.Exact[p.Lo-b.Backbone.Hi : p
 // ProxyMoments are the parts of the optimizer's state that belong to Proxies.
 func (b *Blocks) ProxyMoments() (parts [][]float32) {
 	state := b.Optimizer.State()
-	for _, moment := range state[:len(state)-1] { // the last counts updates
+	for _, moment := range state[:len(state)-1] { // the last entry counts updates
 		parts = append(parts, b.Proxies.Of(moment.Data))
 	}
 	return parts
@@ -87,9 +88,9 @@ func (b *Blocks) ProxyMoments() (parts [][]float32) {
 
 // ProxyHolder is a Replica on a device that exchanges the proxies and their moments with Blocks without the rest of the weights.
 type ProxyHolder interface {
-	// FetchProxies is Fetch of those alone.
+	// FetchProxies is Fetch for the proxies and their moments alone.
 	FetchProxies() error
-	// SendProxies takes those that have been written to Blocks, in place of raising Version.
+	// SendProxies copies the proxies and their moments from Blocks to the device. The caller need not increment Version.
 	SendProxies() error
 }
 

@@ -4,6 +4,10 @@
 // embeds images, evaluates the loss, computes gradients, sums them exactly over shards and updates the weights.
 // A step calls the same methods for a replica on the host and for one on a GPU.
 //
+// A row is one image of a batch, or its feature map or embedding. A shard is a fixed slice of the global batch, and a worker's
+// own shards are the ones that it computes. A network has two stages, the backbone and the head. A tape is what a forward pass
+// keeps for its backward pass.
+//
 // An engine can also implement only the forward and the backward pass on the host, the three methods of
 // host.Net; package host makes a Replica of them. Package enginetest tests every engine against one
 // reference.
@@ -32,17 +36,17 @@ import (
 
 // Engine opens replicas.
 type Engine interface {
-	// Name is what a recipe calls the engine: "gorgonia", "onednn", "cuda", "xla".
+	// Name returns the engine's name in recipes: "gorgonia", "onednn", "cuda" or "xla".
 	Name() string
 	// Description says in a line what computes, and with it all that the engine's bits depend on: versions
 	// of libraries, the precision, the kind of processor or GPU. See also Descriptions and ParseDescription.
 	Description() string
-	// Open prepares a replica. It refuses, with a sentence that names the layer, what it cannot compute.
+	// Open prepares a replica. If the engine cannot compute the network, the error names the layer.
 	Open(Config) (Replica, error)
 }
 
-// Precision is what convolutions and matrix products are computed in, under its name in recipes. Weights and their
-// gradients, statistics, the head and the loss are in single precision in all of them.
+// Precision is the number format of convolutions and matrix products, under its name in recipes. Weights and their
+// gradients, statistics, the head and the loss are always in single precision.
 type Precision string
 
 const (
@@ -59,18 +63,18 @@ const (
 type Config struct {
 	Network *model.Network
 	Blocks  *Blocks
-	Threads int // cores of the host that it may use, >= 1
-	// Training is nil for a replica that only embeds: Forward in the mode Eval is all that it is asked for.
+	Threads int // cores of the host that the replica may use, >= 1
+	// Training is nil for a replica that only embeds, which is only asked for Forward in the mode Eval.
 	Training *Training
 }
 
 // Training says how a replica trains.
 type Training struct {
-	Shards int // of the global batch
+	Shards int // shards of the global batch
 	// LossShards is the number of ranges of anchors in which the loss is evaluated, see LossShard; 0 for Shards.
 	LossShards int
-	Threads    int // of the host, for the sums of the loss
-	// Loss is evaluated on the host. A replica may evaluate one that is Supervised where its rows are made.
+	Threads    int // threads of the host for the sums of the loss
+	// Loss is evaluated on the host. If it is a Supervised, a replica may instead evaluate it on the device that computes the embeddings.
 	Loss Loss
 	// Optimizer and Groups describe Blocks.Optimizer, for replicas that update weights by themselves.
 	Optimizer optim.Config
@@ -80,16 +84,16 @@ type Training struct {
 	// Scaled, with Short and Adam or AdamW, scales the network's gradients by the second moment, so that they travel as one byte each.
 	// A step refuses it unless the replica has the capability ScalesGradients.
 	Scaled bool
-	// ClipValue clamps each summed gradient, ClipNorm scales all of them down to a norm; 0 does nothing.
+	// ClipValue clamps each summed gradient. ClipNorm scales all gradients down to at most that norm. Each is off if it is 0.
 	ClipValue, ClipNorm float64
 	// Constrain, if it is not nil, changes Blocks.Weights after every update.
 	Constrain func(weights []float32) error
 }
 
-// Loss is the loss of the global batch, in shares of shards.
+// Loss is the loss of the global batch, evaluated as one share for each shard.
 type Loss interface {
-	// Share returns what the anchors of one shard contribute and adds the gradient of that to grad, whose
-	// fields are as long as what they are the gradients of.
+	// Share returns the loss of the anchors of one shard, and adds its gradient to grad. Each field of grad is
+	// as long as the values whose gradient it holds.
 	Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard, shards int) (Value, error)
 }
 
@@ -112,16 +116,16 @@ type Value struct {
 // Total is the sum of the parts.
 func (v Value) Total() float64 { return v.Clean + v.Mixed + v.Mined + v.Terms[0] + v.Terms[1] }
 
-// Mode says how batch norm behaves; networks without it compute the same in all of them.
+// Mode says how batch norm behaves. Networks without batch norm compute the same in all modes.
 type Mode uint8
 
 const (
-	// Train normalises with the statistics of the rows of the call, which are summed over the step. A batch norm that is
-	// not trained does as in Frozen.
+	// Train normalises with the statistics of the call's rows, and adds these statistics to the step's sums. A batch norm that is
+	// not trained behaves as in Frozen.
 	Train Mode = iota
-	// Frozen normalises with the running statistics and still keeps what a backward needs.
+	// Frozen normalises with the running statistics, and keeps what a backward pass needs.
 	Frozen
-	// Eval normalises with the running statistics; the tape holds the output only and cannot go backward.
+	// Eval normalises with the running statistics. The tape holds only the output, so there can be no backward pass.
 	Eval
 )
 
@@ -137,12 +141,12 @@ const (
 	BackboneOnly
 )
 
-// List returns the stages in the order of a forward.
+// List returns the stages in the order of a forward pass.
 func (s Stages) List() []model.Stage {
 	return [...][]model.Stage{Both: {model.Backbone, model.Head}, HeadOnly: {model.Head}, BackboneOnly: {model.Backbone}}[s]
 }
 
-// Replica is one worker's copy of what is trained. One goroutine at a time uses it, but for Reduce.
+// Replica is one worker's copy of what is trained. Only one goroutine at a time may use it, except for Reduce.
 //
 // A step is
 //
@@ -155,25 +159,25 @@ func (s Stages) List() []model.Stage {
 //
 // Gradients of frozen parameters (model.Param) are not defined, and need no Reduce.
 //
-// A step that is given up at any point before Update has changed nothing.
+// A step that is abandoned at any point before Update has changed nothing.
 type Replica interface {
-	// Begin sets all sums to zero for a step in which this worker owns so many shards.
+	// Begin sets all sums to zero for a new step. own is the number of shards that this worker owns in that step.
 	Begin(own int) error
 	// Forward embeds n rows.
 	Forward(x Input, n int, opt Forward) (Tape, error)
-	// Compare evaluates the loss of own shards and sums its gradients. It returns a value for each shard.
+	// Compare evaluates the loss of this worker's shards and sums its gradients. It returns a value for each shard.
 	Compare(c Comparison) ([]Value, error)
-	// Backward propagates dOut, the gradient with respect to what the stages gave out. It consumes the
-	// tape's part of these stages. With HeadOnly it returns the gradient with respect to the feature maps that
-	// the forward took or gave out, which is valid until the next call.
+	// Backward propagates dOut, the gradient with respect to the output of opt.Stages. It consumes the
+	// tape's part for these stages. With HeadOnly it returns the gradient with respect to the feature maps that
+	// the forward pass took or returned, which is valid until the next call.
 	Backward(t Tape, dOut []float32, opt Backward) (dMaps []float32, err error)
-	// Reduce hands the sums of own shards over part of Blocks.Sums to sum, which adds those of the other
-	// workers and leaves the result in Blocks.Sums on every worker; a worker without others gives nil. It may
-	// be called by another goroutine while a Backward is in progress, for ranges that this has reported as
+	// Reduce all-reduces a part of Blocks.Sums. It hands the sums over this worker's shards to sum, which adds the other
+	// workers' sums and leaves the result in Blocks.Sums on every worker. A worker without peers passes nil. Another goroutine
+	// may call Reduce while a Backward is in progress, for ranges that the Backward has reported as
 	// ready, and then for the head, too.
 	Reduce(part Part, sum func(Summands) error) error
-	// Update moves the weights with learning rate lr, or with headOnly those behind the backbone alone, and
-	// takes the statistics of the step into the running ones. exact.ErrRange means that gradients are no
+	// Update applies the optimizer with the learning rate lr; with headOnly, only to the weights that follow the backbone. It also
+	// folds the step's batch statistics into the running statistics. exact.ErrRange means that gradients are no
 	// longer finite.
 	Update(lr float64, headOnly bool) error
 	// Fetch brings weights and the optimizer's state up to date in Blocks.
@@ -182,9 +186,9 @@ type Replica interface {
 	Close() error
 }
 
-// Several is a Replica on several devices, which compute at the same time. Own shard i, and what is mixed with it, is for
-// device i modulo Devices: calls for different devices may come from several goroutines. Ready is for the last own shards, one
-// for each device, and is called once for all of them.
+// Several is a Replica on several devices, which compute at the same time. The worker's shard i, and the rows mixed with it, go to
+// device i modulo Devices. Calls for different devices may come from several goroutines. Backward.Ready is set for the worker's last
+// shard on each device, and is called once for all devices.
 type Several interface {
 	Replica
 	Devices() int
@@ -198,27 +202,27 @@ func Devices(r Replica) int {
 	return 1
 }
 
-// Forward says what a forward is asked for.
+// Forward holds the options of a forward pass.
 type Forward struct {
-	Shard  int    // number of the own shard whose rows these are
+	Shard  int    // index, among this worker's shards, of the shard that the rows belong to
 	Stages Stages // Both or HeadOnly
 	Mode   Mode
-	Maps   bool // the tape gives feature maps out
+	Maps   bool // whether Tape.Maps is to return the feature maps
 	// Pooled, with HeadOnly, says that the rows are pooled features: they skip the global pooling with which the head begins, and
 	// Backward returns the gradient with respect to them. Only feature mixup with all negatives needs it; an engine may refuse it.
 	Pooled bool
 	// DeviceMaps, if not nil, receives the feature maps in the memory of the Accelerator; the caller releases them.
 	DeviceMaps *DeviceRows
-	// Repeat says that the same rows have gone forward in this step: their statistics are not counted again.
-	// Those of a forward through the head alone never are.
+	// Repeat says that the same rows have already had a forward pass in this step, so their statistics are not counted again.
+	// The statistics of a forward pass through the head alone are never counted.
 	Repeat bool
-	// Still says that the backbone is not trained in this step: its batch norms take their running statistics, and no
+	// Still says that the backbone is frozen in this step: its batch norms use their running statistics, and no
 	// Backward goes through it.
 	Still bool
 	// StillLive, with Still, leaves the backbone's batch norms in Mode. It must equal Blocks.StillLive.
 	StillLive bool
-	// Keep is what the branches that rows can go around are multiplied by, one value for each of
-	// model.Network.Drops and row, those of a branch side by side; nil for 1. Eval ignores it.
+	// Keep has the factors of stochastic depth, by which the residual branches are multiplied. There is one for each of
+	// model.Network.Drops and each row, with the factors of a branch side by side. nil means all ones. Eval ignores Keep.
 	Keep []float32
 }
 
@@ -230,24 +234,24 @@ func (f Forward) In(s model.Stage) Mode {
 	return f.Mode
 }
 
-// Tape is one forward's output together with what its backward needs. Several may be alive at once.
+// Tape is the output of one forward pass, with what its backward pass needs. Several tapes may be alive at once.
 type Tape interface {
-	// Embeddings are n unit rows. They stay valid until Release or a Backward through the head.
+	// Embeddings returns n rows of unit length. They stay valid until Release or a Backward through the head.
 	Embeddings() []float32
-	// Maps are the feature maps, n rows, if the forward was asked for them.
+	// Maps returns the feature maps, n rows, if Forward.Maps was set.
 	Maps() []float32
-	// Release gives the tape's memory back without a backward. Releasing twice is harmless.
+	// Release frees the tape's memory without a backward pass. Releasing twice is harmless.
 	Release()
 }
 
-// Backward says what a backward is asked for.
+// Backward holds the options of a backward pass.
 type Backward struct {
 	Stages Stages
-	// Whole says that the gradients of these stages, since the last Backward that said so, are a shard's:
-	// they are rounded once and added to the sums.
+	// Whole says that this pass completes a shard. The gradients of these stages, accumulated since the last Backward with Whole,
+	// are rounded once and added to the sums.
 	Whole bool
-	// Ready, for the last own shard, is called as soon as the gradients [lo, hi) of the backbone are complete
-	// sums over own shards, each exactly once; those of frozen parameters may be left out. It must not block.
+	// Ready is set for the worker's last shard. It is called as soon as the backbone's gradients [lo, hi) are complete sums over the
+	// worker's shards, exactly once for each gradient. Frozen parameters may be left out. Ready must not block.
 	Ready func(lo, hi int)
 	// DeviceOut, if not nil, is dOut in the memory of the Accelerator. DeviceMaps, if not nil, receives dMaps there instead of the host;
 	// the caller releases both.
@@ -255,17 +259,17 @@ type Backward struct {
 	DeviceMaps *DeviceRows
 }
 
-// Comparison is the loss of a step as one worker evaluates it.
+// Comparison is the input of Replica.Compare: the batch, and the shards whose loss this worker evaluates.
 type Comparison struct {
-	Batch        metrix.Batch // the replica may have newer Proxies in its own weights, and takes those
+	Batch        metrix.Batch // if the replica's own weights have newer proxies than Batch.Proxies, it uses those
 	Mix          metrix.Mix
-	First, Count int     // own shards
+	First, Count int     // the range of this worker's shards
 	Rows         []int64 // zeros, to which the gradient with respect to Batch.Embeddings is added, as exact sums
-	Mixed        []int64 // and that with respect to Mix.Rows.Embeddings, if there are any
+	Mixed        []int64 // likewise for Mix.Rows.Embeddings, if there are any
 	// Enqueued, if not 0, is how many rows have entered Batch.Memory in the whole run; row n is in slot n modulo the number of slots.
 	// A replica that keeps a copy of the memory then takes only the new rows, until Blocks.Version is raised.
 	Enqueued int64
-	// Context, if not nil, ends the comparison. It is polled at least once for each shard, which counts as progress.
+	// Context, if not nil, cancels the comparison. It is polled at least once for each shard, and each poll counts as progress.
 	Context context.Context
 }
 

@@ -10,8 +10,8 @@ import (
 // Input is the rows that enter a network: images as bytes, or any rows as floats.
 type Input struct {
 	Floats []float32 // n rows; nil for bytes
-	// Pixels are images, three bytes a pixel (R, G, B), row by row. Those that Mirrored marks are
-	// still to be mirrored left to right. Engine cuda takes square ones only. A value v enters the network as
+	// Pixels are images, three bytes a pixel (R, G, B), line by line. The images that Mirrored marks are
+	// yet to be flipped horizontally. Engine cuda takes square images only. A value v enters the network as
 	// (v x (1/255) - Mean) x (1/Deviation) of its channel, in float32 and rounded after every operation.
 	Pixels          []byte
 	Mirrored        []bool
@@ -21,7 +21,7 @@ type Input struct {
 	Device DeviceRows
 }
 
-// Check refuses what is not n rows of a shape.
+// Check returns an error unless x holds n rows of the shape row.
 func (x Input) Check(n int, row model.Shape) error {
 	if size := n * row.Size(); n < 1 || x.Floats != nil && len(x.Floats) != size || x.Floats == nil && (len(x.Pixels) != size || len(x.Mirrored) != n) {
 		return fmt.Errorf("%d floats or %d bytes with %d mirror flags are not %d rows of %v", len(x.Floats), len(x.Pixels), len(x.Mirrored), n, row)
@@ -39,7 +39,7 @@ func (x Input) Slice(lo, hi, size int) Input {
 	return x
 }
 
-// Write writes the rows to dst as floats. Images are so many pixels wide.
+// Write writes the rows to dst as floats. width is the width of an image in pixels.
 func (x Input) Write(dst []float32, width int) {
 	if x.Floats != nil {
 		copy(dst, x.Floats)
@@ -62,7 +62,7 @@ func (x Input) Write(dst []float32, width int) {
 	}
 }
 
-// Levels are what the 256 values of each channel become.
+// Levels returns, for each channel, the normalised value of each of the 256 byte values.
 func (x Input) Levels() (l [3][256]float32) {
 	for c := range l {
 		scale := 1 / x.Deviation[c]

@@ -1,7 +1,7 @@
 package engine
 
-// LossShard says which of how many ranges of anchors a shard of the batch evaluates. With fewer LossShards than Shards,
-// consecutive shards form a group, whose first one evaluates the anchors of all, and the others none.
+// LossShard returns which of count ranges of anchors belongs to a shard of the batch, and whether the shard evaluates it. With fewer
+// LossShards than Shards, consecutive shards form a group, and the first shard of a group evaluates the anchors of the whole group.
 func (t *Training) LossShard(shard int) (index, count int, evaluates bool) {
 	if t.LossShards == 0 || t.LossShards >= t.Shards {
 		return shard, t.Shards, true

@@ -14,8 +14,8 @@ const MostTerms = 2
 type LossTerm struct {
 	Supervised
 	Weight    float64
-	BatchOnly bool // it ignores the memory
-	Waits     bool // it adds nothing before the memory is used
+	BatchOnly bool // the term ignores the cross-batch memory
+	Waits     bool // the term adds nothing until the cross-batch memory is used
 }
 
 // Batch returns what the term sees of a batch.
@@ -35,7 +35,7 @@ type LossSum struct {
 	First  Supervised
 	Weight float64    // the weight of First
 	Terms  []LossTerm // the further terms, at most MostTerms
-	// BeforeMemory says that the step in progress is one of those before the memory is used.
+	// BeforeMemory says that the current step does not use the cross-batch memory yet.
 	BeforeMemory bool
 
 	termGradient []float32 // room for the gradient of one further term
@@ -55,7 +55,7 @@ func AsSum(l Loss) *LossSum {
 // Counts reports whether a further term is part of the step in progress.
 func (s *LossSum) Counts(term int) bool { return !s.Terms[term].Waits || !s.BeforeMemory }
 
-// FirstBatch returns what the first term sees of a batch. If its candidates are proxies, the memory is there for the further terms.
+// FirstBatch returns what the first term sees of a batch. If that term compares with proxies, only the further terms see the memory.
 func (s *LossSum) FirstBatch(b metrix.Batch) metrix.Batch {
 	if len(s.Terms) > 0 && s.First.Form().Candidates == metrix.Proxy {
 		b.Memory, b.MemoryLabels = nil, nil
@@ -77,7 +77,8 @@ func (s *LossSum) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, sh
 	return v, err
 }
 
-// Complete turns a shard's share of the first term, which is v and all that is in grad, into its share of the sum.
+// Complete turns a shard's share of the first term into its share of the whole sum. On entry, v and grad hold only the first term's
+// value and gradient.
 func (s *LossSum) Complete(ctx context.Context, grad metrix.Gradient, v Value, b metrix.Batch, shard, shards int) (Value, error) {
 	if s.Weight != 1 {
 		v.Clean *= s.Weight
@@ -115,7 +116,7 @@ func zerosLike(x []float32) []float32 {
 	return make([]float32, len(x))
 }
 
-// addScaled rounds each product before it is added, so that no processor fuses the two.
+// addScaled adds scale x to dst. It rounds each product before it is added, so that no processor uses a fused multiply-add.
 func addScaled(dst, x []float32, scale float32) {
 	for i, v := range x {
 		dst[i] += float32(scale * v)

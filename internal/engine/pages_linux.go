@@ -9,8 +9,8 @@ import (
 // hugePage is the size of the pages that the system is asked for.
 const hugePage = 2 << 20
 
-// inHugePages asks the system to keep a new block in large pages, which passes over hundreds of MiB read
-// faster. It is a wish: whether it is granted changes nothing else.
+// inHugePages asks the system to keep a new block in huge pages, which speeds up passes over hundreds of MiB.
+// It is only a hint, and changes no result.
 func inHugePages(block []float32) []float32 {
 	bytes := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(block))), 4*len(block))
 	skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(bytes))) % hugePage)

@@ -2,5 +2,5 @@
 
 package engine
 
-// inHugePages is for systems with a call for it.
+// inHugePages does nothing on systems other than Linux.
 func inHugePages(block []float32) []float32 { return block }

@@ -14,7 +14,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// target is this machine. But only the xla engine computes on several devices, so a plan for them with engine auto is one for GPUs.
+// target is the default of Request.Target: it reports whether the recipe runs on GPUs here, and whether they support bf16.
+// Only the xla engine computes on several devices, so a plan for several devices with engine auto also counts as a plan for GPUs.
 func (p Planned) target(r *recipe.Recipe) (gpus, bf16 bool) {
 	e, err := devices.Of(r, "")
 	gpus = devices.OnGPU(r) || p.GPUs > 1 && err == nil && e.Name == engine.Auto
@@ -24,15 +25,16 @@ func (p Planned) target(r *recipe.Recipe) (gpus, bf16 bool) {
 // workers is the number of workers of all tasks.
 func (j *Job) workers() int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, j.Recipe.Workers) }
 
-// Machine is what a job has here.
+// Machine describes the hardware that a job has on this machine.
 type Machine struct {
-	Devices devices.Count // of each worker
-	Cores   int           // 0 for all
+	Devices devices.Count // devices of each worker
+	Cores   int           // number of CPU cores; 0 for all
 	Tasks   bool          // other machines take part, whose GPUs are not known yet; see AdviceForTasks
-	Shared  bool          // its other GPUs are those of other tasks
+	Shared  bool          // the machine's other GPUs belong to other tasks
 }
 
-// Advice names what keeps the GPUs of a job waiting, or that it exceeds the memory of a machine without any.
+// Advice returns warnings about how the job fits the machine: what keeps its GPUs waiting or, on a machine without GPUs,
+// that the job exceeds the memory.
 func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	r, here := j.Recipe, cmp.Or(j.Planned.Workers, j.Recipe.Workers)
 	gpus, _ := j.Target(r)
@@ -78,7 +80,7 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	return append(all, dryrun.LoaderAdvice(cores, j.TimedLoading(ctx).Demand(r, here, busy))...)
 }
 
-// AdviceForTasks is the rest of the Advice for a job of several tasks, once it is known that they take so many GPUs.
+// AdviceForTasks returns the rest of Advice for a job of several tasks, once their total number of GPUs is known.
 func (j *Job) AdviceForTasks(gpus int) []string {
 	return j.adviceOnGPUs(func(int) int { return gpus })
 }
@@ -90,13 +92,14 @@ func (j *Job) adviceOnGPUs(count func(workers int) int) []string {
 	if !gpus {
 		return nil
 	}
-	if !bf16 { // so there is nothing to say about the precision
+	if !bf16 { // without bf16 support, there must be no advice to use it
 		advised.Engine.Precision = "bf16"
 	}
 	return j.GPUAdvice(&advised, count)
 }
 
-// SweepAdvice is Advice for so many runs like this one at the same time. It leaves out the data loader, and what would change the recipe.
+// SweepAdvice is Advice for the given number of concurrent runs like this job's. It omits advice on the data loader, and advice
+// that would change the recipe.
 func (j *Job) SweepAdvice(runs int) (all []string) {
 	r, workers := j.Recipe, runs*j.Recipe.Workers
 	if change := devices.Change(r); change != "" {
@@ -108,13 +111,14 @@ func (j *Job) SweepAdvice(runs int) (all []string) {
 	if unused := devices.UnusedGPUs(r).String(); unused != "" {
 		all = append(all, unused)
 	}
-	if !devices.OnGPU(r) && j.Purpose != DryRun { // which may plan for another machine, and prints the memory anyway
+	if !devices.OnGPU(r) && j.Purpose != DryRun { // a dry run may plan for another machine, and prints the memory anyway
 		all = append(all, j.Needs.OutOfMemory(workers, machineBytes())...)
 	}
 	return all
 }
 
-// Host is this machine, if the plan's memory is calibrated for what the job runs on it.
+// Host describes this machine for the memory check. It returns the zero Host for a job with GPUs, the xla engine or several tasks,
+// since the plan's memory estimate is not calibrated for those.
 func (j *Job) Host(on Machine) dryrun.Host {
 	gpus, _ := j.Target(j.Recipe)
 	if gpus || engine.Has(j.Recipe.Engine.Name, engine.Compiles) || on.Tasks {

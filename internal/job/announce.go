@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// announce checks the initial model, and says what the job will do. Of a dry run, Needs says that.
+// announce checks the initial model, and says what the job will do. A dry run has that information in Needs instead.
 func (p *preparation) announce(ctx context.Context) error {
 	switch {
 	case p.Purpose == Work && !p.Standalone:
@@ -55,7 +55,8 @@ func (p *preparation) announce(ctx context.Context) error {
 	return nil
 }
 
-// tryToBegin sets the Fault of a dry run whose run would not begin here. Without images it could not anyway, so that is only advice.
+// tryToBegin sets the Fault of a dry run if the real run could not start on this machine. Without images it could not start anyway,
+// so the fault then becomes mere advice.
 func (p *preparation) tryToBegin() {
 	if p.Fault == nil {
 		_, err := tryPretrained(p.Recipe, p.Recipe.Model)
@@ -67,7 +68,7 @@ func (p *preparation) tryToBegin() {
 	}
 }
 
-// sayStart makes sure that a new run can start from its initial model, and says what it takes of that.
+// sayStart checks that a new run can start from its initial model, and says which of that model's weights the run takes.
 func (p *preparation) sayStart() error {
 	r := p.Recipe
 	if p.Resume || p.Begun != nil || r.Model.Pretrained == "" {
@@ -75,7 +76,7 @@ func (p *preparation) sayStart() error {
 	}
 	start, _ := split.Start(r, p.Split, p.Images.HeldOut)
 	begun, err := tryPretrained(r, start)
-	if errors.Is(err, hub.ErrAway) { // a Job may try again
+	if errors.Is(err, hub.ErrAway) { // a Kubernetes Job may retry
 		return err
 	}
 	if err != nil {
@@ -89,7 +90,8 @@ func (p *preparation) sayStart() error {
 	return nil
 }
 
-// useISA holds the libraries of a process that trains to the instructions of its run, before a later step starts them.
+// useISA limits the compute libraries of a training process to the run's instruction set (engine.isa). It must run before
+// a later step of Prepare initialises the libraries.
 func (p *preparation) useISA(context.Context) error {
 	if !p.TrainsHere {
 		return nil

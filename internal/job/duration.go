@@ -19,13 +19,13 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Duration returns the expected time of a new run. That on this machine's CPU takes a few seconds to measure, and needs the images and
-// a run that could begin here. It is nil if there is no estimate, as for the CPUs of several machines.
+// Duration returns the expected time of a new run, or nil if there is no estimate, as for the CPUs of several machines.
+// An estimate for this machine's CPU takes a few seconds to measure. It needs the images, and a run that could start here.
 func (j *Job) Duration(ctx context.Context, on Machine) *dryrun.Duration {
 	return j.duration(ctx, on, j.measureEngine)
 }
 
-// duration is Duration with a way to find the network's pace on a CPU.
+// duration implements Duration. findPace supplies the network's speed on a CPU.
 func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Speed, *model.Network) error) *dryrun.Duration {
 	r := j.Recipe
 	if j.Resume || on.Tasks {
@@ -45,13 +45,13 @@ func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Sp
 	if r.Engine.Threads > 0 {
 		speed.Cores = min(speed.Cores, r.Engine.Threads*j.workers())
 	}
-	if errors.Join(j.measureLoading(ctx, &speed, network), findPace(&speed, network)) != nil { // the run says what is wrong
+	if errors.Join(j.measureLoading(ctx, &speed, network), findPace(&speed, network)) != nil { // the run itself reports the error
 		return nil
 	}
 	return j.Needs.OnCPU(r, network, speed)
 }
 
-// measureLoading times a few images.
+// measureLoading times the loading of a few images, and sets speed.Decoded and speed.Loaded.
 func (j *Job) measureLoading(ctx context.Context, speed *dryrun.Speed, network *model.Network) error {
 	train, transform := split.Trained(j.Images, j.Split, j.Recipe), j.Recipe.Data.Transform()
 	var err error
@@ -64,6 +64,7 @@ func (j *Job) measureLoading(ctx context.Context, speed *dryrun.Speed, network *
 	return err
 }
 
+// decodingSeconds returns the mean time to load an image for evaluation. size is the number of values in the model's input.
 func decodingSeconds(s *dataset.Split, transform *dataset.Transform, size int) (float64, error) {
 	sample, pixels := min(8, len(s.Images)), make([]float32, size)
 	begin := time.Now()
@@ -75,7 +76,7 @@ func decodingSeconds(s *dataset.Split, transform *dataset.Transform, size int) (
 	return time.Since(begin).Seconds() / float64(sample), nil
 }
 
-// measureEngine times the network.
+// measureEngine times the network on the recipe's engine, and sets speed.Pace.
 func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err error) {
 	r := j.Recipe
 	probe := pace.Probe{Network: network, Threads: speed.Cores, Rows: j.Needs.ProbeRows(r, network), Shards: r.Batch.Shards}
@@ -95,7 +96,7 @@ func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err er
 	if probe.Engine, _, err = devices.Open(r, "", devices.RankDevice, slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
-	defer debug.FreeOSMemory() // the workers need it
+	defer debug.FreeOSMemory() // the workers need the probe's memory
 	speed.Pace, err = probe.Measure()
 	if err == nil {
 		j.embedded = speed.Embedded
@@ -118,7 +119,7 @@ func (j *Job) FineTuning(ctx context.Context, out string) *dryrun.Duration {
 	})
 }
 
-// trainedPerEmbedded is how many times as long an image takes in a training step as in an evaluation, as measured for DINOv2-S on oneDNN.
+// trainedPerEmbedded is the ratio of an image's time in a training step to its time in an evaluation, as measured for DINOv2-S on oneDNN.
 const trainedPerEmbedded = 3.1
 
 // measureEmbedding times the backbone's forward pass, unless Duration has done so.

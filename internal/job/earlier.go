@@ -12,13 +12,13 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// Earlier is what an output folder holds before a job begins, beside the job's data. Every command that continues a run, or takes its
-// result in place of training, looks at it first.
+// Earlier describes the run that an output folder already holds, compared with the job's data. Every command checks it before
+// it continues a run, or reuses a run's result instead of training.
 type Earlier struct {
-	// Result is that of the run, or nil if there is none or it has not finished.
+	// Result is the run's result. It is nil if there is no run, or if the run has not finished.
 	Result *scoring.Result
-	// Changes say how the job's data differs from the run's. Of an unfinished run, the workers compare the contents of the files, because
-	// only they know which images may still be repaired.
+	// Changes say how the job's data differs from the run's. For an unfinished run, the file contents are not compared here.
+	// The workers compare them, because only they know which images may still be repaired.
 	Changes split.Changes
 	// Note says what cannot be compared for a finished run. It is empty if everything can.
 	Note string
@@ -46,8 +46,8 @@ func (q Request) Recall(ctx context.Context, out string) (e Earlier, err error) 
 	return e, err
 }
 
-// CheckFinished refuses other data than that of the finished run in an output folder, whose model would be taken for the job's. It is for
-// jobs that nobody watches, so even added images are refused. It finds the images as Prepare does.
+// CheckFinished returns an error if the request's data differs from the data of the finished run in out, whose model would otherwise
+// pass for the job's. It is meant for unattended jobs, so even added images are refused. It finds the images as Prepare does.
 func CheckFinished(ctx context.Context, q Request, out string) (err error) {
 	p := newPreparation(q)
 	if err := p.findData(ctx); err != nil {
@@ -64,11 +64,11 @@ func CheckFinished(ctx context.Context, q Request, out string) (err error) {
 	return nil
 }
 
-// AnotherName is the remedy for other data where the name of a run decides its folder, as on a cluster.
+// AnotherName is the remedy for a changed dataset where a run's name decides its folder, as on a cluster.
 const AnotherName = "nothing is trained; to train on these images, give the run another name with --set name=NAME"
 
-// recall refuses to resume a finished run with other images. The split has already been checked against their names and labels, and
-// has left out those that were added.
+// recall refuses to resume a finished run with other images. The split step has already checked the images' names and labels, and
+// has left out added images.
 func (p *preparation) recall(ctx context.Context) error {
 	if !p.Resume || p.Purpose != Train || !rundir.Finished(p.Out) {
 		return nil
@@ -85,7 +85,7 @@ func (p *preparation) recall(ctx context.Context) error {
 	return nil
 }
 
-// NothingTrained is the sentence for a run in a folder that had finished before a command began.
+// NothingTrained returns the message for a command whose run in out had already finished before the command started.
 func (e Earlier) NothingTrained(out string) string {
 	text := fmt.Sprintf("Nothing was trained: the run in %s had already finished, and these are its results.", out)
 	if !e.Changes.None() {

@@ -25,7 +25,7 @@ func (j *Job) Estimate(at dryrun.Layout, loading dryrun.Loading) *dryrun.Estimat
 	return a.Plan.Estimate(a.Recipe, at, loading)
 }
 
-// estimatesLikely reports whether the estimates for GPUs are those of Likely, since Recipe is for CPUs.
+// estimatesLikely reports whether GPU estimates must use the recipe Likely, because Recipe was resolved for CPUs.
 func (j *Job) estimatesLikely() bool {
 	gpus, _ := j.Target(j.Recipe)
 	return !gpus && j.Likely != nil
@@ -43,7 +43,7 @@ func (j *Job) likelyPlan(at dryrun.Layout) *dryrun.Alternative {
 	return &a
 }
 
-// Length compares the job with others on the same machine: the longer one has more. Nothing is timed, so all tasks of a sweep agree.
+// Length returns a rough run time in seconds, for comparing jobs on the same machine. Nothing is timed, so all tasks of a sweep agree.
 func (j *Job) Length() float64 {
 	r := j.Recipe
 	if gpus, _ := j.Target(r); gpus {
@@ -51,14 +51,14 @@ func (j *Job) Length() float64 {
 		return cmp.Or(e.Duration(), new(dryrun.Duration)).Seconds
 	}
 	network, err := r.NewNetwork()
-	if err != nil { // Prepare has made the same
+	if err != nil { // Prepare has already built this network
 		return 0
 	}
 	return j.Needs.Unmeasured(r, network, j.untimedLoading())
 }
 
-// LengthsOnGPUs returns a function like Length, for a worker with some GPUs. That gives 0 if it cannot use so many, and is not safe for
-// concurrent use. It is nil if Estimate is.
+// LengthsOnGPUs returns a function like Length, for one worker with a given number of GPUs. The function returns 0 if the job
+// cannot use that many GPUs, and is not safe for concurrent use. LengthsOnGPUs returns nil where Estimate does.
 func (j *Job) LengthsOnGPUs() func(gpus int) float64 {
 	r := j.Recipe
 	if gpus, _ := j.Target(r); !gpus {
@@ -78,7 +78,7 @@ func (j *Job) LengthsOnGPUs() func(gpus int) float64 {
 	}
 }
 
-// layout is that of the job's tasks, whose workers have so many GPUs each unless its plan says otherwise.
+// layout returns the layout of the job's tasks. Each worker has gpus GPUs, unless Planned says otherwise.
 func (j *Job) layout(gpus int) dryrun.Layout {
 	p := j.Planned
 	tasks := max(1, p.NodeTasks)
@@ -104,7 +104,7 @@ func (j *Job) untimedLoading() dryrun.Loading {
 	return dryrun.LoadingOf(cmp.Or(j.Likely, j.Recipe), data, j.Images)
 }
 
-// Loading is what the data loader costs by the size of the images, and how large their raw pack would be.
+// Loading estimates the data loader's cost from the size of the images, and the size that their raw pack would have.
 func (j *Job) Loading() dryrun.Loading {
 	l := j.untimedLoading()
 	if j.Images != nil && !l.Packed && !j.Recipe.KeepsFeatures() {
@@ -113,7 +113,7 @@ func (j *Job) Loading() dryrun.Loading {
 	return l
 }
 
-// TimedLoading is Loading with the time of some images on this machine. It is measured once, so that all that is said about it agrees.
+// TimedLoading is Loading with the loading time of some images on this machine. It measures once, so that all messages agree.
 func (j *Job) TimedLoading(ctx context.Context) dryrun.Loading {
 	if j.loaded != nil {
 		return *j.loaded
@@ -121,7 +121,7 @@ func (j *Job) TimedLoading(ctx context.Context) dryrun.Loading {
 	l := j.Loading()
 	if j.Images != nil && !j.Recipe.KeepsFeatures() {
 		cost, err := loader.Cost(ctx, j.Images.Train, j.Recipe.Data.Transform())
-		if err == nil { // otherwise the run says what is wrong
+		if err == nil { // otherwise the run itself reports the error
 			l.Image = cost
 		}
 	}
@@ -129,8 +129,8 @@ func (j *Job) TimedLoading(ctx context.Context) dryrun.Loading {
 	return l
 }
 
-// likelyFacts are those of the place where a planned run would train. It has GPUs, and images that are not at hand are JPEG files.
-// The workers' images have libjpeg-turbo.
+// likelyFacts returns the facts of the machine on which a planned run would probably train. That machine has GPUs, and images
+// that cannot be read from here are assumed to be JPEG files. The workers' container images have libjpeg-turbo.
 func (p *preparation) likelyFacts(known recipe.Facts) recipe.Facts {
 	if gpus, _ := p.Target(p.Recipe); !gpus {
 		known.GPU = func(*recipe.Recipe) (gpus, bf16 bool) { return true, true }

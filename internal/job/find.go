@@ -17,8 +17,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// findImages returns where the images of a recipe are: at path, if it is given, where the recipe says, or in the user's cache, in which they
-// are generated if they are not there yet.
+// findImages returns the location of a recipe's dataset: path if it is given, or else data.path. Without either, it returns a folder
+// in the user's cache, and generates the synthetic images there if they are missing.
 func findImages(ctx context.Context, path string, r *recipe.Recipe, events event.Sink) (string, error) {
 	switch path = cmp.Or(path, r.Data.Path); {
 	case path != "":
@@ -34,10 +34,10 @@ func findImages(ctx context.Context, path string, r *recipe.Recipe, events event
 	return dir, dataset.Synth(ctx, dir, cfg)
 }
 
-// SynthFolder is where generated images lie once they are made.
+// SynthFolder returns the cache folder of a synthetic dataset, and the configuration that generates it.
 func SynthFolder(s recipe.Synth) (string, dataset.SynthConfig, error) {
 	cfg := dataset.SynthConfig{Classes: s.Classes, TestClasses: s.TestClasses, Images: s.Images, Side: s.Side, Seed: s.Seed}
-	if s.Kind != dataset.SynthProducts { // whose folders keep their names
+	if s.Kind != dataset.SynthProducts { // omitted from the hash, so that existing folders of this kind keep their names
 		cfg.Kind = s.Kind
 	}
 	key, err := json.Marshal(cfg)

@@ -11,8 +11,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// GPUAdvice is that of a run's recipe, with a remedy for idle GPUs that was tried on the data. count returns the number of GPUs, given
-// that of the workers which the recipe asks for.
+// GPUAdvice returns r.GPUAdvice, with a remedy for idle GPUs that has been checked against the dataset. count maps the number of
+// workers that the recipe asks for to the number of GPUs.
 func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string {
 	fit := j.fit(count)
 	all := r.AdviceOnGPUSpeed()
@@ -57,17 +57,17 @@ func (j *Job) largerShards(gpus int) string {
 	return remedy + ", which fits its memory but changes the result"
 }
 
-// smallestCard is that of this machine, or of the common ones.
+// smallestCard returns this machine's smallest GPU or, without any, the smallest of the common GPU models.
 func (j *Job) smallestCard() gpumemory.Card {
 	var cards []gpumemory.Card
-	if j.Purpose != Submit { // whose GPUs are elsewhere
-		cards, _ = devices.Cards() // without them, the common ones count
+	if j.Purpose != Submit { // a submitted job's GPUs are elsewhere
+		cards, _ = devices.Cards() // on an error, the common GPU models are used
 	}
 	return slices.Concat(cards, gpumemory.CommonCards())[0]
 }
 
-// toFit continues the remedy for idle GPUs, if its shards are too large for workers with so many GPUs each. It also returns all
-// overrides of the remedy, or nil if that does not fit.
+// toFit checks that the remedy for idle GPUs fits in GPU memory; each is the number of GPUs per worker. If the remedy's shards are
+// too large, caveat is a clause to append to the remedy. all has every override of the remedy, and is nil if nothing fits.
 func (j *Job) toFit(fit recipe.GPUFit, each int) (caveat string, all []string) {
 	if fit.Set == nil || j.Needs == nil {
 		return "", nil
@@ -92,7 +92,8 @@ func (j *Job) toFit(fit recipe.GPUFit, each int) (caveat string, all []string) {
 	return "; that does not fit " + card.Name, nil
 }
 
-// fit knows only the number of GPUs if the recipe was resolved elsewhere, or cannot be resolved again.
+// fit finds out how the recipe fits the GPUs. The result has only the number of GPUs if the recipe was resolved elsewhere, or cannot
+// be resolved again.
 func (j *Job) fit(count func(workers int) int) recipe.GPUFit {
 	if j.fitGPUs != nil {
 		fit, err := j.fitGPUs(count)
@@ -103,7 +104,7 @@ func (j *Job) fit(count func(workers int) int) recipe.GPUFit {
 	return recipe.GPUFit{GPUs: count(j.Recipe.Workers)}
 }
 
-// unaskedGPUs advises on the GPUs of this machine that so many workers have not asked for.
+// unaskedGPUs returns advice on this machine's idle GPUs, when the workers have asked for fewer GPUs than are visible.
 func (j *Job) unaskedGPUs(workers, asked, visible int) string {
 	text := fmt.Sprintf("%d of the %d GPUs of this machine are idle; ", visible-asked, visible)
 	fit := j.fit(func(int) int { return visible })
@@ -115,7 +116,7 @@ func (j *Job) unaskedGPUs(workers, asked, visible int) string {
 	shards := j.Recipe.Batch.Shards
 	shardsOfAGPU := func(gpus int) int { return (shards + gpus - 1) / gpus }
 	switch {
-	case workers > 1: // each would take all GPUs
+	case workers > 1: // each worker would take all GPUs
 	case shards >= visible && shardsOfAGPU(visible) < shardsOfAGPU(asked):
 		j.planRemedy(allDevices, nil)
 	case set != nil:

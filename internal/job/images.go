@@ -27,14 +27,14 @@ import (
 	"github.com/metrixml/metrix/recipes"
 )
 
-// Images can take the place of a recipe: a folder, a table or a pack. The recipe is then one of these of the program.
+// A command may name images (a folder, a table or a pack) in place of a recipe. It then uses one of these built-in recipes.
 const (
 	onFeatures = "features" // chooses a head on cached features
-	allLayers  = "finetune" // goes on from a network of metrix with all of its layers
+	allLayers  = "finetune" // fine-tunes all layers of the model that --from names
 )
 
-// IsImages reports whether an argument stands for images and not for a recipe. Every data file does, so that opening it can say what
-// is wrong with it.
+// IsImages reports whether an argument names images and not a recipe. Every data file counts as images, even a broken one, so that
+// the dataset reader can say what is wrong with it.
 func IsImages(path string) bool {
 	if bucket.Is(path) {
 		return !strings.HasSuffix(path, ".yaml")
@@ -53,13 +53,13 @@ func IsImages(path string) bool {
 		disk.CheckPlain(path) != nil || dataset.LooksLikeTable(path) || bytes.HasPrefix(bytes.TrimSpace(head), []byte("[")) // a list of records
 }
 
-// takeImages makes File the dataset and the name of the run, if it stands for images, and takes the recipe for them.
+// takeImages handles a File that names images. It makes them the dataset, names the run after them, and sets File to a built-in recipe.
 func (p *preparation) takeImages(ctx context.Context) error {
 	path := p.File
 	file, _, builtIn := recipes.Find(path)
 	isImages := IsImages(path) || p.isUnread(path)
 	switch _, err := os.Stat(path); {
-	case err != nil && builtIn && (!strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")): // it could be meant as a folder or a file
+	case err != nil && builtIn && (!strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")): // the name could also be meant as a folder or a file
 		p.Events.Detailf("Using the built-in recipe %s.", file)
 		return nil
 	case errors.Is(err, fs.ErrNotExist) && p.Data == "" && !builtIn && filepath.Ext(path) == "" && !isImages:
@@ -96,19 +96,19 @@ func (p *preparation) takeImages(ctx context.Context) error {
 // namesBeside lists what a mistyped path may mean: the entries of its folder, and the built-in recipes.
 func namesBeside(path string) []string {
 	names := recipes.Names()
-	entries, _ := os.ReadDir(filepath.Dir(path)) // then there are none
+	entries, _ := os.ReadDir(filepath.Dir(path)) // an unreadable folder has no entries
 	for _, e := range entries {
 		names = append(names, filepath.Join(filepath.Dir(path), e.Name()))
 	}
 	return names
 }
 
-// ExampleNetwork is what messages offer to those who have not trained a network.
+// ExampleNetwork is the pretrained model that messages suggest to users who have not trained one.
 const ExampleNetwork = "facebook/dinov2-small"
 
-// withoutTraining adds to the error of images that cannot be trained on that they can be searched.
+// withoutTraining extends the error for images that cannot be trained on with a hint that they can be searched without training.
 func withoutTraining(ctx context.Context, err error, path string) error {
-	if bucket.Is(path) { // Shards would be copied only for this advice.
+	if bucket.Is(path) { // A remote dataset's shards would be downloaded only for this hint.
 		return err
 	}
 	if some, failed := (dataset.Reading{}).OpenImagesContext(ctx, path); failed == nil {
@@ -119,7 +119,7 @@ func withoutTraining(ctx context.Context, err error, path string) error {
 
 var notInNames = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
 
-// RunName makes the name of a run of that of its images.
+// RunName derives the name of a run from the path of its images.
 func RunName(path string) string {
 	path = vfs.Abs(cmp.Or(path, "."))
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))

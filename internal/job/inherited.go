@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// inheritedWarnings are those that follow from the images on which metrix has trained the initial model.
+// inheritedWarnings returns the warnings that follow from the images on which metrix has trained the initial model: leaks into the
+// test images, and classes that the model may forget.
 func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 	r := p.Recipe
 	isKept := p.Purpose == Train && (p.Resume || p.Begun != nil) // The output folder has the lasting warnings.
@@ -46,7 +47,7 @@ func (p *preparation) selectedByTest(ctx context.Context, initial *trained.Netwo
 	if err != nil || !result.SelectedOnTest(initial.Recipe) {
 		return ""
 	}
-	images, _ := split.ReadInventory(ctx, out) // A damaged one cannot say whether the dataset is the same.
+	images, _ := split.ReadInventory(ctx, out) // A damaged inventory cannot say whether the dataset is the same.
 	if images == nil {
 		return ""
 	}
@@ -66,7 +67,7 @@ func (p *preparation) mayStartFromOwnModel() bool {
 	return name != "" && (p.initial != nil || !onHub(name))
 }
 
-// seenByParent warns if a run begins from one that was trained on what it validates or tests with.
+// seenByParent warns if the parent run, from whose model this run starts, was trained on this run's validation or test data.
 func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head string) []string {
 	_, m, _, err := rundir.Checkpoint(start.Pretrained)
 	if err != nil || r.Data.Protocol == recipe.ProtocolAll { // a published model is no checkpoint
@@ -94,7 +95,7 @@ func (p *preparation) missingClasses(initial *trained.Network) []string {
 		"to keep them, train on the old and the new images together", missing, len(earlier))}
 }
 
-// seenByExport says so if the run begins from an export that may have been trained on what is tested.
+// seenByExport returns a warning if the run starts from an exported model that may have been trained on the test data.
 func (p *preparation) seenByExport(initial *trained.Network) string {
 	if !initial.FromExport || p.Recipe.Data.Protocol == recipe.ProtocolAll {
 		return ""
@@ -102,7 +103,7 @@ func (p *preparation) seenByExport(initial *trained.Network) string {
 	return cmp.Or(trainedClasses(p.Recipe, initial.Manifest, nil, p.Split), "an export does not record its training images; if some are tested here, the scores are too high")
 }
 
-// trainedClasses says so if the model of a checkpoint was trained on classes that are tested.
+// trainedClasses returns a warning if a checkpoint's model was trained on test classes, or may have been. Otherwise it returns "".
 func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, record *split.Record, plan *split.Plan) string {
 	queries := plan.Test.Queries
 	if plan.Given {

@@ -1,6 +1,10 @@
 // Package job leads from a recipe and a dataset to a delivered model. This file has the whole course of a run: Prepare decides
 // what will be done, and Execute does it. metrix train, sweep and job, the tasks of a launcher, workers and app.Train all use these two.
 //
+// A job is the training of one recipe. It has up to three runs: the twin, which is the recipe without mixup and serves for comparison;
+// the recipe's own run; and the refit. A run that has begun has its recipe and its split stored in its output folder, and can be
+// resumed. A run starts from its initial model. If another run has trained that model, that run is the parent.
+//
 // The stages are:
 //
 //	baseline     the workers score the initial model
@@ -25,29 +29,30 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Job is a recipe whose data is there and fits. It does not change after Prepare.
+// Job is a resolved recipe together with a dataset that suits it. It does not change after Prepare.
 type Job struct {
-	Request                // with what Prepare has found for Data, Out, Resume and Recipe
-	Stored  *rundir.Mirror // if not nil, Out is its local copy
+	Request                // with the values that Prepare has found for Data, Out, Resume and Recipe
+	Stored  *rundir.Mirror // the output folder in an object store, or nil; Out is then its local copy
 	Unnamed bool           // Out is a free folder that Prepare has chosen
 
-	// Images has what is trained on and evaluated meanwhile. Both are nil if the job is only planned, and its dataset is not at hand.
+	// Images has the images for training and for the evaluations during training, and Split says how the dataset is divided.
+	// Both are nil if the job is only planned, and its dataset is not available here.
 	Images *dataset.Set
 	Split  *split.Plan
 	Needs  *dryrun.Plan // what --dry-run prints; nil for a supervised worker, and for Submit if the number of images is unknown
-	Fault  error        // why the run of a dry run would not begin here
+	Fault  error        // for a dry run, why the real run could not start on this machine
 
 	WorkerPerGPU bool // the tasks of Joining must start a worker for each GPU after all
 
-	// Earlier is about the run that is resumed, if that had already finished.
+	// Earlier describes the resumed run, if that run had already finished.
 	Earlier Earlier
 
 	fitGPUs     func(count func(workers int) int) (recipe.GPUFit, error) // recipe.FitGPUs; nil if the request had a Recipe
-	resolveWith func(set ...string) (*recipe.Recipe, error)              // further overrides; nil as well
+	resolveWith func(set ...string) (*recipe.Recipe, error)              // resolves the recipe with further overrides; nil like fitGPUs
 
 	measured *measured       // nil unless WithoutImages has made the job
 	loaded   *dryrun.Loading // nil until TimedLoading has measured it
-	embedded float64         // seconds in which this machine's CPU embeds an image; 0 until measureEngine has timed that
+	embedded float64         // seconds in which this machine's CPU embeds an image; 0 until measureEngine has run
 }
 
 // Prepare resolves the recipe, opens the dataset and decides the split. It writes nothing to the output folder.
@@ -62,14 +67,14 @@ func Prepare(ctx context.Context, q Request) (*Job, error) {
 	return &p.Job, nil
 }
 
-// Close copies to the object store what is only in the local output folder.
+// Close uploads to the object store the files that are only in the local output folder.
 func (j *Job) Close(ctx context.Context) error { return j.Stored.Close(ctx) }
 
 // Trainer takes a run from its last checkpoint to its end: with worker processes, in this process, or as one of its workers.
-// The result is nil if others go on from there.
+// The result is nil if other processes carry on with the job.
 type Trainer func(ctx context.Context, r Run) (*scoring.Result, error)
 
-// Execute stores the split, and runs every unfinished stage. It returns the runs also with an error.
+// Execute stores the split, and runs every unfinished stage. It returns the runs even if there is an error.
 func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	runs, err := j.Runs()
 	if err != nil {
@@ -85,14 +90,16 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 		}
 	}
 	own := &runs[len(runs)-1]
-	refuted := own.Result.Tested != nil && own.Result.Tested.Refuted != nil // the best checkpoint has the threshold of validation
+	// If the test images have refuted the threshold of validation, the best checkpoint still has it, and deliverEval must correct that.
+	refuted := own.Result.Tested != nil && own.Result.Tested.Refuted != nil
 	if err := j.refit(ctx, own, train); err != nil || !j.Resume && !refuted {
 		return runs, err
 	}
 	return runs, j.deliverEval(ctx, *own, wasCalibrated)
 }
 
-// run stores the split for a run that has not begun, and trains it. Of standalone workers, only rank 0 may write, and does so later.
+// run trains one run, and first stores the split if the run has not begun. A worker stores nothing here: among standalone workers
+// only rank 0 may write, and it does so later.
 func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, error) {
 	if j.Purpose != Work && !HasBegun(r.Out) {
 		if err := split.Store(r.Out, j.Split); err != nil {
@@ -103,7 +110,7 @@ func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, e
 		defer split.ShareListing(ctx, j.Stored.Address(r.Out), j.Split)()
 	}
 	result, err := train(ctx, r)
-	if err == nil && result != nil { // also of a run that had finished before
+	if err == nil && result != nil { // this also checks a run that had already finished
 		err = rundir.CheckDelivery(ctx, j.Stored.Address(r.Out), result)
 	}
 	if errors.Is(err, rundir.ErrBestLost) {
@@ -139,7 +146,8 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 	return j.Stored.Pull(ctx)
 }
 
-// discardOtherRefit deletes the refit of a shorter run, which has been resumed. Standalone workers leave no recipe there, only a result.
+// discardOtherRefit deletes a stale refit, which belongs to the shorter run from before a resume. next is the refit that is now due,
+// or nil. Standalone workers leave no recipe in the refit's folder, only a result.
 func (j *Job) discardOtherRefit(ctx context.Context, next *Run) error {
 	out := rundir.Refit(j.Out)
 	old, _ := rundir.Begun(out)
@@ -150,5 +158,5 @@ func (j *Job) discardOtherRefit(ctx context.Context, next *Run) error {
 	return errors.Join(rundir.Discard(ctx, out), rundir.Discard(ctx, j.Stored.Address(out)))
 }
 
-// HasBegun reports whether the workers of a run have met. Until then, its split may be made anew.
+// HasBegun reports whether the workers of the run in out have met and created its step log. Until then, its split may be drawn again.
 func HasBegun(out string) bool { return rundir.HasJournal(out) }

@@ -4,14 +4,14 @@ import (
 	"github.com/metrixml/metrix/internal/job/dryrun"
 )
 
-// measured is what the estimates of a job take from its images.
+// measured keeps what a job's estimates need from its images, so that WithoutImages can drop them.
 type measured struct {
 	untimed dryrun.Loading
-	likely  map[int]*dryrun.Alternative // of Likely, by the number of workers; nil if its batch does not fit the data
+	likely  map[int]*dryrun.Alternative // plans of Likely, by the number of workers; nil if the batch does not fit the data
 }
 
-// WithoutImages returns the job without Images and Split, whose size grows with the dataset. That job cannot be executed. It still has
-// its estimates for one node with one worker or those of the recipe, and TimedLoading if that has been called.
+// WithoutImages returns a copy of the job without Images and Split, whose size grows with the dataset. The copy cannot be executed.
+// It still has the estimates for one node, with one worker or the recipe's number of workers, and TimedLoading if that has been called.
 func (j *Job) WithoutImages() *Job {
 	if j.Images == nil {
 		return j

@@ -39,11 +39,11 @@ func (j *Job) Nodes(at dryrun.Layout, loading dryrun.Loading) *dryrun.Nodes {
 	if err != nil { // Prepare has made the same plan
 		return nil
 	}
-	e, _ := own.Plan.OnNodes(own.Recipe, at, loading, j.alternatives(own)) // likewise
+	e, _ := own.Plan.OnNodes(own.Recipe, at, loading, j.alternatives(own)) // Prepare has already built this network
 	return e
 }
 
-// alternatives are the changes of the command that may keep the GPUs busier. Each was tried on the recipe and the data.
+// alternatives returns changes of the command that may keep the GPUs busier. Each has been checked against the recipe and the data.
 func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 	at := own.Layout
 	if at.NCCL {
@@ -65,7 +65,7 @@ func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 	cards := gpumemory.CommonCards()
 	for _, set := range j.speedSettings(at) {
 		r, err := j.resolveWith(set...)
-		if err != nil { // it does not go with the recipe
+		if err != nil { // the overrides conflict with the recipe
 			continue
 		}
 		a, err := j.alternative(r, at)
@@ -78,7 +78,8 @@ func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 	return all
 }
 
-// speedSettings are the overrides that can shorten the GPUs' wait. All change the result. Of two that help alike, the earlier one is named.
+// speedSettings returns the sets of overrides that can shorten the GPUs' wait. All change the result. If two help equally, the
+// earlier one is recommended.
 func (j *Job) speedSettings(at dryrun.Layout) (all [][]string) {
 	r := j.Recipe
 	add := func(applies bool, set ...string) {
@@ -97,8 +98,8 @@ func (j *Job) speedSettings(at dryrun.Layout) (all [][]string) {
 	return all
 }
 
-// largerBatch returns the overrides that size the batch for so many GPUs, or else double it, or nil. batch.gpus does neither if the
-// user has stated the size.
+// largerBatch returns the overrides that size the batch for gpus GPUs, or else double the batch. It returns nil if none works.
+// batch.gpus has no effect if the user has stated the batch size, so batch.classes is tried too.
 func (j *Job) largerBatch(gpus int) []string {
 	b := j.Recipe.Batch
 	classes := fmt.Sprint("batch.classes=", 2*b.Classes)
@@ -122,7 +123,7 @@ func (j *Job) largerBatch(gpus int) []string {
 // alternative plans a recipe for the job's data and a layout.
 func (j *Job) alternative(r *recipe.Recipe, at dryrun.Layout) (dryrun.Alternative, error) {
 	placed := *r
-	placed.Workers = min(at.Nodes*at.Workers, r.Batch.Shards) // the others are spares
+	placed.Workers = min(at.Nodes*at.Workers, r.Batch.Shards) // further workers are spares
 	a := dryrun.Alternative{Recipe: &placed, Layout: at}
 	data, train, err := j.plannedData(r)
 	if err != nil {

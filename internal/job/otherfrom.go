@@ -21,21 +21,21 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Start says what a launcher tells about the start of a job.
+// Start says whether a job starts for the first time or restarts, as far as its launcher reveals that.
 type Start int
 
-// The starts.
+// The values of Start.
 const (
 	First          Start = iota // A user or a script has started the command.
 	Restart                     // The launcher has started it again, or another of its tasks has led the run so far.
 	FirstOrRestart              // Kubernetes tells no pod whether it replaces another.
 )
 
-// A job resumes the run in its output folder without --resume, since a restart repeats its command. A new job must name the model from
-// which that run began, as with --resume=auto. A restart must go on whatever has become of that model. So it is refused only if it names
-// another place, and the model there is provably another.
+// A job under a launcher resumes the run in its output folder without --resume, since a restart repeats the same command.
+// A new job must name the model from which that run began, as with --resume=auto. A restart must continue whatever has happened to
+// that model. So a restart is refused only if it names another location, and the model there is provably a different one.
 
-// checkFrom refuses a job that would print the result of another job's model.
+// checkFrom refuses to resume a run that began from another initial model than the job names. The job would print that run's result.
 func (p *preparation) checkFrom(ctx context.Context) error {
 	name := p.namedModel(ctx)
 	difference, err := p.differenceOfModel(ctx, name)
@@ -93,14 +93,14 @@ func ModelIn(chosen map[string]string) string {
 	return name
 }
 
-// keepsModel reports whether a name stands for what the initial model of the run in a folder has become.
+// keepsModel reports whether name stands for the initial model of the stored run in out, or for a later state of that model.
 func (q Request) keepsModel(ctx context.Context, name string, stored *recipe.Recipe, out string) bool {
 	p := newPreparation(q)
 	p.Begun = stored
 	p.Out = out
 	own := stored.Model.Pretrained
 	if q.Purpose == Submit && !onHub(own) {
-		// Pods can use only the stored path. Without the run's record, a parent that was trained anew would pass for the old one.
+		// Pods can use only the stored path. Without the run's record of its parent, a retrained parent would pass for the old one.
 		reaching, cancel := context.WithTimeout(ctx, recordTimeout)
 		defer cancel()
 		if own == "" || !namesPlaceOf(name, own) || p.storedInventory(reaching).Parent() == nil {
@@ -130,7 +130,7 @@ func (p *preparation) differenceOfModel(ctx context.Context, name string) (strin
 	if !errors.As(err, &other) {
 		return "", err
 	}
-	original, _ := model.open(own) // One that cannot be reached counts as gone.
+	original, _ := model.open(own) // An unreachable model counts as deleted.
 	if original != nil && !onHub(name) && model.hasWeights(original) && model.haveOneNetwork(own, name) {
 		return "", nil
 	}
@@ -147,7 +147,7 @@ func (m *initialModel) isOtherRevision(name string) bool {
 	return err == nil && found.Name != m.begun.Model.Pretrained
 }
 
-// namesPlaceOf reports whether a name may once have stood for a model's full name. It asks no server.
+// namesPlaceOf reports whether name may once have resolved to full, a model's full name with its commit or step. It asks no server.
 func namesPlaceOf(name, full string) bool {
 	named, isName := hub.Parse(name)
 	if isName && pretrained.Shared(name) && onHub(full) {
@@ -157,8 +157,8 @@ func namesPlaceOf(name, full string) bool {
 	return namesModel(name, full)
 }
 
-// isProvablyNot reports whether the model of a name is neither the run's initial one, nor what that has become. What cannot be read
-// proves nothing.
+// isProvablyNot reports whether the named model is certainly neither the run's initial model nor a later state of it.
+// It returns false if the model cannot be read.
 func (m *initialModel) isProvablyNot(name string) bool {
 	own := m.begun.Model.Pretrained
 	if m.begun.Model.Parent == "" || m.findMoved(name) == nil {
@@ -172,7 +172,7 @@ func (m *initialModel) isProvablyNot(name string) bool {
 	if err != nil || hash == m.begun.Model.Parent {
 		return false
 	}
-	original, _ := m.open(own) // one that cannot be reached counts as gone
+	original, _ := m.open(own) // an unreachable model counts as deleted
 	if original != nil && !onHub(own) && !m.hasWeights(original) {
 		original = nil
 	}
@@ -183,7 +183,7 @@ func (m *initialModel) isProvablyNot(name string) bool {
 		return m.isOtherRun(name, found, original)
 	}
 	isExport := found.Recipe != nil
-	return original != nil || !isExport // what is gone may have been exported
+	return original != nil || !isExport // a deleted model may have been exported first
 }
 
 // haveOneNetwork reports whether two models differ only in their form, as a run and its export do.
@@ -200,7 +200,8 @@ func (m *initialModel) haveOneNetwork(a, b string) bool {
 	return networks[0] == networks[1]
 }
 
-// isOtherRun reports whether a checkpoint with other weights is provably not of the run's parent. original is nil if that is gone.
+// isOtherRun reports whether found, a checkpoint with other weights, provably does not belong to the run's parent. original is the
+// run's initial model, or nil if that no longer exists.
 func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFacts) bool {
 	own := m.begun.Model.Pretrained
 	parent := m.parent

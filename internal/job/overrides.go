@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// IsFinished reports whether the job's run had ended before it began, with the same recipe.
+// IsFinished reports whether the job's run had already ended, with the same recipe, before the job started.
 func (j *Job) IsFinished() bool {
 	if j.Earlier.Result == nil || !j.Earlier.Result.Ended() {
 		return false
@@ -25,8 +25,8 @@ func (j *Job) IsFinished() bool {
 	return begun != nil && len(j.Recipe.Changes(begun)) == 0
 }
 
-// OnlyAmends reports whether the job can only give its finished run a threshold or a prediction rule. Then no worker has to start, which
-// would repeat the test, and with it a head search. No worker starts either if that would change the stored scores.
+// OnlyAmends reports whether all that the job can do is give its finished run a threshold or a prediction rule. Then no worker has to
+// start; workers would repeat the test, and with it a head search. It is also true if repeating the test would change the stored scores.
 func (j *Job) OnlyAmends(ctx context.Context) bool {
 	result := j.Earlier.Result
 	begun, _ := rundir.Begun(j.Out)
@@ -39,22 +39,22 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 		return false
 	}
 	out := j.Stored.Address(j.Out)
-	_, damaged := trained.Open(ctx, out, nil) // workers may restore it
+	_, damaged := trained.Open(ctx, out, nil) // workers may restore a damaged model
 	return damaged == nil && rundir.CheckDelivery(ctx, out, result) == nil
 }
 
 // ruleOf is the prediction rule for which a run has calibrated its threshold.
 func ruleOf(result *scoring.Result) string { return cmp.Or(result.Best.Prediction, evaluate.Nearest) }
 
-// DeliverOverrides gives the model of the finished run at an address the threshold and eval.recall that the request has now. A resumed run
-// does not write its best checkpoint again, so that can be from before they were changed. The model keeps its prediction rule, of which
-// a standalone worker may have another default.
+// DeliverOverrides stores the request's eval.threshold and eval.recall in the model of the finished run at the address out.
+// A resumed run does not rewrite its best checkpoint, which may therefore have older values. The model keeps its prediction rule,
+// since a standalone worker may have another default for it.
 func (q Request) DeliverOverrides(ctx context.Context, out string, result *scoring.Result) error {
 	_, err := q.deliver(ctx, out, result, "")
 	return err
 }
 
-// deliver is DeliverOverrides with a prediction rule, unless that is empty. It returns the model, or nil if the run has none.
+// deliver is DeliverOverrides that also sets the prediction rule, unless rule is empty. It returns the model, or nil if the run has none.
 func (q Request) deliver(ctx context.Context, out string, result *scoring.Result, rule string) (*trained.Network, error) {
 	if result == nil || result.Best == nil || !result.Finished {
 		return nil, nil
@@ -69,7 +69,7 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	}
 	before := n.Recipe.Eval.Prediction
 	rule = cmp.Or(rule, before)
-	asked := recipe.Eval{Recall: n.Recipe.Eval.Recall} // of a worker that has only joined
+	asked := recipe.Eval{Recall: n.Recipe.Eval.Recall} // a worker that has only joined has no Recipe
 	if q.Recipe != nil {
 		asked = q.Recipe.Eval
 	}
@@ -120,8 +120,8 @@ func (j *Job) noteCalibration(ctx context.Context) bool {
 	return true
 }
 
-// deliverEval is DeliverOverrides with the prediction rule. It warns if the model has lost a calibration: now, if it had one when the job
-// began, or in an earlier job, unless the recipe states a threshold in its place.
+// deliverEval is DeliverOverrides with the recipe's prediction rule. It warns if the model has lost a calibrated threshold that it had
+// when the job started (wasCalibrated). It also warns of a loss in an earlier job, unless the recipe states a threshold instead.
 func (j *Job) deliverEval(ctx context.Context, own Run, wasCalibrated bool) error {
 	out := j.Stored.Address(own.Out)
 	n, err := j.deliver(ctx, out, own.Result, j.Recipe.Eval.Prediction)

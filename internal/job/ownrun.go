@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// --resume=auto serves for the first start of a command and for all later ones. It therefore continues only a run that this command
-// could have begun, whereas --resume takes all that the command omits from the run.
+// With --resume=auto, the same command serves for the first start and for all later ones. It therefore continues only a run that
+// this command could have begun. In contrast, --resume takes every setting that the command omits from the stored run.
 
 // checkOwnRun refuses the run in the folder of --out, unless this command could have begun it.
 func (p *preparation) checkOwnRun(ctx context.Context) error {
@@ -25,8 +25,8 @@ func (p *preparation) checkOwnRun(ctx context.Context) error {
 		"choose another folder with --out, or repeat the command that began the run. --resume takes what a command omits from the run", p.Stored.Address(p.Out), difference))
 }
 
-// findOwnRun resumes the user's last run of the recipe's name that this command could have begun. If there is none, it says why.
-// A run with the command's train.wire goes before one that would have to change it.
+// findOwnRun selects for resuming the user's last run of the recipe's name that this command could have begun. If there is none, it
+// says why. It prefers a run with the command's train.wire to a run whose train.wire would have to change.
 func (p *preparation) findOwnRun(ctx context.Context) error {
 	name := p.layers().Name
 	var passedOver []string

@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// train.patience can decide whether a new run holds out validation images. A resume may change that key, but not the split.
+// train.patience (early stopping) can decide whether a new run holds out validation images. A resume may change that key, but not the split.
 
 // endlessPatience is the largest train.patience.
 const endlessPatience = 1_000_000

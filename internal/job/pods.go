@@ -10,10 +10,11 @@ import (
 	"github.com/metrixml/metrix/internal/job/dryrun"
 )
 
-// PlanForPods returns the plan of a dry run for some pods, each with one worker, so many cores and the GPUs of Planned. The job must be
-// one that Previews. The plan is nil if the size of the dataset is unknown.
+// PlanForPods returns the plan of a dry run on the given number of pods. Each pod has one worker, the given number of cores, and
+// Planned.GPUs GPUs. The job must have Previews set. The plan is nil if the size of the dataset is unknown.
 //
-// With timed, it has the time of a single pod without GPUs as this machine measures it, if that has the pod's cores.
+// If timed is set, the plan of a single pod without GPUs gets a duration that is measured on this machine, provided that the machine
+// has at least the pod's cores.
 func (j *Job) PlanForPods(ctx context.Context, pods int, cores float64, timed bool) (*dryrun.Plan, error) {
 	if j.Needs == nil {
 		return nil, nil
@@ -40,7 +41,8 @@ func (j *Job) PlanForPods(ctx context.Context, pods int, cores float64, timed bo
 	return plan, nil
 }
 
-// takeNearDuplicates spares a pod the decoding that metrix job has done, whose outcome is a line of the recipe file.
+// takeNearDuplicates reads the near-duplicates that metrix job has found and recorded in a line of the recipe file. That spares
+// a pod the decoding of the images.
 func (p *preparation) takeNearDuplicates() {
 	const mostBytes = 1 << 20
 	info, err := os.Stat(p.File)
@@ -51,7 +53,8 @@ func (p *preparation) takeNearDuplicates() {
 	p.Datasets.TakeNearDuplicates(string(text))
 }
 
-// isUnread reports whether a path is that of images or of a model that a dry run plans without. No run can be planned without its recipe.
+// isUnread reports whether path names images or a model that only the pods can read, so that a dry run must plan without them.
+// It is false for a recipe file, without which no run can be planned.
 func (q Request) isUnread(path string) bool {
 	extension := strings.ToLower(filepath.Ext(path))
 	return q.IsUnread != nil && extension != ".yaml" && extension != ".yml" && q.IsUnread(path)

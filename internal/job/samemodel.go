@@ -20,8 +20,12 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// initialModel tells whether the model that a command names is the one from which a run began. It still is if it has moved, if its own
-// run has trained on, or if it is gone. Another part of that run, such as a later checkpoint by its own name, is another model.
+// initialModel decides whether the model that a command names is the one from which a run began. It counts as the same model if it has
+// moved, if its own run (the parent) has trained further, or if it has been deleted. Another part of the parent, such as a later
+// checkpoint that is named explicitly, is a different model.
+//
+// A model's full name includes its commit on the Hub or its checkpoint's step. The run's recipe stores it in model.pretrained, and the
+// hash of the weights in model.parent.
 type initialModel struct {
 	ctx    context.Context
 	begun  *recipe.Recipe
@@ -29,7 +33,7 @@ type initialModel struct {
 
 	found   *recipe.ModelFacts // nil until describe has recognised the model
 	exact   bool               // found has the weights from which the run began
-	missing bool               // no files are left, so found is made of the run's recipe
+	missing bool               // the model's files are gone, so found is built from the run's recipe
 }
 
 // otherModel is the error of a command that names another initial model than the run's.
@@ -54,7 +58,8 @@ func (m *initialModel) describe(name string) (_ *recipe.ModelFacts, err error) {
 	return m.found, err
 }
 
-// describeAsTrainedFromScratch is describe if a model that is gone had no pretrained backbone, which gives a run other defaults.
+// describeAsTrainedFromScratch is like describe, but assumes that a deleted model had no pretrained backbone. That gives a run
+// other defaults.
 func (m *initialModel) describeAsTrainedFromScratch(name string) (*recipe.ModelFacts, error) {
 	found, err := m.describe(name)
 	if err != nil || !m.missing {
@@ -66,7 +71,7 @@ func (m *initialModel) describeAsTrainedFromScratch(name string) (*recipe.ModelF
 	return &other, nil
 }
 
-// findInPlace looks at a model whose name stands for the run's.
+// findInPlace looks for the initial model when name refers to the location that the run has stored.
 func (m *initialModel) findInPlace(name string) error {
 	own := m.begun.Model.Pretrained
 	replaced := otherModel{fmt.Sprintf("it began from other weights than %s has now", usertext.Line(name))}
@@ -96,8 +101,8 @@ func (m *initialModel) findInPlace(name string) error {
 	return m.accept(now, false)
 }
 
-// recognisesParent reports whether the run of a name is the recorded parent, and returns replaced if it is another. It does neither if
-// there is no record, or no run.
+// recognisesParent reports whether the named run is the recorded parent. If it is another run, the error is replaced.
+// The result is false and nil if no parent is recorded, or if name is not a run.
 func (m *initialModel) recognisesParent(name string, replaced error) (bool, error) {
 	if m.parent == nil {
 		return false, nil
@@ -120,8 +125,9 @@ func (m *initialModel) recognisesParent(name string, replaced error) (bool, erro
 	return false, replaced
 }
 
-// mayHaveItsRefit reports whether the run of a name, whose tested model is given, may be the one from whose refit the run began.
-// Held-out images change only the refit. So a parent that was trained anew with others has the same losses and the same tested model.
+// mayHaveItsRefit reports whether the named run may be the parent from whose refit this run began. tested is the named run's model
+// before its refit. The check is needed because held-out images change only the refit: a parent that was retrained with other held-out
+// images has the same losses and the same tested model.
 func (m *initialModel) mayHaveItsRefit(name string, tested *trained.Network) (bool, error) {
 	if !isFinishedRefit(m.begun.Model.Pretrained) {
 		return true, nil
@@ -136,16 +142,16 @@ func (m *initialModel) mayHaveItsRefit(name string, tested *trained.Network) (bo
 	return now == nil || !isFinishedRefit(now.Name) || m.hasWeights(now), err
 }
 
-// isFinishedRefit reports whether a full name is that of the model with which a refit has ended.
+// isFinishedRefit reports whether a model's full name refers to the final model of a refit.
 func isFinishedRefit(full string) bool {
 	step, _ := checkpoint.StepOf(path.Base(full))
 	return step > 0 && path.Dir(rundir.PartOf(full)) == filepath.ToSlash(rundir.Best(rundir.Refit("/")))
 }
 
-// namedPart is split.Parent.Named for a name.
+// namedPart returns the value of split.Parent.Named for a model's name.
 func namedPart(name string) string { return "." + rundir.PartOf(name) }
 
-// identityOf takes what trained.FindParent has returned.
+// identityOf converts a result of trained.FindParent to the record that identifies a parent. It returns nil for nil.
 func identityOf(ctx context.Context, run *trained.Network) *split.Parent {
 	if run == nil {
 		return nil
@@ -155,7 +161,7 @@ func identityOf(ctx context.Context, run *trained.Network) *split.Parent {
 	return parent
 }
 
-// identifyParent returns the record of the run from which a new one starts, or nil. A run that lacks it can still be resumed.
+// identifyParent returns the record of a new run's parent, or nil. A run without that record can still be resumed.
 func (p *preparation) identifyParent(ctx context.Context) *split.Parent {
 	run, _ := p.parentRun(p.Recipe)
 	parent := identityOf(ctx, run)
@@ -167,7 +173,7 @@ func (p *preparation) identifyParent(ctx context.Context) *split.Parent {
 
 // findExact accepts a name only if it stands for the run's initial weights now.
 func (m *initialModel) findExact(name string) error {
-	if !onHub(name) && m.begun.Model.Parent != "" { // Nothing is downloaded to compare it.
+	if !onHub(name) && m.begun.Model.Parent != "" { // A model on the Hub is not downloaded for the comparison.
 		found, err := m.open(name)
 		if err != nil {
 			return err
@@ -179,8 +185,8 @@ func (m *initialModel) findExact(name string) error {
 	return otherModel{fmt.Sprintf("it began from %s, not from %s", usertext.Line(m.begun.Model.Pretrained), usertext.Line(name))}
 }
 
-// findMoved looks for the run's initial model in another place. Its run may have trained on there, but only if it has left its first
-// place: otherwise it is a copy, and the user has two models.
+// findMoved looks for the run's initial model in another location. The parent may have trained further there, but only if it has left
+// its first location: otherwise it is a copy, and the user has two models.
 func (m *initialModel) findMoved(name string) error {
 	own := m.begun.Model.Pretrained
 	other := m.findExact(name)
@@ -197,7 +203,7 @@ func (m *initialModel) findMoved(name string) error {
 		return err
 	}
 	tested, err := trained.FindParent(name)
-	if tested == nil || m.parent == nil || !m.parent.MayHaveRecipe(tested.Manifest.Recipe) { // The parent's child may have kept its weights.
+	if tested == nil || m.parent == nil || !m.parent.MayHaveRecipe(tested.Manifest.Recipe) { // A child of the parent may have kept the parent's weights.
 		return cmp.Or(err, other)
 	}
 	recognised, err := m.recognisesParent(name, other)
@@ -211,7 +217,7 @@ func (m *initialModel) findMoved(name string) error {
 	return m.accept(now, false)
 }
 
-// staysInPlace reports whether the initial model, or what its run has become, is still where the run has found it.
+// staysInPlace reports whether the initial model, or a later state of the parent, is still where the run found it.
 func (m *initialModel) staysInPlace() (bool, error) {
 	own := m.begun.Model.Pretrained
 	original, err := m.open(own)
@@ -236,7 +242,8 @@ func (m *initialModel) open(name string) (*recipe.ModelFacts, error) {
 	return found, nil
 }
 
-// hasWeights reports whether a model has the hash of the run's initial one. Runs of the first releases have none.
+// hasWeights reports whether a model has the hash of the run's initial model. It is always true for runs of the first releases,
+// which store no hash.
 func (m *initialModel) hasWeights(model *recipe.ModelFacts) bool {
 	if m.begun.Model.Parent == "" {
 		return true
@@ -245,7 +252,7 @@ func (m *initialModel) hasWeights(model *recipe.ModelFacts) bool {
 	return err == nil && hash == m.begun.Model.Parent
 }
 
-// accept takes a description for that of the run's initial model, whose hash it gets.
+// accept records model as the run's initial model, and gives it the hash that the run has stored.
 func (m *initialModel) accept(model *recipe.ModelFacts, exact bool) error {
 	m.found = new(*model)
 	m.found.Hash = func() (string, error) { return m.begun.Model.Parent, nil }
@@ -267,7 +274,7 @@ func namesModel(name, full string) bool {
 	return name == full || isItsFolder || run != "" && strings.HasPrefix(name, run) && strings.HasPrefix(full, name+"/")
 }
 
-// isEarlierStep reports whether a checkpoint precedes another one of its folder. Then that run has begun anew.
+// isEarlierStep reports whether the checkpoint now precedes the checkpoint then in the same folder. If so, their run was started afresh.
 func isEarlierStep(now, then string) bool {
 	nowStep, isStep := checkpoint.StepOf(path.Base(now))
 	thenStep, _ := checkpoint.StepOf(path.Base(then))

@@ -12,9 +12,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// A sweep and metrix job are repeated without --resume, and the defaults may have changed since their runs began. A run whose stored
-// recipe is the one that the command gives today is planned exactly as a new one, so a repetition makes the same Jobs. Any other run
-// keeps its values where the user states none.
+// metrix sweep and metrix job are repeated without --resume, and the defaults may have changed since their runs began. If a run's
+// stored recipe equals the one that the command gives today, it is planned exactly like a new run, so a repetition makes the same
+// Kubernetes Jobs. Any other run keeps its stored values where the user states none.
 
 // Resolved is a request with its Recipe. Its Begun is nil unless a stored run has decided that recipe.
 type Resolved struct {
@@ -23,14 +23,14 @@ type Resolved struct {
 	Differs bool     // a new run has other values, or is not possible
 }
 
-// ResolveStored is Resolve for a run that may have begun in a folder with a stored recipe, which is nil otherwise. The defaults are
-// overrides that the command adds to a new run, below those of the user.
+// ResolveStored is Resolve for a run that may have begun in the folder out. stored is that run's recipe, or nil if it has not begun.
+// defaults are overrides that the command adds to a new run; the user's overrides take precedence over them.
 func ResolveStored(ctx context.Context, q Request, defaults []string, stored *recipe.Recipe, out string) (Resolved, error) {
 	if stored == nil {
 		return resolveOwn(ctx, q, defaults)
 	}
 	held, releaseFresh := q.holdingEvents()
-	held.OnlyChecks = true // Near-duplicates seldom change a recipe, so a resume first does without them.
+	held.OnlyChecks = true // Near-duplicates seldom change a recipe, so the first attempt does not look for them.
 	fresh, failed := resolveOwn(ctx, held, defaults)
 	if stored.GroupsNearDuplicates() && (failed != nil || !fresh.isThatOf(stored)) {
 		held, releaseFresh = q.holdingEvents()
@@ -38,7 +38,7 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	}
 	fresh.OnlyChecks = q.OnlyChecks
 	fresh.Events = q.Events
-	name := q.namedModel(ctx) // A resume would ignore it.
+	name := q.namedModel(ctx) // A resume would ignore the named model.
 	namesOtherModel := name != "" && (failed != nil || !fresh.mayBeginLike(stored)) && !q.keepsModel(ctx, name, stored, out)
 	if namesOtherModel || failed == nil && fresh.isThatOf(stored) {
 		releaseFresh()
@@ -46,13 +46,13 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	}
 	held, releaseKept := q.holdingEvents()
 	held.Begun = new(*stored)
-	held.Begun.Engine.ISA = "auto" // Each run fixes its own, and records its engine.
+	held.Begun.Engine.ISA = "auto" // Each run fixes its own instruction set, and records its engine.
 	held.Begun.Engine.Used = ""
 	if failed == nil && stored.Model.Parent != "" && stored.Model.Parent == fresh.Recipe.Model.Parent { // The stored path may be a pod's.
 		held.Begun.Model.Pretrained = fresh.Recipe.Model.Pretrained
 	}
 	kept, err := resolveOwn(ctx, held, nil)
-	if err != nil { // The command is that of another run, which the output folder refuses.
+	if err != nil { // The command describes another run, which the check of the output folder refuses.
 		releaseFresh()
 		return fresh, cmp.Or(failed, ctx.Err())
 	}
@@ -65,7 +65,7 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	return kept, nil
 }
 
-// resolveOwn resolves a request above some defaults, and finds the keys that the user has stated.
+// resolveOwn resolves a request on top of some default overrides, and finds the keys that the user has stated.
 func resolveOwn(ctx context.Context, q Request, defaults []string) (Resolved, error) {
 	stated := keysOf(q.Set)
 	q.Set = slices.Concat(defaults, q.Set)
@@ -96,13 +96,13 @@ func (q Request) holdingEvents() (held Request, release func()) {
 	return held, func() { q.Events.Send(events...) }
 }
 
-// mayBeginLike reports whether a stored run may have begun from the initial model of a new one. Not every run has the hash of its model.
+// mayBeginLike reports whether a stored run may have begun from the initial model of r. Not every run has stored its model's hash.
 func (r Resolved) mayBeginLike(stored *recipe.Recipe) bool {
 	was := stored.Model
 	return was.Pretrained != "" && (was.Parent == "" || was.Parent == r.Recipe.Model.Parent)
 }
 
-// isThatOf reports whether a new run would have a stored recipe. What a Job leaves to its pods does not count.
+// isThatOf reports whether r, resolved as a new run, has the stored recipe. Keys that a Kubernetes Job leaves to its pods do not count.
 func (r Resolved) isThatOf(stored *recipe.Recipe) bool {
 	was := *stored
 	if gpus, _ := r.Target(r.Recipe); gpus && r.Purpose == Submit {
@@ -141,10 +141,11 @@ func (r Resolved) SayKept(out string) {
 	}
 }
 
-// CheckOmitted refuses a request that leaves out a setting with which the user began the run in a folder. It takes the arguments of
-// ResolveStored, and its result. Defaults of the run's release, and what followed from its machine and its images, are no such settings.
+// CheckOmitted refuses a request that omits a setting with which the user began the run in out. It takes the arguments and the result
+// of ResolveStored. Defaults of the run's release, and values that followed from its machine or its images, do not count as such settings.
 //
-// A Job continues an unfinished run in any case, as its pods do if only they see that run. A finished one would pass for its result.
+// For a Kubernetes Job, only a finished run is checked, since its result would pass for the Job's. An unfinished run is always continued,
+// as the pods would do if only they could see it.
 func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolved, out string, mirror *rundir.Mirror) error {
 	if !kept.Differs {
 		return nil
@@ -155,7 +156,7 @@ func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolv
 		if err != nil || !result.Finished {
 			return ctx.Err()
 		}
-		notStated = append(notStated, "engine.name", "engine.precision", "data.decoder") // Its pods have decided these.
+		notStated = append(notStated, "engine.name", "engine.precision", "data.decoder") // The Job's pods have decided these keys.
 	}
 	q.Set = slices.Concat(kept.Begun.Settings(notStated...), q.Set)
 	p := q.withLayers(ctx)
@@ -174,7 +175,7 @@ func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolv
 	if len(changes) == 0 {
 		return nil
 	}
-	if len(asked.Hindrances(kept.Recipe)) == len(changes) { // The other changes are of the length, which follows from no machine.
+	if len(asked.Hindrances(kept.Recipe)) == len(changes) { // Any other change concerns the run's length, which does not depend on the machine.
 		difference, err := p.differenceFrom(ctx, out, kept.Begun)
 		if difference == "" {
 			return err

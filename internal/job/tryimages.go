@@ -17,14 +17,14 @@ import (
 // triedImages is the number of images of each split that a dry run and a new run open.
 const triedImages = 4
 
-// tryImages refuses a new run if a split's images are not there, since its workers would take that for an outage, and wait.
-// A dry run only warns, so that it can plan from an index alone. Workers and resumed runs do wait for their images.
+// tryImages refuses a new run if a split's images are missing, since its workers would take that for an outage, and wait.
+// A dry run only warns, so that it can plan from the dataset's list of images alone. Workers and resumed runs do wait for their images.
 func (p *preparation) tryImages(ctx context.Context) error {
 	if p.Split == nil || p.Purpose != Train && p.Purpose != DryRun || p.storedSplit() != "" {
 		return nil
 	}
 	set := p.Split.Described()
-	if set.Layout == dataset.LayoutPack { // Packing has decoded them.
+	if set.Layout == dataset.LayoutPack { // Packing has already decoded every image.
 		return nil
 	}
 	warning := ""

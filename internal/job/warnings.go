@@ -14,9 +14,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// This file decides the warnings about the recipe of a run, whichever command trains or plans it. Those about a machine are Advice.
+// This file decides the warnings about a run's recipe, whichever command trains or plans it. Warnings about a machine come from Advice.
 
-// tellWarnings tells all of them.
+// tellWarnings tells all warnings about the recipe.
 func (p *preparation) tellWarnings(ctx context.Context) {
 	ofPlan := event.Advice("").Each(p.Recipe.Advice()...)
 	if p.Needs != nil { // otherwise the number of images is unknown
@@ -27,7 +27,7 @@ func (p *preparation) tellWarnings(ctx context.Context) {
 	}
 }
 
-// planWarnings adds them to the plan of a dry run, which has its own already.
+// planWarnings adds the warnings to the plan of a dry run, which already has those that it can derive itself.
 func (p *preparation) planWarnings(ctx context.Context) {
 	for _, e := range p.warningsBesidePlan(ctx) {
 		p.Needs.Advice = append(p.Needs.Advice, e.Text)
@@ -40,7 +40,7 @@ func (p *preparation) planWarnings(ctx context.Context) {
 	}
 }
 
-// warningsBesidePlan are those that need more than the recipe and the counts of the images.
+// warningsBesidePlan returns the warnings that need more than the recipe and the counts of the images.
 func (p *preparation) warningsBesidePlan(ctx context.Context) []event.Event {
 	r := p.Recipe
 	all := event.Warn("").Each(slices.Concat(p.highBackboneRate(), p.idlePatience())...)
@@ -62,13 +62,15 @@ func (j *Job) Spares(workers int) string {
 		shards, workers-shards, workers)
 }
 
-// highBackboneRate warns if Adam trains a pretrained backbone at ten times the default rate or more, before scaling to the batch size.
+// highBackboneRate warns if Adam trains a pretrained backbone at ten times the default learning rate or more, before scaling to
+// the batch size.
 func (p *preparation) highBackboneRate() []string {
 	r, o := p.Recipe, p.Recipe.Optimizer
 	if r.Model.Pretrained == "" || r.KeepsFeatures() || !trainsBackbone(r) || !strings.HasPrefix(o.Name, "adam") {
 		return nil
 	}
-	const largeEps = 0.01 // It exceeds most gradients, so Adam's steps are far shorter than its rate, as in ProxyNCA++.
+	// An epsilon of this size exceeds most gradients, so Adam's steps are far shorter than its learning rate, as in ProxyNCA++.
+	const largeEps = 0.01
 	if o.Eps >= largeEps {
 		return nil
 	}
@@ -90,13 +92,13 @@ func (p *preparation) highBackboneRate() []string {
 // trainsBackbone reports whether any weight matrix of the backbone is trained, not counting LoRA adapters.
 func trainsBackbone(r *recipe.Recipe) bool {
 	network, err := r.NewNetwork()
-	rate, _ := r.NewRate() // of a valid recipe
+	rate, _ := r.NewRate() // the recipe is valid
 	return err == nil && r.Model.LoRA == 0 && slices.ContainsFunc(network.Params, func(p model.Param) bool {
 		return len(p.Shape) > 1 && !strings.HasPrefix(p.Name, "embedding") && (rate == nil || rate(p) > 0)
 	})
 }
 
-// repeatedImages says so where no class has as many images as a batch takes of one.
+// repeatedImages returns a warning if no class has as many images as a batch takes from each class (batch.images).
 func repeatedImages(images int, train *dataset.Split) string {
 	largest := 0
 	for _, class := range train.ByClass() {

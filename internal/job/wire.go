@@ -12,10 +12,10 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// A resume may change train.wire, but that changes the result only of steps that are still to come. If none is, the run's result is that
-// of its own format.
+// train.wire is the format in which workers exchange gradients. A resume may change it, which affects only the remaining steps.
+// If no step remains, the run's result belongs to the format that the run was trained with.
 
-// trainsOn reports whether a resume with a plan and its keys of train would add a step to the finished run in an output folder.
+// trainsOn reports whether resuming the finished run in out, with the given train settings and plan, would add a step.
 func trainsOn(out string, train recipe.Train, plan *dryrun.Plan) bool {
 	result, err := rundir.ReadResult(out)
 	if err != nil {
@@ -26,7 +26,8 @@ func trainsOn(out string, train recipe.Train, plan *dryrun.Plan) bool {
 	return result.Steps < total && !stopped
 }
 
-// differenceOfWire is that of a command which would get the result of a finished run with another train.wire.
+// differenceOfWire names the difference if the command would only get the result of a finished run with another train.wire.
+// Otherwise it returns "".
 func (p *preparation) differenceOfWire(ctx context.Context) string {
 	asked, used := p.layers().wire, p.Begun.Train.Wire
 	if asked == used || !rundir.Finished(p.Out) {
@@ -59,7 +60,7 @@ func (p *preparation) planResume(ctx context.Context) (err error) {
 	return err
 }
 
-// keepWire gives a job that trains no step the train.wire of its run, so that the stored recipe still says how that was trained.
+// keepWire resets train.wire to the stored value if the job trains no step, so that the stored recipe still says how the run was trained.
 func (p *preparation) keepWire(ctx context.Context) error {
 	if p.Purpose != Train || p.Begun == nil || p.Recipe.Train.Wire == p.Begun.Train.Wire || !p.trainsNoStep(ctx) {
 		return nil
@@ -70,7 +71,8 @@ func (p *preparation) keepWire(ctx context.Context) error {
 	return nil
 }
 
-// trainsNoStep is also true of an unfinished run whose checkpoint has all steps, unless a refit follows.
+// trainsNoStep reports whether the job has no step left to train. That includes an unfinished run whose checkpoint has all steps,
+// unless a refit follows.
 func (p *preparation) trainsNoStep(ctx context.Context) bool {
 	if p.Earlier.Result != nil {
 		return !trainsOn(p.Out, p.Recipe.Train, p.Needs)

@@ -8,11 +8,12 @@ import (
 
 // Joining describes tasks that give all their GPUs to one worker each, because no flag says otherwise.
 type Joining struct {
-	Tasks int // 0 if any number may come
-	GPUs  int // of a task; 0 if the tasks do not join them
+	Tasks int // number of tasks; 0 if any number may join
+	GPUs  int // GPUs of each task; 0 if the tasks do not give all their GPUs to one worker
 }
 
-// chooseWorkers sets WorkerPerGPU if the run fits the smallest GPU here only in that way. It reports whether that has changed Planned.
+// chooseWorkers sets WorkerPerGPU if the run fits this machine's smallest GPU only with a worker for each GPU. It reports whether
+// that has changed Planned.
 func (p *preparation) chooseWorkers() (changed bool) {
 	if p.Joining.GPUs < 2 || !devices.OnGPU(p.Recipe) {
 		return false

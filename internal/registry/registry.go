@@ -1,5 +1,5 @@
-// Package registry holds what recipes can name beside what is built in: a program's main adds to it before
-// anything else runs.
+// Package registry holds the components that a program registers beside the built-in ones, so that recipes can name them.
+// A program's main function registers them before anything else runs.
 package registry
 
 import (
@@ -8,13 +8,13 @@ import (
 	"sync"
 )
 
-// List is what has been added, in that order. It may be used by several goroutines.
+// List holds the registered items in the order of registration. It may be used by several goroutines.
 type List[T any] struct {
 	mu    sync.RWMutex
 	items []T
 }
 
-// Add adds an item. Two of the same name are a mistake in the program, so it panics.
+// Add adds an item. It panics if name is empty or in taken, which is a mistake in the program. kind names the item's type in the panic.
 func (l *List[T]) Add(kind, name string, taken []string, item T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

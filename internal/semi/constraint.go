@@ -73,7 +73,7 @@ func margin(m float64) constraint {
 	}
 }
 
-// push adds scale times the gradient of |a - x|, which is distance.
+// push adds scale times the gradient of |a - x| to da and dx. distance is |a - x|.
 func push(da, dx []float64, a, x []float32, scale, distance float64) {
 	if distance == 0 {
 		return

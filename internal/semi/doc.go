@@ -32,7 +32,7 @@
 //
 // N rows of d floats, k neighbours, C labelled classes, T propagation steps (22 at gamma = 0.5, 61 at 0.9):
 //
-//	graph         N^2 d / 2   multiply-adds, 9 N^2 bytes for its time
+//	graph         N^2 d / 2   multiply-adds, and 9 N^2 bytes while it is built
 //	propagation   2 k N C T
 //	triplets      N k C
 //	loss          N k/2 x 6 d

@@ -10,7 +10,7 @@ import (
 // graph is the symmetric graph of the k nearest neighbours of N rows.
 type graph struct {
 	neighbors [][]int32 // rows nearest to each row, nearest first; ties go to the lower row
-	edges     [][]edge  // of each row, ascending: the normalised weights S = D^-1/2 W D^-1/2
+	edges     [][]edge  // edges of each row, by ascending target, with the normalised weights S = D^-1/2 W D^-1/2
 }
 
 type edge struct {
@@ -18,14 +18,14 @@ type edge struct {
 	weight float64
 }
 
-// newGraph joins each of the N x dim rows with its k nearest others by Euclidean distance (of unit
-// rows: by cosine), 1 <= k < N. An edge is there if either end chose the other; its weight is
+// newGraph joins each of the N x dim rows with its k nearest other rows by Euclidean distance, 1 <= k < N. For unit rows this is
+// the order by cosine. An edge exists if either end chose the other; its weight is
 //
 //	W[i,j] = exp( -|x_i - x_j|^2 / sigma^2 )
 //
 // where sigma^2 is the mean over all chosen edges, so that the graph does not change when all
 // distances are scaled: embeddings are close together at the start of a run and spread later. Rows
-// are compared in float64 in a fixed order; threads change no bit. It costs N^2 dim / 2
+// are compared in float64 in a fixed order, so the number of threads changes no bit. It costs N^2 dim / 2
 // multiply-adds and 8 N^2 bytes while it runs.
 func newGraph(rows []float32, dim, k, threads int) (*graph, error) {
 	n := len(rows) / dim
@@ -68,8 +68,8 @@ func squaredDistances(rows []float32, n, dim, threads int) []float64 {
 	return d
 }
 
-// squaredDistance sums in four chains, always the same. The conversions keep a compiler from fusing
-// product and sum, which some architectures do.
+// squaredDistance returns |x - y|^2, summed in four accumulators in a fixed order. The conversions keep the compiler from fusing
+// product and sum, which it does on some architectures.
 func squaredDistance(x, y []float32) float64 {
 	y = y[:len(x)]
 	var s [4]float64
@@ -80,7 +80,7 @@ func squaredDistance(x, y []float32) float64 {
 	return (s[0] + s[1]) + (s[2] + s[3])
 }
 
-// nearest fills dst with the len(dst) smallest entries of distances other than self, in order.
+// nearest fills dst with the indices of the len(dst) smallest distances, in order, leaving out the index self.
 func nearest(dst []int32, distances []float64, self int) {
 	count := 0
 	for j, d := range distances {
@@ -112,7 +112,7 @@ func (g *graph) connect(distances []float64, width float64) {
 			if !joined[i*n+j] {
 				continue
 			}
-			w := 1.0 // where all rows coincide
+			w := 1.0 // the weight if all rows coincide
 			if width > 0 {
 				w = math.Exp(-distances[i*n+j] / width)
 			}

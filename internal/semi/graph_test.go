@@ -95,7 +95,7 @@ func TestGraphIsSymmetricAndBounded(t *testing.T) {
 	}
 }
 
-// Embeddings start close together: the same picture at a thousandth of the size is the same graph.
+// Embeddings start close together: the same points scaled by a thousandth give the same graph.
 func TestGraphDoesNotDependOnScale(t *testing.T) {
 	s := moons(1, 30, 0.05)
 	small := slices.Clone(s.rows)

@@ -1,9 +1,9 @@
 package semi
 
-// Labelled returns the rows that have a label, ascending. Losses that know nothing of unlabelled rows
-// see these alone: Gather makes their batch, Scatter takes its gradient back. In batches of
-// package sampler every shard has as many of them, so shard i of S has the same part of their list as it
-// has of all rows: [n i/S, n (i+1)/S). These are its anchors too, unless metrix.Batch.ByClass is set.
+// Labelled returns the indices of the rows that have a label, ascending. Supervised losses see only these rows: Gather makes their
+// batch, and Scatter adds its gradient to that of the full batch. In batches of package sampler every shard has the same number of
+// labelled rows. So of n labelled rows, shard i of S has the positions [n i/S, n (i+1)/S) in the list. These rows are also the
+// shard's anchors, unless metrix.Batch.ByClass is set.
 func Labelled(labels []int32) []int {
 	var at []int
 	for i, label := range labels {

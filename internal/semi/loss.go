@@ -12,28 +12,28 @@ type Config struct {
 	Form      string  // Angular or Margin
 	Angle     float64 // alpha of Angular, in degrees, in (0, 90)
 	Margin    float64 // m of Margin, a distance of unit rows, >= 0
-	Signed    bool    // positives must have an affinity above 0, negatives below
+	Signed    bool    // positives must have an affinity above 0, and negatives one below 0
 }
 
-// DefaultConfig returns the margin loss on 10 neighbours by halves, gamma = 0.5: what did best with
-// few labels on synthetic data (README.md). The paper's loss is Angular, here at 45 degrees.
+// DefaultConfig returns the margin loss on 10 neighbours, half of them positives and half negatives, with gamma = 0.5. This did best
+// with few labels on synthetic data (README.md). The paper's loss is Angular, here at 45 degrees.
 func DefaultConfig() Config {
 	return Config{Neighbors: 10, Damping: 0.5, Form: Margin, Angle: 45, Margin: 0.2}
 }
 
-// Loss is the mean loss of the triplets mined from one batch: Prepare mines, Evaluate returns shares
-// of ranges of anchors. It is used by one goroutine at a time.
+// Loss is the mean loss of the triplets mined from one batch. Prepare mines them, and Evaluate returns the share
+// of a range of anchors in the loss. It is used by one goroutine at a time.
 type Loss struct {
 	cfg      Config
 	threads  int
 	form     constraint
-	rows     []float32 // of the prepared batch
+	rows     []float32 // embeddings of the prepared batch
 	dim      int
 	triplets []triplet
 	gradient []float64 // workspace of Evaluate
 }
 
-// New returns the loss that c describes; threads >= 1 changes no bit.
+// New returns the loss that c describes. threads is at least 1, and changes no bit of any result.
 func New(c Config, threads int) *Loss {
 	l := &Loss{cfg: c, threads: threads, form: margin(c.Margin)}
 	if c.Form == Angular {
@@ -43,8 +43,8 @@ func New(c Config, threads int) *Loss {
 }
 
 // Prepare mines the triplets of a batch of unit rows, N x dim, where labels[i] < 0 says that row i
-// has none. Rows are kept, not copied, until the next call. A batch of k or fewer rows is joined
-// completely. Every worker that holds the same rows mines the same triplets. Rows that are not finite are
+// has no label. The rows are kept, not copied, until the next call. In a batch of k or fewer rows, all rows
+// are neighbours. Every worker that holds the same rows mines the same triplets. Rows that are not finite are
 // an error, and so is a Config outside its ranges.
 func (l *Loss) Prepare(rows []float32, labels []int32, dim int) error {
 	l.rows, l.dim, l.triplets = rows, dim, nil

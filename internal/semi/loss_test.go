@@ -53,7 +53,7 @@ func TestLossIsTheFormula(t *testing.T) {
 	}
 }
 
-// The triplets are constants of the step, so the gradient is that of the formula on them.
+// The triplets are constants of the step, so the gradient is the gradient of the loss formula with fixed triplets.
 func TestGradientIsTheFiniteDifference(t *testing.T) {
 	for name, c := range forms() {
 		c.Margin = 4 // above all differences of distances: no kinks

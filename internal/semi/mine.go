@@ -15,9 +15,9 @@ type triplet struct{ anchor, positive, negative int32 }
 //	neighbours by affinity   n1 n2 n3 n4      (k = 4; of an odd k the middle one is left out)
 //	triplets                 (a, n1, n3) (a, n2, n4)
 //
-// A triplet is left out if its two affinities are equal, as where no label has reached, or if labels
-// contradict it: a positive known to be of another class, a negative known to be of the same. With
-// signed only those stay whose positive has an affinity above 0 and whose negative one below.
+// A triplet is left out if its two affinities are equal, as where no label has reached. It is also left out if labels
+// contradict it: its positive is known to be of another class, or its negative of the anchor's class. With
+// signed, a triplet is kept only if its positive has an affinity above 0 and its negative an affinity below 0.
 func (a *affinities) mine(neighbors [][]int32, signed bool) (out []triplet) {
 	to := make([]float64, len(a.labels)) // affinity of the anchor to each neighbour
 	for anchor, near := range neighbors {
@@ -38,7 +38,7 @@ func (a *affinities) mine(neighbors [][]int32, signed bool) (out []triplet) {
 	return out
 }
 
-// contradicts reports whether known labels say otherwise than t.
+// contradicts reports whether the known labels contradict the triplet t.
 func (a *affinities) contradicts(t triplet) bool {
 	anchor, positive, negative := a.labels[t.anchor], a.labels[t.positive], a.labels[t.negative]
 	return anchor >= 0 && (positive >= 0 && positive != anchor || negative == anchor)

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The paper's picture: of four neighbours the two of greater affinity are pulled, the others pushed.
+// As in the paper's figure: of four neighbours, the two of greater affinity are pulled, and the others pushed.
 func TestHalvesOfTheNeighbourhoodMakeTriplets(t *testing.T) {
 	mine := func(labels ...int32) []triplet {
 		a := &affinities{labels: labels, width: 1, mass: make([]float64, 5),

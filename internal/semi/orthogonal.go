@@ -7,24 +7,25 @@ import (
 	"gonum.org/v1/gonum/mat"
 )
 
-// worstCondition is that of the Gram matrix of vectors that have lost a dimension, which no retraction restores.
+// worstCondition is the condition number of the Gram matrix from which vectors count as linearly dependent. No retraction
+// restores a lost dimension.
 const worstCondition = 1e12
 
 // Retract puts the rows x cols matrix w, row-major, back on the Stiefel manifold: afterwards its rows
 // are orthonormal, or its columns if it has more rows than columns. With the head's weights
 // L^T = w (rows = d, cols = f features) this is L^T L = I. It is the QR retraction with a positive
-// diagonal: vector i becomes what is new in it, normalised, so that a matrix which is orthonormal
+// diagonal: vector i becomes its normalised component orthogonal to the earlier vectors. So a matrix which is orthonormal
 // already stays where it is, and a small step is followed to first order.
 //
 // It is computed in float64 by Cholesky's factorisation of the Gram matrix. Far from the manifold, as at the start,
-// rounding is amplified by the squared condition of the matrix, and a second factorisation takes that away. With n the
-// smaller side and m the larger it costs n^2 m multiply-adds (twice that from afar) and 8 n m bytes. A matrix without
+// rounding is amplified by the squared condition number of the matrix, and a second factorisation removes that error. With n the
+// smaller side and m the larger it costs n^2 m multiply-adds (twice that far from the manifold) and 8 n m bytes. A matrix without
 // full rank is an error and stays as it was.
 func Retract(w []float32, rows, cols int) error {
 	if err := checkMatrix(w, rows, cols); err != nil {
 		return err
 	}
-	vectors := mat.NewDense(rows, cols, nil) // one in each row
+	vectors := mat.NewDense(rows, cols, nil) // one vector in each row
 	for i, v := range w {
 		vectors.Set(i/cols, i%cols, float64(v))
 	}
@@ -47,7 +48,7 @@ func Retract(w []float32, rows, cols int) error {
 		for i := range gram.SymmetricDim() {
 			gram.SetSym(i, i, gram.At(i, i)-1)
 		}
-		again = mat.Norm(&gram, math.Inf(1)) >= 0.5 // the vectors' condition was 2 or more
+		again = mat.Norm(&gram, math.Inf(1)) >= 0.5 // the vectors may have had a condition number of 2 or more
 	}
 	if rows > cols {
 		vectors = mat.DenseCopyOf(vectors.T())

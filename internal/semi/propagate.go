@@ -16,7 +16,7 @@ type affinities struct {
 	labels []int32
 	width  int       // C
 	reach  []float64 // N x C: how much of the labels of each class arrives at a row
-	mass   []float64 // N: their sum
+	mass   []float64 // N: the sum of each row of reach
 }
 
 // propagate carries what the labels say about pairs of labelled rows along the graph to all pairs:
@@ -29,9 +29,9 @@ type affinities struct {
 //	F[i,j] = 2 SUM_c H[i,c] H[j,c] - SUM_c H[i,c] SUM_c H[j,c]
 //
 // and only A Y is needed: C right-hand sides, not N. They are solved by the Chebyshev iteration for
-// the spectrum of I - gamma S, which lies in [1-gamma, 1+gamma]: a number of products with S that
-// gamma alone decides (iterations), no inner products, hence one order of summation. Gamma, how far
-// labels reach, is in [0, 1); 0 carries nothing. It costs about 2 k N C multiply-adds an iteration.
+// the spectrum of I - gamma S, which lies in [1-gamma, 1+gamma]. The number of products with S depends
+// only on gamma (see iterations), and there are no inner products, so the order of summation is fixed. Gamma says how far
+// labels reach, and is in [0, 1); with 0 nothing is propagated. An iteration costs about 2 k N C multiply-adds.
 func propagate(g *graph, labels []int32, gamma float64, threads int) *affinities {
 	n := len(labels)
 	a := &affinities{labels: labels}

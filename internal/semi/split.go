@@ -11,18 +11,18 @@ import (
 // Split says which images keep their label.
 type Split struct {
 	Classes    [][]int // labelled images of each class, ascending; a class may have none
-	Unlabelled []int   // the others, ascending
+	Unlabelled []int   // images without a label, ascending
 }
 
 // SplitLabels keeps labels for round(fraction N) of the N images, halves rounded up; classes[c] lists
 // the images of class c. They are spread over the classes as evenly as pairs allow:
 //
-//  1. Classes are drawn in an order. Each in turn gets max(floor(fraction n), least) labels for its n
-//     images, or n if that is fewer, if as many are left.
-//  2. What is left goes to these classes in the same order, one each, again and again, while they
-//     have images.
+//  1. The classes are shuffled. Each in turn gets max(floor(fraction n), least) labels for its n
+//     images, or n if that is fewer, provided that enough labels are left.
+//  2. The remaining labels go round-robin to the classes that have got labels, in the same order, while
+//     these classes have unlabelled images.
 //
-// Where classes are large, all have their fraction, to one label. Where they are small a class with
+// Where classes are large, each gets its fraction, to within one label. Where they are small, a class with
 // fewer than least labels would have no pairs, so some classes get least and the others none: of 200
 // classes of 6 images, 10 % are 2 labels for each of 60 classes. Which images of a class are labelled
 // is drawn from (seed, c): the split does not depend on the order in which images are listed.
@@ -58,7 +58,7 @@ func SplitLabels(seed uint64, fraction float64, least int, classes [][]int) (Spl
 	return s, nil
 }
 
-// label draws kept[c] images of each class.
+// label draws the kept[c] images of each class c that keep their label.
 func label(seed uint64, kept []int, classes [][]int) Split {
 	s := Split{Classes: make([][]int, len(classes))}
 	for c, images := range classes {

@@ -140,7 +140,7 @@ func (h head) step(t testing.TB, w world, items []sampler.Item, byRaw []float32,
 type setting struct {
 	labels     float64 // fraction
 	unlabelled int     // rows of a batch
-	weight     float64 // of the mined triplets
+	weight     float64 // weight of the loss of the mined triplets
 	orthogonal bool
 	rate       float32
 	steps      int

@@ -16,14 +16,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// NCCL is XLA's plugin for CPUs with streams, and in the same library an NCCL that really sums (testdata/streams.c and nccl.c).
+// NCCL is a stand-in library that combines XLA's plugin for CPUs, streams for it, and an NCCL that really sums
+// (testdata/streams.c and nccl.c).
 type NCCL struct {
 	// Plugin is the value of METRIX_XLA_PLUGIN. A process that loads it finds this NCCL by its usual name.
 	Plugin string
 }
 
-// NewNCCL builds the library for the plugin for CPUs below a checkout's root, or skips the test. It stays in the tests' cache, since
-// compiled programs belong to a plugin's file, and a process can load only one library of that name.
+// NewNCCL builds the library for the CPU plugin that lies below a checkout's root, or skips the test. The library stays in the tests'
+// cache, since compiled programs are cached for a plugin's file, and a process can load only one library of that name.
 func NewNCCL(t testing.TB, root string) NCCL {
 	found, _ := filepath.Glob(filepath.Join(root, ".gpu/xla/*/pjrt_c_api_cpu_plugin.so"))
 	if len(found) == 0 || runtime.GOOS != "linux" {
@@ -46,7 +47,7 @@ func NewNCCL(t testing.TB, root string) NCCL {
 	return n
 }
 
-// build compiles the library. Of several processes that do so at once, the first one's stays.
+// build compiles the library. If several processes do so at once, the file of the first to finish is kept.
 func (n NCCL) build(t testing.TB, source []byte) {
 	require.NoError(t, os.MkdirAll(filepath.Dir(n.Plugin), 0o755))
 	own := fmt.Sprint(n.Plugin, ".", os.Getpid())
@@ -60,15 +61,15 @@ func (n NCCL) build(t testing.TB, source []byte) {
 	}
 }
 
-// Load puts the library into this process.
+// Load loads the library into this process.
 func (n NCCL) Load(t testing.TB) uintptr {
 	library, err := purego.Dlopen(n.Plugin, purego.RTLD_NOW|purego.RTLD_LOCAL)
 	require.NoError(t, err)
 	return library
 }
 
-// Fault makes the nth of something fail in this process, as nccl.c lists it. It lasts until the end of the test. The function that it
-// returns reports whether the fault has happened.
+// Fault makes the nth occurrence of something fail in this process. nccl.c lists the values of what. The fault lasts until the end of
+// the test. The returned function reports whether the fault has happened.
 func (n NCCL) Fault(t testing.TB, what string, nth int) (happened func() bool) {
 	var set func(what string, nth int32)
 	var left func() int32

@@ -23,10 +23,11 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpulink"
 )
 
-// EnvPackages names the variable with the folder of the plugin and the compiler of deploy/gpu-packages.txt.
+// EnvPackages names the environment variable with the folder in which the plugin and the compiler of deploy/gpu-packages.txt
+// are installed.
 const EnvPackages = "METRIX_XLA_NVIDIA"
 
-// Minor versions of cuDNN 9: one in the system that is too old for the plugin, and the pinned one beside the plugin, as pip installs it.
+// Minor versions of cuDNN 9. The system's cuDNN is too old for the plugin. The pinned cuDNN lies beside the plugin, as pip installs it.
 const (
 	SystemCuDNN = 1
 	PipCuDNN    = 10
@@ -36,9 +37,9 @@ const (
 const Dim = 16
 
 const (
-	// unoptimized makes XLA compile faster, since no kernel runs.
+	// unoptimized makes XLA compile faster. Optimisation is of no use, since no kernel runs.
 	unoptimized = "XLA_FLAGS=--xla_backend_optimization_level=0 --xla_gpu_disable_gpuasm_optimizations"
-	// WithoutGraphs follows Machine.Env for fused attention: the stand-in cannot update cuDNN's CUDA graphs.
+	// WithoutGraphs is appended to Machine.Env for fused attention, because the stand-in cannot update cuDNN's CUDA graphs.
 	WithoutGraphs = unoptimized + " --xla_gpu_enable_command_buffer="
 )
 
@@ -56,11 +57,11 @@ func Packages(t testing.TB) string {
 
 // Machine is a machine with stand-ins.
 type Machine struct {
-	// Env makes a process run on it.
+	// Env has the environment variables that make a process run on this machine.
 	Env []string
 	// PipCuDNN is the file of the cuDNN beside the plugin.
 	PipCuDNN string
-	// NCCL is the file of that library.
+	// NCCL is the file of the stand-in for NCCL.
 	NCCL  string
 	trace string
 }
@@ -111,7 +112,8 @@ func functionsOf(t testing.TB, plugin string) (names []string) {
 	return slices.Compact(names)
 }
 
-// build makes a library of a source. Those of its functions that the source lacks succeed and do nothing.
+// build compiles a source file to a library. Functions in names that belong to the library but are missing from the source succeed
+// and do nothing.
 func build(t testing.TB, library, source string, names []string, flags ...string) {
 	text, err := sources.ReadFile("testdata/" + source)
 	require.NoError(t, err)
@@ -134,9 +136,13 @@ func build(t testing.TB, library, source string, names []string, flags ...string
 	require.NoError(t, err, "%s", output)
 }
 
-// Trace is what has happened: for an event, the distinct values of each process, sorted. The values of "launch" are GPUs, those of
-// "cudnn" (loaded) and "convolution" minor versions of cuDNN, and those of "pool" the MiB of page-locked memory that XLA has allocated.
-// "graph" numbers the launches of CUDA graphs. The values of "sum" are the GPUs that have summed among themselves after their check.
+// Trace is what has happened. For each kind of event, it has the distinct values of each process, sorted. The values are:
+//
+//   - "launch": the GPUs that have had a launch
+//   - "cudnn" and "convolution": the minor versions of cuDNN that were loaded, and that ran a convolution
+//   - "pool": the MiB of page-locked memory that XLA has allocated
+//   - "graph": the numbers of the launches of CUDA graphs
+//   - "sum": the GPUs that have summed among themselves after their check
 type Trace map[string][][]int
 
 // Trace returns what has happened since the last call.

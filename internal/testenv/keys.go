@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// DependsOnEachKey checks a random draw, whose keys are named in a list such as "seed step". It gives each key the values 0, 1 and 2.
-// Every combination must give another result, and give it again. So a result needs many more possible values than there are combinations.
+// DependsOnEachKey checks that a random draw depends on each of its keys, which are named in a list such as "seed step". It gives
+// each key the values 0, 1 and 2. Every combination must give a different result, and the same result when it is repeated. So the
+// draw needs many more possible results than there are combinations.
 func DependsOnEachKey(t testing.TB, keys string, draw func(key map[string]int) any) {
 	t.Helper()
 	const values = 3

@@ -13,7 +13,8 @@ func FirstSeed(t testing.TB) uint64 {
 	return number(t, "METRIX_CHAOS_FIRST_SEED", 0)
 }
 
-// Seeds runs a subtest for each of of100 seeds, from FirstSeed on. If METRIX_CHAOS_SEEDS is set, of100 is a percentage of that number.
+// Seeds runs a subtest for each seed, from FirstSeed on. The number of seeds is of100. If METRIX_CHAOS_SEEDS is set, it is of100
+// percent of that value instead.
 func Seeds(t *testing.T, of100 int, test func(t *testing.T, seed uint64)) {
 	t.Helper()
 	first := FirstSeed(t)

@@ -1,7 +1,7 @@
 // Package testenv gives the tests of all packages the same environment on any machine, and marks the tests that -short leaves out.
 //
-// Tests get only the variables of a list, an empty home, a cache apart from the user's, a TMPDIR without symbolic links, and the
-// umask 022. They find neither the user's kubectl nor an installed metrix, and HTTPS reaches only the loopback.
+// Tests get only the environment variables of an allow list, an empty home, a cache apart from the user's, a TMPDIR without symbolic
+// links, and the umask 022. They find neither the user's kubectl nor an installed metrix, and HTTPS reaches only the loopback.
 package testenv
 
 import (
@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// envIsolated tells a test binary that a test has started it. It then keeps the variables which that test has set.
+// envIsolated is the variable that tells a test binary that a test has started it. The binary then keeps the variables of that test.
 const envIsolated = "METRIX_TEST_ISOLATED"
 
 // shell is the environment with which the process began.
@@ -86,8 +86,8 @@ func isolate(home string) error {
 	})
 }
 
-// hidePrograms fills a folder for the start of PATH. Its kubectl answers as one without a configuration does. Its metrix has no
-// libraries beside it, whereas an installed one has those of another version, or for GPUs.
+// hidePrograms writes stubs of kubectl and metrix to a folder for the start of PATH. The kubectl stub answers like a kubectl without
+// a configuration. The metrix stub has no libraries beside it, whereas an installed metrix has libraries of another version, or for GPUs.
 func hidePrograms(folder string) error {
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		return err

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// Colleague is the user and the group of Give's files. It needs no account.
+// Colleague is the user id and the group id of a second user in tests. It needs no account.
 const Colleague = 47101
 
-// Give makes files another user's, or skips the test where this process may not.
+// Give makes the Colleague the owner of files. It skips the test if this process may not do that.
 func Give(t *testing.T, paths ...string) {
 	t.Helper()
 	for _, path := range paths {

@@ -23,7 +23,8 @@ func TeamFolder(t *testing.T) string {
 	return dir
 }
 
-// AsColleague calls do while the whole process is the Colleague, or skips the test where it may not. The test must not be parallel.
+// AsColleague calls do while the whole process runs as the Colleague. It skips the test if the process may not change its user.
+// The test must not be parallel.
 func AsColleague(t *testing.T, do func()) {
 	t.Helper()
 	if err := syscall.Setresuid(Colleague, Colleague, 0); err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// kept are the variables that reach tests. A final * stands for any end.
+// kept are the environment variables that reach tests. A final * matches any suffix.
 var kept = []string{
 	// Tests must pass in any time zone.
 	"TZ",
@@ -22,8 +22,8 @@ var kept = []string{
 	"METRIX_ONNXRUNTIME_PYTHON", "METRIX_TENSORBOARD_PYTHON", "METRIX_TIMM_PYTHON",
 }
 
-// ofTestServer are kept too if scripts/store-check.sh has started an S3 server.
-var ofTestServer = []string{"AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REQUEST_CHECKSUM_CALCULATION"}
+// testServerVariables are kept too if scripts/store-check.sh has started an S3 server.
+var testServerVariables = []string{"AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REQUEST_CHECKSUM_CALCULATION"}
 
 // Keeps reports whether a variable of the user's shell reaches tests.
 func Keeps(name string) bool {
@@ -38,7 +38,7 @@ func replaceVariables(values map[string]string) error {
 	hasServer := os.Getenv("METRIX_TEST_BUCKET") != "" && strings.HasPrefix(os.Getenv("AWS_ENDPOINT_URL"), "http://127.0.0.1:")
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
-		if Keeps(name) || hasServer && slices.Contains(ofTestServer, name) {
+		if Keeps(name) || hasServer && slices.Contains(testServerVariables, name) {
 			continue
 		}
 		if err := os.Unsetenv(name); err != nil {

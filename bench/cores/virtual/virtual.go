@@ -17,18 +17,18 @@ import (
 
 // Cost is the time of some work, in seconds.
 type Cost struct {
-	CPU     float64 // on all cores together
-	Elapsed float64 // on the virtual cores
+	CPU     float64 // CPU time of all cores together
+	Elapsed float64 // elapsed time on the virtual cores
 }
 
-// Profile is the cost of a measured function, and of its outermost loops by their place and their number of tasks.
+// Profile is the cost of a measured function and of its outermost loops. The key of a loop is its call site and its number of tasks.
 type Profile struct {
 	Cost
 	Loops map[string]Cost
 
 	thread int
 	depth  int
-	saved  float64 // by the loops that have ended
+	saved  float64 // seconds that the virtual cores have saved in the finished loops
 }
 
 // active is the measurement in progress. For has no argument that could carry it.
@@ -81,15 +81,15 @@ func For(threads, n int, work func(thread, i int)) {
 	p.depth--
 	elapsed := slices.Max(busy)
 	if p.depth == 0 {
-		name := fmt.Sprintf("%s, %d tasks", place(), n)
+		name := fmt.Sprintf("%s, %d tasks", callSite(), n)
 		sum := p.Loops[name]
 		p.Loops[name] = Cost{sum.CPU + p.now() - began + p.saved - saved, sum.Elapsed + elapsed}
 	}
 	p.saved += p.now() - began - elapsed
 }
 
-// place names the nearest caller of For that is no wrapper of it.
-func place() string {
+// callSite returns the file and line of the nearest caller of For that is not just a wrapper of it.
+func callSite() string {
 	for up := 2; up < 8; up++ {
 		_, file, line, _ := runtime.Caller(up)
 		if !strings.Contains(file, "/parallel/") && !strings.HasSuffix(file, "onednn/worker.go") {

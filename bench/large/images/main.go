@@ -1,4 +1,5 @@
-// Command images writes small generated images in the layout of Stanford Online Products, with its counts times a factor.
+// Command images writes small generated images in the layout of Stanford Online Products (SOP). The numbers of images and classes
+// are SOP's, times a factor.
 package main
 
 import (
@@ -49,7 +50,7 @@ func write(root string, scale float64) error {
 			path := fmt.Sprintf("kind%d_final/%d_%d.JPG", super, class, id)
 			index = fmt.Appendf(index, "%d %d %d %s\n", id, class, super+1, path)
 			var file bytes.Buffer
-			err = errors.Join(jpeg.Encode(&file, picture(class, id), nil), os.WriteFile(filepath.Join(root, path), file.Bytes(), 0o644))
+			err = errors.Join(jpeg.Encode(&file, generateImage(class, id), nil), os.WriteFile(filepath.Join(root, path), file.Bytes(), 0o644))
 		}
 		firstClass += classes
 		err = errors.Join(err, os.WriteFile(filepath.Join(root, []string{"Ebay_train.txt", "Ebay_test.txt"}[i]), index, 0o644))
@@ -57,8 +58,8 @@ func write(root string, scale float64) error {
 	return err
 }
 
-// picture is the class's grid of colours, with a tint and noise of its own.
-func picture(class, id int) image.Image {
+// generateImage draws the grid of colours of a class, with a tint and noise that depend on the image's id.
+func generateImage(class, id int) image.Image {
 	img, own := image.NewRGBA(image.Rect(0, 0, side, side)), random.Of(1, random.Synth, uint64(class), uint64(id))
 	tint := [3]int{own.IntN(96), own.IntN(96), own.IntN(96)}
 	for y := range side {

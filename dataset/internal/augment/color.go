@@ -1,12 +1,11 @@
-// Package augment changes the pixels of a cropped image, which are three planes of floats.
+// Package augment applies colour jitter, RandAugment and random erasing to a cropped image, which is three planes of floats.
 package augment
 
 import "github.com/metrixml/metrix/internal/numeric/random"
 
-// Tint is a change of brightness, contrast and saturation, in this order, each by its own factor: a
-// blend with black, with the mean gray, with each pixel's gray. Values are clamped to 0..1 after
-// each. Products are rounded by themselves (the conversions forbid fused operations), so that every
-// machine computes the same bits.
+// Tint is a colour jitter: a change of brightness, contrast and saturation, in this order, each by its own factor. They are blends
+// with black, with the mean gray, and with each pixel's gray. Values are clamped to 0..1 after each change. Every product is
+// rounded separately (the conversions forbid fused multiply-add), so that every machine computes the same bits.
 type Tint struct {
 	Brightness, Contrast, Saturation float32
 }
@@ -26,8 +25,8 @@ func DrawTint(r *random.Rand, spread float64) Tint {
 // Brighten changes the brightness of a level of 0..1.
 func (c Tint) Brighten(level float32) float32 { return clamp(level * c.Brightness) }
 
-// Recolour changes contrast and saturation of planes of 0..1, whose brightness is changed already,
-// and brings them to the scale of the network.
+// Recolour changes the contrast and saturation of planes with values in 0..1, whose brightness is changed already.
+// It then normalises them with mean and std.
 func (c Tint) Recolour(dst []float32, mean, std [3]float32) {
 	plane := len(dst) / 3
 	red, green, blue := dst[:plane], dst[plane:][:plane], dst[2*plane:][:plane]

@@ -6,8 +6,8 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// Erase puts noise of deviation 1 in place of a random rectangle (Zhong et al. 2020), as torchvision's RandomErasing does with value
-// "random": its area is 2 to 33 % of the image, its height 0.3 to 3.3 times its width.
+// Erase replaces a random rectangle with Gaussian noise of standard deviation 1 (Zhong et al. 2020), as torchvision's RandomErasing
+// does with value "random". The rectangle's area is 2 to 33 % of the image, and its height 0.3 to 3.3 times its width.
 func Erase(dst []float32, width, height int, r *random.Rand) {
 	for range 10 {
 		area, ratio := float64(width*height)*r.Range(0.02, 0.33), math.Exp(r.Range(math.Log(0.3), math.Log(3.3)))

@@ -9,16 +9,17 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// RandAugment (Cubuk et al. 2020) changes an image by a number of operations, each drawn from those of torchvision. They see the
-// image as it comes from the crop, in 8 bits, and have the pixels of torchvision on images of Pillow.
+// RandAugment (Cubuk et al. 2020) applies a number of operations to an image, each drawn from torchvision's list. The operations work
+// on the cropped image in 8 bits, and give the same pixels as torchvision does on Pillow images.
 
 // magnitudes is the number of steps that a magnitude can have, from 0.
 const magnitudes = 31
 
-// operation is one that an image can be changed by.
+// operation is one of the image operations that RandAugment draws from.
 type operation struct {
 	name string
-	// at returns its strength for a share of the largest magnitude, in [0, 1], and images of a side; nil if it has none.
+	// at returns the strength of the operation for a share of the largest magnitude, in [0, 1], and for an image side in pixels.
+	// It is nil if the operation has no strength.
 	at     func(share float64, side int) float64
 	signed bool // the strength is negated with a probability of 1/2
 	apply  func(p *raster.Planes, strength float64)
@@ -80,7 +81,8 @@ func randAugment(p *raster.Planes, r *random.Rand, count, magnitude int) {
 
 var planePool = sync.Pool{New: func() any { return new(raster.Planes) }}
 
-// RandAugment changes planes that hold 8-bit values and brings them to other levels.
+// RandAugment applies count random operations to the planes of dst, which hold values in 0..255. It then maps each channel through
+// the lookup table l.
 func RandAugment(dst []float32, size image.Point, r *random.Rand, count, magnitude int, l [3][256]float32) {
 	p := planePool.Get().(*raster.Planes)
 	defer planePool.Put(p)

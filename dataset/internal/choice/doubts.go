@@ -13,19 +13,19 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// keepSeriesWhole gives the shards whose names only suggest a further split the part of the others. splits has the parts of their names.
-// It returns the splits that a note should name, without the letters of hashes.
+// keepSeriesWhole keeps a shard with the others of its part if extra words in its name only suggest a further split. splits maps the
+// split names of the shards to their parts. It returns the splits that a note should name, without the letters of hashes.
 func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes *phrase.Notes) rows.Splits {
-	names := map[int]string{} // names has those of the shards with a split.
+	names := map[int]string{} // split name of each shard that has one, by its index
 	for i, s := range shards {
 		if splits[nameOf(s)] != "" && !s.Imageless {
 			names[i] = nameWithoutHashes(r, s)
 		}
 	}
 	ofWords := rows.SplitsOf(slices.Collect(maps.Values(names)))
-	told := rows.Splits{}
-	plain := map[string]string{}                                  // plain has the first shard whose name alone gives it a part.
-	joined, files := map[string][]string{}, map[string][]string{} // by part, and by name
+	toNote := rows.Splits{}
+	plain := map[string]string{}                                  // for each part, the first shard whose name alone gives it that part
+	joined, files := map[string][]string{}, map[string][]string{} // paths of shards, by part and by split name
 	for _, i := range slices.Sorted(maps.Keys(names)) {
 		s, name := &shards[i], names[i]
 		part := ""
@@ -41,7 +41,7 @@ func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes
 			joined[part] = append(joined[part], s.Path)
 			continue
 		}
-		told[name] = s.Part
+		toNote[name] = s.Part
 		plain[s.Part] = cmp.Or(plain[s.Part], s.Path)
 		if !isPartition(*s) {
 			files[name] = append(files[name], s.Path)
@@ -51,14 +51,14 @@ func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes
 		notes.Doubt("the further words in the names of some shards may mean another split", ", so these are read as %s, like %s: %s; move away any that are not",
 			part, cmp.Or(plain[part], "each other"), phrase.FirstOf(joined[part]))
 	}
-	noteDoubtful(told, files, slices.ContainsFunc(shards, lacksSplit), notes)
-	return told
+	noteDoubtful(toNote, files, slices.ContainsFunc(shards, lacksSplit), notes)
+	return toNote
 }
 
 func lacksSplit(s Shard) bool { return s.Split == "" && !s.Imageless && !namesSplit(s.Path) }
 
-// noteDoubtful warns of the shards that a mere word of their name gives a part, or leaves out. files has them by the name of their split.
-// besideOthers says that some shards have no split.
+// noteDoubtful warns of the shards that get a part, or are left out, only because of one word in their name. files has the paths of
+// the shards by split name. besideOthers says that some shards have no split.
 func noteDoubtful(splits rows.Splits, files map[string][]string, besideOthers bool, notes *phrase.Notes) {
 	names := slices.Sorted(maps.Keys(files))
 	doubtful := rows.Doubtful(names, nil)
@@ -98,7 +98,7 @@ var (
 	hash  = regexp.MustCompile(`(?i)^([a-f]*\d[0-9a-f]*|[a-f]{8,})$`)
 )
 
-// nameWithoutHashes is nameOf for which the letters of a hexadecimal number are no words.
+// nameWithoutHashes is nameOf, except that it ignores UUIDs and hexadecimal numbers, whose letters would count as words.
 func nameWithoutHashes(r columns.Naming, s Shard) string {
 	if isPartition(s) {
 		return nameOf(s)

@@ -43,7 +43,8 @@ func (c *Chooser) checkLake(folder string) error {
 	return errprefix.Dataset.Errorf("%s is %s table, whose files may hold deleted and outdated rows; export it in Python with %s, and give the result", dir, kind, export)
 }
 
-// CheckLakeAbove refuses a place in a bucket that is the data or a partition of such a table. Its own listing cannot show that.
+// CheckLakeAbove refuses a place in a bucket that is the data folder or a partition of a data lake table. The listing of the place
+// itself cannot show that, so it looks in the folder above.
 func CheckLakeAbove(ctx context.Context, at *listing.Place) error {
 	var logs []string
 	switch above, name := path.Split(at.Address); {
@@ -56,7 +57,7 @@ func CheckLakeAbove(ctx context.Context, at *listing.Place) error {
 	for _, log := range logs {
 		table, err := at.Beside(ctx, log)
 		if err != nil {
-			return ctx.Err() // The keys may allow only the place itself.
+			return ctx.Err() // The credentials may allow only the place itself.
 		}
 		c := Chooser{Tree: table.NewTree(ctx), Dir: table.Dir}
 		if err := errors.Join(table.Explain(c.checkLake(".")), c.Tree.Close(), table.Close()); err != nil {
@@ -68,11 +69,11 @@ func CheckLakeAbove(ctx context.Context, at *listing.Place) error {
 
 // newestSnapshot returns the Iceberg metadata of a folder that has the highest number, as in v12.metadata.json, or "".
 func (c *Chooser) newestSnapshot(dir string) (file string) {
-	entries, _ := c.Tree.ReadDir(dir) // Most folders have none.
+	entries, _ := c.Tree.ReadDir(dir) // Most datasets have no such folder.
 	highest := 0
 	for _, e := range entries {
 		var number int
-		_, _ = fmt.Sscanf(strings.TrimPrefix(e.Name(), "v"), "%d", &number) // A name without one has 0.
+		_, _ = fmt.Sscanf(strings.TrimPrefix(e.Name(), "v"), "%d", &number) // A name without a number counts as 0.
 		if strings.Contains(e.Name(), ".metadata.json") && number >= highest {
 			file = filepath.Join(dir, e.Name())
 			highest = number
@@ -81,10 +82,11 @@ func (c *Chooser) newestSnapshot(dir string) (file string) {
 	return file
 }
 
-// onlyAppends reports whether a Delta log is whole and short, has never removed a file, and names every file. A failed write leaves others.
+// onlyAppends reports whether a Delta log is complete and short, has never removed a file, and names every Parquet file of its table.
+// A failed write leaves files that the log does not name.
 func (c *Chooser) onlyAppends(log string) bool {
 	const mostCommits, mostBytes = 100, 16 << 20
-	entries, _ := c.Tree.ReadDir(log) // Then nothing is known.
+	entries, _ := c.Tree.ReadDir(log) // An unreadable log counts as empty, which gives false.
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return path.Ext(e.Name()) != ".json" })
 	named := map[string]bool{}
 	for n := range entries {
@@ -104,7 +106,7 @@ func (c *Chooser) onlyAppends(log string) bool {
 
 var parquetName = regexp.MustCompile(`[^"/]+\.parquet`)
 
-// checkFormat refuses a file that has the name of a dataset's format which is not read.
+// checkFormat refuses a file whose extension is that of an unsupported dataset format, and says how to convert it.
 func checkFormat(file string) error {
 	var what string
 	switch filepath.Ext(strings.TrimSuffix(strings.ToLower(file), ".zstd")) {

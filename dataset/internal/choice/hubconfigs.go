@@ -19,9 +19,10 @@ import (
 // The README of a repository on the Hugging Face Hub begins with a YAML header. Its key configs lists the configurations of the
 // dataset, and the files of each of their splits.
 
+// HubReadme is the name of that README.
 const HubReadme = "README.md"
 
-// hubConfig is a configuration.
+// hubConfig is one entry of the key configs.
 type hubConfig struct {
 	Name    string    `yaml:"config_name"`
 	Default bool      `yaml:"default"`

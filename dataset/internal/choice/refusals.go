@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// WithArchives adds to the error of a folder without images or classes that it holds archives, which cannot be read in place.
+// WithArchives extends err, the error for a folder without images or classes, if the folder holds archives that cannot be read in place.
 func WithArchives(t listing.FS, err error, dir string) error {
 	if t.InArchive(dir) && !t.Walk(dir, func(file string) bool { return !archive.Is(file) }) {
 		return errprefix.Dataset.Errorf("%s holds archives or Parquet files, which cannot be read inside it; unpack it, and give the folder", dir)
@@ -24,7 +24,7 @@ func WithArchives(t listing.FS, err error, dir string) error {
 	if !t.HoldsImages(dir) && CheckFormats(t, dir) != nil {
 		return CheckFormats(t, dir)
 	}
-	entries, _ := t.ReadDir(dir) // err says so if it cannot be listed
+	entries, _ := t.ReadDir(dir) // If the folder cannot be listed, err says so already.
 	var names []string
 	for _, e := range entries {
 		if !listing.Hidden(e.Name()) && codec.Named(e.Name()) == nil && !isWorkbook(e.Name()) && disk.Archive(t.Head(filepath.Join(dir, e.Name()))) != "" {
@@ -54,7 +54,7 @@ func errNoShard(name string) error {
 	return nil
 }
 
-// CheckFolder says in one sentence why path cannot hold a set.
+// CheckFolder returns an error with a remedy if path is not an existing folder.
 func CheckFolder(path string) error {
 	if path == "" {
 		return errprefix.Dataset.Errorf("no path given; give the folder of the images")

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// isWorkbook knows the file of a spreadsheet by its name. Most are zip archives, which it is of no use to unpack.
+// isWorkbook reports whether a file has the extension of a spreadsheet. Most spreadsheets are zip archives, but unpacking does not help.
 func isWorkbook(name string) bool {
 	return slices.Contains([]string{".xlsx", ".xlsm", ".xlsb", ".xls", ".ods"}, strings.ToLower(filepath.Ext(name)))
 }

@@ -15,26 +15,27 @@ import (
 	"golang.org/x/image/tiff"
 )
 
-// What one image may cost.
+// The limits on the memory that decoding one image may take.
 const (
-	maxPixels = 250_000_000 // width x height, more than the 200 megapixels of phones: up to 12 bytes each while it is decoded
-	Large     = 50_000_000  // images of more pixels are decoded one at a time
+	// maxPixels limits width x height, and is above the 200 megapixels of phones. Decoding takes up to 12 bytes for each pixel.
+	maxPixels = 250_000_000
+	Large     = 50_000_000 // images of more pixels are decoded one at a time
 )
 
-// largeOnes is held while an image of many pixels is decoded, so that a few of them do not fill the memory.
-var largeOnes sync.Mutex
+// largeDecodeMu is held while an image of more than Large pixels is decoded, so that a few such images do not fill the memory.
+var largeDecodeMu sync.Mutex
 
-// reserve waits until an image of this size may be decoded, and returns what to call then.
+// reserve waits until an image of this many pixels may be decoded. The caller calls done when it has finished.
 func reserve(pixels int64) (done func()) {
 	if pixels <= Large {
 		return func() {}
 	}
-	largeOnes.Lock()
-	return largeOnes.Unlock
+	largeDecodeMu.Lock()
+	return largeDecodeMu.Unlock
 }
 
-// Decode decodes a JPEG, PNG, WebP or GIF (the first frame), BMP, TIFF, PGM or PPM, told apart by content: gray,
-// paletted, CMYK, 16-bit and interlaced kinds too, transparency laid over its ground (ground.go). EXIF orientation is not
+// Decode decodes a JPEG, PNG, WebP or GIF (the first frame), BMP, TIFF, PGM or PPM, told apart by content. It also reads gray,
+// paletted, CMYK, 16-bit and interlaced files, and lays transparency over a background (ground.go). EXIF orientation is not
 // applied here. The result is opaque, with bounds from (0, 0) and no padding between rows.
 // Width and height are checked against maxPixels before any pixel memory is allocated.
 func Decode(data []byte) (*image.RGBA, error) {
@@ -42,7 +43,8 @@ func Decode(data []byte) (*image.RGBA, error) {
 	return img, err
 }
 
-// DecodePart is Decode followed by part, which may be nil, and may be called twice. The part decides the ground, and onBlack reports it.
+// DecodePart is Decode followed by the crop function part, which may be nil, and may be called twice. The cropped pixels decide
+// whether the background is white or black, and onBlack reports the choice.
 func DecodePart(data []byte, part func(*image.RGBA) *image.RGBA) (flat *image.RGBA, onBlack bool, err error) {
 	f, err := Readable(data)
 	if err != nil {
@@ -64,7 +66,7 @@ func DecodePart(data []byte, part func(*image.RGBA) *image.RGBA) (flat *image.RG
 	return flat, onBlack, nil
 }
 
-// advise says what to do with a file of a rare kind of its format.
+// advise adds a remedy to the error for an unsupported variant of a format.
 func advise(f *format, err error) error {
 	if errors.As(err, new(tiff.UnsupportedError)) || errors.As(err, new(jpeg.UnsupportedError)) || errors.As(err, new(png.UnsupportedError)) || errors.Is(err, bmp.ErrUnsupported) {
 		return fmt.Errorf("it is a %s file of an unsupported kind (%w); convert it to PNG", f.Name, err)

@@ -21,15 +21,14 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// format is a kind of image files. Those that are not read are known as well, so that they can be named
-// instead of ignored.
+// format is an image file format. Unsupported formats are listed too, so that messages can name their files instead of ignoring them.
 type format struct {
 	Name       string
 	extensions []string
 	magic      []string // how such a file begins; ? is any byte
 	Config     func(io.Reader) (image.Config, error)
-	Decode     func(io.Reader) (image.Image, error) // nil: not read
-	exif       imagemeta.ImageFormat                // 0: has no orientation
+	Decode     func(io.Reader) (image.Image, error) // nil if the format is not supported
+	exif       imagemeta.ImageFormat                // 0 if the format has no EXIF orientation
 }
 
 // SniffBytes is the length of the longest magic.
@@ -53,7 +52,7 @@ var formats = [...]format{
 	{Name: "camera raw", extensions: []string{".dng", ".cr2", ".cr3", ".nef", ".arw", ".orf", ".raf", ".rw2"}}, // most begin like TIFF
 }
 
-// Sniff tells the format by the first bytes; nil for none.
+// Sniff returns the format of a file by its first bytes, or nil if it is unknown.
 func Sniff(head []byte) *format {
 	for i := range formats {
 		if slices.ContainsFunc(formats[i].magic, func(magic string) bool { return begins(head, magic) }) {
@@ -72,7 +71,7 @@ func begins(head []byte, magic string) bool {
 	return true
 }
 
-// Named tells the format of a file by its extension; nil for none.
+// Named returns the format of a file by its extension, or nil if it is unknown.
 func Named(file string) *format {
 	extension := strings.ToLower(filepath.Ext(file))
 	for i := range formats {
@@ -83,6 +82,7 @@ func Named(file string) *format {
 	return nil
 }
 
+// IsImageName reports whether a file has the extension of a supported format.
 func IsImageName(file string) bool { f := Named(file); return f != nil && f.Decode != nil }
 
 // Readable is Sniff with an error for formats that are not read.

@@ -11,14 +11,14 @@ import (
 // blankRange is the most by which the values of a blank image differ.
 const blankRange = 15
 
-// ToRGBA copies img, and lays it over its ground if it has transparency.
+// ToRGBA returns an opaque copy of img. Any transparency is laid over the white or black background.
 func ToRGBA(img image.Image) *image.RGBA {
 	flat, _ := flatten(img, nil)
 	return flat
 }
 
-// flatten lays img over its ground, and reports whether that is black. If part is not nil, what it makes of the pixels is the image
-// that counts.
+// flatten lays img over its background, and reports whether that is black. If part is not nil, flatten returns what part makes of the
+// pixels, and chooses the background by that result.
 func flatten(img image.Image, part func(*image.RGBA) *image.RGBA) (flat *image.RGBA, onBlack bool) {
 	known, ok := img.(interface{ Opaque() bool })
 	opaque := ok && known.Opaque()
@@ -60,7 +60,7 @@ func staysNear(img *image.RGBA, rgb []uint8) bool {
 
 // MayBeTransparent tells without decoding a file whether it can have transparency.
 func MayBeTransparent(data []byte) bool {
-	const colourType, alphaBit = 25, 4 // These are of a PNG file's header.
+	const colourType, alphaBit = 25, 4 // offset of the colour type in a PNG file, and its alpha flag
 	f := Sniff(data)
 	if f != nil && f.Name == "PNG" && len(data) > colourType {
 		return data[colourType]&alphaBit != 0 || bytes.Contains(data, []byte("tRNS"))

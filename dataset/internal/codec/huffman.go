@@ -10,15 +10,15 @@ const (
 	shortCode   = 10 // Codes up to this length are looked up at once.
 )
 
-// huffman is a table of codes of a JPEG file. The low four bits of a symbol count the bits of the value that follows its code.
+// huffman is a Huffman table of a JPEG file. The low four bits of a symbol count the bits of the value that follows its code.
 type huffman struct {
 	short   [1 << shortCode]code
 	ends    [longestCode + 1]int // ends has the number after the last code of each length.
-	places  [longestCode + 1]int // places turns a code of each length into the place of its symbol.
+	offsets [longestCode + 1]int // offsets has, for each length, what to add to a code to get the index of its symbol.
 	symbols []uint8
 }
 
-// code has the length 0 if it is not in a table.
+// code is a decoded Huffman code: its length in bits and its symbol. The length is 0 if the code is not in the table.
 type code struct{ length, symbol uint8 }
 
 // readHuffman reads the counts and the symbols of a table. It returns nil if they are invalid.
@@ -33,7 +33,7 @@ func readHuffman(data []byte) (h *huffman, rest []byte) {
 		if next+count > 1<<length || place+count > len(h.symbols) {
 			return nil, nil
 		}
-		h.places[length] = place - next
+		h.offsets[length] = place - next
 		h.ends[length] = next + count
 		for k := 0; k < count && length <= shortCode; k++ {
 			for tail := range 1 << (shortCode - length) {
@@ -46,11 +46,11 @@ func readHuffman(data []byte) (h *huffman, rest []byte) {
 	return h, h.symbols[place:]
 }
 
-// long returns the code at the top of some bits, given that it is not a short one.
+// long decodes the code in the top bits of window, given that it is longer than shortCode.
 func (h *huffman) long(window uint64) code {
 	for length := shortCode + 1; length <= longestCode; length++ {
 		if number := int(window >> (64 - length)); number < h.ends[length] {
-			return code{uint8(length), h.symbols[number+h.places[length]]}
+			return code{uint8(length), h.symbols[number+h.offsets[length]]}
 		}
 	}
 	return code{}
@@ -60,10 +60,10 @@ func (h *huffman) long(window uint64) code {
 type bits struct {
 	data    []byte // data is padded, so that an MCU which begins within it can be read without checks.
 	at, end uint
-	invalid bool // A code was not in its table.
+	invalid bool // whether a code was missing from its table
 }
 
-// newBits takes the data up to the next segment, without its stuffed bytes and restart markers.
+// newBits returns a reader of the coded data up to the next segment, without stuffed bytes and restart markers.
 func newBits(coded []byte) *bits {
 	const padding = 12*64*4 + 8 // An MCU has up to 12 blocks of 64 coefficients, each in under 4 bytes.
 	data := make([]byte, 0, len(coded)+padding)

@@ -8,8 +8,7 @@ import (
 	"github.com/bep/imagemeta"
 )
 
-// Orientation is the EXIF orientation of a file, 1 (upright) to 8. Damaged data and
-// formats that have none say 1.
+// Orientation returns the EXIF orientation of a file, 1 (upright) to 8. It returns 1 for damaged data and for formats without EXIF.
 func Orientation(data []byte) int {
 	f := Sniff(data)
 	if f == nil || f.exif == 0 {
@@ -30,7 +29,7 @@ func exifOrientation(data []byte, format imagemeta.ImageFormat) int {
 	return 1
 }
 
-// exifNumbers returns the whole numbers that the first image of a file has for some tags. What is damaged has none.
+// exifNumbers returns the values of some integer tags of the first image of a file. Damaged tags are missing from the result.
 func exifNumbers(data []byte, format imagemeta.ImageFormat, names ...string) map[string]int {
 	found := map[string]int{}
 	_, _ = imagemeta.Decode(imagemeta.Options{
@@ -49,14 +48,14 @@ func exifNumbers(data []byte, format imagemeta.ImageFormat, names ...string) map
 	return found
 }
 
-// walk is the way through the stored pixels in the order in which an orientation shows them: from a corner,
-// one step for each pixel of a row, another for each row.
+// walk is the path through the stored pixels in the order in which an orientation displays them. It starts at a corner, and steps by
+// column for each pixel of a row, and by row for each row.
 type walk struct {
-	right, bottom bool // the corner
+	right, bottom bool // the starting corner
 	column, row   image.Point
 }
 
-// walks are those of the orientations 1 to 8.
+// walks has the walk of each of the orientations 1 to 8.
 var walks = [...]walk{
 	{false, false, image.Pt(1, 0), image.Pt(0, 1)},
 	{true, false, image.Pt(-1, 0), image.Pt(0, 1)},
@@ -68,7 +67,7 @@ var walks = [...]walk{
 	{true, false, image.Pt(0, 1), image.Pt(-1, 0)},
 }
 
-// Upright returns img turned as its orientation says; img itself where that is 1.
+// Upright returns img rotated or flipped as its EXIF orientation says. For orientation 1, it returns img itself.
 func Upright(img *image.RGBA, orientation int) *image.RGBA {
 	if orientation == 1 {
 		return img
@@ -96,7 +95,8 @@ func Upright(img *image.RGBA, orientation int) *image.RGBA {
 	return out
 }
 
-// UprightPart returns where Upright puts the part at the top left of an image. Both are given by their sizes.
+// UprightPart returns where Upright moves a rectangle at the top left of an image. part and whole are the sizes of the rectangle
+// and of the image.
 func UprightPart(part, whole image.Point, orientation int) image.Rectangle {
 	w := walks[orientation-1]
 	var start image.Point

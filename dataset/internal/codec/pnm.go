@@ -44,7 +44,7 @@ func openPNM(r io.Reader) (*pnm, error) {
 	return p, nil
 }
 
-// number takes a number with the blanks and comments before it.
+// number consumes a number, with the blanks and comments before it.
 func (p *pnm) number(largest int) (int, error) {
 	for {
 		p.rest = bytes.TrimLeft(p.rest, " \t\r\n\v\f")
@@ -71,7 +71,7 @@ func pnmConfig(r io.Reader) (image.Config, error) {
 		return image.Config{}, err
 	}
 	model := color.RGBAModel
-	if p.white == 0xffff { // another one says how many bits are in use
+	if p.white == 0xffff { // Any other maximum says how many bits are in use, and is scaled to white.
 		model = color.RGBA64Model
 	}
 	return image.Config{ColorModel: model, Width: p.w, Height: p.h}, nil
@@ -89,7 +89,7 @@ func decodePNM(r io.Reader) (image.Image, error) {
 		}
 		p.rest = p.rest[min(1, len(p.rest)):] // the blank behind the last number
 	}
-	if samples := p.w * p.h * p.n; len(p.rest) < samples*bytesEach { // also text has a byte for each
+	if samples := p.w * p.h * p.n; len(p.rest) < samples*bytesEach { // Text also needs at least one byte for each sample.
 		return nil, io.ErrUnexpectedEOF
 	}
 	sample := func() (v int, err error) {

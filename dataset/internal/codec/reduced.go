@@ -27,7 +27,7 @@ const (
 // component is a colour component of a JPEG file.
 type component struct {
 	id, quantizer uint8
-	across, down  int // These count its blocks in a minimum coded unit (MCU).
+	across, down  int // numbers of the component's blocks in a minimum coded unit (MCU)
 	dc, ac        *huffman
 	means         []uint8 // means has a value for each block, row by row.
 	stride        int
@@ -38,7 +38,7 @@ type frame struct {
 	size        image.Point
 	progressive bool
 	components  []component
-	quantizers  [4]int // These are the steps of the DC coefficients.
+	quantizers  [4]int // step of the DC coefficient in each quantisation table
 	tables      [2][4]*huffman
 	interval    int // interval counts the MCUs between two restart markers, or is 0.
 }
@@ -58,7 +58,7 @@ func DecodeBlockMeans(data []byte, leastSide int) (*image.RGBA, image.Point) {
 		if marker == markScan && min(f.size.X, f.size.Y) >= max(1, leastSide) && f.scan(segment, rest) {
 			return f.pixels(), f.size
 		}
-		if !f.take(marker, segment) {
+		if !f.readSegment(marker, segment) {
 			break
 		}
 		data = rest
@@ -66,14 +66,14 @@ func DecodeBlockMeans(data []byte, leastSide int) (*image.RGBA, image.Point) {
 	return nil, image.Point{}
 }
 
-// take reads a segment that precedes the first scan, and reports whether decoding can go on.
-func (f *frame) take(marker byte, segment []byte) bool {
+// readSegment reads a segment that precedes the first scan, and reports whether decoding can go on.
+func (f *frame) readSegment(marker byte, segment []byte) bool {
 	switch marker {
 	case markBaseline, markExtended, markProgressive:
 		f.progressive = marker == markProgressive
-		return f.components == nil && f.takeComponents(segment)
+		return f.components == nil && f.readComponents(segment)
 	case markHuffman:
-		return f.takeTables(segment)
+		return f.readTables(segment)
 	case markQuantizers:
 		const tableBytes = 1 + BlockSide*BlockSide
 		for ; len(segment) >= tableBytes && segment[0] < 4; segment = segment[tableBytes:] {
@@ -92,7 +92,7 @@ func (f *frame) take(marker byte, segment []byte) bool {
 	return marker >= markApplication && marker != 0xff
 }
 
-func (f *frame) takeComponents(segment []byte) bool {
+func (f *frame) readComponents(segment []byte) bool {
 	if len(segment) < 6 || segment[0] != 8 || len(segment) != 6+3*int(segment[5]) {
 		return false
 	}
@@ -115,7 +115,7 @@ func (f *frame) takeComponents(segment []byte) bool {
 	return len(f.components) == 3 && f.components[0].id != 'R'
 }
 
-func (f *frame) takeTables(segment []byte) bool {
+func (f *frame) readTables(segment []byte) bool {
 	for len(segment) > 0 {
 		kind, number := segment[0]>>4, segment[0]&15
 		table, rest := readHuffman(segment[1:])
@@ -137,14 +137,14 @@ func (f *frame) unit() (across, down int) {
 	return across, down
 }
 
-// scan decodes the first scan, which must have all components. That of a progressive file has only the high bits of the DC coefficients.
+// scan decodes the first scan, which must have all components. In a progressive file, it has only the high bits of the DC coefficients.
 func (f *frame) scan(header, coded []byte) bool {
 	n := len(f.components)
 	if len(header) != 4+2*n || int(header[0]) != n || header[1+2*n] != 0 || header[3+2*n] > 3 {
 		return false
 	}
 	across, down := f.unit()
-	columns, rows := roundUp(f.size.X, BlockSide*across), roundUp(f.size.Y, BlockSide*down)
+	columns, rows := ceilDiv(f.size.X, BlockSide*across), ceilDiv(f.size.Y, BlockSide*down)
 	for k := range f.components {
 		c, tables := &f.components[k], header[2+2*k]
 		c.dc = f.tables[0][tables>>4&3]
@@ -189,7 +189,7 @@ func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
 }
 
 func (f *frame) pixels() *image.RGBA {
-	img := image.NewRGBA(image.Rect(0, 0, roundUp(f.size.X, BlockSide), roundUp(f.size.Y, BlockSide)))
+	img := image.NewRGBA(image.Rect(0, 0, ceilDiv(f.size.X, BlockSide), ceilDiv(f.size.Y, BlockSide)))
 	across, down := f.unit()
 	out := img.Pix
 	for y := range img.Rect.Dy() {
@@ -207,5 +207,5 @@ func (f *frame) pixels() *image.RGBA {
 	return img
 }
 
-// roundUp returns how many parts of a size cover a length.
-func roundUp(length, size int) int { return (length + size - 1) / size }
+// ceilDiv returns length divided by size, rounded up.
+func ceilDiv(length, size int) int { return (length + size - 1) / size }

@@ -7,10 +7,10 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/raster"
 )
 
-// Scratch makes Turbo.Decode cheaper for an image that is used once. The image is valid until the Scratch is used again.
+// Scratch holds buffers that make Turbo.Decode cheaper for an image that is used once. The image is valid until the Scratch is reused.
 type Scratch struct {
-	// Rows, if not nil, says how many rows of an image are needed, from the top. The others are undefined. Damage is then not noticed,
-	// so it is only for files that were Intact before.
+	// Rows, if not nil, returns how many rows of a w x h image are needed, from the top. The other rows are undefined. Damage then goes
+	// unnoticed, so set Rows only for a file that was Intact before.
 	Rows func(w, h int) int
 	// Intact is set when the library has decoded a file without a warning.
 	Intact bool
@@ -26,7 +26,7 @@ func (s *Scratch) image(w, h int) *image.RGBA {
 // shortened returns a copy of a baseline JPEG file whose header ends the image below the needed rows, since version 2 of the library
 // cannot crop. It returns nil if that saves nothing.
 func (s *Scratch) shortened(data []byte, w, h int) []byte {
-	const baseline, scan, context = 0xc0, 0xda, 4 // upsampling reads the next row of chroma
+	const baseline, scan, context = 0xc0, 0xda, 4 // two markers, and extra rows, since upsampling reads the next row of chroma
 	if s.Rows == nil {
 		return nil
 	}

@@ -10,14 +10,14 @@ import (
 	"golang.org/x/image/tiff"
 )
 
-// decodeTIFF refuses the kinds that the decoder takes for others and returns as noise.
+// decodeTIFF decodes a TIFF file. It refuses the variants that the decoder would misread and return as noise.
 func decodeTIFF(r io.Reader) (image.Image, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
 	tags := exifNumbers(data, imagemeta.TIFF, "Compression", "PlanarConfiguration", "SamplesPerPixel", "FillOrder")
-	packed := tags["Compression"] >= 2 && tags["Compression"] <= 4 // for faxes, whose order of bits is heeded
+	packed := tags["Compression"] >= 2 && tags["Compression"] <= 4 // For these fax compressions, the decoder respects the order of bits.
 	if tags["PlanarConfiguration"] == 2 && tags["SamplesPerPixel"] > 1 || tags["FillOrder"] == 2 && !packed {
 		return nil, errors.New("its colours are in separate planes or its bits in reverse order, which is not supported; convert it to PNG")
 	}

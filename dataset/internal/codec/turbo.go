@@ -6,12 +6,11 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// Numbers of the interface of libturbojpeg that this package uses. They are the same in versions 2
-// and 3 of libjpeg-turbo.
+// The constants of libturbojpeg's interface that this package uses. They are the same in versions 2 and 3 of libjpeg-turbo.
 const (
 	turboRGBA         = 7       // pixel format
-	turboYCbCr        = 1       // colour spaces of files: YCbCr, gray
-	turboGray         = 2       //
+	turboYCbCr        = 1       // colour space of a file
+	turboGray         = 2       // colour space of a file
 	turboAccurateDCT  = 1 << 12 // flags
 	turboStopOnDamage = 1 << 13
 	turboLimitScans   = 1 << 15
@@ -32,7 +31,7 @@ type Turbo struct {
 	header     func(handle uintptr, data *byte, bytes uintptr, w, h, sampling, colours *int32) int32
 	decompress func(handle uintptr, data *byte, bytes uintptr, dst *byte, w, pitch, h, format, flags int32) int32
 
-	Path string // of the library
+	Path string // path of the loaded library
 }
 
 // OpenTurbo finds the library or says how to install it.
@@ -46,9 +45,9 @@ func OpenTurbo() (*Turbo, error) {
 	return t, nil
 }
 
-// Decode is the function Decode with JPEG decoded by the library. What the library does not turn into RGB
-// (CMYK), finds damaged, or is not JPEG, is left to Go's decoders: which of them decodes a file
-// depends on the file alone. s may be nil.
+// Decode is like the function Decode, but decodes JPEG files with the library. Go's decoders take over for other formats, for JPEG
+// files that the library does not convert to RGB (CMYK), and for those that it finds damaged. So the choice of the decoder depends
+// on the file alone. s may be nil.
 func (t *Turbo) Decode(data []byte, s *Scratch) (*image.RGBA, error) {
 	if f := Sniff(data); f != nil && f.Name == "JPEG" {
 		if img := t.TryDecode(data, s); img != nil {
@@ -58,7 +57,7 @@ func (t *Turbo) Decode(data []byte, s *Scratch) (*image.RGBA, error) {
 	return Decode(data)
 }
 
-// TryDecode returns nil if the file is not for the library.
+// TryDecode decodes a JPEG file with the library. It returns nil if the file must be left to Go's decoder.
 func (t *Turbo) TryDecode(data []byte, s *Scratch) *image.RGBA {
 	// A handle keeps the tables of its last file, and its state after an error, so each file gets a new one.
 	handle := t.init()

@@ -19,7 +19,7 @@ var turboLibraries = [...]string{
 // LoadTurbo opens the first usable library, or returns nil. The system counts repeated openings of
 // one library and loads it once; it stays loaded until the process ends.
 func LoadTurbo() *Turbo {
-	bundled := turboLibraries[0] // a release brings its own
+	bundled := turboLibraries[0] // A release of metrix ships its own copy.
 	paths := slices.Concat(installed.BesideProgram(bundled), turboLibraries[:], installed.BesideMetrix(bundled))
 	for _, path := range paths {
 		handle, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_LOCAL)
@@ -40,7 +40,7 @@ func LoadTurbo() *Turbo {
 	return nil
 }
 
-// bindTurbo looks the functions up; it is false if one is missing.
+// bindTurbo binds the functions to their symbols in the library, and reports whether it found all of them.
 func bindTurbo(handle uintptr, functions map[string]any) bool {
 	for name, fn := range functions {
 		symbol, err := purego.Dlsym(handle, name)

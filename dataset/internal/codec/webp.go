@@ -14,7 +14,7 @@ import (
 	"golang.org/x/image/webp"
 )
 
-// DecodeWebP decodes a WebP file, of an animated one the first frame.
+// DecodeWebP decodes a WebP file, or the first frame of an animated one.
 //
 // Lossy files hold luma from 16 to 235 and halved chroma, as video does. The decoder returns them as an image.YCbCr, whose
 // luma is taken to go from 0 to 255: black would become dark gray. They are therefore converted here.
@@ -29,7 +29,7 @@ func DecodeWebP(r io.Reader) (image.Image, error) {
 	return decodeStill(data)
 }
 
-// IsWebP tells by the name of a file.
+// IsWebP reports whether a file has the extension .webp.
 func IsWebP(name string) bool { return strings.EqualFold(path.Ext(name), ".webp") }
 
 func decodeStill(data []byte) (image.Image, error) {
@@ -50,7 +50,7 @@ func decodeStill(data []byte) (image.Image, error) {
 	return img, err
 }
 
-// decodeFrame decodes a frame of an animation and puts it to its place on the canvas, whose size the file says.
+// decodeFrame decodes a frame of an animation, and draws it at its position on the canvas, whose size is in the file's header.
 func decodeFrame(data, frame []byte) (image.Image, error) {
 	const head = 16 // x and y in steps of 2 pixels, width and height less 1, each of 3 bytes; duration and flags
 	canvas, err := webp.DecodeConfig(bytes.NewReader(data))
@@ -61,7 +61,7 @@ func decodeFrame(data, frame []byte) (image.Image, error) {
 		return nil, errors.New("its first frame is cut off")
 	}
 	still := WebPChunks(frame[head:])
-	if alpha := webpChunk(still, "ALPH"); alpha != nil { // wants a header of its own
+	if alpha := webpChunk(still, "ALPH"); alpha != nil { // A frame with alpha needs a VP8X header of its own.
 		x := make([]byte, 18)
 		copy(x, "VP8X\x0a\x00\x00\x00\x10")
 		copy(x[12:], frame[6:12])
@@ -86,7 +86,7 @@ func decodeFrame(data, frame []byte) (image.Image, error) {
 
 func int24(b []byte) int { return int(b[0]) | int(b[1])<<8 | int(b[2])<<16 }
 
-// WebPChunks makes a file of some chunks.
+// WebPChunks wraps some chunks in a RIFF header, which makes them a WebP file.
 func WebPChunks(chunks []byte) []byte {
 	file := binary.LittleEndian.AppendUint32([]byte("RIFF"), uint32(4+len(chunks)))
 	return append(append(file, "WEBP"...), chunks...)
@@ -135,5 +135,5 @@ func videoRGB(img *image.YCbCr) *image.NRGBA {
 	return out
 }
 
-// clamp64 rounds units of 1/64 down to 8 bits.
+// clamp64 converts a value in units of 1/64 to 8 bits, rounding down and clamping.
 func clamp64(v int32) uint8 { return uint8(min(max(v>>6, 0), 255)) }

@@ -22,7 +22,8 @@ var BoxColumns = []struct {
 	{[4]string{"x", "y", "width", "height"}, true}, {[4]string{"x", "y", "w", "h"}, true}, {[4]string{"bbox_x", "bbox_y", "bbox_w", "bbox_h"}, true},
 }
 
-// findBox takes the columns of a bounding box out of keys: four, or one with [x, y, width, height], as COCO has it.
+// findBox finds the columns of a bounding box, and clears their entries in keys. A box has four columns, or one column with
+// [x, y, width, height], as in COCO.
 func (c *Columns) findBox(keys []string) {
 	for _, b := range BoxColumns {
 		if !slices.ContainsFunc(b.Names[:], func(name string) bool { return !slices.Contains(keys, name) }) {
@@ -38,7 +39,7 @@ func (c *Columns) findBox(keys []string) {
 	}
 }
 
-// ParseBox reads the bounding box of a line, in pixels; it is empty if its cells are.
+// ParseBox reads the bounding box of a line, in pixels. The box is empty if its cells are empty.
 func (c Columns) ParseBox(fields []string) (image.Rectangle, error) {
 	var v [4]float64
 	var cells []string
@@ -64,7 +65,7 @@ func (c Columns) ParseBox(fields []string) (image.Rectangle, error) {
 	if c.sizes {
 		v[2], v[3] = v[0]+v[2], v[1]+v[3]
 	}
-	if v[2]-v[0] <= 1 || v[3]-v[1] <= 1 { // also fractions of the image's size
+	if v[2]-v[0] <= 1 || v[3]-v[1] <= 1 { // This also refuses boxes that are given as fractions of the image's size.
 		return image.Rectangle{}, wrong
 	}
 	return image.Rect(int(math.Floor(v[0])), int(math.Floor(v[1])), int(math.Ceil(v[2])), int(math.Ceil(v[3]))), nil

@@ -1,4 +1,4 @@
-// Package corpus has only tests. Its testdata holds small datasets as text, each with the rows that are read of it.
+// Package corpus has only tests. Its testdata holds small datasets as text, each with the rows that reading it must give.
 //
 // A dataset begins with "== NAME", and has these lines:
 //
@@ -12,7 +12,7 @@
 //
 // METRIX_TEST_RECORD=1 go test ./dataset/internal/corpus writes the rows.
 //
-// begun.jsonl has the split.json of runs whose releases read such a dataset otherwise. Its lines never change.
+// begun.jsonl has the split.json files of runs that began with a release which read such a dataset differently. Its lines never change.
 //
 // random_test.go generates further datasets, and disturbs them with what people leave beside their images.
 package corpus

@@ -17,11 +17,11 @@ type generated struct {
 	*random.Rand
 	layout, open string
 	lines        []string
-	truth        map[string]sample // by path
+	truth        map[string]sample // expected sample of each path
 	splits       []string          // splits has only "" if there are none.
 	strays       int               // strays counts the images of the disturbance.
 
-	kind  string   // kind is that of the disturbance.
+	kind  string   // kind of the disturbance
 	names []string // A message must have one of names if the reading changes.
 	// harmless says that the reading must not change, since the dataset is complete without the disturbance.
 	harmless bool
@@ -154,7 +154,7 @@ func (g *generated) writeTable() {
 	}
 }
 
-// shardNames returns those of the two pieces of a split, without an extension.
+// shardNames returns the names of the two shards of a split, without an extension.
 func (g *generated) shardNames(style, split string) [2]string {
 	stem := "photos"
 	if split != "" {
@@ -212,7 +212,7 @@ func (g *generated) writeShards() {
 	}
 }
 
-// addStrays adds images below a path, loose or in folders like those of classes.
+// addStrays adds images below a path, either loose or in folders that look like class folders.
 func (g *generated) addStrays(below string) {
 	g.lines = append(g.lines, below+oneOf(g, "/<correct,wrong>/<p,q>.ppm", "/<correct,wrong>/<p,q>.ppm", "/<p,q,r,s>.ppm"))
 	g.strays = 4

@@ -63,7 +63,7 @@ func readCSV(r *Request, text io.Reader, name string) error {
 type tableLines struct {
 	*csv.Reader
 	text *io.LimitedReader
-	line int // on which the last one began
+	line int // number of the line on which the last record began
 }
 
 // readAhead is the size of the buffer below the CSV reader.
@@ -83,7 +83,7 @@ func (t *tableLines) Read() ([]string, error) {
 	return fields, err
 }
 
-// firstLines returns the lines in which a header can be, without consuming them. The last has the rest of the buffer.
+// firstLines returns the lines in which a header can be, without consuming them. The last element has the rest of the buffer.
 func firstLines(text *bufio.Reader) ([]string, error) {
 	begin, err := text.Peek(text.Size())
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -14,9 +14,9 @@ const maxPreamble = 100
 
 // headerLine says where the header of a CSV file is.
 type headerLine struct {
-	above     int // lines
+	above     int // number of lines above the header
 	separator rune
-	score     int // score is its headerScore.
+	score     int // result of headerScore for the header
 	// rowLike is the number of a line above the header that has as many cells as the header, and so may be a row; 0 if none has.
 	rowLike int
 }
@@ -47,18 +47,19 @@ func (r *Request) findHeader(lines []string) headerLine {
 	columns := len(cellsOf(lines[found.above], found.separator))
 	found.rowLike = 1 + slices.IndexFunc(lines[:found.above], func(line string) bool {
 		cells := cellsOf(line, found.separator)
-		return columns > 1 && filled(cells) == columns && !isComment(cells[0])
+		return columns > 1 && countFilled(cells) == columns && !isComment(cells[0])
 	})
 	return found
 }
 
-// headerScore grows with the number of columns that some cells name. It is 0 if none names the paths, and 1 for a comment or a single cell.
+// headerScore rates how much a line's cells look like a header. It grows with the number of columns that they name. It is 0 if no cell
+// names the column of paths, and 1 for a comment or a single cell.
 func (r *Request) headerScore(cells []string) int {
 	c := r.Find(cells, columns.LoneCategory)
 	switch {
 	case !c.Has(columns.Path):
 		return 0
-	case isComment(cells[0]) || filled(cells) == 1:
+	case isComment(cells[0]) || countFilled(cells) == 1:
 		return 1
 	}
 	return 1 + len(c.At)
@@ -68,7 +69,7 @@ func (r *Request) headerScore(cells []string) int {
 func isImageRow(line, separators string) bool {
 	for _, separator := range separators {
 		cells := cellsOf(line, separator)
-		if filled(cells) > 1 && !isComment(cells[0]) && slices.ContainsFunc(cells, func(cell string) bool { return codec.IsImageName(strings.TrimSpace(cell)) }) {
+		if countFilled(cells) > 1 && !isComment(cells[0]) && slices.ContainsFunc(cells, func(cell string) bool { return codec.IsImageName(strings.TrimSpace(cell)) }) {
 			return true
 		}
 	}
@@ -92,8 +93,8 @@ func cellsOf(line string, separator rune) []string {
 	return cells
 }
 
-// filled counts the cells that are not blank.
-func filled(cells []string) (n int) {
+// countFilled counts the cells that are not blank.
+func countFilled(cells []string) (n int) {
 	for _, cell := range cells {
 		if strings.TrimSpace(cell) != "" {
 			n++

@@ -37,7 +37,7 @@ type Request struct {
 	Partitions map[string]string // Partitions are columns that the file's folders give to all its rows.
 	KeepsCells bool              // KeepsCells says that all columns are wanted.
 
-	// Begin announces a header before its first record, and returns the places of the columns that are needed in any case.
+	// Begin announces a header before its first record. It returns the indices of the columns that are needed even without KeepsCells.
 	Begin func(*Header) ([]int, error)
 	Yield func(Record) error
 	Notes *phrase.Notes
@@ -46,27 +46,27 @@ type Request struct {
 // Header describes the cells of some records.
 type Header struct {
 	Keys    []string
-	Classes map[string][]string // Classes has the names that the file gives to the numbers of a column.
-	Binary  []string            // Binary are the keys whose cells are not read.
+	Classes map[string][]string // Classes has the class names that the file gives to the numbers of a column.
+	Binary  []string            // Binary are the keys of binary columns, whose cells are not read.
 
-	Shapes    map[string]columns.Shape // Shapes has the keys that are no scalars.
+	Shapes    map[string]columns.Shape // Shapes has the shape of each column that is not a scalar.
 	Flattened []string                 // Flattened are the structs whose fields are columns, so that an index needs no column for the whole.
 
-	HandWritten bool // People choose the keys, as in a CSV file.
-	Stored      bool // The file holds the images.
+	HandWritten bool // HandWritten says that people chose the keys, as in a CSV file.
+	Stored      bool // Stored says that the file holds the images themselves.
 
-	Sample  bool   // The records are samples, whose keys are those of their JSON files.
-	Field   string // Field is the extension of their label files, if they have any.
-	Caption bool   // A further cell has their text file.
+	Sample  bool   // Sample says that the records are samples (samples.go), with the keys of their JSON files.
+	Field   string // Field is the extension of the samples' label files, if they have any.
+	Caption bool   // Caption says that each record has a further cell with the sample's text file.
 }
 
 // Record is a row as its file has it.
 type Record struct {
 	Header *Header
-	Number int      // Number is that of its line, from 1. It is 0 for a sample without a JSON file.
+	Number int      // Number is the record's line, from 1. It is 0 for a sample without a JSON file.
 	Cells  []string // Cells are valid only until the next record.
 
-	// These are set for a sample: its path, what its label file says, and why its JSON file cannot be read.
+	// Image, Label and Fault are set for a sample: its path, the text of its label file, and why its JSON file cannot be read.
 	Image, Label string
 	Fault        error
 }
@@ -92,7 +92,7 @@ func (r *Request) checkText(file string, line int, text string) error {
 	return textfile.Check(file, line, text)
 }
 
-// yieldColumns passes on a table that is held by its columns, which may end early.
+// yieldColumns yields the rows of a table that is stored by columns. A column may have fewer cells than the table has rows.
 func (r *Request) yieldColumns(h *Header, byColumn [][]string, length int) error {
 	cells := make([]string, len(h.Keys))
 	for row := range length {

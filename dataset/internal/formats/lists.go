@@ -22,11 +22,12 @@ import (
 // blanks separate the words of a list.
 const blanks = " \t"
 
-// LooksLikeTable reports whether a file begins like a list, with a header of several columns, or with a row that lacks one, whatever its name.
+// LooksLikeTable reports whether a file, whatever its name, begins like a list, with a header of several columns, or with a row of a
+// table that has no header.
 func LooksLikeTable(tree listing.FS, file string) bool {
 	f, _, err := tree.Open(file)
 	if err != nil {
-		return false // Who opens it as something else meets the error, too.
+		return false // Opening the file as something else reports the error.
 	}
 	defer f.Close()
 	first, err := firstLines(bufio.NewReaderSize(textfile.NewReader(f), readAhead))
@@ -43,13 +44,13 @@ func isRow(line string) bool {
 	return !isBlankOrComment(line) && !isYAML(line) && slices.ContainsFunc(cells, HasImageExtension)
 }
 
-// findList returns the number of lines above the first image of a list, or -1 if these are not the first lines of one.
+// findList returns the number of lines above the first image of a list, or -1 if the lines are not the beginning of a list.
 func (r *Request) findList(lines []string, file string) int {
 	lines = lines[:min(len(lines), maxPreamble+1)]
 	if above := slices.IndexFunc(lines, isListLine); above >= 0 {
 		return above
 	}
-	// Without extensions, only the files show that these are paths.
+	// Without extensions, only the existence of the files shows that the words are paths.
 	above := slices.IndexFunc(lines, func(line string) bool { return !isBlankOrComment(line) })
 	if above < 0 || isYAML(lines[above]) {
 		return -1
@@ -108,7 +109,7 @@ func cutLabel(line string) (path, label string) {
 	return strings.TrimSpace(line[:blank]), line[blank+1:]
 }
 
-// readList reads a list that has so many lines above its first image.
+// readList reads a list. above is the number of lines above its first image.
 func readList(r *Request, text io.Reader, file string, above int) error {
 	h := &Header{Keys: []string{columns.Path, columns.Label}, HandWritten: true}
 	if _, err := r.Begin(h); err != nil {
@@ -145,7 +146,8 @@ func readList(r *Request, text io.Reader, file string, above int) error {
 	return nil
 }
 
-// skipLine checks a line of a list that has no image. It notes the first that is neither a comment nor the names of the two columns.
+// skipLine checks a line of a list that has no image. The first such line that is neither a comment nor a header of two columns
+// gets a note.
 func (r *Request) skipLine(file string, number int, line string) error {
 	words := strings.Fields(line)
 	if !isBlankOrComment(line) && (len(words) != 2 || !r.Find(words, columns.NoColumn).Has(columns.Path)) {
@@ -155,8 +157,8 @@ func (r *Request) skipLine(file string, number int, line string) error {
 	return r.checkText(file, number, line)
 }
 
-// hasFurtherFields reports whether the blanks in what precedes a label separate fields, and are not part of a path.
-// All lines of a list have the same fields, so only for the first are its words looked for on the disk.
+// hasFurtherFields reports whether the blanks in path, the text before a label, separate fields and are not part of a file name.
+// All lines of a list have the same fields, so the words are looked up on the disk only for the first line.
 func (r *Request) hasFurtherFields(file, path string, isFirst bool) bool {
 	blank := strings.LastIndexAny(path, blanks)
 	if blank < 0 {

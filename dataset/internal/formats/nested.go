@@ -13,7 +13,7 @@ import (
 // mostPlainFields is the number of fields up to which an object is never sparse.
 const mostPlainFields = 64
 
-// isSparse decides that from the number of an object's fields, and from the cells that they have in some rows.
+// isSparse reports whether an object stays one column. It has a number of fields, which fill a number of cells in a number of rows.
 func isSparse(fields, cells, rows int) bool {
 	return fields > MostKeys || fields > mostPlainFields && 16*cells < fields*rows
 }
@@ -49,7 +49,7 @@ func (c fieldCounts) add(o *object) {
 	}
 }
 
-// sparse returns the objects that stay whole in so many rows.
+// sparse reports for each object whether it stays one column, given the number of rows that were counted.
 func (c fieldCounts) sparse(rows int) map[string]bool {
 	whole := map[string]bool{}
 	for owner, fields := range c {
@@ -62,12 +62,13 @@ func (c fieldCounts) sparse(rows int) map[string]bool {
 	return whole
 }
 
-// isLabel reports whether the user has named a key as that of the label.
+// isLabel reports whether the user has named a key as the label column.
 func (r *Request) isLabel(key string) bool {
 	return r.Label != "" && columns.Key(key) == columns.Key(r.Label)
 }
 
-// Elements returns the text of a list as a label, a split or a group: its elements with commas, and so nothing for an empty list.
+// Elements converts a cell with a JSON list to the text of a label, a split or a group: its elements joined by commas. An empty
+// list gives "". Other cells are returned as they are.
 func Elements(cell string) string {
 	var list []json.RawMessage
 	if !strings.HasPrefix(cell, "[") || json.Unmarshal([]byte(cell), &list) != nil {

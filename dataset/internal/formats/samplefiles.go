@@ -20,9 +20,9 @@ type sampleFiles struct {
 	tree       listing.FS
 	root       string
 	images     []string
-	extensions []string // extensions are those of the files that will be read.
+	extensions []string // extensions of the files that will be read
 	current    int
-	verbatim   bool // Bytes that are not text are no error.
+	verbatim   bool // whether to accept bytes that are not text
 
 	pool   *prefetch.Pool[string, []byte]
 	window *prefetch.Window
@@ -38,7 +38,7 @@ func (r *Request) openSampleFiles(root string, images []string, extensions ...st
 
 func (f *sampleFiles) close() { f.window.Close() }
 
-// read returns the file of image i that has an extension. Its path is empty if there is none.
+// read returns the path and the text of the file beside image i that has an extension. The path is empty if there is no such file.
 func (f *sampleFiles) read(i int, extension string) (file, text string, err error) {
 	f.current = i
 	if f.tree.Gauge().Slow() {

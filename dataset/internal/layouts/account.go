@@ -12,8 +12,9 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
-// account compares the rows with the files below root, whose listings the tree has kept. It counts the images that are no rows, and names
-// the archives and folders that it does not open. table is the one that lists the rows, or "". labelled says that the paths have labels too.
+// account compares the rows with the files below root, whose listings the tree has cached. It counts the images that are not rows, and
+// notes the archives and folders that it does not open. table is the file that lists the rows, or "". labelled says that the paths
+// have labels too.
 func (d *Survey) account(root, table string, labelled bool) {
 	l := &ledger{Survey: d, root: root, rowsIn: map[string][]int32{}}
 	l.index()
@@ -32,11 +33,11 @@ func (d *Survey) account(root, table string, labelled bool) {
 	}
 }
 
-// ledger walks the folder of a dataset. Its paths begin at root.
+// ledger walks the folder of a dataset to find the images that are not rows. Its paths are relative to root.
 type ledger struct {
 	*Survey
 	root string
-	// rowsIn has the places of the rows of each folder. The folders and archives above those are there too.
+	// rowsIn has the indices of the rows in each folder. The folders and archives above those folders have an entry too.
 	rowsIn map[string][]int32
 
 	omitted  int
@@ -74,7 +75,7 @@ func (l *ledger) visit(folder string) {
 	for _, i := range l.rowsIn[folder] {
 		isRow[path.Base(l.items[i].Path)] = true
 	}
-	entries, _ := l.Tree.ReadDir(filepath.Join(l.root, folder)) // Who reads its rows meets the error, too.
+	entries, _ := l.Tree.ReadDir(filepath.Join(l.root, folder)) // Reading the folder's rows reports the error.
 	for _, e := range entries {
 		if isRow[e.Name()] || listing.Hidden(e.Name()) {
 			continue
@@ -84,14 +85,14 @@ func (l *ledger) visit(folder string) {
 		switch regular := e.Type().IsRegular(); {
 		case leadsToRows && !regular:
 			l.visit(name)
-		case leadsToRows: // It is an archive, which only the table is asked about.
+		case leadsToRows: // An archive with rows is not searched for further images.
 		case !regular || codec.Named(name) != nil || listing.IsImageArchive(name):
 			l.count(name)
 		}
 	}
 }
 
-// count takes a file or a folder without rows.
+// count counts the images in a file or a folder that has no rows, and records the archives that are not opened.
 func (l *ledger) count(name string) {
 	images, archives, complete := l.Tree.CountImages(filepath.Join(l.root, name))
 	if images > 0 {
@@ -106,7 +107,7 @@ func (l *ledger) count(name string) {
 	}
 }
 
-// below is relative that follows links if the path would lead out of root, as that of a table with absolute paths may.
+// below is like relative, but follows links if the result would lead out of root, as it may for a table with absolute paths.
 func below(root, folder string) string {
 	rel := relative(root, folder)
 	if !strings.HasPrefix(rel, "..") {
@@ -120,14 +121,15 @@ func below(root, folder string) string {
 	return relative(realRoot, realFolder)
 }
 
-// noteUnused says which files and folders with images lie beside the parts of the set, or beside the two in its folder test.
+// noteUnused adds a note on the files and folders with images that lie beside the folders of the set's parts. That includes those
+// beside query and gallery inside a folder test.
 func (s *Survey) noteUnused(parts ...string) {
 	parts = slices.DeleteFunc(parts, func(p string) bool { return p == "" })
 	var names []string
 	total := 0
 	folders := []string{"."}
 	for k := 0; k < len(folders); k++ {
-		entries, _ := s.Tree.ReadDir(filepath.Join(s.Root, folders[k])) // Who lists the parts meets the error, too.
+		entries, _ := s.Tree.ReadDir(filepath.Join(s.Root, folders[k])) // Listing the parts reports the error.
 		for _, e := range entries {
 			name := path.Join(folders[k], e.Name())
 			switch {

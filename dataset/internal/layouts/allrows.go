@@ -17,7 +17,7 @@ import (
 // AllRows has every image of a dataset, whether or not its layout is understood.
 type AllRows struct {
 	Rows    []rows.Row // Rows have absolute paths. Their Part is the name of their split, or "".
-	LeftOut []bool     // LeftOut says of each that a run on the dataset has no use for it.
+	LeftOut []bool     // LeftOut says for each row that a run on the dataset does not use it.
 	Notes   phrase.Notes
 
 	reader  Reader
@@ -27,14 +27,15 @@ type AllRows struct {
 	nested  bool
 }
 
-// ListAll returns the rows at a path, and then its other images with the names of their folders as labels. It lacks only copies of shards.
+// ListAll returns the rows of the dataset at a path, and then its other images with the names of their folders as labels. It skips only
+// copies of shards.
 func (r Reader) ListAll(name string) (*AllRows, error) {
 	r.KeepsCells = true
 	r.keepsSplitNames = true
 	all := &AllRows{reader: r, listed: map[string]bool{}, classes: map[string]bool{}, labels: map[string][]string{}}
 	root := listing.Absolute(name)
 	d, err := r.Read(root)
-	isTable := r.IsTable(root) // So is a Parquet file.
+	isTable := r.IsTable(root) // A Parquet file counts as a table too.
 	switch {
 	case err == nil:
 		all.nested = d.Layout == Nested
@@ -55,7 +56,7 @@ func (r Reader) ListAll(name string) (*AllRows, error) {
 	if err := all.addImages(root, "."); err != nil {
 		return nil, err
 	}
-	files, _ := r.Choose(root) // Read has met the error, too.
+	files, _ := r.Choose(root) // Read has reported any error.
 	r.Walk(root, func(file string) bool {
 		if !slices.Contains(files.Copies, relative(root, file)) {
 			all.addArchive(root, file)
@@ -71,7 +72,7 @@ func (all *AllRows) add(it rows.Row, leftOut bool) {
 	all.listed[it.Path] = true
 }
 
-// addSurvey adds the rows of the dataset. refused says that no run would use any.
+// addSurvey adds the rows of the dataset. refused says that a run would refuse the whole dataset.
 func (all *AllRows) addSurvey(d *Survey, refused bool) {
 	a := d.assignment()
 	root := listing.Absolute(d.Root)
@@ -106,7 +107,8 @@ func (all *AllRows) addImages(root, folder string) error {
 	return err
 }
 
-// labelOf returns that of the rows beside an image below root if they agree, and without any the name of its folder.
+// labelOf guesses the label of an image below root that is not a row. It takes the label of the rows in the same folder if they agree,
+// and the name of the folder if it has no rows.
 func (all *AllRows) labelOf(root, image string) string {
 	folder := path.Dir(image)
 	name := path.Base(folder)
@@ -131,7 +133,7 @@ func (all *AllRows) nestedLabel(folder string) string {
 	return folder
 }
 
-// addArchive adds the images of a file below root that are not listed yet, with the labels that it gives them by itself.
+// addArchive adds the unlisted images of an archive below root, with the labels that the archive gives them when it is read alone.
 func (all *AllRows) addArchive(root, file string) {
 	r, name := all.reader, relative(root, file)
 	if listing.IsForeignArchive(file) {

@@ -12,7 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/progress"
 )
 
-// Indexed is a layout that its files give away. The fields are those of dataset.Layout.
+// Indexed is a layout that can be recognised from its files, such as the index of a benchmark. The exported fields are as in
+// dataset.Layout.
 type Indexed struct {
 	Name, Usual   string
 	Has           func(dir string) bool
@@ -40,8 +41,8 @@ func (t Reader) Known() []Indexed {
 	}, t.Registered...)
 }
 
-// find returns the published layout of the set at path, and its root: path itself, else its only subfolder
-// that is such a set, or the one with the usual name. With Auto there may be none.
+// find returns the published layout of the set at path, and the set's root. The root is path itself, or else its only subfolder
+// that is such a set, or the subfolder with the usual name. With Auto, found may be nil.
 func (t Reader) find(path, name string) (found *Indexed, root string, err error) {
 	wanted := slices.DeleteFunc(t.Known(), func(l Indexed) bool { return name != Auto && name != l.Name })
 	if i := slices.IndexFunc(wanted, func(l Indexed) bool { return l.Has(path) }); i >= 0 {
@@ -84,7 +85,7 @@ func (t Reader) find(path, name string) (found *Indexed, root string, err error)
 	return found, root, nil
 }
 
-// openIndexFile opens a text or MATLAB index, and says what to do where it is missing.
+// openIndexFile opens a text or MATLAB index. If the file is missing, the error says what to do.
 func (t Reader) openIndexFile(file string) (io.ReadCloser, error) {
 	f, _, err := t.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -16,11 +16,11 @@ import (
 // ClassNamesFile has the name of class n on line n, from 0, as CLIP_benchmark writes it beside its shards.
 const ClassNamesFile = "classnames.txt"
 
-// highestNumber returns the highest label of some rows, or math.MaxInt if one is no line number.
+// highestNumber returns the highest label of some rows as a number, or math.MaxInt if a label is not a plain number of 0 or more.
 func highestNumber(items []rows.Row) (highest int) {
 	for _, it := range items {
 		label := cmp.Or(it.Class.Name, "0")
-		number, _ := strconv.Atoi(label) // Another text differs from that of the result.
+		number, _ := strconv.Atoi(label) // The next line catches a label that is not a number.
 		if number < 0 || strconv.Itoa(number) != label {
 			return math.MaxInt
 		}
@@ -29,8 +29,8 @@ func highestNumber(items []rows.Row) (highest int) {
 	return highest
 }
 
-// classNames returns the labels that the ClassNamesFile of dir gives to the numbers of .cls files, or nil if it lacks the highest.
-// A class is called "7 boot", so that the classes keep their order, and two with one name stay apart.
+// classNames maps the numbers in .cls files to the labels in the ClassNamesFile of dir. It returns nil if the file has no line for the
+// highest number. A label keeps its number, as in "7 boot", so that the classes keep their order, and two with one name stay apart.
 func (r Reader) classNames(s *Survey, dir string, highest int) (map[string]string, error) {
 	const maxFile = 64 << 20
 	if s.labelKey != ".cls" {
@@ -44,7 +44,7 @@ func (r Reader) classNames(s *Survey, dir string, highest int) (map[string]strin
 	}
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	if err != nil || invalid != nil || highest >= len(lines) {
-		return nil, nil // notePassed says that it is not used.
+		return nil, nil // notePassed then says that the file is not used.
 	}
 	names := map[string]string{}
 	for number, line := range lines {
@@ -54,7 +54,7 @@ func (r Reader) classNames(s *Survey, dir string, highest int) (map[string]strin
 	return names, nil
 }
 
-// nameClasses gives the rows these labels.
+// nameClasses replaces the numeric labels of the rows with those of classNames.
 func (r Reader) nameClasses(s *Survey, dir string) error {
 	names, err := r.classNames(s, dir, highestNumber(s.items))
 	for i, it := range s.items {

@@ -10,13 +10,13 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
-// Where the paths give the classes, a table or label files beside them still give boxes, and say which images are related and which are
-// for testing.
+// When the paths give the classes, a table or label files beside them can still add to them. Such a listing gives boxes, says which
+// images are related (groups and cameras), and marks images for testing.
 
 // rowsByPath has the rows of a listing for each file. A file has several if it has several boxes.
 type rowsByPath map[string][]*rows.Row
 
-// first returns nil for a file that is not listed.
+// first returns the first row of a file, or nil if the file is not listed.
 func (b rowsByPath) first(file string) *rows.Row {
 	if len(b[file]) == 0 {
 		return nil
@@ -24,8 +24,8 @@ func (b rowsByPath) first(file string) *rows.Row {
 	return b[file][0]
 }
 
-// heed takes that from a listing with a name. The listing may be nil.
-func (s *Survey) heed(r Reader, listed *Survey, name string) {
+// applyListing takes the boxes, groups, cameras and test marks from a listing, which may be nil. Messages call the listing by name.
+func (s *Survey) applyListing(r Reader, listed *Survey, name string) {
 	if listed == nil || r.Verbatim {
 		return
 	}
@@ -37,16 +37,16 @@ func (s *Survey) heed(r Reader, listed *Survey, name string) {
 	}
 	s.trainedTest = cmp.Or(s.trainedTest, s.trainsOnTestRows(listed, byPath, name), listed.trainedTest)
 	s.drawnTest = cmp.Or(s.drawnTest, listed.drawnTest)
-	if !s.heeded {
+	if !s.tookAnnotations {
 		s.takeAnnotations(listed, byPath, name)
 	}
 }
 
-// heedBesidePattern heeds the table of a folder whose classes a pattern gives. root is the folder that the user gave.
-func (s *Survey) heedBesidePattern(r Reader, root string) {
+// applyTableBesidePattern applies the table of a folder whose classes come from a pattern. root is the folder that the user gave.
+func (s *Survey) applyTableBesidePattern(r Reader, root string) {
 	listed, table, err := s.readOwnTables(r, root)
 	s.checkUnreadable(r, err)
-	s.heed(r, listed, table)
+	s.applyListing(r, listed, table)
 }
 
 // annotations says what a listing adds to some paths.
@@ -66,8 +66,8 @@ func (a annotations) String() string {
 	return strings.Join(names, " and ")
 }
 
-// lackedAnnotations returns what the listed rows add, and counts the labelled images that are not listed. The groups and the cameras of
-// file names stay.
+// lackedAnnotations returns what the listed rows add, and counts the labelled images that are not listed. Groups and cameras that came
+// from the file names are not replaced.
 func (s *Survey) lackedAnnotations(byPath rowsByPath) (adds annotations, unlisted int) {
 	cameras := map[int]bool{}
 	for _, it := range s.items {
@@ -88,7 +88,8 @@ func (s *Survey) lackedAnnotations(byPath rowsByPath) (adds annotations, unliste
 
 func hasBox(it rows.Row) bool { return !it.Box.Empty() }
 
-// takeAnnotations gives the rows the groups, cameras and boxes of the listed ones. A box has its listed label if that is a class of the paths.
+// takeAnnotations copies the groups, cameras and boxes of the listed rows to the rows of s. A box gets its listed label if the paths
+// have such a class.
 func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string) {
 	adds, unlisted := s.lackedAnnotations(byPath)
 	if adds == (annotations{}) {
@@ -122,7 +123,7 @@ func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string)
 	}
 	s.items = items
 	s.Cells = listed.Cells
-	s.heeded = true
+	s.tookAnnotations = true
 	s.Notes.Add("the classes are those of the paths, and the %v those of %s", adds, name)
 	if unlisted == 0 {
 		return
@@ -134,7 +135,7 @@ func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string)
 	s.Notes.Add("%s missing in %s; add them, or they %s", phrase.Count(unlisted, "labelled image is", "labelled images are"), name, effect)
 }
 
-// addsBoxes reports whether a table has boxes, and all the images and classes of some paths without splits.
+// addsBoxes reports whether a table adds boxes to byPaths, which has no splits, and lists all its images and at least as many classes.
 func (r Reader) addsBoxes(listed, byPaths *Survey) bool {
 	return !r.Verbatim && slices.ContainsFunc(listed.items, hasBox) && byPaths.assignment().Halved &&
 		listed.countClasses() >= byPaths.countClasses() && len(listed.lacking(byPaths)) == 0

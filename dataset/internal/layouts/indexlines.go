@@ -13,11 +13,11 @@ import (
 	"github.com/metrixml/metrix/internal/storage/textfile"
 )
 
-// maxIndexLine is the longest line of an index, bytes; SOP's longest has 60.
+// maxIndexLine is the longest line of an index, in bytes. The longest line of SOP has 60.
 const maxIndexLine = 4096
 
-// readLines calls use with each line of an index that is not blank, without its end and the blanks
-// around it. Errors begin with name and the line. Unless verbatim is set, all but the paths of images must be text.
+// readLines calls use with each line of an index that is not blank, trimmed of white space. Errors begin with name and the line number.
+// Unless verbatim is set, everything but the path of an image must be valid text.
 func readLines(r io.Reader, name string, verbatim bool, use func(text string) error) error {
 	lines := bufio.NewScanner(textfile.NewReader(r))
 	lines.Buffer(nil, maxIndexLine+2)
@@ -54,7 +54,7 @@ func (t Reader) readLinesOf(file string, use func(text string) error) error {
 	return readLines(f, file, t.Verbatim, use)
 }
 
-// cutNumber takes a whole number of at least least off a line.
+// cutNumber cuts the first word off a line and parses it as a whole number, which must be least or more. what names it in errors.
 func cutNumber(text, what string, least int64) (n int64, rest string, err error) {
 	word := text
 	if i := strings.IndexAny(text, " \t"); i >= 0 {

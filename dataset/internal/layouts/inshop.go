@@ -66,7 +66,7 @@ func (t Reader) listInShop(d *Survey) error {
 	return nil
 }
 
-// InShopParts returns those that its index names.
+// InShopParts returns the parts that the index of In-Shop names.
 func InShopParts() []string { return []string{rows.PartTrain, rows.PartQuery, rows.PartGallery} }
 
 // inShopRoot returns the folder in which img lies: Img as published, or the root itself.

@@ -99,14 +99,14 @@ func (r Reader) addArchives(d *Survey, dir string, archives []unpacking) {
 	}
 }
 
-// errRepeated refuses a name that several archives have, where a table or label file must mean one file by it.
+// errRepeated refuses a file name that several archives have, if a table or label file needs the name to be unique.
 func (t Reader) errRepeated(dir, name string) error {
 	origins := t.Origins(filepath.Join(dir, name))
 	return errprefix.Dataset.Errorf("%s holds several archives with the same file (%s and %s); give one archive, unpack and join them, or "+
 		"read the classes from the paths with --layout", dir, origins[0], origins[1])
 }
 
-// merge returns the view in which dir holds the files of archives, and its own tables and notes.
+// merge returns a reader whose tree shows the files of the archives as if unpacked into dir, beside dir's own tables and notes.
 func (t Reader) merge(dir string, archives []unpacking) (Reader, error) {
 	view := t
 	view.FS = listing.FS{Tree: t.Merged(dir)}
@@ -130,8 +130,8 @@ func (t Reader) merge(dir string, archives []unpacking) (Reader, error) {
 	return view, nil
 }
 
-// leaveView gives the images of a set that was opened in the merged view of dir their paths in base. Images of several archives
-// that have one name are all kept.
+// leaveView converts the image paths of a survey from the merged view of dir to the real tree base. If several archives have an image
+// of one name, each copy becomes a row.
 func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	var items []rows.Row
 	var repeated []string

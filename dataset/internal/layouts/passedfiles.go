@@ -16,7 +16,7 @@ import (
 // noteAround is notePassed with the files that lie in root and in the dataset's own folder.
 func (s *Survey) noteAround(root string) {
 	for _, dir := range []string{root, s.Root} {
-		entries, _ := s.Tree.ReadDir(dir) // Who lists the images meets the error, too.
+		entries, _ := s.Tree.ReadDir(dir) // Listing the images reports the error.
 		for _, e := range entries {
 			s.Pass(filepath.Join(dir, e.Name()))
 		}
@@ -41,7 +41,7 @@ func accompanies(t listing.FS, file string, extensions ...string) bool {
 	return slices.ContainsFunc(extensions, func(extension string) bool { return stem+extension != file && t.IsFile(stem+extension) })
 }
 
-// notePassed names the files below root that may hold labels, and of which no note speaks.
+// notePassed adds a note on the unused files below root that may hold labels, unless another note mentions them.
 func (s *Survey) notePassed(root string) {
 	said := strings.Join(s.Remarks().Texts(), " ")
 	var names []string
@@ -63,9 +63,9 @@ func (s *Survey) notePassed(root string) {
 // labelTable matches the names of files that are meant to label images.
 var labelTable = regexp.MustCompile(`(?i)(train|label|class|anno).*\.(csv|tsv|jsonl?|parquet|txt|xlsx?|mat)$`)
 
-// LabelTableIn returns such a file of a folder, or "".
+// LabelTableIn returns a file of a folder whose name suggests that it labels the images, or "".
 func (t Reader) LabelTableIn(dir string) string {
-	entries, _ := t.ReadDir(dir) // A table has none.
+	entries, _ := t.ReadDir(dir) // dir may be a table file, which has no entries.
 	for _, e := range entries {
 		file := filepath.Join(dir, e.Name())
 		if labelTable.MatchString(e.Name()) && !listing.Hidden(e.Name()) && !accompanies(t.FS, file, ".tar", ".jpg", ".png") {

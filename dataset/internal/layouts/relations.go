@@ -10,12 +10,13 @@ import (
 
 // Relations reads the camera and the group of an image from what an index keeps of it.
 type Relations struct {
-	camera, group string    // These name the columns, or are empty.
+	camera, group string    // names of the columns, or ""
 	pattern       *labeller // pattern is nil unless the user gave one.
 	names         []*regexp.Regexp
 }
 
-// NewRelations takes the names of the index's columns. With inNames, the dataset had cameras, which the names of its files may give.
+// NewRelations returns the Relations for an index with the given columns. inNames says that the dataset had cameras, which may be in
+// the names of its files.
 func (r Reader) NewRelations(header []string, inNames bool) Relations {
 	found := r.Find(header, columns.NoColumn)
 	rel := Relations{camera: found.NameOf(columns.Camera), group: found.NameOf(columns.Group)}
@@ -46,7 +47,7 @@ func (rel Relations) Of(path, label string, cell func(column string) string) (ca
 	return rows.Canonical(camera), rows.Canonical(group)
 }
 
-// inPattern applies the pattern below the folder at which it has found the label.
+// inPattern returns the camera and the group that the pattern finds. It uses the longest end of the path in which the pattern finds label.
 func (rel Relations) inPattern(path, label string) (camera, group string) {
 	for more := true; more; _, path, more = strings.Cut(path, "/") {
 		if rows.Canonical(rel.pattern.class(path)) == rows.Canonical(label) {

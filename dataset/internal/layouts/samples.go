@@ -29,7 +29,7 @@ func (r Reader) readSamplesOf(to *formats.Request, root, name string, sum *Summa
 		return err
 	}
 	field := "." + cmp.Or(r.Label, "cls")
-	named := []string{field, ".json", ".txt"} // These are the label and columns.
+	named := []string{field, ".json", ".txt"} // Files with these extensions are read as the label and the columns.
 	for _, file := range files.Passed {
 		if !slices.Contains(named, filepath.Ext(file)) {
 			named = append(named, filepath.Ext(file))
@@ -91,7 +91,7 @@ func (d *Survey) noteSamples(sums []*Summary) {
 func (r Reader) readLabelFiles(root string) (*Survey, error) {
 	d := r.newSurvey(listing.Absolute(root), Table)
 	folder := []choice.Shard{{Path: "."}}
-	lists, sums, err := r.gather(d, folder, schema.Schema{Naming: r.Naming}, Reader.readFile)
+	lists, sums, err := r.readFiles(d, folder, schema.Schema{Naming: r.Naming}, Reader.readFile)
 	if err == nil && !sums[0].hasLabels() && sums[0].Fault != "" {
 		err = errprefix.Dataset.Errorf("in %s, the label file %s; correct or remove it", root, sums[0].Fault)
 	}
@@ -109,7 +109,7 @@ func (r Reader) readLabelFiles(root string) (*Survey, error) {
 // CellsBeside returns the cells of those files that are samples in tar files, for rows whose labels come from elsewhere. It is nil if
 // there are none.
 func (r Reader) CellsBeside(files iter.Seq[string]) (map[string]*rows.Cells, error) {
-	holds := map[string]bool{} // holds says whether an archive has files with cells.
+	holds := map[string]bool{} // whether each archive has files with cells
 	var samples []string
 	for file := range files {
 		dir := filepath.Dir(file)
@@ -135,7 +135,8 @@ func (r Reader) CellsBeside(files iter.Seq[string]) (map[string]*rows.Cells, err
 	return cells, err
 }
 
-// orLabelFiles returns the set that the label files in a folder describe, unless its paths, which gave s or failed, are as good.
+// orLabelFiles returns the survey of the label files in a folder, unless the paths give labels that are as good. s is the survey of the
+// paths, and failed its error.
 func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 	if r.Label == "" && !slices.ContainsFunc(s.Passed, func(file string) bool { return path.Ext(file) == ".cls" || path.Ext(file) == ".json" }) {
 		return s, failed
@@ -144,7 +145,7 @@ func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 	if set == nil && err == nil && r.Label != "" {
 		err = errprefix.Dataset.Errorf("the label %q names a column, and %s is not a table, nor has it label files with this extension or key; give the CSV file", r.Label, s.Root)
 	}
-	marks := set != nil && set.countLeftOut() > 0 // The paths would bring these images back.
+	marks := set != nil && set.countLeftOut() > 0 // With the labels of the paths, these left-out images would be used.
 	switch {
 	case err != nil && (failed != nil || r.Label != "" || marks || r.isMiswritten(err)):
 		if set != nil {
@@ -160,11 +161,12 @@ func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 		set.offerLayoutOf(s)
 		return set, nil
 	}
-	s.heed(r, set, "the listing in the label files")
+	s.applyListing(r, set, "the listing in the label files")
 	return s, failed
 }
 
-// relabels reports whether s has most images of another set, and more classes. With otherwise, any other division into classes counts.
+// relabels reports whether s has most images of another survey, and divides them into more classes. If otherwise is set, any different
+// division into classes counts.
 func (s *Survey) relabels(other *Survey, otherwise bool) bool {
 	own, classes := s.labels()
 	theirs, _ := other.labels()

@@ -16,26 +16,27 @@ import (
 
 // A dataset can mark rows for testing in a way that gives them no such role. A run is then refused, since it could train on them.
 
-// TestRowsError is such a refusal.
+// TestRowsError refuses a run that could train on rows which are marked for testing.
 type TestRowsError struct{ error }
 
 // MarksTestRows reports whether an error, which may be nil, is a TestRowsError.
 func MarksTestRows(err error) bool { return errors.As(err, new(TestRowsError)) }
 
-// WithTestRows makes a TestRowsError of an error.
+// WithTestRows wraps an error in a TestRowsError.
 func WithTestRows(err error) error { return TestRowsError{err} }
 
 func marksTestRows(format string, args ...any) error {
 	return WithTestRows(fmt.Errorf(format, args...))
 }
 
-// refuseDraw keeps a drawn split from the rows that a column or a partition, which is not called split, marks for testing.
+// refuseDraw forbids drawing a test split, because a column or a partition that is not called split marks rows for testing.
 func (d *Survey) refuseDraw(kind, key string) {
 	d.drawnTest = cmp.Or(d.drawnTest, marksTestRows("the %s %s sets rows apart for testing, and a drawn split would train on them; "+
 		"call the %[1]s split, or give it another name if it means something else", kind, key))
 }
 
-// checkUnreadable refuses a drawn split if the table beside some paths cannot be read, and would have told how to divide them. err may be nil.
+// checkUnreadable forbids drawing a test split if err says that a table beside the paths cannot be read, and has a column that would
+// have affected the split. err may be nil.
 func (d *Survey) checkUnreadable(r Reader, err error) {
 	if lost := new(schema.LostColumnError); errors.As(err, lost) && !r.Verbatim {
 		d.drawnTest = marksTestRows("a drawn split would ignore the column %s of a table that cannot be read: %v; correct it, or pass --layout %s to ignore it",
@@ -76,7 +77,7 @@ func (d *Survey) checkTrainingTable(table choice.Shard, items []rows.Row) {
 }
 
 // trainsOnTestRows returns an error if a run on the paths could train on images that a listing sets apart for testing. A listing that
-// says the same of all images sets none apart.
+// marks all images for testing sets none apart.
 func (s *Survey) trainsOnTestRows(listed *Survey, byPath rowsByPath, name string) error {
 	own, theirs := s.assignment(), listed.assignment()
 	tests, others, example := 0, 0, ""

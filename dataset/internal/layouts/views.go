@@ -13,37 +13,38 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
-// Alike is what dataset.Set.Corrections calls making one class of labels that look alike.
+// Alike is the name in dataset.Set.Corrections for merging labels that look alike into one class.
 const Alike = "equal labels"
 
-// View has the rows of a dataset by their roles. It takes the memory of the survey's rows, so a survey gives only one.
+// View has the rows of a dataset by their roles. It takes over the memory of the survey's rows, so a survey gives only one view.
 type View struct {
 	*Survey
 	Train, Test, Rest Group
 	Halved            bool
-	Embeds            bool  // ForEmbedding has made it.
+	Embeds            bool  // Embeds says that the view is from ForEmbedding.
 	Undrawable        error // Undrawable says why no test split may be drawn from the rows.
-	// These count the last rows of train, the first and the last ones of test, and the first ones of rest.
+	// Validating counts the validation rows at the end of Train. Queries counts the queries at the start of Test, and Partless the rows
+	// without a split at its end. Trainable counts the rows at the start of Rest that a run may train on without a label.
 	Validating, Queries, Partless, Trainable int
 
-	Unlabelled int          // Unlabelled counts the rows of rest without a label, except those of which aside speaks.
+	Unlabelled int          // Unlabelled counts the rows of Rest without a label, except those that a note in Aside covers.
 	Aside      phrase.Notes // Aside says which parts are left out.
 }
 
-// Group has rows whose paths begin at a folder.
+// Group is a list of rows whose paths are relative to the folder Root.
 type Group struct {
 	Root string
 	Rows []rows.Row
 }
 
-// ForTraining returns the rows as a run uses them, if Check has no objection.
+// ForTraining returns the rows as a run uses them. Call it only if Check returns nil.
 func (d *Survey) ForTraining() *View {
 	v := d.divide(d.policy)
 	v.Rest = Group{listing.Absolute(v.Rest.Root), v.Rest.Rows}.narrowed()
 	return v
 }
 
-// ForEmbedding returns all images. Those of a table are in the splits that it names, with or without a label.
+// ForEmbedding returns all images. The images of a table are in the splits that it names, with or without a label.
 func (d *Survey) ForEmbedding() (*View, error) {
 	var unlikeRun phrase.Notes
 	if d.listed {
@@ -69,7 +70,7 @@ func (d *Survey) ForEmbedding() (*View, error) {
 	}
 	d.Notes.Join(d.byLine...)
 	d.Notes.Join(unlikeRun...)
-	d.narrows = false // The paths of an index begin at one folder.
+	d.narrows = false // All paths of an index are relative to one folder.
 	p := d.policy
 	p.EveryRow = d.listed
 	p.KeepsLoneSplit = d.OneTable
@@ -77,7 +78,7 @@ func (d *Survey) ForEmbedding() (*View, error) {
 	v.Embeds = true
 	v.Aside = nil
 	for i, it := range v.Rest.Rows {
-		if it.LeftOut && len(v.Train.Rows)+v.Queries == 0 { // A lone test split is none, so these must not be the only rows to have it.
+		if it.LeftOut && len(v.Train.Rows)+v.Queries == 0 { // A lone test split counts as no split, so left-out rows must not keep its name.
 			v.Rest.Rows[i].Part = ""
 		}
 	}
@@ -129,7 +130,7 @@ func (d *Survey) divide(p roles.Policy) *View {
 		noteLeftOut(counts, "", &d.Notes)
 	}
 	if d.listed {
-		d.tidy(used.Rows)
+		d.normaliseRows(used.Rows)
 	}
 	if d.narrows {
 		used = used.narrowed()
@@ -195,8 +196,8 @@ func halve(items []rows.Row) int {
 // OneCamera is the note on a camera that would leave no query a match.
 const OneCamera = "the cameras are not used, because all images have the same one"
 
-// tidy unifies the spellings of labels, and drops a camera that all rows have.
-func (d *Survey) tidy(items []rows.Row) {
+// normaliseRows unifies the spellings of labels, and drops a camera that all rows have.
+func (d *Survey) normaliseRows(items []rows.Row) {
 	if rows.Unify(items, &d.Notes) {
 		d.Corrected = append(d.Corrected, Alike)
 	}
@@ -208,7 +209,7 @@ func (d *Survey) tidy(items []rows.Row) {
 	}
 }
 
-// narrowed lets the paths begin at the deepest folder that holds all images.
+// narrowed makes the paths relative to the deepest folder that holds all images.
 func (g Group) narrowed() Group {
 	folder := ""
 	for _, it := range g.Rows {
@@ -217,7 +218,7 @@ func (g Group) narrowed() Group {
 	return g.within([]string{cmp.Or(folder, ".")})
 }
 
-// within lets them begin at the first of some folders that holds all.
+// within makes the paths relative to the first of some folders that holds all images.
 func (g Group) within(folders []string) Group {
 	for _, folder := range folders {
 		if len(g.Rows) == 0 || slices.ContainsFunc(g.Rows, func(it rows.Row) bool { return !rows.IsBelow(it.Path, folder) }) {

@@ -24,7 +24,7 @@ func (t FS) Subfolders(dir string, entries []fs.DirEntry) (names []string) {
 	return names
 }
 
-// ListTogether lists some folders below root for a scan, many at a time.
+// ListTogether lists some folders below root concurrently, to fill the cache of a scan.
 func (t FS) ListTogether(root string, folders []string) {
 	if t.Folders() == nil || t.InArchive(root) {
 		return
@@ -36,15 +36,15 @@ func (t FS) ListTogether(root string, folders []string) {
 	t.Folders().List(dirs)
 }
 
-// lookAhead puts into a scan's cache all that ListImages will ask of the disk, one level of folders at a time. It leaves errors to
-// ListImages, which meets them in their order.
+// lookAhead fills a scan's cache with everything that ListImages will ask of the disk, one level of folders at a time. It ignores errors,
+// which ListImages then reports in their order.
 func (t FS) lookAhead(root, rel string) {
 	if t.Folders() == nil || t.InArchive(filepath.Join(root, rel)) {
 		return
 	}
 	for level := []string{rel}; len(level) > 0 && t.Folders().Err() == nil; {
 		t.ListTogether(root, level)
-		if slices.ContainsFunc(level, func(folder string) bool { return t.circle(root, folder) != "" }) {
+		if slices.ContainsFunc(level, func(folder string) bool { return t.linkCycle(root, folder) != "" }) {
 			return
 		}
 		level = t.lookInto(root, level)
@@ -53,7 +53,7 @@ func (t FS) lookAhead(root, rel string) {
 
 // lookInto identifies the entries of some listed folders, and returns their subfolders.
 func (t FS) lookInto(root string, folders []string) (below []string) {
-	var unclear []string // These are links, and files whose names do not tell whether they are images.
+	var unclear []string // links, and files whose names do not tell whether they are images
 	for _, folder := range folders {
 		entries, _ := t.ReadDir(filepath.Join(root, folder))
 		for _, e := range entries {

@@ -18,8 +18,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// CopyToCache returns a folder with some files of a bucket. Its name also follows from those of the others.
-// It fetches only those that this machine lacks in their present version.
+// CopyToCache returns a local folder with copies of some files of a bucket. It fetches only the files whose current version this machine
+// lacks. The folder's name is a hash of the copies and of others, the names of the files that are not copied.
 func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) (string, error) {
 	limit, err := bucket.CacheLimit()
 	if err != nil {
@@ -39,7 +39,7 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 		if err != nil {
 			return err
 		}
-		// The tasks of a job know a file by its size and its time, so that must follow from the version, and not from the download.
+		// The tasks of a job identify a file by its size and its time, so the time must follow from the version, and not from the download.
 		return os.Chtimes(kept[i], time.Time{}, time.Unix(int64(crc32.Checksum([]byte(files[i].Version), crc32.MakeTable(crc32.Castagnoli))>>2), 0))
 	})
 	if scratch.Full(err) {
@@ -50,7 +50,7 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 	}
 	dir := filepath.Join(store.Copies(), fmt.Sprintf("%s%.8x", scratch.ShardsPrefix, sha256.Sum256(fmt.Append(nil, kept, others))), path.Base(f.Address))
 	err = WriteFolder(dir, func(temp string) error { return linkFiles(temp, files, kept) })
-	if _, missing := os.Stat(dir); missing != nil { // Otherwise this or another process has made it.
+	if _, missing := os.Stat(dir); missing != nil { // If dir exists, this or another process has made it.
 		return "", errors.Join(err, missing)
 	}
 	return dir, nil

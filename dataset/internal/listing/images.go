@@ -22,7 +22,7 @@ type Lister struct {
 
 	Unread []string // Unread are the images in formats that are not read, below Root.
 	Denied []string // Denied are the folders that the user may not read.
-	Passed []string // Passed are the files that may hold labels.
+	Passed []string // Passed are the other files that may hold labels.
 }
 
 // ListImages returns the images at and below rel, relative to root, and notes those that cannot be read.
@@ -32,7 +32,7 @@ func (s *Lister) ListImages(root, rel string) ([]string, error) {
 }
 
 func (s *Lister) listImages(root, rel string) ([]string, error) {
-	if link := s.Tree.circle(root, rel); link != "" {
+	if link := s.Tree.linkCycle(root, rel); link != "" {
 		return nil, errprefix.Dataset.Errorf("%s leads back to %s; remove this link", filepath.Join(root, rel), link)
 	}
 	entries, err := s.Tree.ReadDir(filepath.Join(root, rel))
@@ -77,8 +77,8 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 	return paths, nil
 }
 
-// circle returns the folder above root/rel that is the same folder, to which a link leads; "" if there is none.
-func (t FS) circle(root, rel string) string {
+// linkCycle returns the folder above root/rel that root/rel is a link to, or "" if there is no such cycle.
+func (t FS) linkCycle(root, rel string) string {
 	here := t.Folders().ID(filepath.Join(root, rel))
 	for here != (dircache.ID{}) && rel != "." {
 		rel = path.Dir(rel)
@@ -90,7 +90,7 @@ func (t FS) circle(root, rel string) string {
 	return ""
 }
 
-// These match the names of files that are no images.
+// MayHoldLabels and Documentation match the names of two kinds of files that are not images.
 var (
 	MayHoldLabels = regexp.MustCompile(`(?i)\.(csv|tsv|jsonl?|ndjson|parquet|arrow|cls|txt|xml|xlsx?|mat)$`)
 	Documentation = regexp.MustCompile(`(?i)^(readme|licen[cs]e|copying|notice|dataset_info)`)
@@ -103,7 +103,7 @@ func (s *Lister) Pass(file string) {
 	}
 }
 
-// HoldsAnyImage is HoldsImages of a folder or a link to one, which also knows images without an extension.
+// HoldsAnyImage is like HoldsImages for a folder or a link to one, but also recognises images without an extension.
 func (t FS) HoldsAnyImage(dir string) bool {
 	if t.HoldsImages(dir + string(filepath.Separator)) {
 		return true

@@ -37,7 +37,7 @@ func (t FS) IsFolder(path string) bool {
 	return err == nil && kind.IsDir()
 }
 
-// Hidden reports names that file managers, archivers, servers and disks leave behind.
+// Hidden reports whether a name begins with a dot, or is one that file managers, archivers, servers and disks leave behind.
 func Hidden(name string) bool {
 	switch strings.ToLower(name) {
 	case "__macosx", "@eadir", "#recycle", "#snapshot", "@recycle", "@recently-snapshot", "$recycle.bin", "system volume information",
@@ -49,7 +49,7 @@ func Hidden(name string) bool {
 
 // Walk visits the files below dir in order, and reports whether visit returned true for all. It follows no links.
 func (t FS) Walk(dir string, visit func(file string) bool) bool {
-	entries, _ := t.ReadDir(dir) // what cannot be read holds none
+	entries, _ := t.ReadDir(dir) // A folder that cannot be read counts as empty.
 	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		file := filepath.Join(dir, e.Name())
 		return !Hidden(e.Name()) && (e.IsDir() && !t.Walk(file, visit) || !e.IsDir() && !visit(file))
@@ -93,7 +93,7 @@ func (t FS) CountImages(name string) (images int, archives []string, complete bo
 	return images, archives, true
 }
 
-// IsForeignArchive knows by its name an archive in a format that is not read.
+// IsForeignArchive reports whether a name is that of an archive in an unsupported format.
 var IsForeignArchive = regexp.MustCompile(`(?i)\.(7z|rar|tar\.(xz|bz2|zst)|t(xz|bz2))$`).MatchString
 
 // IsImageArchive reports whether a name is that of an archive that may hold image files.
@@ -106,18 +106,18 @@ func isLink(file string) bool {
 	return err == nil && !info.IsDir()
 }
 
-// Head returns the first bytes of a file, enough to tell its kind; none if it cannot be read.
+// Head returns the first bytes of a file, enough to tell its format. It returns nil if the file cannot be opened.
 func (t FS) Head(file string) []byte {
 	f, _, err := t.Open(file)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
-	head, _ := bufio.NewReaderSize(f, 512).Peek(512) // a shorter file has fewer
+	head, _ := bufio.NewReaderSize(f, 512).Peek(512) // A shorter file gives fewer bytes.
 	return head
 }
 
-// Absolute returns the absolute path of a file, or its own if there is no working folder.
+// Absolute returns the absolute path of a file, or the path unchanged if there is no working folder.
 func Absolute(file string) string {
 	abs, _ := filepath.Abs(file)
 	return cmp.Or(abs, file)
@@ -131,7 +131,7 @@ func BaseName(path string) string {
 	return filepath.Base(path)
 }
 
-// WriteFolder makes dir whole or not at all: write fills a hidden folder beside it, which then gets its name.
+// WriteFolder creates dir atomically: write fills a hidden folder beside it, which is then renamed to dir.
 func WriteFolder(dir string, write func(temp string) error) error {
 	parent := filepath.Dir(filepath.Clean(dir))
 	if err := os.MkdirAll(parent, 0o777); err != nil {

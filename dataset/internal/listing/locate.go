@@ -13,9 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Locate returns the absolute path, with forward slashes, of the file that a table means: the one with exactly this name, or
-// one that disk.Text writes so, whose folders are separated as on Windows, or whose accents are written in the other of two ways. Files from a Mac have
-// them as characters of their own.
+// Locate returns the absolute path, with forward slashes, of the file that a table means by name. If no file has exactly this name, it
+// tries Windows separators, the other Unicode normal form of accents (macOS decomposes them), and the escapes of disk.Text.
 func (t FS) Locate(base, name string) string {
 	abs := func(p string) string {
 		if p = filepath.ToSlash(p); !path.IsAbs(p) {
@@ -42,7 +41,7 @@ func (t FS) CompletePaths(paths []*string, base, table string) {
 	folders := []string{"", table, table + "_images", "images", "img", "train", "train_images", "test", "test_images",
 		table + ".zip", table + ".zip/" + table, "images.zip", "images.zip/images"}
 	extensions := []string{"", ".jpg", ".png", ".jpeg", ".JPG", ".PNG", ".JPEG", ".webp", ".bmp", ".tif", ".tiff"}
-	depths := []int{0, 3} // of the folders that are named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
+	depths := []int{0, 3} // levels of folders named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
 	find := func(name string) string {
 		for d, depth := range depths {
 			if len(name) <= depth {
@@ -51,7 +50,7 @@ func (t FS) CompletePaths(paths []*string, base, table string) {
 			for f, folder := range folders {
 				for e, extension := range extensions {
 					if p := path.Join(folder, strings.Join(strings.Split(name[:depth], ""), "/"), name) + extension; t.IsFile(t.Locate(base, p)) {
-						folders[0], folders[f] = folder, folders[0] // the next is probably beside it
+						folders[0], folders[f] = folder, folders[0] // The next file is probably beside this one.
 						extensions[0], extensions[e] = extension, extensions[0]
 						depths[0], depths[d] = depth, depths[0]
 						return p
@@ -61,7 +60,7 @@ func (t FS) CompletePaths(paths []*string, base, table string) {
 		}
 		return ""
 	}
-	const sample = 8 // so that a table of whole paths, or of files that are all gone, costs few looks at the disk
+	const sample = 8 // A sample keeps a table of complete paths, or of missing files, to a few disk accesses.
 	first := paths[:min(sample, len(paths))]
 	if slices.ContainsFunc(first, func(p *string) bool { return t.IsFile(t.Locate(base, *p)) }) ||
 		!slices.ContainsFunc(first, func(p *string) bool { return find(*p) != "" }) {
@@ -80,8 +79,8 @@ func (t FS) Finds(table, name string) bool {
 	return t.IsFile(t.Locate(dir, name))
 }
 
-// CommonFolder makes all paths relative to the deepest folder that holds every image, and returns it. So
-// that index and table may lie anywhere, and paths never lead out of the root.
+// CommonFolder makes the paths of the rows relative to the deepest folder that holds every image, and returns that folder. So the index
+// and the table may lie anywhere, and paths never lead out of the root.
 func (t FS) CommonFolder(items []rows.Row, base string) string {
 	root := ""
 	for i := range items {
@@ -89,7 +88,7 @@ func (t FS) CommonFolder(items []rows.Row, base string) string {
 		root = rows.FolderAbove(root, items[i].Path)
 	}
 	for i := range items {
-		items[i].Path = strings.Clone(strings.TrimPrefix(items[i].Path[len(root):], "/")) // so that the root is freed
+		items[i].Path = strings.Clone(strings.TrimPrefix(items[i].Path[len(root):], "/")) // A clone lets the memory of the long path be freed.
 	}
 	return filepath.FromSlash(root)
 }

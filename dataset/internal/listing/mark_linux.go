@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// MarkOf tells files apart by their place on the disk, too, and by when anything about them changed, which no program can set.
+// MarkOf returns the mark of a file. On Linux, it includes the inode, and the time of the last status change, which no program can set.
 func MarkOf(info fs.FileInfo) Mark {
 	m := Mark{Size: info.Size(), Modified: info.ModTime().UnixNano()}
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {

@@ -4,7 +4,8 @@ package listing
 
 import "io/fs"
 
-// MarkOf tells when a file has changed, but not which file it is: machines compare what is in them.
+// MarkOf returns the mark of a file. Without an inode, it shows when a file has changed, but not which file it is. So machines must
+// compare the contents.
 func MarkOf(info fs.FileInfo) Mark {
 	return Mark{Size: info.Size(), Modified: info.ModTime().UnixNano()}
 }

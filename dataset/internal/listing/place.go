@@ -22,7 +22,7 @@ import (
 // Place is a folder on a disk or in a bucket. Opening it reads no file.
 type Place struct {
 	Address string
-	Dir     string // Dir is the folder's absolute path in its tree.
+	Dir     string // Dir is the folder's absolute path in the tree that NewTree returns.
 	Single  string // Single is the name of the shard that was given in place of its folder, or "".
 
 	folder  vfs.Folder
@@ -30,7 +30,7 @@ type Place struct {
 	failure atomic.Pointer[error]
 }
 
-// File is a file below a place, as it was when it was first looked at.
+// File is a file below a Place, with the size and the version that it had when it was first listed.
 type File struct {
 	Name string
 	bucket.Object
@@ -45,7 +45,7 @@ func Open(ctx context.Context, address string) (*Place, error) {
 	above, name := path.Split(address)
 	if archive.Scannable(name) && !strings.HasSuffix(above, "://") {
 		f, err := listBucket(ctx, strings.TrimSuffix(above, "/"), name, name)
-		if err != nil || len(f.objects) > 0 { // Otherwise it is a folder with such a name, as Spark writes them.
+		if err != nil || len(f.objects) > 0 { // Without objects, it is a folder with such a name, as Spark writes them.
 			return f, err
 		}
 		_ = f.Close() // Nothing was written.
@@ -53,7 +53,7 @@ func Open(ctx context.Context, address string) (*Place, error) {
 	return listBucket(ctx, address, "", "")
 }
 
-// Beside returns the folder above a place in a bucket, with only the files of one other folder in it.
+// Beside returns the parent folder of a place in a bucket. The result lists only the files in the given subfolder of that parent.
 func (f *Place) Beside(ctx context.Context, folder string) (*Place, error) {
 	above, _ := path.Split(f.Address)
 	return listBucket(ctx, strings.TrimSuffix(above, "/"), folder+"/", "")
@@ -108,14 +108,14 @@ func (o object) ReadAt(dst []byte, offset int64) (int, error) {
 	return n, nil
 }
 
-// Told returns a text about the tree with the address that the user knows. The URL of a file stays absolute.
+// Told replaces the tree's path Dir in a message with the address that the user gave. A file:// URL stays absolute.
 func (f *Place) Told(text string) string {
 	url := "file://" + f.Dir
 	return strings.NewReplacer(url, url, f.Dir, f.Address).Replace(text)
 }
 
-// Explain is told for the outcome of reading the tree, which may be nil. A failure of the bucket comes first, since who only probes
-// a file takes it for one of another kind.
+// Explain applies Told to err, the outcome of reading the tree, which may be nil. If a read from the bucket has failed, it returns that
+// error instead, because code that only probes a file mistakes a failed read for a file of another kind.
 func (f *Place) Explain(err error) error {
 	if failure := f.failure.Load(); failure != nil {
 		return *failure

@@ -9,7 +9,6 @@
 //
 // # Invariants
 //
-// No input makes Read panic; what it may allocate is bounded by limits on the bytes of a file, before
-// and after unpacking. What it does not know (objects, functions, sparse matrices, text of several lines) it
-// skips.
+// No input makes Read panic. Limits on the bytes of a file, before and after unpacking, bound its allocations.
+// Read skips the kinds of values that it does not know: objects, functions, sparse matrices and text of several lines.
 package matfile

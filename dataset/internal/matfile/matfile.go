@@ -13,13 +13,13 @@ import (
 
 // Limits of a file. The index of Cars196 has 8 MB unpacked.
 const (
-	maxBytes = 32 << 20 // of the file, and of all that its variables unpack to
-	maxDepth = 8        // of arrays inside arrays
+	maxBytes = 32 << 20 // size of the file, and total size that its variables unpack to
+	maxDepth = 8        // nesting depth of arrays
 )
 
 const headerBytes = 128
 
-// Types of elements that are not numbers; numbers knows the others.
+// The types of elements that are not numbers. parser.numbers lists the numeric types.
 const (
 	typeMatrix     = 14
 	typeCompressed = 15
@@ -36,9 +36,8 @@ const (
 
 var errDamaged = errors.New("it is damaged, or no file of MATLAB 5 to 7; unpack the whole archive again")
 
-// Read returns the variables of a file by their names: one number as a float64, any other count as a
-// []float64 in column-major order, a line of text as a string, a cell array as a []any, a struct array as a
-// []map[string]any, and nil for all else.
+// Read returns the variables of a file by their names. A single number is a float64, any other numeric array a []float64 in
+// column-major order, a line of text a string, a cell array a []any, a struct array a []map[string]any, and everything else nil.
 func Read(r io.Reader) (vars map[string]any, err error) {
 	b, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
 	switch {

@@ -9,7 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// classList numbers the classes of sorted rows. Only the classes with several spellings, whose rows are apart, are held in memory.
+// classList numbers the classes of rows that arrive sorted by label. It holds in memory only the unsorted classes: those with several
+// spellings, whose rows do not arrive together. Numbers are provisional until sort is called.
 type classList struct {
 	names *record.Spill[string]
 	count int
@@ -17,10 +18,10 @@ type classList struct {
 
 	unsorted rows.Numbering
 	finals   []int // finals has the final number of each unsorted class.
-	gaps     []int // gaps counts, for these classes in the order of their names, the other classes before each.
+	gaps     []int // gaps has, for each unsorted class in the order of names, the number of sorted classes before it.
 }
 
-// number returns the provisional number of a label that sorts before no earlier one.
+// number returns the provisional number of a label. The labels must arrive in ascending order.
 func (c *classList) number(label string) int {
 	if c.count == 0 || label != c.last {
 		c.names.Add(label)
@@ -30,10 +31,10 @@ func (c *classList) number(label string) int {
 	return c.count - 1
 }
 
-// numberUnsorted returns the provisional number of a label that can come at any time.
+// numberUnsorted returns the provisional number of a label that can arrive out of order. The number is negative.
 func (c *classList) numberUnsorted(label string) int { return -c.unsorted.Of(label) }
 
-// sort inserts the unsorted classes among the others. The names then move to an empty spill.
+// sort inserts the unsorted classes among the others. It moves the names to the spill to, which must be empty.
 func (c *classList) sort(ctx context.Context, to *record.Spill[string]) {
 	waiting := slices.Sorted(maps.Keys(c.unsorted))
 	if len(waiting) == 0 {
@@ -58,7 +59,7 @@ func (c *classList) sort(ctx context.Context, to *record.Spill[string]) {
 	insert(len(waiting))
 }
 
-// final replaces a provisional number, after sort.
+// final converts a provisional number to the final one. Call it after sort.
 func (c *classList) final(number int) int {
 	if number < 0 {
 		return c.finals[-number-1]

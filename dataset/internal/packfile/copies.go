@@ -15,7 +15,7 @@ import (
 // CopyCounter counts identical images in constant memory. Its zero value is ready.
 type CopyCounter struct{ images record.Spill[fingerprint] }
 
-// fingerprint has the hashes of an image and of its label, which is 0 if it has none.
+// fingerprint has the hashes of an image and of its label. The latter is 0 for an image without a label.
 type fingerprint struct{ image, label int64 }
 
 // Add counts an image, of which box is the part that is used.
@@ -37,7 +37,7 @@ func (c *CopyCounter) Add(im Stored, box image.Rectangle, label string) {
 	c.images.Add(fingerprint{int64(binary.LittleEndian.Uint64(im.SHA256[:])), int64(Checksum([]byte(label)))})
 }
 
-// Note says how many images are copies, or is empty. It ends the count.
+// Note returns a note on how many images are copies, or "" if there are none. It ends the count.
 func (c *CopyCounter) Note(ctx context.Context) (string, error) {
 	defer c.images.Close()
 	var first fingerprint

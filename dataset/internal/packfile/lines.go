@@ -13,18 +13,18 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// Lines has the rows of all runs in the order of their shards, which is that of an index of embeddings. It holds one run at a time.
+// Lines reads the rows of all runs in the order of their shards and lines, as an index of embeddings has them. It holds one run at a time.
 type Lines struct {
 	*Merging
 	Summary Summary // Summary also counts the unusable rows.
-	Folder  string  // Folder is where the paths begin, below Root.
+	Folder  string  // Folder is the folder below Root that the paths are relative to.
 
 	cameras cameraSet
-	held    *sortedRun // held is the run of heldAt, sorted by line.
+	held    *sortedRun // held is the run of the shard heldAt, sorted by line.
 	heldAt  int
 }
 
-// Line is a row with the hash of its image, or the reason why that is unusable.
+// Line is a row with the hash of its image, or with the reason why the image is unusable.
 type Line struct {
 	rows.Row
 	SHA256 [sha256.Size]byte

@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// merger makes the index of a pack from the runs of its shards, in constant memory. It writes what a set of all rows would.
+// merger builds the index of a pack from the runs of its shards, in constant memory. The result is the same as for a set that has all
+// rows in memory.
 type merger struct {
 	*Merging
 	header  Header
@@ -24,12 +25,12 @@ type merger struct {
 	copies  CopyCounter
 
 	byClass, byOffset *record.Spill[*sortedRow]
-	labels            *record.Spill[string] // labels has those of each run of a halved set.
-	lastTrained       string                // lastTrained is the last class of the first half.
+	labels            *record.Spill[string] // labels of each run, if the set is halved
+	lastTrained       string                // last class of the first half, if the set is halved
 	byRole            [roles.Count]roleRows
-	classes           [roles.Count]*classList // The roles of a split share theirs, except for validation.
+	classes           [roles.Count]*classList // classes of each role; the roles of a split share a list, except for validation
 
-	roots     [3]string // roots has the folder at which the paths of each split begin.
+	roots     [3]string // folder that the paths of each split are relative to
 	cameras   cameraSet
 	similar   *record.Spill[string] // similar has the rows.SimilarEntries of the labels.
 	namedWebP bool
@@ -42,10 +43,10 @@ type merger struct {
 // roleRows are the rows of a role.
 type roleRows struct {
 	spill          *record.Spill[*sortedRow]
-	cells          *record.Spill[Row] // cells has their lines and cells, which spill lacks, since only one file needs them.
+	cells          *record.Spill[Row] // lines and cells of the rows, kept apart since only ColumnsFile needs them
 	listed, usable int
 	firstFault     *sortedRow
-	webP           []int // webP are those of the listed rows that only their contents show to be WebP.
+	webP           []int // indices of the listed rows that are WebP by their contents, but not by name
 }
 
 func newMerger(runs *Merging, header Header) *merger {
@@ -114,7 +115,7 @@ func (m *merger) close() {
 	}
 }
 
-// add takes the run of the next shard, whose images begin at an offset of the pack.
+// add adds the run of the next shard. start is the offset of its first image in the pack.
 func (m *merger) add(run *sortedRun, start int64) {
 	headers := []int{0}
 	for _, names := range run.Headers {
@@ -151,7 +152,7 @@ func (m *merger) add(run *sortedRun, start int64) {
 	m.byOffset.AddSorted(slices.Values(usable))
 }
 
-// halve finds the last class of the first half.
+// halve finds the last class of the training half of a halved set, and stores it in lastTrained.
 func (m *merger) halve(ctx context.Context) {
 	all := classList{names: m.spillTexts(nil)}
 	for label := range m.labels.All(ctx) {
@@ -213,7 +214,7 @@ func (m *merger) divide(ctx context.Context) {
 		to.usable++
 		to.cells.Add(m.unpack(row))
 		row.Cells.text = row.Cells.text[:0]
-		row.Label = "" // Its class stands for it.
+		row.Label = "" // The class number stands for the label.
 		to.spill.Add(row)
 	}
 	m.byClass.Close()

@@ -18,7 +18,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// Merge writes the index, and passes its notes to tell. unusable is asked about the images of Train and Test that cannot be decoded.
+// Merge writes the index, and passes its notes to tell. If images of Train or Test cannot be decoded, it calls unusable, which returns
+// an error to fail, or nil to leave them out.
 func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func(first string, why error, images int) error) error {
 	if m.CountRows() > MaxImages {
 		return TooManyImages(m.Root, m.CountRows())
@@ -60,7 +61,7 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 	return merged.write(ctx, m.finished.Put(ctx))
 }
 
-// omit says which images are left out, unless a run needs them and unusable objects.
+// omit reports the images that are left out. It fails if a run needs them and unusable returns an error.
 func (m *merger) omit(tell func(...string), unusable func(first string, why error, images int) error) error {
 	var first *sortedRow
 	needed := 0
@@ -86,7 +87,7 @@ func (m *merger) omit(tell func(...string), unusable func(first string, why erro
 	return nil
 }
 
-// NoteUndrawable warns that a run will draw no test split from a pack. It is empty without a reason.
+// NoteUndrawable returns the warning that a run will draw no test split from a pack. It returns "" if why is nil.
 func NoteUndrawable(why error) string {
 	if why == nil {
 		return ""
@@ -99,7 +100,8 @@ func NoteUnusable(images int, example string) string {
 	return fmt.Sprintf("%s left out, such as %s", phrase.Count(images, "missing or corrupt image is", "missing or corrupt images are"), disk.Text(example))
 }
 
-// holdsWebP tells as a set does: by the names of all files, and by the contents of a sample of each split.
+// holdsWebP reports whether the pack has WebP images, by the same rule as dataset.Set: the names of all files, and the contents of a
+// sample of each split.
 func (m *merger) holdsWebP() bool {
 	var sizes, before [3]int
 	for r, list := range m.byRole {
@@ -143,7 +145,7 @@ func (m *merger) split(ctx context.Context, first, last roles.Role) (s SplitRows
 	return s
 }
 
-// inTurn returns the values of some lists.
+// inTurn yields the values of some lists, one list after the other.
 func inTurn[T any](ctx context.Context, lists []*record.Spill[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for _, list := range lists {
@@ -213,7 +215,7 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 	return x.WriteAbout(putWhole)
 }
 
-// SampleStride spaces at most n of some images evenly.
+// SampleStride returns the step that picks at most n evenly spaced images out of a number of images.
 func SampleStride(images, n int) int { return images/n + 1 }
 
 // MaxSampled is the number of images of a split whose headers stand for all.

@@ -21,31 +21,32 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// Merging has the descriptions of the runs of all shards, in the order of their rows.
+// Merging is a planned merge of the runs of all shards. It has the description of each run, in the order of the shards.
 type Merging struct {
 	*layouts.Plan
 	folder    *ShardFolder
 	finished  FinishedParts
 	runs      []shardRun
-	spellings map[string][]string // spellings has those of each odd label that has a role.
-	alike     map[string]string   // alike has the usual spelling of each label that has several.
+	spellings map[string][]string // spellings of each odd label that has a role, by its canonical form
+	alike     map[string]string   // canonical form of each label that has several spellings
 }
 
+// shardRun describes the run of one shard, and says how to read its rows.
 type shardRun struct {
 	runAbout
 	part     int
 	before   int // before counts the rows of the earlier shards.
 	renumber func(camera, super, group *int)
-	older    bool           // The part has no rows at all.
-	stale    bool           // The part lacks the rows as they are wanted, so they are read from its listing,
-	schema   *schema.Schema // by this schema, or else by its own.
+	older    bool           // whether the part has no sorted run at all, as in earlier releases
+	stale    bool           // whether the part's run cannot be used, so that the rows are read from its listing
+	schema   *schema.Schema // schema for reading the listing; nil means the shard's own
 }
 
-// Prepare reads what the parts say of their rows, and plans the merge: for a pack, or with embeds for an index.
+// Prepare reads the descriptions of the parts' rows, and plans the merge. The merge is for a pack, or with embeds for an index of embeddings.
 func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, embeds bool) (*Merging, error) {
 	m := &Merging{folder: f, finished: finished, runs: make([]shardRun, len(f.Shards))}
 	sums := make([]*layouts.Summary, len(f.Shards))
-	var classes atomic.Pointer[map[string][]string] // All shards usually have the same names, which are then held once.
+	var classes atomic.Pointer[map[string][]string] // All shards usually have the same class names, which are then held once.
 	describe := func(k int) error {
 		run, err := m.describe(ctx, &m.runs[k])
 		if err != nil {
@@ -87,7 +88,7 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, embed
 	return m, m.findSpellings(ctx)
 }
 
-// findSpellings finds the labels that are one class. It reads rows only if a label is odd.
+// findSpellings finds the labels that are different spellings of one class. It reads rows only if a label is not in canonical form.
 func (m *Merging) findSpellings(ctx context.Context) error {
 	m.spellings = map[string][]string{}
 	m.alike = map[string]string{}
@@ -130,7 +131,8 @@ func (m *Merging) shardOf(line int) int {
 	return sort.Search(len(m.runs)-1, func(k int) bool { return m.runs[k+1].before >= line })
 }
 
-// runOf returns the run of a shard. Its rows have their lines, parts, labels and numbers in the whole dataset.
+// runOf returns the run of a shard, with lines, parts, labels and numbers that are valid in the whole dataset. It may reuse the memory
+// of the rows in used.
 func (m *Merging) runOf(ctx context.Context, shard int, used []*sortedRow) (*sortedRun, error) {
 	r := &m.runs[shard]
 	run, err := m.load(ctx, r, used)
@@ -189,7 +191,7 @@ func (m *Merging) noteRows(cameras cameraSet, similar iter.Seq[string]) {
 	m.Notes.Add("%s", rows.NoteSimilar(similar))
 }
 
-// PartBytes returns the bytes that precede the streams of each part.
+// PartBytes returns the number of bytes of images in each part, which precede its streams.
 func (m *Merging) PartBytes() []int64 {
 	sizes := make([]int64, len(m.runs))
 	for _, r := range m.runs {
@@ -198,7 +200,7 @@ func (m *Merging) PartBytes() []int64 {
 	return sizes
 }
 
-// describe returns a run that may lack its rows.
+// describe returns the description of a shard's run. The run has its rows only if they had to be read again.
 func (m *Merging) describe(ctx context.Context, r *shardRun) (*sortedRun, error) {
 	run := &sortedRun{}
 	if err := m.finished.open(ctx, r.part, run.decodeAbout); err != nil {
@@ -212,7 +214,7 @@ func (m *Merging) describe(ctx context.Context, r *shardRun) (*sortedRun, error)
 	return run, nil
 }
 
-// load returns a run with its rows, for which it may take the memory of some used ones.
+// load returns a run with its rows. It may reuse the memory of the rows in used.
 func (m *Merging) load(ctx context.Context, r *shardRun, used []*sortedRow) (*sortedRun, error) {
 	if !r.stale {
 		run := &sortedRun{runAbout: r.runAbout, sorted: used[:0]}

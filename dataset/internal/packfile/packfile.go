@@ -1,10 +1,11 @@
-// Package packfile encodes the index and the parts of a pack. For shards, the task of each part parses and sorts its rows, and one task
-// merges them.
+// Package packfile encodes the files of a pack: its index, which lists the images, and its parts. A part is a file with the images of
+// one shard, or of a range of rows. A reader sees all parts as one file. (The Part of a row is something else: the name of its split.)
 //
-// That task first settles the schema and the roles from the parts' summaries. A part also has its shard's listing, from which rows are
-// read again if the schema differs, or if labels follow only from all paths together. metrix embed writes the same parts with embeddings in
-// place of the images, and reads their rows one shard at a time (lines.go). Other datasets are divided into ranges of rows. A reader sees
-// the parts as one file.
+// For shards, the task that writes a part also parses and sorts the shard's rows. Such a sorted list is a run, as in an external sort.
+// One task then merges the runs, after it has settled the schema and the roles from the parts' summaries. A part also stores the listing
+// of its shard. The rows are read again from that if the schema differs, or if the labels follow only from all paths together.
+//
+// metrix embed writes the same parts with embeddings in place of the images, and reads their rows one shard at a time (lines.go).
 package packfile
 
 import (
@@ -38,7 +39,7 @@ const (
 	PiecesFile  = "pieces.records"
 )
 
-// Version is raised whenever other programs would misread a pack. Those of version 0 do not say which.
+// Version is raised whenever older programs would misread a pack. Packs of version 0 do not record their version.
 //
 //	0    lossy WebP files were decoded with too little contrast, and rotated ones not always rotated
 //	1    classes for validation have a number of their own; before, their folder was called val
@@ -47,44 +48,44 @@ const (
 //	4    packs of both kinds that have further rows, such as those without a label, or that are in parts (parts.go)
 const Version, EncodedVersion, RecordsVersion = 4, 3, 4
 
-// StoreVersion is raised whenever fit would give other pixels.
+// StoreVersion is raised whenever the resizing in dataset.fit would give other pixels.
 const StoreVersion = 1
 
 // MaxImages is the most images that Pack takes. An open pack needs about 200 bytes of memory for each.
 const MaxImages = 100_000_000
 
-// Checksum is the CRC-32C, whose polynomial processors compute.
+// Checksum returns the CRC-32C of some bytes, which processors compute in hardware.
 func Checksum(pix []byte) uint32 { return crc32.Checksum(pix, crc32.MakeTable(crc32.Castagnoli)) }
 
-// Header says what a pack holds and how it was made.
+// Header says what a pack holds and how it was made. Its comments refer to the types of package dataset.
 type Header struct {
-	Version        int // Version
+	Version        int // format version; see the constant Version
 	Name           string
 	Digest         string // see Set.Digest
-	Layout         string // of the files
-	Store          int    // see Delivery, as the other two
+	Layout         string // layout of the original files
+	Store          int    // Store, Decoder and ExifRotation are as in Delivery.
 	Decoder        string
 	ExifRotation   string
 	DecoderVersion string   // for information only
-	Resampling     int      // StoreVersion
+	Resampling     int      // StoreVersion when the pack was made
 	Corrections    []string `json:",omitempty"` // see Set.Corrections
 	Halved         bool     `json:",omitempty"` // see Set.Halved; earlier releases did not record it
-	BlackGrounds   bool     `json:",omitempty"` // of a raw pack: images that would be blank over white were laid over black
+	BlackGrounds   bool     `json:",omitempty"` // in a raw pack, whether images that would be blank over white were laid over black
 
 	Columns     string    `json:",omitempty"` // the SHA-256 of ColumnsFile, if the pack has that file
 	Folders     [3]string `json:",omitzero"`  // see Set.folders
-	Raw         bool      `json:",omitempty"` // of RecordsVersion; the others say it by their number
-	Untrainable bool      `json:",omitempty"` // only OpenImages opens it
+	Raw         bool      `json:",omitempty"` // whether a pack of RecordsVersion is raw; other versions imply the kind
+	Untrainable bool      `json:",omitempty"` // whether only OpenImages opens the pack
 	Undrawable  string    `json:",omitempty"` // see Set.CheckDraw
 	TestRows    bool      `json:",omitempty"` // see Set.MarksTestRows
 	Pattern     string    `json:",omitempty"` // see Set.Origin
 	Parts       []int64   `json:",omitempty"` // the bytes of the images of each part; nil: ImagesFile has them
-	Datasets    []string  `json:",omitempty"` // the names of those that it combines
-	Source      string    `json:",omitempty"` // of a pack in parts: identifies the data and the options
+	Datasets    []string  `json:",omitempty"` // names of the datasets that the pack combines
+	Source      string    `json:",omitempty"` // for a pack in parts, a hash of the data and the options
 	Pieces      []int64   `json:",omitempty"` // see PiecesFile; a pack with that file has RecordsFile, too
-	PiecesSum   string    `json:",omitempty"` // its SHA-256
-	Rules       int       `json:",omitempty"` // Rules; earlier releases did not record it
-	Warnings    []string  `json:",omitempty"` // what was said of its source
+	PiecesSum   string    `json:",omitempty"` // the SHA-256 of PiecesFile
+	Rules       int       `json:",omitempty"` // the constant Rules when the pack was made; earlier releases did not record it
+	Warnings    []string  `json:",omitempty"` // the notes on the pack's source
 	Copies      string    `json:",omitempty"` // a note on identical images
 }
 
@@ -96,26 +97,29 @@ func UndrawableText(why error) string {
 	return disk.Text(errprefix.Dataset.Without(why))
 }
 
+// Encoded reports whether the pack stores the original files, and not their pixels.
 func (x *Header) Encoded() bool { return x.Version >= EncodedVersion && !x.Raw }
 
-// Stored is what an open pack keeps of the pixels of an image.
+// Stored says where a pack stores an image, and has the image's size and checksums.
 type Stored struct {
 	Offset        int64
 	Width, Height int32
-	Length        int32 // of the file, in an encoded pack
+	Length        int32 // length of the file in an encoded pack; 0 in a raw pack
 	CRC           uint32
-	SHA256        [sha256.Size]byte // zeros if the index has none
+	SHA256        [sha256.Size]byte // hash of the original file; zeros if the index has none
 }
 
+// Bytes returns the number of bytes that are stored for the image.
 func (s Stored) Bytes() int64 { return cmp.Or(int64(s.Length), 3*int64(s.Width)*int64(s.Height)) }
 
+// Matches reports whether data has the checksum of the image.
 func (s Stored) Matches(data []byte) bool { return Checksum(data) == s.CRC }
 
 // Rules is raised whenever the index of a new pack gets other rows or paths than that of a stored one.
 const Rules = 1
 
-// Prefixes returns what precedes the paths of Train, Test and Rest in an index of embeddings. The rows of a table have the paths of
-// the table's own index. Others begin in the folder of their split, whatever else the pack holds.
+// Prefixes returns the folders that precede the paths of Train, Test and Rest in an index of embeddings. The rows of a table get the
+// same paths as in an index of the table itself. Other paths are relative to the folder of their split, whatever else the pack holds.
 func (x *Header) Prefixes() [3]string {
 	if x.Rules == 0 || x.Layout == layouts.Table {
 		return x.Folders
@@ -126,7 +130,7 @@ func (x *Header) Prefixes() [3]string {
 // PutFile makes a file of a pack.
 type PutFile func(name string, write func(io.Writer) error) error
 
-// WriteColumns writes ColumnsFile, and records its sum.
+// WriteColumns writes ColumnsFile, and records its SHA-256 in the header.
 func (x *Header) WriteColumns(put PutFile, rows iter.Seq[Row]) error {
 	h := sha256.New()
 	err := put(ColumnsFile, func(out io.Writer) error { return EncodeColumns(io.MultiWriter(out, h), rows) })

@@ -26,8 +26,8 @@ import (
 //	optionally the sorted rows of the shard and their description, in two light streams; where these begin; runMark
 //	the number of bytes of the images
 //
-// The last numbers have 8 bytes each. When all parts are there, one task writes the same index as for any pack. Its offsets count the
-// images of all parts in a row, and its header has the bytes of each. So a reader needs neither the streams nor the source.
+// The numbers at the end have 8 bytes each. When all parts are there, one task writes the same index as for any pack. Its offsets treat
+// the images of all parts as one file, and its header has the bytes of each part. So a reader needs neither the streams nor the source.
 
 // PartExt ends the name of a part.
 const PartExt = ".pack"
@@ -37,11 +37,11 @@ type PartIndex struct {
 	Images  []Stored
 	Faults  map[int]string // Faults says why an image is unusable, if that is known.
 	Listing *archive.Listing
-	Bytes   int64      // Bytes are those of the images.
+	Bytes   int64      // Bytes is the total size of the part's images.
 	run     *sortedRun // run is only written, and may be nil.
 }
 
-// WritePart writes a part, whose images fill writes.
+// WritePart writes a part to f. fill writes the images, and returns their index.
 func WritePart(f *os.File, fill func(out io.Writer) (*PartIndex, error)) error {
 	out := bufio.NewWriterSize(f, 1<<20)
 	x, err := fill(out)
@@ -73,7 +73,7 @@ func WritePart(f *os.File, fill func(out io.Writer) (*PartIndex, error)) error {
 // runMark precedes the last number of a part that has sorted rows.
 const runMark = 0x31_73776f72_78746d
 
-// sections are those of a part behind its images. rows and about are nil if it has no sorted rows.
+// sections are the sections of a part that follow its images. rows and about are nil if the part has no sorted rows.
 type sections struct {
 	imageBytes         int64
 	index, rows, about *io.SectionReader
@@ -86,7 +86,7 @@ func sectionsOf(file io.ReaderAt, size int64) (sections, error) {
 	if _, err := file.ReadAt(data[max(0, tailBytes-size):], max(0, size-tailBytes)); err != nil && err != io.EOF {
 		return sections{}, err
 	}
-	_, _ = binary.Decode(data, binary.LittleEndian, &tail) // The data has its size.
+	_, _ = binary.Decode(data, binary.LittleEndian, &tail) // data has exactly the size of tail.
 	between := func(start, end int64) *io.SectionReader { return io.NewSectionReader(file, start, end-start) }
 	switch {
 	case tail.Mark != runMark && slices.IsSorted([]int64{0, tail.Images, size - 8}):
@@ -129,7 +129,7 @@ func decodePart(s sections) (*PartIndex, error) {
 type FinishedParts struct {
 	Folder *parts.Folder
 	Names  []string
-	Source string // Source is that of Header.
+	Source string // Source becomes Header.Source.
 }
 
 // open calls use with the sections of a part.
@@ -182,7 +182,7 @@ func (p FinishedParts) ReadAll(ctx context.Context) ([]*PartIndex, []int64, erro
 	return all, sizes, nil
 }
 
-// Put returns what writes files beside the parts.
+// Put returns a function that writes files beside the parts.
 func (p FinishedParts) Put(ctx context.Context) PutFile {
 	return func(name string, write func(io.Writer) error) error {
 		return p.Folder.Write(ctx, name, func(f *os.File) error {

@@ -23,13 +23,13 @@ import (
 // Summary is what holds for all rows of a pack.
 type Summary struct {
 	Rows       int
-	Ordered    bool              // The rows have the order of a table or of shards.
-	Boxes      bool              // Some have a bounding box.
-	Restricted bool              // Some have a camera or an episode.
+	Ordered    bool              // Ordered says that the rows have the order of a table or of shards.
+	Boxes      bool              // Boxes says that some rows have a bounding box.
+	Restricted bool              // Restricted says that some rows have a camera or an episode.
 	Longest    map[string]string // Longest has the longest value of each column.
 }
 
-// RowsPerPart gives about 64 parts, so that many tasks have work, of which none is tiny or takes long.
+// RowsPerPart returns the size of a part or a piece. It aims at 64 parts, so that many tasks have work, but no part is tiny or slow.
 func RowsPerPart(rows int) int { return min(max((rows+63)/64, 64), MostRowsPerPart) }
 
 const MostRowsPerPart = 8192

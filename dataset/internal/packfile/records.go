@@ -33,7 +33,7 @@ type Image struct {
 	Box                                  image.Rectangle
 }
 
-// ImageOf returns that of a row whose class has a number.
+// ImageOf returns the Image of a row, given the number of its class.
 func ImageOf(it rows.Row, class int) Image {
 	return Image{Path: it.Path, Class: class, Super: it.Super, Camera: it.Camera, Group: it.Group, Episode: it.Episode, Box: it.Box}
 }
@@ -41,7 +41,7 @@ func ImageOf(it rows.Row, class int) Image {
 // Annotated reports whether an image has more than a path and classes.
 func (im Image) Annotated() bool { return im.Camera > 0 || im.Episode > 0 || !im.Box.Empty() }
 
-// DigestOf is Set.Digest. pool is that of the set from whose pool the splits were drawn, or "".
+// DigestOf computes dataset.Set.Digest. pool is the digest of the set from whose pool the splits were drawn, or "".
 func DigestOf(pool string, splits ...SplitRows) string {
 	sum := sha256.New()
 	h := bufio.NewWriter(sum)
@@ -51,7 +51,7 @@ func DigestOf(pool string, splits ...SplitRows) string {
 	for _, split := range splits {
 		fmt.Fprintln(h, split.RowCount, split.ClassCount, split.Queries)
 		for im := range split.Rows {
-			if pool != "" { // The paths of a pool begin otherwise in a pack.
+			if pool != "" { // The paths of a pool have other prefixes in a pack than in files.
 				im.Path = path.Base(im.Path)
 			}
 			line := append(strconv.AppendInt(h.AvailableBuffer(), int64(im.Class), 10), ' ')
@@ -61,11 +61,11 @@ func DigestOf(pool string, splits ...SplitRows) string {
 			}
 		}
 	}
-	_ = h.Flush() // A hash takes everything.
+	_ = h.Flush() // Writing to a hash cannot fail.
 	return hex.EncodeToString(sum.Sum(nil)[:8])
 }
 
-// The places of the splits in an array of all three.
+// The indices of the splits in an array of all three.
 const (
 	trainSplit = iota
 	testSplit
@@ -76,8 +76,8 @@ const (
 type Row struct {
 	Image
 	Label, Part string
-	Line        int // Line is that of imageRef.
-	Place       int // Place counts the rows of the pack with earlier lines.
+	Line        int // Line is the row's line in its table or shards, from 1, or 0 if it is not known.
+	Place       int // Place is the row's index when the rows of the pack are sorted by line.
 	Cells       EncodedCells
 	Stored      Stored
 }
@@ -88,7 +88,7 @@ type SplitRows struct {
 	Rows    iter.Seq[Row]
 
 	ClassCount, RowCount                     int
-	Validation, Queries, Partless, Trainable int // These are the fields of Split.
+	Validation, Queries, Partless, Trainable int // These counts are as in dataset.Split.
 }
 
 // EncodeRecords writes RecordsFile.

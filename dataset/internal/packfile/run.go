@@ -19,7 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// sortedRun has the rows of a shard in the order of a pack, which the task of its part has parsed and sorted.
+// sortedRun has the rows of a shard, sorted in the order of a pack. The task that writes the shard's part parses and sorts them.
 type sortedRun struct {
 	runAbout
 	sorted []*sortedRow
@@ -29,20 +29,20 @@ type sortedRun struct {
 type runAbout struct {
 	Reading string // Reading identifies how the labels were read.
 	Shard   *layouts.Summary
-	Bytes   int64      // Bytes are those of the part's images.
+	Bytes   int64      // Bytes is the total size of the part's images.
 	Headers [][]string // Headers has the names of the rows' cells.
 	Usable  Summary
 }
 
-// sortedRow is a row in an external sort. In a run, its numbers are those within its shard.
+// sortedRow is a row in an external sort. In a stored run, its line and its camera, group and super class numbers are local to its shard.
 type sortedRow struct {
 	Row
-	header int    // header numbers the names of its cells from 1.
+	header int    // number of the list of its cells' names, from 1; 0 without cells
 	fault  string // fault says why the image is unusable, or is empty.
 	webP   bool
 }
 
-// newRun reads the rows of the shard with a name below root from the listing of its part. s is nil for the shard's own schema.
+// newRun reads the rows of the shard root/name from the listing in its part, and sorts them. If s is nil, it uses the shard's own schema.
 func newRun(r layouts.Reader, s *schema.Schema, root, name string, x *PartIndex) (*sortedRun, error) {
 	r.FS = listing.FS{Tree: archive.Remote(root)}
 	if err := cmp.Or(r.Add(name, strings.NewReader(""), 0), r.Show(filepath.Join(root, name), x.Listing)); err != nil {
@@ -77,7 +77,7 @@ func newRun(r layouts.Reader, s *schema.Schema, root, name string, x *PartIndex)
 	return run, nil
 }
 
-// runVersion is raised whenever a run or its description changes. The rows of other runs are read again from their listings.
+// runVersion is raised whenever the format of a run or of its description changes. Runs of other versions are rebuilt from their listings.
 const runVersion = 4
 
 func readingOf(r layouts.Reader) string { return fmt.Sprint(runVersion, r.Layout, r.Naming) }
@@ -120,7 +120,7 @@ func (run *sortedRun) encodeAbout(out io.Writer) error {
 	return errors.Join(err, w.Close())
 }
 
-// decodeAbout leaves the run of a part without sorted rows empty.
+// decodeAbout reads the description of a run. It leaves the run empty if the part has no sorted rows.
 func (run *sortedRun) decodeAbout(s sections) error {
 	if s.about == nil {
 		return nil
@@ -142,7 +142,7 @@ func (run *sortedRun) encodeRows(out io.Writer) error {
 	return w.Close()
 }
 
-// decodeRows overwrites the rows that lie in the spare capacity of the run.
+// decodeRows reads the rows of a run. It reuses the rows that lie in the spare capacity of run.sorted.
 func (run *sortedRun) decodeRows(s sections) error {
 	if s.rows == nil {
 		return errors.New("it was replaced while it was read")
@@ -174,7 +174,7 @@ func encodeSorted(w *record.Writer, row *sortedRow) {
 	w.Bool(row.webP)
 }
 
-// decodeSorted overwrites a row, or makes one if that is nil.
+// decodeSorted decodes into row, or into a new row if row is nil.
 func decodeSorted(r *record.Reader, row *sortedRow) *sortedRow {
 	if row == nil {
 		row = new(sortedRow)

@@ -19,8 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/textfile"
 )
 
-// A part has every image of its shard, and a listing in which a reference stands for each. The rows of the shard can therefore be read
-// again without the shard: with another label, by another schema, or together with all others.
+// A part has every image of its shard, and a listing of the shard's files in which a short reference stands for each image. The rows
+// can therefore be read again without the shard: with another label, by another schema, or together with all other shards.
 //
 // A reference has the first bytes of its image, which tell the format, then referenceMark, the part and the image's number there.
 const (
@@ -28,10 +28,10 @@ const (
 	referenceBytes = codec.SniffBytes + len(referenceMark) + 8
 )
 
-// TakeImages adds an entry to the index of a part for each of some images, whose names are empty in a Parquet file.
+// TakeImages stores some images, and adds an entry for each to the index of the part. The images of a Parquet file have empty names.
 type TakeImages func(x *PartIndex, names []string, files [][]byte) error
 
-// ScanShard reads a shard, and passes its images to take in their order, up to so many at a time.
+// ScanShard reads a shard, and passes its images to take in their order, in batches of up to most images.
 func ScanShard(ctx context.Context, f *listing.Place, from listing.File, part, most int, take TakeImages) (*PartIndex, error) {
 	w := &shardScanner{PartIndex: PartIndex{Faults: map[int]string{}}, ctx: ctx, part: part, most: most, take: take}
 	err := f.Read(ctx, from, func(file *os.File) (err error) {
@@ -44,7 +44,7 @@ func ScanShard(ctx context.Context, f *listing.Place, from listing.File, part, m
 	return &w.PartIndex, err
 }
 
-// mostWaitingBytes bounds the images that are taken at a time.
+// mostWaitingBytes limits the total size of the images that take gets at a time.
 const mostWaitingBytes = 128 << 20
 
 // shardScanner is a scan in progress.
@@ -59,7 +59,7 @@ type shardScanner struct {
 	waitingBytes int
 }
 
-// wantedBytes is an archive.Wanted. It refuses a file that may hold labels if no reader would take one of its size.
+// wantedBytes is an archive.Wanted. It refuses a file that may hold labels if the file is larger than its reader would accept.
 func wantedBytes(name string, size int64, head []byte) (int64, error) {
 	const mostIndexBytes = 16 << 20 // The index of a benchmark has a few MiB.
 	limit := int64(rows.MaxTableLine)
@@ -85,7 +85,7 @@ func isImage(name string, head []byte) bool {
 	return name == "" || codec.IsImageName(name) || format != nil && format.Decode != nil
 }
 
-// standIn is an archive.StandIn. Of a file that is no image, it keeps all if that may be a label or a table.
+// standIn is an archive.StandIn. It replaces an image with a reference, and keeps the contents of a file that may be a label or a table.
 func (w *shardScanner) standIn(name string, data []byte) (string, error) {
 	head := string(data[:min(len(data), codec.SniffBytes)])
 	switch {
@@ -95,7 +95,7 @@ func (w *shardScanner) standIn(name string, data []byte) (string, error) {
 	case mayBeLabel(data):
 		return string(data), w.ctx.Err()
 	default:
-		return head + "\xff\x00\x00\x00", w.ctx.Err() // As a label, this is refused like the file, also after a byte-order mark.
+		return head + "\xff\x00\x00\x00", w.ctx.Err() // As a label, this stub is refused like the file, also after a byte-order mark.
 	}
 	reference := append(make([]byte, codec.SniffBytes, referenceBytes), referenceMark...)
 	copy(reference, head)
@@ -115,7 +115,7 @@ func mayBeLabel(data []byte) bool {
 	if len(data) > 2*rows.MaxTableCell {
 		return false
 	}
-	text, _ := textfile.Decode("", data) // Reading it as a label names the line.
+	text, _ := textfile.Decode("", data) // Reading the file as a label reports any error, with its line.
 	return utf8.ValidString(text)
 }
 

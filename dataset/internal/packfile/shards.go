@@ -21,13 +21,13 @@ type ShardFolder struct {
 	Files  choice.Files
 
 	Shards []listing.File // Shards are the chosen files, in the order of the parts.
-	// Notes and others are the files beside them that may have labels, and the other archives. They are part of a pack's identity.
+	// Notes are the files beside the shards that may have labels, and Others the other archives. Both are part of a pack's identity.
 	Notes  []listing.File
 	Others []string
 }
 
-// FindShards returns the shards of a place, which it then owns. r reads its tree. The result is nil if the place has no shards, or only
-// what must be opened as a whole.
+// FindShards returns the shards of a place, and takes ownership of the place. r reads the place's tree. The result is nil if the place
+// has no shards, or if its files must be opened as a whole.
 func FindShards(ctx context.Context, at *listing.Place, r layouts.Reader) (*ShardFolder, error) {
 	f := &ShardFolder{Place: at, Reader: r}
 	err := at.Explain(f.list(ctx))
@@ -91,12 +91,13 @@ func (f *ShardFolder) Close() error {
 	return errors.Join(f.Reader.Close(), f.Place.Close())
 }
 
-// Sort adds the sorted rows to the index of a part. If they cannot be read, the part stays valid for other options, and the merge says why.
+// Sort adds the sorted rows to the index of a part. If they cannot be read, the part stays valid for other options, and the merge
+// reports the error.
 func (f *ShardFolder) Sort(part int, x *PartIndex) {
 	x.run, _ = newRun(f.Reader, nil, f.Dir, f.Shards[part].Name, x)
 }
 
-// Show lets the tree answer for the shards from the listings of their parts, and returns the path of the dataset.
+// Show makes the tree serve the shards' files from the listings in their parts, and returns the path of the dataset.
 func (f *ShardFolder) Show(all []*PartIndex) (string, error) {
 	for k, x := range all {
 		if err := f.Reader.Show(filepath.Join(f.Dir, f.Shards[k].Name), x.Listing); err != nil {

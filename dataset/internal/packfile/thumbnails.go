@@ -11,8 +11,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// ThumbnailsFile has the thumbnails of a pack that is not in parts. A part has the same bytes after its last image, and counts them among
-// those of its images. No index refers to them, and the packs of earlier releases have none.
+// ThumbnailsFile has the thumbnails of a pack that is not in parts. A part has its thumbnails in the same format after its last image,
+// and counts their bytes with those of its images. No index refers to thumbnails, and the packs of earlier releases have none.
 //
 //	a light record stream: thumbnail.Version and a count; the ThumbnailKey and the thumbnail of each image
 //	the length of that stream and thumbnailsMark, in 8 bytes each
@@ -26,12 +26,12 @@ type ThumbnailKey struct {
 	box image.Rectangle
 }
 
-// KeyOf returns the key of a box of a file with a SHA-256.
+// KeyOf returns the key of an image, given the SHA-256 of its file and its box.
 func KeyOf(sum [sha256.Size]byte, box image.Rectangle) ThumbnailKey {
 	return ThumbnailKey{[16]byte(sum[:]), box}
 }
 
-// Thumbnail is that of a stored image.
+// Thumbnail is the thumbnail of a stored image, with its key.
 type Thumbnail struct {
 	Key    ThumbnailKey
 	Pixels thumbnail.Thumbnail
@@ -53,7 +53,7 @@ func WriteThumbnails(out io.Writer, all []Thumbnail) (int64, error) {
 	return written.Bytes, err
 }
 
-// ReadThumbnails passes the thumbnails with which a section ends to take, which must not keep them. It may have none.
+// ReadThumbnails passes each thumbnail at the end of a section to take, which must not keep the pointer. A section may have none.
 func ReadThumbnails(section *io.SectionReader, take func(*Thumbnail)) error {
 	var tail struct{ Bytes, Mark int64 }
 	tailBytes := int64(binary.Size(tail))

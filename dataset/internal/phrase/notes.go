@@ -8,14 +8,14 @@ import (
 	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
-// Notes is what one should know of a dataset. What many shards say alike is one note.
+// Notes are remarks for the user about a dataset. Notes with the same topic, such as those of many shards, are merged into one.
 type Notes []Note
 
 // Note is a sentence without its full stop.
 type Note struct {
-	Topic string // Topic is equal for notes of which the first stands for all.
+	Topic string // Topic identifies the note. Of several notes with one topic, the first stands for all.
 	Text  string
-	// Count precedes the text unless it is 0, with the words One, or with those of Topic for several.
+	// Count, unless it is 0, precedes the text, followed by One for a count of 1, and by Topic otherwise.
 	Count int
 	One   string
 	Code  event.Code `json:",omitempty"` // Code is empty unless other code treats the note specially.
@@ -43,14 +43,14 @@ func (n *Notes) Doubt(suggested, format string, args ...any) {
 // Doubts returns the sentences that Doubt has added.
 func (n Notes) Doubts() []string { return n.With(event.Uncertain) }
 
-// Tally adds to the count of a note, which keeps its first ending.
+// Tally adds things to the count of the note with the topic several. The note keeps the ending of the first call.
 func (n *Notes) Tally(things int, one, several, ending string) {
 	if things > 0 {
 		n.Join(Note{Topic: several, Text: ending, Count: things, One: one})
 	}
 }
 
-// Join adds notes.
+// Join adds notes. A note whose topic is there already only adds its count.
 func (n *Notes) Join(notes ...Note) {
 	for _, note := range notes {
 		at := slices.IndexFunc(*n, func(other Note) bool { return other.Topic == note.Topic })

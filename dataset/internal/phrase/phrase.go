@@ -1,4 +1,4 @@
-// Package phrase words counts and lists, and collects the notes on a dataset.
+// Package phrase formats counts and lists for messages, and collects the notes on a dataset.
 package phrase
 
 import (
@@ -23,7 +23,7 @@ func Word(n int, one, several string) string {
 	return several
 }
 
-// Clip keeps what an error quotes short.
+// Clip shortens a text that an error quotes to at most 60 bytes.
 func Clip(s string) string {
 	if len(s) > 60 {
 		return s[:57] + "..."

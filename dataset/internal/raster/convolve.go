@@ -1,6 +1,6 @@
 package raster
 
-// The two passes of a Resampler. Results have 4 bytes a pixel, of which the last is 0.
+// This file has the two passes of a Resampler, along x and along y. Their results have 4 bytes for each pixel, and the last is 0.
 
 // convolveXPlain resizes a row whose pixels take step bytes.
 func convolveXPlain(dst, src []byte, step int, t *Taps) {

@@ -2,14 +2,14 @@ package raster
 
 import "math"
 
-// filter is a kernel for resizing: its weight at a distance, in source pixels when enlarging, up to reach.
+// filter is a resampling kernel. weight gives its value at a distance of up to reach, which is in source pixels when enlarging.
 type filter struct {
 	reach  float64
 	weight func(x float64) float64
 }
 
-// Filters are those that networks were trained with, as Pillow defines them. Without one, a Resampler is bilinear with
-// coarser weights; "exact" has Pillow's bits.
+// Filters are the resampling filters that pretrained networks use, as Pillow defines them. With a nil filter, a Resampler is bilinear
+// with coarser weights; "exact" is bilinear and gives the same bits as Pillow.
 var Filters = map[string]*filter{
 	"exact":   {1, func(x float64) float64 { return max(0, 1-math.Abs(x)) }},
 	"bicubic": {2, cubic},

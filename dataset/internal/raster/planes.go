@@ -2,7 +2,7 @@ package raster
 
 import "math"
 
-// Planes is an image of 8 bits that operations change, each as Pillow does.
+// Planes is an 8-bit image with one plane for each channel. Its operations give the same pixels as Pillow's.
 type Planes struct {
 	Width, Height int
 	Planes, other [3][]uint8 // red, green, blue; other is where the next operation writes
@@ -23,8 +23,8 @@ func (p *Planes) Load(src []float32, width, height int) {
 
 func (p *Planes) swap() { p.Planes, p.other = p.other, p.Planes }
 
-// Move takes each pixel (x, y) from (ax + by + c, dx + ey + f), to the nearest, and black from outside. Coordinates have 16 bits
-// behind the point.
+// Move applies the affine transform m = (a, b, c, d, e, f). It takes each pixel (x, y) from the nearest pixel to
+// (ax + by + c, dx + ey + f), or makes it black if that lies outside. Coordinates are fixed-point numbers with 16 fractional bits.
 func (p *Planes) Move(m [6]float64) {
 	fix := func(v float64) int { return int(math.Floor(v*65536 + 0.5)) }
 	n := p.Width
@@ -43,7 +43,7 @@ func (p *Planes) Move(m [6]float64) {
 	p.swap()
 }
 
-// Rotate turns the image around its middle, by degrees against the clock.
+// Rotate rotates the image around its centre, anticlockwise.
 func (p *Planes) Rotate(degrees float64) {
 	if degrees == 0 {
 		return
@@ -53,7 +53,7 @@ func (p *Planes) Rotate(degrees float64) {
 	p.Move([6]float64{cos, sin, -cos*x - sin*y + x, -sin, cos, sin*x - cos*y + y})
 }
 
-// Blend goes from another image towards this one by a factor, or beyond it.
+// Blend interpolates between another image (factor 0) and this one (factor 1). A larger factor extrapolates.
 func (p *Planes) Blend(factor float64, other func(channel, i int) uint8) {
 	f := float32(factor)
 	for c := range p.Planes {
@@ -96,7 +96,7 @@ func (p *Planes) Sharpen(m float64) {
 	})
 }
 
-// LookUp replaces values by others, which are clipped to 8 bits.
+// LookUp maps each value through a function, whose results are clipped to 8 bits.
 func (p *Planes) LookUp(to func(channel, v int) int) {
 	for c, plane := range p.Planes {
 		var table [256]uint8

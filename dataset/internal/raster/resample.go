@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// Weights are whole numbers with Pillow's precision, and can be negative. Those of the default filter are rounded to coarseBits, which
-// moves a result by at most one step of 8 bits from Pillow's.
+// Weights are fixed-point numbers with Pillow's precision, and can be negative. The weights of the default filter are rounded to
+// coarseBits, which moves a result by at most one 8-bit step from Pillow's.
 const (
 	weightBits = 32 - 8 - 2
 	coarseBits = 13
@@ -20,7 +20,7 @@ const (
 //
 //	source row --x weights--> ring of the last rows --y weights--> line
 //
-// The ring holds only as many rows as the filter is high, which stay in the first cache. All sums are of whole numbers: the result
+// The ring holds only as many rows as the filter is high, so it stays in the L1 cache. All sums are of integers: the result
 // has the same bits on every machine.
 //
 // Cost: (source rows x width + width x height) x taps multiplications per channel; the bilinear filter has 2 taps when enlarging
@@ -28,15 +28,15 @@ const (
 type Resampler struct {
 	src   Pixels
 	x, y  Taps
-	width int      // of the result
+	width int      // width of the result
 	line  []byte   // the current result row, padded to a multiple of 8 pixels
 	ring  []byte   // y.N rows as long as line, row s at s mod y.N
 	next  int      // first source row that is not in the ring yet
-	rows  [][]byte // of the ring, in the order of the current weights
-	last  []byte   // a padded copy of the source row with which its memory ends
+	rows  [][]byte // rows of the ring, in the order of the current weights
+	last  []byte   // padded copy of the source row that ends its buffer, since convolveX may read a byte more
 }
 
-// Resamplers are kept between images. They hold scratch memory and nothing that could change a result.
+// Resamplers is a pool of *Resampler. They hold scratch memory and nothing that could change a result.
 var Resamplers = sync.Pool{New: func() any { return new(Resampler) }}
 
 // Release returns r to the pool, without its reference to the image.
@@ -45,8 +45,8 @@ func (r *Resampler) Release() {
 	Resamplers.Put(r)
 }
 
-// Start prepares to resize area of src to full, of which only window is made. window should lie in
-// full; what lies outside repeats the border. f is one of Filters, or nil.
+// Start prepares to resize area of src to the size full, and to compute only window of the result. window should lie in
+// full; pixels outside repeat the border. f is one of Filters, or nil.
 func (r *Resampler) Start(f *filter, src Pixels, area image.Rectangle, full image.Point, window image.Rectangle) {
 	r.src = src
 	r.src.Pix = src.Pix[area.Min.Y*src.Stride+area.Min.X*src.Step:]
@@ -86,7 +86,7 @@ type Taps struct {
 	First []int32
 	W     []int32
 	exact []float64
-	// interleaved is W for vector instructions, once they need it: by groups of 4 results, then by tap, result and channel.
+	// interleaved is W in the layout of the vector code, built on first use: by groups of 4 results, then by tap, result and channel.
 	interleaved []int32
 }
 
@@ -102,8 +102,8 @@ func (t *Taps) allocate(lo, hi int, sources func(i int) (from, to int)) {
 	t.First, t.W, t.exact, t.interleaved = Grow(t.First, hi-lo), Grow(t.W, (hi-lo)*t.N), Grow(t.exact, t.N), t.interleaved[:0]
 }
 
-// Set computes the weights of results [lo, hi) when size source pixels become full. Every product
-// is rounded by itself (the conversions forbid fused operations): weights are alike on all machines.
+// Set computes the weights of the results [lo, hi) for resizing from size to full pixels. Every product is rounded separately
+// (the conversions forbid fused multiply-add), so the weights are the same on all machines.
 func (t *Taps) Set(f *filter, size, full, lo, hi int) {
 	if f != nil {
 		t.setPillow(f, size, full, lo, hi)

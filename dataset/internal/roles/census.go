@@ -15,11 +15,11 @@ type Census map[string]Tally
 // Tally counts the rows of a part.
 type Tally struct {
 	Labelled, Unlabelled int
-	LeftOut              int `json:",omitempty"` // LeftOut counts the rows that are marked so. Nothing else counts them.
+	LeftOut              int `json:",omitempty"` // LeftOut counts the rows marked left_out. No other field counts them.
 
-	Label   string   // Label is one of their labels.
-	Several bool     // Several says that there are others.
-	Dummies []string // Dummies are the labels that may stand for none.
+	Label   string   // Label is one of the rows' labels.
+	Several bool     // Several says that the rows have other labels too.
+	Dummies []string // Dummies are the labels that may mean "no label"; see isDummy.
 	Example string   // Example is the first path of a labelled row in sorted order.
 }
 
@@ -38,7 +38,7 @@ func CensusOf(items []rows.Row) Census {
 	return c
 }
 
-// TallyOf counts n rows that have the label of one.
+// TallyOf returns the tally of n rows with the same label as the given row.
 func TallyOf(it rows.Row, n int) Tally {
 	if it.LeftOut {
 		return Tally{LeftOut: n}
@@ -60,7 +60,7 @@ func (c Census) Add(part string, more Tally) {
 	c[part] = sum
 }
 
-// LeftOut counts the rows of all parts that are marked so.
+// LeftOut counts the rows of all parts that are marked left_out.
 func (c Census) LeftOut() (n int) {
 	for _, t := range c {
 		n += t.LeftOut
@@ -77,7 +77,7 @@ func (t *Tally) Join(more Tally) {
 	if more.Labelled > 0 {
 		t.Example = min(cmp.Or(t.Example, more.Example), more.Example)
 	}
-	const most = 100 // Labels such as test1 and test2 can be any number.
+	const most = 100 // There can be any number of labels such as test1 and test2.
 	for _, label := range more.Dummies {
 		if len(t.Dummies) < most && !slices.Contains(t.Dummies, label) {
 			t.Dummies = append(t.Dummies, label)
@@ -85,7 +85,8 @@ func (t *Tally) Join(more Tally) {
 	}
 }
 
-// isDummy reports whether a label is one such as unknown or images, which only lets torchvision's ImageFolder load a split.
+// isDummy reports whether a label is a folder name such as unknown or images, which exists only so that torchvision's ImageFolder
+// can load a split.
 func isDummy(label string) bool {
 	if label == "" || unicode.IsDigit(rune(label[0])) {
 		return false
@@ -93,7 +94,7 @@ func isDummy(label string) bool {
 	return rows.IsPlaceholder(label) || rows.PartOfFolder(label) != "" || slices.Contains([]string{"images", "imgs", "img", "data", "all"}, strings.ToLower(label))
 }
 
-// onlyDummy reports whether such a label is the only one of a validation or test split, and no training class.
+// onlyDummy reports whether a validation or test split has only one label, which is a dummy and not a training class.
 func (c Census) onlyDummy(part string) bool {
 	n := c[part]
 	return (part == rows.PartVal || part == rows.PartTest) && !n.Several && len(n.Dummies) > 0 && !slices.Contains(c[rows.PartTrain].Dummies, n.Label)

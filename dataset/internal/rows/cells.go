@@ -8,7 +8,7 @@ import (
 
 // Cells are the cells of a table's row in its other columns: all but those of the path, the label, the split and the box.
 type Cells struct {
-	Names  []string // shared by the rows of a table
+	Names  []string // names of the columns, shared by the rows of a table
 	Values []string
 	More   [][]string // More has the values of further lines with the same image, such as the other sizes of a shoe.
 }

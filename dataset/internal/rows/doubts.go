@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// A word in a name only suggests a split: test_results is none, and train_batch2 is no further one.
+// A word in a name only suggests a split: test_results is not a split, and train_batch2 is not a split apart from train.
 
-// IsCertain reports whether a name means what SplitsOf makes of it. The list has the names of docs/reference/formats.md, and does not grow.
+// IsCertain reports whether a name certainly means the split that SplitsOf takes it for. The list has the names that
+// docs/reference/formats.md shows, and must not grow.
 func IsCertain(name string) bool {
 	shown := []string{"trainval", "test_images", "test_seen", "test_unseen", "train_extra", "test_blurred", "image_query", "image_test"}
 	return PartOf(name) != "" || slices.Contains(shown, strings.NewReplacer("-", "_", " ", "_").Replace(strings.ToLower(name)))
@@ -19,7 +20,8 @@ func OtherWords(name string) []string {
 	return slices.DeleteFunc(strings.Split(WordsOf(name), "_"), func(word string) bool { return PartOf(word) != "" })
 }
 
-// Doubtful returns the names that only suggest a split, if a run has its splits without them. given are known to be splits.
+// Doubtful returns the names that only suggest a split, provided that a run has its splits without them. The names in given are known
+// to be splits.
 func Doubtful(names, given []string) []string {
 	sure := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !IsCertain(name) && !slices.Contains(given, name) })
 	if len(SplitsOf(sure).Names(PartTrain)) == 0 {
@@ -31,7 +33,7 @@ func Doubtful(names, given []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(sure, name) })
 }
 
-// namedAlike returns the names that suffice together and differ only in their part, as seg_train and seg_test do.
+// namedAlike returns the names that differ only in their part, as seg_train and seg_test do, and that together suffice for a run.
 func namedAlike(names []string) (alike []string) {
 	families := map[string][]string{}
 	familyOf := func(name string) string { return strings.Join(OtherWords(name), "_") }
@@ -52,7 +54,8 @@ func (s Splits) Suffice() bool {
 	return has(PartTrain) && (has(PartTest) || has(PartVal) || has(PartQuery) && has(PartGallery))
 }
 
-// PartBeside returns the part of the names that mean what a further split means, such as train for train_batch2, or "" if there are none.
+// PartBeside returns the part of an existing split that means the same as the name further, such as train for train_batch2.
+// It returns "" if there is no such split.
 func (s Splits) PartBeside(further string) string {
 	for _, part := range NamedParts() {
 		for _, name := range s.Names(part) {
@@ -81,7 +84,7 @@ func CountNaming(byValue map[string]int) (naming, all int) {
 	return naming, all
 }
 
-// NearlyAll reports whether some rows are at least nine in ten.
+// NearlyAll reports whether some is at least nine tenths of all.
 func NearlyAll(some, all int) bool { return 10*some >= 9*all }
 
 // SetsTestApart reports whether a column or a partition marks some rows for testing, but not all. It takes the number of labelled rows

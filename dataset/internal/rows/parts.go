@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// The parts of a set, as folders and tables name them. Classes for validation choose the best network. They are the last
-// of the training split, until HoldOut makes a test of them.
+// The parts of a set, as folders and tables name them. Validation classes choose the best network. They are the last classes
+// of the training split, until dataset.Set.HoldOut makes them a test split.
 const (
 	PartTrain   = "train"
 	PartVal     = "val"
@@ -20,7 +20,8 @@ const (
 // NamedParts returns the parts that have a role.
 func NamedParts() []string { return []string{PartTrain, PartVal, PartTest, PartQuery, PartGallery} }
 
-// PartWithin returns the part of a row that names one, in a file that names one too. Either may be empty.
+// PartWithin returns the part of a row, given the parts that its file and the row itself name. Either may be empty. The row's part
+// wins, unless it is PartOther.
 func PartWithin(ofFile, ofRow string) string {
 	if ofRow == PartOther {
 		return cmp.Or(ofFile, ofRow)
@@ -47,7 +48,7 @@ func PartOf(name string) string {
 // splitFolder matches the names of folders that put a word or a number beside that of a part: train_images, image_query, test1.
 var splitFolder = regexp.MustCompile(`(?i)^(?:(?:images?|imgs?|data|bounding_box)[ _-])?([a-z]+?)(?:[ _-]?(?:images?|imgs?|data|\d+))?$`)
 
-// PartOfFolder is PartOf that also knows those.
+// PartOfFolder is PartOf that also accepts the names that splitFolder matches.
 func PartOfFolder(name string) string {
 	if found := splitFolder.FindStringSubmatch(name); found != nil {
 		return PartOf(found[1])
@@ -57,10 +58,10 @@ func PartOfFolder(name string) string {
 
 var letters = regexp.MustCompile(`\pL+`)
 
-// TrainAndVal matches the name of a split that joins two others.
+// TrainAndVal matches the name of a split that joins training and validation, such as trainval.
 var TrainAndVal = regexp.MustCompile(`(?i)(^|\PL)train(ing)?\PL*val(id|idation)?(\PL|$)`)
 
-// PartIn returns the part that the last such word of a name means, as in shop-train-000017; "" if no word means one.
+// PartIn returns the part that a word in a name means, as in shop-train-000017, or "" if no word does. Of several words, the last counts.
 func PartIn(name string) (part string) {
 	if TrainAndVal.MatchString(name) {
 		return PartTrain

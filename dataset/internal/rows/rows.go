@@ -1,4 +1,6 @@
-// Package rows is the vocabulary of reading a dataset: a row, its class, its cells, and the names of splits.
+// Package rows has the basic types for reading a dataset. A row is one listed image, and its cells are its values in the other columns
+// of its table. A split is a name that the dataset uses, such as "Testing" or "test_seen", and a part is what that name means: train,
+// val, test, query or gallery.
 package rows
 
 import (
@@ -23,8 +25,8 @@ type Row struct {
 	Group           int
 	Box             image.Rectangle
 	Line            int    // Line counts the rows of the tables or shards from 1, and is 0 elsewhere.
-	Part            string // Part is the one that the data names, or ""; see also Given.
-	Cells           *Cells // Cells is nil unless they were asked for.
+	Part            string // Part is the part that the dataset names for the row, or ""; see also Given.
+	Cells           *Cells // Cells is nil unless the other columns were asked for.
 	LeftOut         bool   // LeftOut says that the row has yes in the column left_out.
 }
 
@@ -80,8 +82,8 @@ func CheckPath(p string) error {
 
 // The limits of a table, in bytes.
 const (
-	MaxTableLine = 512 << 10 // with the line ends in its quoted cells
-	MaxTableCell = 4096      // of a path or a label
+	MaxTableLine = 512 << 10 // size of a line, including line ends in quoted cells
+	MaxTableCell = 4096      // size of a path or a label
 )
 
 // Names returns the names in the order of their numbers.
@@ -103,7 +105,8 @@ func CompareSamples(a, b Class, pathA, pathB string) int {
 	return strings.Compare(path.Base(pathA), path.Base(pathB))
 }
 
-// FolderAbove returns the deepest folder that holds a file and root, which may be empty. Both paths begin at the same folder.
+// FolderAbove returns the deepest folder that holds both a file and the folder root, which may be empty. Both paths are relative to
+// the same folder.
 func FolderAbove(root, file string) string {
 	if root == "" {
 		return path.Dir(file)
@@ -119,7 +122,7 @@ func IsBelow(file, folder string) bool {
 	return len(file) > len(folder) && file[len(folder)] == '/' && file[:len(folder)] == folder
 }
 
-// PathFrom returns the end of a path that begins at a folder above it.
+// PathFrom returns the path of a file relative to a folder above it.
 func PathFrom(folder, file string) string {
 	if folder == "." {
 		return file

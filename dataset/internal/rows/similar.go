@@ -17,15 +17,15 @@ import (
 // Labels that differ only by case, width or punctuation may be typing errors. They stay apart, as a and A can be two classes.
 // Sorting their entries brings them together, also in an external sort.
 
-// loose returns a label without what people type in several ways: case, punctuation, blanks and the width of letters. A
+// looseForm returns a label without what people type in several ways: case, punctuation, blanks and the width of letters. A
 // separator between two digits stays, as 1-12 is not 11-2, and so does the sign of a number.
-func loose(label string) string {
+func looseForm(label string) string {
 	folded := strings.ToLower(label)
 	if !isPlainLabel(label) {
 		folded = cases.Fold().String(norm.NFKC.String(label))
 	}
 	var b strings.Builder
-	var last, gap rune // These are the last character that was kept, and the last that was dropped since.
+	var last, gap rune // the last character that was kept, and the last that was dropped since
 	for _, r := range folded {
 		if unicode.IsPunct(r) || unicode.IsSpace(r) || unicode.IsControl(r) {
 			gap = r
@@ -48,7 +48,7 @@ func SimilarEntries(labels []string) []string {
 			continue
 		}
 		label = Canonical(label)
-		if key := loose(label); key != "" {
+		if key := looseForm(label); key != "" {
 			entries = append(entries, key+"\x00"+label)
 		}
 	}
@@ -58,7 +58,7 @@ func SimilarEntries(labels []string) []string {
 
 // NoteSimilar returns the note on the similar labels among some sorted entries, which may repeat. It is empty if there are none.
 func NoteSimilar(entries iter.Seq[string]) string {
-	const few = 5 // The note names so many groups, and so many labels of each.
+	const few = 5 // most groups that the note names, and most labels of each
 	var groups [][]string
 	more := 0
 	lastKey, lastLabel, spellings := "", "", 0

@@ -8,14 +8,14 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
-// The meaning of a split's name can depend on the other names of its dataset. Until all are known, Row.Part has such a name behind one
-// of these marks.
+// The meaning of a split's name can depend on the other names of its dataset. Until all names are known, Row.Part holds the name
+// itself, with one of these prefixes.
 const (
-	Given    = "=" // The column split has the name.
-	Possible = "?" // A column such as subset has it, which may also mean something else.
+	Given    = "=" // The name is from the column split.
+	Possible = "?" // The name is from a column such as subset, which may also mean something else.
 )
 
-// How plainly a name means a part.
+// The levels of how plainly a name means a part, from the weakest.
 const (
 	inWords  = 1 + iota // test_seen, shop-test
 	withNoun            // image_test, test2
@@ -40,10 +40,10 @@ func PartMeant(name string) string {
 	return part
 }
 
-// Splits gives each name of a dataset's splits its part, or PartOther.
+// Splits maps each split name of a dataset to its part, or to PartOther.
 type Splits map[string]string
 
-// SplitsOf reads the names of all splits of a dataset, whether a column, folders or the paths of shards have them.
+// SplitsOf assigns parts to all split names of a dataset, whether they come from a column, from folders or from the paths of shards.
 // A part goes to its plainest names, so test_blurred is the test split only if there is no test.
 func SplitsOf(names []string) Splits {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
@@ -77,7 +77,8 @@ func SplitsOf(names []string) Splits {
 	return splits
 }
 
-// haveTheSameParts reports whether some names may be joined, unlike val_query and test_query.
+// haveTheSameParts reports whether the words of some names mean the same parts, so that the splits may be joined. That is not so for
+// val_query and test_query.
 func haveTheSameParts(names []string) bool {
 	distinct := map[string]bool{}
 	for _, name := range names {
@@ -104,8 +105,8 @@ func (s Splits) NoteJoined(notes *phrase.Notes) {
 	}
 }
 
-// AreSplits reports whether the distinct values of a column or a partition are splits: two of them name different parts. A key that is
-// usual for splits needs less, but mode=train beside mode=bus and mode=car is still none.
+// AreSplits reports whether the distinct values of a column or a partition are splits: two of them must name different parts. With
+// usualKey, the key is a usual one for splits, and weaker evidence suffices. But mode=train beside mode=bus and mode=car never does.
 func AreSplits(values []string, usualKey bool) bool {
 	plain, meant := map[string]bool{}, map[string]bool{}
 	for _, value := range values {

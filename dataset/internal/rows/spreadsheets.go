@@ -14,7 +14,7 @@ import (
 const keptDigits = 15
 
 var (
-	// withExponent matches what becomes of twelve digits or more: 4.00638E+12, or 1,23456789012346E+016.
+	// withExponent matches what a spreadsheet makes of twelve digits or more: 4.00638E+12, or 1,23456789012346E+016.
 	withExponent = regexp.MustCompile(`^-?[1-9]([.,]\d+)?[Ee]\+0?(1[1-9]|[2-9]\d)$`)
 	// changeable matches long numbers, and those with leading or trailing zeros.
 	changeable = regexp.MustCompile(`^(\d{12,}|0\d+|\d+\.\d*0)$`)
@@ -35,7 +35,7 @@ func CheckExponent(label string) error {
 // NoteRounded warns of the labels of a table that a spreadsheet seems to have rounded: long numbers that all have only zeros after the
 // digits that it keeps.
 func NoteRounded(items []Row, table string, notes *phrase.Notes) {
-	const telling = 3 // zeros, which chance gives to one table in a thousand
+	const leastZeros = 3 // Three zeros occur by chance in one table of a thousand.
 	padded, last := "", ""
 	long, exact := map[string]bool{}, false
 	zeros := 0
@@ -53,13 +53,13 @@ func NoteRounded(items []Row, table string, notes *phrase.Notes) {
 		zeros += len(label) - keptDigits
 		padded = label
 	}
-	if !exact && zeros >= telling {
+	if !exact && zeros >= leastZeros {
 		notes.Doubt("a spreadsheet may have rounded labels in "+table+", such as "+phrase.Clip(padded),
 			"; that merges classes, so edit the original table again, and import its labels as text")
 	}
 }
 
-// NoteChangeable says so if a spreadsheet would change a label of some rows.
+// NoteChangeable adds a note if a spreadsheet would change a label of some rows.
 func NoteChangeable(items []Row, notes *phrase.Notes) {
 	for _, it := range items {
 		if changeable.MatchString(it.Class.Name) {

@@ -10,11 +10,11 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/synth/product"
 )
 
-// Layout lays out a synthetic set as a published one is, or in class folders.
+// Layout arranges the files of a synthetic set like those of a published one, or in class folders.
 type Layout struct {
 	Halves  bool                                               // the first half of the classes trains
 	Place   func(im Image, i int) string                       // path of image i of the set, relative to its root
-	Indexes func(cfg Config, images []Image) map[string][]byte // files by their path
+	Indexes func(cfg Config, images []Image) map[string][]byte // contents of the index files, by their paths
 }
 
 // LayoutOf returns the layout with a name.

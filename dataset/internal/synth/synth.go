@@ -32,8 +32,8 @@ type Config struct {
 type Image struct {
 	Class, View int    // class from 1, view of the class from 0
 	super       int    // super class, from 1
-	kind        string // its name
-	tested      bool   // it is of the test split
+	kind        string // name of the super class
+	tested      bool   // whether the image is in the test split
 	Path        string // relative to the root of the set
 }
 

@@ -145,7 +145,7 @@ func render(t *testing.T, root string) []*unstructured.Unstructured {
 	return all
 }
 
-// of returns how objects of the kind of o are reached.
+// of returns the client for objects of the same kind as o.
 func (c *cluster) of(o *unstructured.Unstructured) (dynamic.ResourceInterface, error) {
 	kind := o.GroupVersionKind()
 	m, err := c.mapper.RESTMapping(kind.GroupKind(), kind.Version)
@@ -196,7 +196,7 @@ func TestManifestsAreAdmitted(t *testing.T) {
 	}
 }
 
-// pods are those that the controllers of Jobs and StatefulSets would make.
+// pods returns the pods that the controllers of Jobs and StatefulSets would create.
 func pods(t *testing.T, root string) []*unstructured.Unstructured {
 	var all []*unstructured.Unstructured
 	for _, o := range render(t, root) {
@@ -253,7 +253,7 @@ func TestRunIsAppliedAndChanged(t *testing.T) {
 			applied, err := server.apply(o)
 			require.NoError(t, err, name)
 			require.Empty(t, server.warned.take(), name)
-			applied.SetResourceVersion("") // that of a claim grows all the same
+			applied.SetResourceVersion("") // A claim's version grows even if nothing has changed.
 			applied.SetManagedFields(nil)
 			if was, again := before[name]; again {
 				require.Equal(t, was, applied.Object, "%s is as it was", name)
@@ -268,7 +268,7 @@ func TestRunIsAppliedAndChanged(t *testing.T) {
 	}
 	require.NoError(t, patch(`{"spec":{"completions":8,"parallelism":8}}`))
 	require.ErrorContains(t, patch(`{"spec":{"template":{"spec":{"hostname":"other"}}}}`), "field is immutable")
-	background := metav1.DeletePropagationBackground // as kubectl says
+	background := metav1.DeletePropagationBackground // kubectl's default
 	require.NoError(t, jobs.Delete(ctx, "worker", metav1.DeleteOptions{PropagationPolicy: &background}))
 	for _, o := range all {
 		if o.GetKind() == "Job" {

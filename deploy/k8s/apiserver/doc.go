@@ -1,7 +1,7 @@
-// Package apiserver shows the manifests to a real Kubernetes API server: the released one with an etcd, in
-// the process of the test. There is no scheduler, no controller and no node, so nothing runs; what a
-// cluster would refuse at `kubectl apply`, or when it makes the pods, is refused here.
+// Package apiserver submits the manifests to a real Kubernetes API server: the released server with an etcd, inside
+// the test's process. There is no scheduler, no controller and no node, so nothing runs. Whatever a
+// cluster would refuse at `kubectl apply`, or when it creates the pods, is refused here.
 //
-// It is a module of its own, for an API server brings some two hundred others: neither `go test ./...` of
-// the repository nor its programs know of it. `make kube-check` runs it.
+// It is a separate module, because an API server depends on some two hundred other modules. So it is no part of the
+// repository's `go test ./...` or of its programs. `make kube-check` runs it.
 package apiserver

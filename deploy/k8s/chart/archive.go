@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// write writes the files of a chart as both kinds of archive. The same files always give the same bytes.
+// write writes the files of a chart to NAME.tgz and NAME.oci.tar. The same files always give the same bytes.
 func write(name string, files map[string][]byte) error {
 	var packed, oci bytes.Buffer
 	z := gzip.NewWriter(&packed)
@@ -42,7 +42,7 @@ func imageLayout(description, packed []byte) (map[string][]byte, error) {
 		return nil, err
 	}
 	files := map[string][]byte{"oci-layout": []byte(`{"imageLayoutVersion":"1.0.0"}`)}
-	// blob adds one, and returns the keys of its descriptor.
+	// blob adds a blob to the files, and returns the fields of its descriptor as JSON.
 	blob := func(mediaType string, data []byte) string {
 		sum := sha256.Sum256(data)
 		files[fmt.Sprintf("blobs/sha256/%x", sum)] = data
@@ -55,7 +55,7 @@ func imageLayout(description, packed []byte) (map[string][]byte, error) {
 	return files, nil
 }
 
-// archive writes files in a folder as a tar archive.
+// archive writes a tar archive in which the files lie in the given folder.
 func archive(out io.Writer, folder string, files map[string][]byte) error {
 	t := tar.NewWriter(out)
 	for _, name := range slices.Sorted(maps.Keys(files)) {

@@ -1,5 +1,6 @@
-// Command chart writes the Helm chart of the control plane and the search service: NAME.tgz for Helm, and NAME.oci.tar for registries. The chart holds what
-// the kustomizations of deploy/k8s make; its templates change it, and add metrix serve. scripts/kube-chart.sh calls it.
+// Command chart writes the Helm chart of the control plane and the search service: NAME.tgz for Helm, and NAME.oci.tar for
+// registries. The chart holds the objects that the kustomizations of deploy/k8s render. Its templates modify those objects, and add
+// metrix serve. scripts/kube-chart.sh calls this command.
 package main
 
 import (
@@ -36,7 +37,7 @@ func main() {
 	}
 }
 
-// chart returns the files of the chart, with image as the default of the coordinator's.
+// chart returns the files of the chart, with image as the coordinator's default image.
 func chart(version, image, folder string) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	for _, k := range kustomizations {

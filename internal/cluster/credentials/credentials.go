@@ -1,4 +1,4 @@
-// Package credentials says with certificates who the processes of a cluster are, and encrypts what they tell each other.
+// Package credentials authenticates the processes of a cluster with certificates, and encrypts their connections (mutual TLS).
 //
 // A certificate names the role of its process as a DNS name, ROLE.metrix, not the host, which changes in a
 // cluster. So each end of a connection checks that the other has the role that it expects there, and the NATS
@@ -27,7 +27,7 @@ const (
 	NATS        Role = "nats"
 	Coordinator Role = "coordinator"
 	Worker      Role = "worker"
-	Watcher     Role = "watcher" // may ask for the status of runs, no more
+	Watcher     Role = "watcher" // may only ask for the status of runs
 )
 
 const domain = ".metrix"
@@ -39,24 +39,24 @@ const (
 	keyFile         = "tls.key"
 )
 
-// Usage says what the flag --tls takes.
+// Usage is the help text of the flag --tls.
 const Usage = "folder with the certificates of this process (ca.crt, tls.crt, tls.key), which metrix certs makes (default: no encryption)"
 
-// Credentials are those of this process. Nil ones encrypt nothing. The folder is read again for every new connection, so
-// replaced certificates need no restart.
+// Credentials are the certificate, key and authority of this process. A nil *Credentials encrypts nothing. The folder is read again
+// for every new connection, so replaced certificates need no restart.
 type Credentials struct {
 	role   Role
 	folder string
-	last   atomic.Pointer[identity] // that could be used
+	last   atomic.Pointer[identity] // the last valid contents of the folder
 }
 
-// identity is what the files of a folder say.
+// identity is the parsed contents of a folder of credentials.
 type identity struct {
 	certificate tls.Certificate
 	authority   *x509.CertPool
 }
 
-// Load reads the credentials of one of some roles from a folder; "" are nil credentials.
+// Load reads credentials from a folder, and checks that they are for one of the roles. It returns nil if folder is empty.
 func Load(folder string, roles ...Role) (*Credentials, error) {
 	if folder == "" {
 		return nil, nil
@@ -89,7 +89,7 @@ func read(folder string) (*identity, error) {
 	return id, err
 }
 
-// now reads the folder again. While its files are being replaced, the last ones that fit together count.
+// now reads the folder again. While its files are being replaced, it returns the last consistent identity.
 func (c *Credentials) now() *identity {
 	if id, err := read(c.folder); err == nil && id.certificate.Leaf.VerifyHostname(string(c.role)+domain) == nil {
 		c.last.Store(id)
@@ -97,8 +97,8 @@ func (c *Credentials) now() *identity {
 	return c.last.Load()
 }
 
-// With returns the TLS of both ends of a connection with a process of role peer; nil for none. As the authority may
-// change, VerifyConnection checks the other end's certificate, and not crypto/tls, which would keep the first one.
+// With returns the TLS configuration, for either end, of a connection with a process of role peer; nil if c is nil. The authority may
+// change, so VerifyConnection checks the other end's certificate in place of crypto/tls, which would keep the first authority.
 func (c *Credentials) With(peer Role) *tls.Config {
 	if c == nil {
 		return nil
@@ -114,7 +114,7 @@ func (c *Credentials) With(peer Role) *tls.Config {
 	}
 }
 
-// verify checks that the first certificate of a chain is valid now, comes from an authority, and has a name.
+// verify checks that the first certificate of a chain is valid now, is signed by the authority, and has the given DNS name.
 func verify(chain []*x509.Certificate, authority *x509.CertPool, name string) error {
 	if len(chain) == 0 {
 		return errors.New("the other end has no certificate")
@@ -132,8 +132,8 @@ func verify(chain []*x509.Certificate, authority *x509.CertPool, name string) er
 	return nil
 }
 
-// NATS returns the options of a connection to the NATS server. Answers come to subjects of the role's own,
-// which no other role may read.
+// NATS returns the options of a connection to the NATS server. Replies go to an inbox prefix of the role, which no other role
+// may read.
 func (c *Credentials) NATS() []nats.Option {
 	if c == nil {
 		return nil

@@ -20,13 +20,13 @@ const (
 	mostNotice  = 30 * 24 * time.Hour
 )
 
-// Watch looks so often, and repeats a warning so often.
+// Watch checks the certificate every lookEvery, and repeats an unchanged warning every warnEvery.
 const (
 	lookEvery = time.Minute
 	warnEvery = 24 * time.Hour
 )
 
-// firstToExpire returns that of a certificate and its authorities which ends first.
+// firstToExpire returns the certificate that expires first, among a chain and its authorities.
 func (id *identity) firstToExpire(chain []*x509.Certificate) *x509.Certificate {
 	first := chain[0]
 	o := x509.VerifyOptions{
@@ -36,7 +36,7 @@ func (id *identity) firstToExpire(chain []*x509.Certificate) *x509.Certificate {
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
 	}
-	verified, _ := first.Verify(o) // connecting says what is wrong with it
+	verified, _ := first.Verify(o) // a connection attempt reports any error
 	if len(verified) > 0 {
 		chain = verified[0]
 	}
@@ -48,8 +48,8 @@ func (id *identity) firstToExpire(chain []*x509.Certificate) *x509.Certificate {
 	return first
 }
 
-// ending returns that of the folder's certificates which ends first.
-func (c *Credentials) ending() *x509.Certificate {
+// nextToExpire returns the certificate of the folder that expires first.
+func (c *Credentials) nextToExpire() *x509.Certificate {
 	id := c.now()
 	chain := []*x509.Certificate{id.certificate.Leaf}
 	for _, der := range id.certificate.Certificate[1:] {
@@ -78,12 +78,12 @@ func warningOf(c *x509.Certificate, subject string) string {
 	return fmt.Sprintf("%s %s; %s (metrix help docs/guides/control-plane.md)", subject, state, remedy)
 }
 
-// Warning is a clause for people if the certificate of this process is expiring, and otherwise empty.
+// Warning returns a clause for the user if the certificate of this process is expiring, and otherwise "".
 func (c *Credentials) Warning() string {
 	if c == nil {
 		return ""
 	}
-	return warningOf(c.ending(), "the "+string(c.role)+" certificate")
+	return warningOf(c.nextToExpire(), "the "+string(c.role)+" certificate")
 }
 
 // ServerWarning is Warning for the certificate with which a NATS server has answered. An older connection does not know of a renewal.
@@ -95,7 +95,7 @@ func (c *Credentials) ServerWarning(nc *nats.Conn) string {
 	return warningOf(c.now().firstToExpire(state.PeerCertificates), "the NATS server's certificate")
 }
 
-// Watch exports the end of this process's certificate as metrics, and passes Warning to warn, until stop is called.
+// Watch exports the expiry of this process's certificate as metrics, and passes Warning to warn, until stop is called.
 func (c *Credentials) Watch(warn func(text string, args ...any)) (stop func(), err error) {
 	if c == nil {
 		return func() {}, nil
@@ -138,7 +138,7 @@ func (c *Credentials) observe() (metric.Registration, error) {
 		return nil, err
 	}
 	return m.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		o.ObserveInt64(end, c.ending().NotAfter.Unix())
+		o.ObserveInt64(end, c.nextToExpire().NotAfter.Unix())
 		near := int64(0)
 		if c.Warning() != "" {
 			near = 1

@@ -19,14 +19,14 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Validity is how long certificates of Issue are valid: a run never ends because of them.
+// Validity is the lifetime of the certificates that Issue makes. It is so long that no run ends because they expire.
 const Validity = 10 * 365 * 24 * time.Hour
 
 // backdating is how long before its making a certificate is valid, because clocks differ.
 const backdating = time.Hour
 
-// names are the DNS names of a role's certificate. NATS servers of one cluster verify each other's host names,
-// too: those that they have on Kubernetes, and on one machine.
+// names returns the DNS names of a role's certificate. NATS servers of one cluster also verify each other's host names, so their
+// certificate has the names that they use on Kubernetes and on a single machine.
 func names(role Role) []string {
 	if role == NATS {
 		return []string{string(role) + domain, "*.nats-routes", "localhost"}
@@ -41,7 +41,7 @@ const authorityFolder = "authority"
 // With create, it makes the folder if it is missing.
 func Claim(folder string, create bool) (release func(), err error) {
 	if create {
-		_ = os.MkdirAll(folder, 0o700) // Issue says why it cannot be used
+		_ = os.MkdirAll(folder, 0o700) // Issue reports a folder that cannot be used
 	}
 	return disk.Claim(filepath.Join(folder, authorityFolder))
 }
@@ -60,8 +60,8 @@ func Issue(folder string) error {
 	return Renew(folder, Validity)
 }
 
-// Renew makes other certificates for all roles with the authority of a folder. As it stays the same, processes with the old ones and
-// with the new ones accept each other.
+// Renew makes new certificates for all roles with the authority of a folder. The authority stays the same, so processes with old
+// and with new certificates accept each other.
 func Renew(folder string, valid time.Duration) error {
 	dir := filepath.Join(folder, authorityFolder)
 	authority, err := tls.LoadX509KeyPair(filepath.Join(dir, certificateFile), filepath.Join(dir, keyFile))

@@ -1,5 +1,6 @@
-// Package gpushare divides GPUs among the tasks of one run, and finds those that workers share. It knows GPUs by their UUIDs, since a launcher
-// may number them differently in each task. All functions depend only on the claims that they are given.
+// Package gpushare divides GPUs among the tasks of one run, and finds GPUs that several workers share. A task is a process that a
+// launcher starts. Its claim (claim.Holder) lists the GPUs that it sees and the GPUs that it plans to take. GPUs are identified
+// by UUID, since a launcher may number them differently in each task. All functions depend only on the claims that they are given.
 package gpushare
 
 import (
@@ -10,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 
-// Known reports whether all tasks have told their GPUs. Tasks without UUIDs do not.
+// Known reports whether the claims of all tasks list their GPUs. A task that cannot read the UUIDs lists none.
 func Known(tasks []claim.Holder) bool {
 	return len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t claim.Holder) bool { return !valid(t.Cards) })
 }
@@ -20,15 +21,16 @@ func valid(c *claim.Cards) bool {
 	return c != nil && len(c.Takes) > 0 && within(c.Takes, c)
 }
 
+// within reports whether all indices in takes refer to GPUs that the task sees.
 func within(takes []int, c *claim.Cards) bool {
 	return !slices.ContainsFunc(takes, func(at int) bool { return at < 0 || at >= len(c.UUIDs) })
 }
 
-// Divide returns the GPUs that each task takes, by the name of its claim. They are empty for a task that goes on as it would alone. The result
-// is nil unless the tasks are Known.
+// Divide returns the GPUs that each task takes, as indices into its UUIDs, by the name of its claim. The list is empty for a task
+// that keeps the plan that it would have alone. The result is nil unless Known(tasks) is true.
 //
 // Each worker gets the GPUs with the fewest workers so far, and among these the ones that it would take anyway. Tasks that see few GPUs
-// choose first. Only if the job is complete may a task get more GPUs, since others could still need them.
+// choose first. A task may get more GPUs than it planned only if complete says that all tasks have arrived, since others could need them.
 func Divide(tasks []claim.Holder, complete bool) map[string][]int {
 	if !Known(tasks) {
 		return nil
@@ -64,7 +66,7 @@ func Divide(tasks []claim.Holder, complete bool) map[string][]int {
 	return division
 }
 
-// common counts the GPUs that both see.
+// common counts the GPUs that both tasks see.
 func common(a, b *claim.Cards) (n int) {
 	for _, uuid := range a.UUIDs {
 		if slices.Contains(b.UUIDs, uuid) {
@@ -79,8 +81,9 @@ func divides(a, b *claim.Cards) bool {
 	return a.Flexible && b.Flexible && len(a.UUIDs) == len(b.UUIDs) && common(a, b) == len(a.UUIDs)
 }
 
-// partLeft bounds the number of GPUs for a task whose rivals train already, as when it is started again after a kill. It gets no more
-// than one of them has, and no more than are free. Without such a rival or a free GPU, there is no bound.
+// partLeft bounds the number of GPUs for a task whose rivals are already training, as when it is restarted after a kill. Rivals are
+// tasks that see some of the same GPUs. The task gets no more GPUs than the largest such rival has, and no more than are free.
+// Without such a rival or without a free GPU, there is no bound.
 func partLeft(t claim.Holder, rivals []claim.Holder, load map[string]int) int {
 	largest, free := 0, 0
 	for _, r := range rivals {
@@ -96,7 +99,7 @@ func partLeft(t claim.Holder, rivals []claim.Holder, load map[string]int) int {
 	return cmp.Or(min(largest, free), math.MaxInt)
 }
 
-// part is the number of GPUs for a task. Its rivals, which include itself, see some of its GPUs.
+// part returns the number of GPUs for a task. rivals are the tasks that see some of its GPUs, including the task itself.
 func part(t claim.Holder, rivals []claim.Holder) int {
 	own, seen := len(t.Cards.Takes), len(t.Cards.UUIDs)
 	equal := max(1, seen/len(rivals))
@@ -115,7 +118,7 @@ func part(t claim.Holder, rivals []claim.Holder) int {
 	return equal
 }
 
-// choose returns so many GPUs for a task, and adds them to the load.
+// choose returns count GPUs for a task, and adds them to load, the number of workers on each GPU.
 func choose(t claim.Holder, count int, load map[string]int) (takes []int) {
 	c := t.Cards
 	preferred := slices.Clone(c.Takes)
@@ -138,7 +141,7 @@ func choose(t claim.Holder, count int, load map[string]int) (takes []int) {
 	return takes
 }
 
-// Settle makes the claim of a task say that it takes what Divide has returned for it. A second call changes nothing.
+// Settle records in a task's claim that it takes the GPUs that Divide has returned for it. A second call changes nothing.
 func Settle(t *claim.Holder, takes []int) {
 	if !valid(t.Cards) || t.Cards.Settled {
 		return

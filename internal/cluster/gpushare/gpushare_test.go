@@ -11,8 +11,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 
-// tasksOf reads tasks such as "abcd:c": the cards that one sees, and those that it would take alone. Further letters after a second colon
-// make it flexible, joined or settled.
+// tasksOf parses tasks such as "abcd:c": the GPUs that a task sees, and the GPUs that it would take alone. The letters f, j and s
+// after a second colon make it flexible, joined or settled.
 func tasksOf(text string) (tasks []claim.Holder) {
 	for rank, word := range strings.Fields(text) {
 		parts := strings.Split(word+":", ":")
@@ -52,12 +52,12 @@ func TestTasksDivideTheCardsThatTheySee(t *testing.T) {
 		"ab:a:f cd:d:f ab:a:f cd:d:f":    "a d b c", // bound to sockets in turn
 		"ab:a:f ba:a:f":                  "a b",     // numbered differently
 		"abcd:ab:fj acbd:bd:fj":          "ab dc",   // so that a worker's GPUs do not follow each other
-		"abcd:ab:fj abcd:cd:fj":          "ab cd",   // as they would alone
+		"abcd:ab:fj abcd:cd:fj":          "ab cd",   // each task keeps its own plan
 		"abcd:a:f abcd:b:f abcd:c:f":     "a b c",   // which leaves one idle
 		"abcde:abcde:fj abcde:abcde:fj":  "abc de",  // started by hand
 		"ab:a:f cd:d:f":                  "ab dc",   // whose cards are their own
-		"ab:a cd:d":                      "a d",     // with stated numbers
-		"abc:ab abc:ca":                  "ab cc",   // of which there are too many
+		"ab:a cd:d":                      "a d",     // with stated numbers of workers
+		"abc:ab abc:ca":                  "ab cc",   // more workers than GPUs
 		"ab:a:f a:a:f":                   "b a",     // one has no choice
 		"abcd:ab:fjs abcd:abcd:fj":       "ab cd",   // one is training already
 		"abcd:b:s abcd:a:s abcd:b":       "b a c",   // and the late one takes what is left

@@ -14,8 +14,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// pending is the longest that a job waits for pods which have not started. They can join later.
-const pending = time.Minute
+// pendingTimeout is the longest that a job waits for pods which have not started. They can join later.
+const pendingTimeout = time.Minute
 
 // Stage is how far a run had come before its job began.
 type Stage int
@@ -27,7 +27,8 @@ const (
 	Finished
 )
 
-// Assemble returns the number of workers of a run of a recipe: in a job, once its tasks have come. It must be called before Run.Train.
+// Assemble returns the number of workers that will train the recipe. In a job of several tasks, it first waits for the tasks to
+// arrive. It must be called before Run.Train.
 func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, stage Stage, note func(string)) (workers int, err error) {
 	l, several := c.job.(*leadership)
 	if !several {
@@ -68,7 +69,8 @@ const (
 	giveUp
 )
 
-// assembly decides the step of a leader that has waited for some time, and what it says. So many tasks have arrived, on some hosts.
+// assembly decides what a leader does about missing tasks, and what it tells the user. arrived is the number of tasks so far, hosts
+// lists their hosts, and waited is how long the leader has waited.
 //
 // A launcher starts all tasks at once, so one that is missing after Timeout is an error. Pods may stay pending, and the others begin
 // without them. A pod that sees no other may also have a folder of its own, so only the first pod begins a new run alone. An elastic job
@@ -78,7 +80,7 @@ func (t *Task) assembly(stage Stage, arrived int, hosts string, waited time.Dura
 	job := t.Job
 	wanted := max(job.Size, job.Least)
 	count := fmt.Sprintf("%d of %d tasks have arrived", arrived, wanted)
-	patience := min(pending, cmp.Or(t.Timeout, pending))
+	patience := min(pendingTimeout, cmp.Or(t.Timeout, pendingTimeout))
 	moment := min(patience, rendezvous.Precedence)
 	if t.AwaitsPods {
 		patience = t.Timeout
@@ -109,13 +111,13 @@ func (t *Task) assembly(stage Stage, arrived int, hosts string, waited time.Dura
 	return keepWaiting, fmt.Sprintf("%s; waiting for the others (--tasks %d trains without them)", count, arrived)
 }
 
-// count adds to the tasks that have arrived, and returns those that have a claim.
+// count records newly arrived tasks in l.arrived, and returns the tasks that have a claim.
 func (l *leadership) count(ctx context.Context) []claim.Holder {
 	t := l.task
 	tasks := l.tasks(ctx, nil)
-	s, _ := t.folder.Read() // it is read again soon
+	s, _ := t.folder.Read() // after an error, the next poll reads the folder again
 	for _, name := range s.Tasks {
-		if t.Job.Unique || !slices.Contains(t.before.Tasks, name) { // otherwise it may be of an earlier job with the same id
+		if t.Job.Unique || !slices.Contains(t.before.Tasks, name) { // otherwise the task may belong to an earlier job with the same id
 			l.arrived[name] = true
 		}
 	}

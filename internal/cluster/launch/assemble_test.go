@@ -24,15 +24,15 @@ func TestWhenAJobBeginsWithoutAllItsTasks(t *testing.T) {
 		want    assemblyStep
 		says    string
 	}{
-		"a launcher's task waits":     {of(rendezvous.Job{Size: 2}, Timeout, false), New, 1, pending, keepWaiting, "--tasks 1"},
+		"a launcher's task waits":     {of(rendezvous.Job{Size: 2}, Timeout, false), New, 1, pendingTimeout, keepWaiting, "--tasks 1"},
 		"a launcher's task fails":     {of(rendezvous.Job{Size: 2}, Timeout, false), Begun, 1, Timeout, giveUp, "file system that they share"},
-		"the first pod begins alone":  {of(first, Timeout, false), New, 1, pending, begin, "without the others"},
-		"another waits":               {of(other, Timeout, false), New, 1, pending, keepWaiting, "volume that they share"},
+		"the first pod begins alone":  {of(first, Timeout, false), New, 1, pendingTimeout, begin, "without the others"},
+		"another waits":               {of(other, Timeout, false), New, 1, pendingTimeout, keepWaiting, "volume that they share"},
 		"another waits without limit": {of(other, 0, false), New, 1, time.Hour, keepWaiting, "volume that they share"},
 		"another fails":               {of(other, Timeout, false), New, 1, Timeout, giveUp, "volume that they share"},
-		"another resumes alone":       {of(other, Timeout, false), Begun, 1, pending, begin, "without the others"},
+		"another resumes alone":       {of(other, Timeout, false), Begun, 1, pendingTimeout, begin, "without the others"},
 		"another finds the result":    {of(other, Timeout, false), Finished, 1, rendezvous.Precedence, begin, ""},
-		"two others begin":            {of(other, Timeout, false), New, 2, pending, begin, "without the others"},
+		"two others begin":            {of(other, Timeout, false), New, 2, pendingTimeout, begin, "without the others"},
 		"a stated timeout is awaited": {of(first, time.Hour, true), New, 1, Timeout, keepWaiting, "up to 1h"},
 		"a stated timeout ends":       {of(first, time.Hour, true), New, 1, time.Hour, begin, "without the others"},
 		"a stated 0 is no limit":      {of(first, 0, true), New, 2, time.Hour, keepWaiting, "waiting for the others"},

@@ -24,7 +24,7 @@ import (
 )
 
 // Cluster is what a run needs beside its workers: a NATS server, unless one is given, a coordinator, and the claim on the output folder.
-// Its group is its own, so that runs which share a server do not meet.
+// Each Cluster has its own coordinator group, so that runs which share a NATS server do not interfere.
 type Cluster struct {
 	url    string
 	group  string
@@ -34,26 +34,26 @@ type Cluster struct {
 	Client *api.Client
 
 	claim     *claim.Claim // nil in a job, where each task has one
-	published string       // the output folder, once it has the address
-	undo      *rundir.Undo // nil in a job, whose leader has it
+	published string       // the output folder, once the cluster's address is published there
+	undo      *rundir.Undo // nil in a job, where leadership has the Undo
 	job       job
-	counted   bool // its inventory was shown
+	counted   bool // the inventory of tasks and GPUs has been shown
 
-	withoutP2P atomic.Bool // the first sum of a worker here has hung, so the later ones make no peer-to-peer transfers
+	withoutP2P atomic.Bool // a worker's first all-reduce among its GPUs has hung, so later workers make no peer-to-peer transfers
 }
 
 // Options say where a run on this machine takes place.
 type Options struct {
 	NATS        string        // URL of a server; empty for an embedded one, whose token only the user can read
-	NATSOptions []nats.Option // of the connection to that server
+	NATSOptions []nats.Option // options of the connection to that server
 	Out         string
 	Stored      *rundir.Mirror
-	// Volatile keeps the coordinator's state in memory, and not in the output folder. There it is locked, and a network file system can keep
-	// the lock of a lost node.
+	// Volatile keeps the coordinator's state in memory instead of in the output folder. State in the folder needs a file lock, and a
+	// network file system can keep the lock of a lost node.
 	Volatile bool
 }
 
-// command is who has a claim.
+// command is the name of this command in claims and on NATS connections.
 const command = "metrix train"
 
 // Start starts a cluster on this machine.
@@ -91,17 +91,17 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	return c, rundir.Cluster{NATS: c.url, Group: c.group}.Publish(o.Out)
 }
 
-// coordinate starts the coordinator. Without its log, a run continues from its checkpoints all the same.
+// coordinate starts the coordinator. Its log is not essential: without it, a run continues from its checkpoints.
 func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (err error) {
 	cfg := coordinator.Config{ID: "local", Group: c.group, DataDir: rundir.Coordinator(out), NATS: c.nc}
 	if volatile {
-		if err := rundir.DropCoordinatorLog(out); err != nil { // it would be out of date for a later start
+		if err := rundir.DropCoordinatorLog(out); err != nil { // the old log would be out of date for a later start
 			return fmt.Errorf("the log of an earlier coordinator: %w", err)
 		}
 		cfg.DataDir = ""
 	}
 	c.node, err = coordinator.Start(ctx, cfg)
-	if errors.Is(err, coordinator.ErrInUse) { // by a release that claims no folders
+	if errors.Is(err, coordinator.ErrInUse) { // held by an earlier release, which claims no folders
 		return cli.Usage(fmt.Errorf("a run is active in %s; metrix status %s shows it", out, usertext.Quote(out)))
 	}
 	if err != nil && !volatile && !errors.As(err, new(syscall.Errno)) { // The disk works, so the log is damaged beyond repair.
@@ -119,7 +119,7 @@ func (c *Cluster) Guard(ctx context.Context) (context.Context, context.CancelFun
 // Close stops the servers and releases the output folder.
 func (c *Cluster) Close() error { return c.End(context.Background(), nil) }
 
-// End is Close for a command that ends with an error, which it returns. A resume that was refused leaves the output folder as it was.
+// End is Close for a command that ends with the error cause, which it returns. A refused resume leaves the output folder unchanged.
 func (c *Cluster) End(ctx context.Context, cause error) error {
 	var errs []error
 	if c.published != "" {
@@ -143,17 +143,17 @@ func (c *Cluster) End(ctx context.Context, cause error) error {
 	return errors.Join(cause, errors.Join(errs...))
 }
 
-// subjectChanged is where a task says that it has written to the rendezvous, so that the others need not poll it.
+// subjectChanged is the NATS subject on which a task announces a write to the rendezvous folder, so that the others need not poll.
 func (c *Cluster) subjectChanged() string { return c.group + ".rendezvous" }
 
-// announce sends that. A lost message only delays them until their next look.
+// announce tells the other tasks that the rendezvous folder has changed. A lost message only delays them until their next read.
 func (c *Cluster) announce() {
 	if c != nil && c.nc != nil && c.nc.IsConnected() && c.nc.Publish(c.subjectChanged(), nil) == nil {
 		_ = c.nc.FlushTimeout(time.Second)
 	}
 }
 
-// status asks the coordinator about a run; nil if it cannot say now.
+// status asks the coordinator about a run. It returns nil if the coordinator does not know the run or does not answer in a second.
 func (c *Cluster) status(ctx context.Context, id run.ID) *api.RunStatus {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

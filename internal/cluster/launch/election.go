@@ -102,7 +102,7 @@ func (l *leadership) serve(ctx context.Context) error {
 	return errors.Join(err, rundir.Cluster{NATS: c.server.URL(), Group: c.group, TLS: tls}.Publish(t.Out), t.folder.Publish(l.term, l.record))
 }
 
-// led handles the end of Lead. Unless the task was stopped, that is the end of the job.
+// led handles the return of Task.Lead. Unless the task was stopped, that is the end of the job.
 func (t *Task) led(ctx context.Context, err error) {
 	t.leading.done = nil
 	switch {

@@ -18,13 +18,13 @@ import (
 
 // job is the tasks that supervise the workers of a Cluster's runs, as their leader sees them.
 type job interface {
-	// tasks lists those that are alive.
+	// tasks lists the tasks that are alive.
 	tasks(ctx context.Context, t *Run) []claim.Holder
-	// assign has them start workers. ended, if not nil, is closed when none is left.
+	// assign makes the tasks start workers. ended, if not nil, is closed when no worker is left.
 	assign(ctx context.Context, t *Run, show Screen) (ended <-chan struct{}, err error)
 	// complete reports whether the leader can go on to what follows the run.
 	complete(t *Run) bool
-	// dismiss ends an assignment for a reason, which is nil if the run is complete, and returns its outcome.
+	// dismiss ends an assignment and returns its outcome. why is the reason, or nil if the run is complete.
 	dismiss(ctx context.Context, t *Run, why error, show Screen) error
 }
 
@@ -48,7 +48,7 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 	defer cancel()
 	toJoin := max(t.Timeout, leastPatience)
 	patience, running, counted := toJoin, time.Now(), time.Now()
-	reports := int64(0) // of workers that prepare
+	reports := int64(0) // progress reports from workers that are still preparing
 	for {
 		select {
 		case <-ctx.Done():
@@ -84,7 +84,8 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 	}
 }
 
-// census counts the workers of a run that is not training. It waits only for those that are left, and not once it is overdue.
+// census checks the workers of a run that is not training. It lowers MinWorkers to the number of workers that are left, and returns
+// an error if none is left or the wait is overdue.
 func (t *Run) census(ctx context.Context, c *Cluster, spec api.Spec, s *api.RunStatus, tasks []claim.Holder, overdue bool) error {
 	fault := ""
 	for _, task := range tasks {
@@ -121,12 +122,13 @@ func workersOf(tasks []claim.Holder) (n int) {
 	return n
 }
 
-// lostSteps says how many completed steps no checkpoint holds; "" for none. unsaved is a step that the step log may lack.
+// lostSteps returns a message with the number of completed steps that no checkpoint holds, or "" if there are none. unsaved is a
+// completed step that the step log may lack.
 func (t *Run) lostSteps(ctx context.Context, unsaved int64) string {
 	if h, err := rundir.ReadHistory(t.Out); err == nil && len(h.Points) > 0 {
 		unsaved = max(unsaved, h.Points[len(h.Points)-1].Step)
 	}
-	newest, _ := t.Stored.After(ctx, t.Out, -1) // one that cannot be read is of no use either
+	newest, _ := t.Stored.After(ctx, t.Out, -1) // a checkpoint that cannot be read counts as missing
 	saved, _ := checkpoint.StepOf(path.Base(newest))
 	switch {
 	case unsaved <= saved:

@@ -23,27 +23,27 @@ import (
 
 // follower is the part of every task that runs workers for the leader, which may be the task itself.
 type follower struct {
-	leader  rendezvous.Leader // that was reached last
-	cluster *Cluster          // only its client; nil before
-	reached bool              // a leader, at some time
-	heard   time.Time         // when it was last connected
-	refused error             // why it is not
+	leader  rendezvous.Leader // the leader that was reached last
+	cluster *Cluster          // has only the connection and the client; nil before connecting
+	reached bool              // this task has reached a leader at some time
+	heard   time.Time         // when this task was last connected
+	refused error             // why this task is not connected
 
 	changed chan *nats.Msg // a task has written to the rendezvous
 
-	data    string          // of Prepare
+	data    string          // the folder of images that Task.Prepare returned
 	workers *workers        // nil before the first assignment
-	ending  <-chan struct{} // their done, until the task has handled it
-	told    *loss           // what its claim says of them
-	reports int64           // and of their progress
-	retired bool            // they died too often, and are not replaced
+	ending  <-chan struct{} // workers.done; nil once the task has handled their end
+	told    *loss           // the loss of workers that was last reported in the claim
+	reports int64           // the count of progress reports last written to the claim
+	retired bool            // the workers died too often, and are not replaced
 }
 
 func (f *follower) connected() bool { return f.cluster != nil && f.cluster.nc.IsConnected() }
 
 func (f *follower) supervising() bool { return f.ending != nil }
 
-// follow stays connected to the leader, and has workers for its assignment.
+// follow keeps this task connected to the leader, and starts workers for the leader's assignment.
 func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	if l := s.Leader; l != nil && (t.cluster == nil || l.Group != t.leader.Group) {
 		t.dismiss()
@@ -69,7 +69,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	return t.start(ctx, waiting, a)
 }
 
-// overdue is the error of a task that has had no leader for Timeout.
+// overdue returns an error if the task has had no leader for Timeout.
 func (t *Task) overdue(s rendezvous.State) error {
 	if t.Timeout == 0 || time.Since(t.heard) < t.Timeout {
 		return nil
@@ -92,7 +92,7 @@ func (t *Task) connect(l rendezvous.Leader) error {
 		return err
 	}
 	c := &Cluster{url: "nats://" + l.Address, group: l.Group}
-	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // overdue reports the last one
+	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // overdue reports the last error
 	if c.nc, err = cli.ConnectNATS(c.url, t.name(), append(certs.NATS(), nats.SetCustomDialer(t.folder), quiet)...); err != nil {
 		return errors.Unwrap(err)
 	}
@@ -110,7 +110,7 @@ func (t *Task) certificates(l rendezvous.Leader, role credentials.Role) string {
 	return filepath.Join(t.folder.Path(l.Certificates), string(role))
 }
 
-// disconnect also kills workers that are left.
+// disconnect kills the remaining workers and closes the connection to the leader.
 func (f *follower) disconnect() {
 	if f.workers != nil {
 		f.workers.cancel()
@@ -159,7 +159,7 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 	return nil
 }
 
-// share is the workers of this task.
+// share returns this task's share of the workers.
 func (t *Task) share() share {
 	return share{count: t.Workers, first: t.Job.LocalRank * t.Workers, shared: t.Job.LocalSize > 1, name: fmt.Sprintf("task-%d-", t.Job.Rank)}
 }
@@ -183,8 +183,8 @@ func (t *Task) report() {
 	}
 }
 
-// supervised handles the end of the last worker. A task that has none left stays until the job ends, and has its exit code: Slurm records
-// the highest of all tasks.
+// supervised handles the end of this task's last worker. A task without workers stays until the job ends, and exits with the job's
+// code, because Slurm records the highest exit code of all tasks.
 func (t *Task) supervised(ctx context.Context) {
 	w := t.workers
 	t.ending = nil
@@ -194,7 +194,7 @@ func (t *Task) supervised(ctx context.Context) {
 		}
 	}
 	if w.isDismissed() {
-		w.lost.Store(nil) // the next assignment has new ones
+		w.lost.Store(nil) // the next assignment starts new workers
 	} else if t.Job.Elastic && w.misplaced != "" {
 		t.end(runspec.Misplaced(w.misplaced, t.cluster.status(ctx, w.run.ID)))
 		t.leading.abort()

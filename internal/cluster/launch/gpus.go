@@ -16,18 +16,18 @@ import (
 )
 
 // A task first plans its GPUs as if it were alone, and writes them into its claim. When the tasks have arrived, the leader divides the
-// GPUs that several of them see, and publishes that with the assignment. A task that comes later takes what the others have left.
+// GPUs that several of them see, and publishes the division with the assignment. A later task takes the GPUs that the others left.
 
 // placement is the GPUs of the workers of one process.
 type placement struct {
-	gpus  []devices.GPU // that they can take; nil without UUIDs
-	cards *claim.Cards  // nil without UUIDs, too
-	dealt bool          // the workers are told their GPUs, and do not find them by their local ranks
+	gpus  []devices.GPU // the GPUs that the workers can take; nil if their UUIDs are unknown
+	cards *claim.Cards  // the plan as it appears in the claim; nil if gpus is nil
+	dealt bool          // each worker is told its GPUs, and does not derive them from its local rank
 
 	joined []int // see Settings.JoiningGPUs
 }
 
-// JoiningGPUs returns the settings of a run whose only worker computes on some GPUs at once. They need not follow each other.
+// JoiningGPUs returns the settings of a run whose only worker computes on all the given GPUs. Their numbers need not be consecutive.
 func (s Settings) JoiningGPUs(cards []int) Settings {
 	s.Cards = cards
 	s.Devices = strconv.Itoa(len(cards))
@@ -42,7 +42,7 @@ func (s *Settings) place(ctx context.Context, own share) {
 		return
 	}
 	var count devices.Count
-	_ = count.Parse(cmp.Or(s.Devices, os.Getenv(envDevices), "1")) // the workers report a wrong one
+	_ = count.Parse(cmp.Or(s.Devices, os.Getenv(envDevices), "1")) // the workers report an invalid value
 	each, stated := count.GPUs(), os.Getenv(envDevice) != ""
 	p := placement{}
 	if each == 1 && !stated && !s.Beside && len(s.Cards) <= 1 {
@@ -75,7 +75,7 @@ func (s *Settings) place(ctx context.Context, own share) {
 	s.placement = p
 }
 
-// firstGPU is the one at which worker i of a share begins if it is not dealt any, as workers.start arranges it.
+// firstGPU returns the first GPU of worker i of a share, if each worker takes each GPUs and none are dealt. It mirrors workers.start.
 func (s *Settings) firstGPU(own share, i, each int) int {
 	stated, err := strconv.Atoi(os.Getenv(envDevice))
 	switch {
@@ -106,7 +106,7 @@ func (p placement) passOverBusy() {
 	p.cards.Takes = free[:1]
 }
 
-// env returns the variables that give worker i of so many its GPUs. It is nil if they are not dealt.
+// env returns the variables that give worker i its GPUs; workers is the number of workers. It returns nil if GPUs are not dealt.
 func (p placement) env(i, workers int) []string {
 	if p.joined != nil {
 		return []string{envDevice + "=" + strconv.Itoa(p.joined[0]), devices.ListGPUs(p.joined)}
@@ -137,7 +137,7 @@ func (l *leadership) ofArrived(tasks []claim.Holder) []claim.Holder {
 	return slices.DeleteFunc(slices.Clone(tasks), func(task claim.Holder) bool { return !l.arrived[task.Name] })
 }
 
-// GPUs is the number of those that the workers of a job take, after Assemble. Tasks that may still come count like the leader.
+// GPUs returns how many GPUs the workers of a job take. Call it after Assemble. A task that may still come counts like the leader.
 func (c *Cluster) GPUs(ctx context.Context) int {
 	l := c.job.(*leadership)
 	tasks, own := l.ofArrived(l.tasks(ctx, nil)), l.task.planned
@@ -148,14 +148,14 @@ func (c *Cluster) GPUs(ctx context.Context) int {
 	return gpus
 }
 
-// settle takes the GPUs for the first assignment of this task. They stay for later ones.
+// settle fixes this task's GPUs at its first assignment. Later assignments use the same GPUs.
 func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Recipe) {
 	if t.cards == nil || t.settled || !devices.TakesGPUs(r) {
 		return
 	}
 	t.settled = true
 	me := claim.Holder{Name: t.claim.Name(), Workers: t.Workers, Devices: t.GPUsPerWorker, Cards: t.cards}
-	me.Host, _ = os.Hostname() // only people read it
+	me.Host, _ = os.Hostname() // the host appears only in messages
 	takes, expected := a.GPUs[me.Name]
 	var others []claim.Holder
 	if !expected {
@@ -180,8 +180,8 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 	})
 }
 
-// ports returns share.ports. The tasks of a node plan equally many workers, but the division may give some of them more. The further
-// workers take turns behind all that were planned.
+// ports returns the offset of each worker's HTTP port (share.ports). The tasks of a node plan equally many workers, but the division
+// of GPUs may give some tasks more. These extra workers get offsets after all planned workers, in turn by task.
 func (t *Task) ports() (ports []int) {
 	if t.planned.Cards == nil {
 		return nil
@@ -200,9 +200,9 @@ func (t *Task) ports() (ports []int) {
 	return ports
 }
 
-// otherTasks returns those of this job that are certainly alive. There are none if a task has not told its GPUs.
+// otherTasks returns the other tasks of this job that are certainly alive. It returns nil if any claim does not list its GPUs.
 func (t *Task) otherTasks(ctx context.Context) (others []claim.Holder) {
-	all, _ := t.claims.All(ctx) // without them, the task goes on as it would alone
+	all, _ := t.claims.All(ctx) // without the claims, the task keeps its own plan
 	all = slices.DeleteFunc(all, func(s claim.Seen) bool { return s.Owner != t.Job.ID || s.Name == t.claim.Name() || s.Outdated() })
 	for _, s := range all {
 		if s.Cards == nil {

@@ -11,15 +11,15 @@ import (
 // fewerTasks is the remedy if the workers of a job share GPUs.
 const fewerTasks = "start fewer tasks, or lower --workers"
 
-// certain leaves out the claims with GPUs that may be those of a job that has died. Their GPUs would seem to be shared.
-func (c *Cluster) certain(tasks []claim.Holder) []claim.Holder {
+// withoutStale drops the claims with GPUs that may be left over from a job that has died. Their GPUs would seem to be shared.
+func (c *Cluster) withoutStale(tasks []claim.Holder) []claim.Holder {
 	if l, several := c.job.(*leadership); several && gpushare.Known(tasks) {
 		return l.ofArrived(tasks)
 	}
 	return tasks
 }
 
-// announce tells the user what a job has, or outside of a job, which GPUs have several workers.
+// announce tells the user the tasks, workers and GPUs of a job. Outside a job, it only says which GPUs have several workers.
 func (t *Run) announce(tasks []claim.Holder, show Screen) {
 	if t.InJob {
 		show.Note(inventory(tasks))

@@ -14,7 +14,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// leadership is a term of this task. The task's loop calls the methods that accept nil; the others belong to the goroutine of Task.Lead.
+// leadership is one term in which this task leads. The task's loop calls the methods that accept a nil receiver; the other methods
+// belong to the goroutine of Task.Lead.
 type leadership struct {
 	task    *Task
 	term    int
@@ -25,14 +26,14 @@ type leadership struct {
 	undo    *rundir.Undo
 
 	record    rendezvous.Leader
-	recipe    []byte          // of the job
-	arrived   map[string]bool // the names of tasks, also of those that are lost
-	assembled bool            // all have
-	inherited run.ID          // for which this task had workers when its term began
+	recipe    []byte          // the job's recipe in canonical form
+	arrived   map[string]bool // names of the tasks that have arrived, including lost ones
+	assembled bool            // the wait for the tasks to arrive is over
+	inherited run.ID          // the run for which this task had workers when its term began
 	claims    *claim.Observer
 
 	onCPU    bool             // the job's recipe takes no GPUs
-	division map[string][]int // of the GPUs among the tasks that had arrived
+	division map[string][]int // GPUs of each task that had arrived; see gpushare.Divide
 }
 
 func (l *leadership) working() bool { return l != nil && l.done != nil }
@@ -63,9 +64,9 @@ func (c *Cluster) Inherits(id run.ID) bool {
 	return several && l.inherited == id
 }
 
-// tasks returns those that have a claim, with the workers that they have or will start for a run, which may be nil.
+// tasks returns the claims of this job's tasks, with the workers that they have or will start for the run t. t may be nil.
 func (l *leadership) tasks(ctx context.Context, t *Run) (tasks []claim.Holder) {
-	all, _ := l.claims.All(ctx) // they are read again soon
+	all, _ := l.claims.All(ctx) // after an error, the next poll reads the claims again
 	for _, s := range all {
 		if s.Owner == l.task.Job.ID && (s.Alive || l.assembled && !s.Outdated()) { // others may be left by an earlier job with the same id
 			if takes, divided := l.division[s.Name]; divided {
@@ -114,19 +115,19 @@ func (*leadership) complete(t *Run) bool {
 // dismiss leaves the workers to their tasks, which stop them at the next assignment or at the outcome.
 func (*leadership) dismiss(_ context.Context, _ *Run, why error, _ Screen) error { return why }
 
-// outage is how long a write that other tasks wait for is repeated while the output folder is full or away.
-const outage = 30 * time.Second
+// writeRetryTime is how long persist retries a write that other tasks wait for, while the output folder is full or unavailable.
+const writeRetryTime = 30 * time.Second
 
 func persist(ctx context.Context, write func() error) error {
 	for began := time.Now(); ; time.Sleep(pollInterval) {
-		if err := write(); err == nil || ctx.Err() != nil || time.Since(began) >= outage {
+		if err := write(); err == nil || ctx.Err() != nil || time.Since(began) >= writeRetryTime {
 			return err
 		}
 	}
 }
 
-// linger keeps the servers for tasks that are ending, too: for a moment if only this task may have been stopped, and else until the claim of
-// a lost one has expired.
+// linger keeps the servers running until the other tasks have ended too. It waits only a moment if this task alone may have been
+// stopped. If the job has ended, it waits long enough for the claim of a lost task to expire.
 func (l *leadership) linger(ctx context.Context, jobEnded bool) {
 	patience := 2 * time.Second
 	if jobEnded {

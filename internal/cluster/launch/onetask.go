@@ -13,11 +13,11 @@ import (
 // oneTask is the job of a run on this machine: the leader is its only task.
 type oneTask struct {
 	cluster *Cluster
-	workers *workers // of the run in progress, or nil
+	workers *workers // workers of the run in progress, or nil
 }
 
 func (j *oneTask) tasks(_ context.Context, t *Run) []claim.Holder {
-	host, _ := os.Hostname() // only people read it
+	host, _ := os.Hostname() // the host appears only in messages
 	me := claim.Holder{Host: host, Workers: t.Recipe.Workers, GPUs: t.GPUs, Cards: t.cards}
 	if j.workers != nil {
 		j.workers.describe(&me)
@@ -60,7 +60,7 @@ func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) e
 	if err := t.Stored.Pull(ctx); err != nil {
 		return errors.Join(why, err)
 	}
-	needless := errors.Is(why, ErrStopped) || w.misplaced != "" // the result of a finished run stands also if they cannot take part
+	needless := errors.Is(why, ErrStopped) || w.misplaced != "" // a finished run's result stands, even if the workers cannot take part
 	if why == nil || needless && rundir.Finished(t.Out) {
 		return nil
 	}

@@ -16,13 +16,13 @@ const longestLine = 1 << 16
 // tailWriter takes the events out of a worker's output, and writes the rest to its log. Its findings may be read once the process has ended.
 type tailWriter struct {
 	to      io.Writer
-	relay   func(event.Event) // gets where the worker computes, and its progress
+	relay   func(event.Event) // receives events such as the worker's device, warnings and progress
 	partial []byte
 
 	cause     crash.Cause
-	failure   event.Event // the error with which it has ended, if that has a code
-	unsaved   int64       // the step at which it has stopped without a checkpoint. On a full disk, nothing else knows that
-	misplaced string      // why its hardware does not fit the run
+	failure   event.Event // the error with which the worker ended, if that has a code
+	unsaved   int64       // the step at which the worker stopped without a checkpoint; on a full disk, the only record of it
+	misplaced string      // why the worker's hardware does not fit the run
 }
 
 func (t *tailWriter) Write(b []byte) (int, error) {
@@ -63,7 +63,7 @@ func (t *tailWriter) flush() {
 	}
 }
 
-// markFailure gives an error about the worker the code of its own error.
+// markFailure marks err with the event code of the error that the worker itself reported.
 func (t *tailWriter) markFailure(err error) error {
 	return t.failure.Code.MarkAbout(t.failure.Subject, err)
 }

@@ -17,21 +17,22 @@ import (
 
 // process is a supervised child.
 type process struct {
-	name  string
-	slot  int // its number among the workers of this machine; a replacement has that of the one it replaces
-	log   string
-	cmd   *exec.Cmd
+	name string
+	slot int // index among the workers of this machine; a replacement inherits it
+	log  string
+	cmd  *exec.Cmd
+	// leash is the child's standard input. It closes when this process ends, which tells the child that its supervisor is gone.
 	leash io.WriteCloser
 	tail  *tailWriter
 
 	withoutP2P bool // the supervisor has turned off its peer-to-peer transfers
 
-	joined  bool          // it was seen among the members of the run
-	overdue time.Duration // for how long it has been expected to exit, or to join again
+	joined  bool          // the worker was seen among the members of the run
+	overdue time.Duration // how long the worker has been expected to exit or to rejoin
 }
 
-// startProcess starts this executable again with args. Its output goes to its log in the folder out, and relay gets its
-// engines.Placement. Once it has ended it is sent to exits, unless abandoned is closed.
+// startProcess starts this executable again with args. The child's output goes to its log in the folder out, and relay gets the
+// events in that output (see tailWriter). Once the child has ended it is sent to exits, unless abandoned is closed.
 func startProcess(name, out string, env, args []string, relay func(event.Event), exits chan<- *process, abandoned <-chan struct{}) (*process, error) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -45,7 +46,7 @@ func startProcess(name, out string, env, args []string, relay func(event.Event),
 	p.cmd = exec.Command(exe, args...)
 	p.cmd.Env = slices.Concat(os.Environ(), []string{cli.SupervisedEnv + "=1"}, env) // the last value of a variable counts
 	p.cmd.Stdout, p.cmd.Stderr = p.tail, p.tail
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // the terminal's Ctrl-C is the parent's to hand on
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C in the terminal reaches only the parent, which passes it on
 	if p.leash, err = p.cmd.StdinPipe(); err == nil {
 		err = p.cmd.Start()
 	}
@@ -53,7 +54,7 @@ func startProcess(name, out string, env, args []string, relay func(event.Event),
 		return nil, errors.Join(fmt.Errorf("starting %s: %w", name, err), file.Close())
 	}
 	go func() {
-		_ = p.cmd.Wait() // the exit code says it
+		_ = p.cmd.Wait() // code reads the exit status
 		p.tail.flush()
 		_ = file.Close()
 		select {
@@ -64,8 +65,8 @@ func startProcess(name, out string, env, args []string, relay func(event.Event),
 	return p, nil
 }
 
-// code is the exit code of a process that is done, -1 if a signal ended it. One that was asked to stop before it could
-// listen was interrupted like any other.
+// code returns the exit code of a process that has ended, or -1 if a signal killed it. A process that got SIGTERM or SIGHUP before
+// it could handle signals counts as interrupted.
 func (p *process) code() int {
 	if s, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && (s.Signal() == syscall.SIGTERM || s.Signal() == syscall.SIGHUP) {
 		return cli.ExitInterrupted

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// replace gives a run that is resumed the processor instructions with which it began. If it began with another recipe, the
-// coordinator takes the new one, and the result of the shorter run is void.
+// replace prepares a resume. It gives the recipe the instruction set (engine.isa) with which the run began. If the run began with
+// another recipe, the coordinator is made to accept the new one, and the result of the earlier, shorter run is removed.
 func (t *Run) replace(ctx context.Context, client *api.Client, spec *api.Spec) error {
 	old, err := rundir.Begun(t.Out)
 	if old != nil && t.Recipe.Engine.ISA == "auto" {
@@ -26,15 +26,15 @@ func (t *Run) replace(ctx context.Context, client *api.Client, spec *api.Spec) e
 	return t.Stored.RemoveResult(ctx, t.Out)
 }
 
-// vacate removes the members of the run if the coordinator has it with another recipe, and returns that recipe's hash. It need not be
-// the output folder's: a command can be killed after it has told the coordinator, and before it has written its recipe.
+// vacate removes the members of the run if the coordinator has the run with another recipe, and returns that recipe's hash. That recipe
+// may differ from the output folder's: a command can be killed after it has told the coordinator, and before it has written its recipe.
 func (t *Run) vacate(ctx context.Context, client *api.Client) (hash string, err error) {
 	s, err := client.Status(ctx)
 	i := slices.IndexFunc(s.Runs, func(r api.RunStatus) bool { return r.Run == t.ID && r.Hash != t.Recipe.Hash() })
 	if i < 0 {
 		return "", err
 	}
-	for _, m := range s.Runs[i].Members { // killed with the process that began the run, or this one could not be here
+	for _, m := range s.Runs[i].Members { // these died with the process that began the run, or this process could not run
 		if err := client.Leave(ctx, t.ID, m.Worker, ""); err != nil && !errors.Is(err, api.ErrRunOver) {
 			return "", err
 		}

@@ -35,7 +35,7 @@ func TestAResumeAfterOneThatWasKilledBeforeItWroteItsRecipe(t *testing.T) {
 	start(10, (*Run).create)
 }
 
-// The log of a release has no checksums, so a wrong byte in its member's name makes it that of another coordinator.
+// The log of an earlier release has no checksums, so a wrong byte in the node's name makes it look like another coordinator's log.
 func TestARunStartsWithoutALogThatCannotBeRepaired(t *testing.T) {
 	log, err := os.ReadFile("../../command/testdata/23867ca/run/coordinator/raft.db")
 	require.NoError(t, err)

@@ -30,37 +30,38 @@ const (
 // Settings are the flags that say how workers are run, whatever they train.
 type Settings struct {
 	Restarts        int    // how many workers that died are replaced
-	Devices         string // of each worker, for its --devices; empty for one
-	JoinsGPUs       bool   // Devices is no flag, but a default that holds only if xla trains the run
-	SplitsGPUs      bool   // that default does not hold for the runs that this task leads: each GPU has its own worker
+	Devices         string // value of each worker's --devices; empty for one device
+	JoinsGPUs       bool   // Devices comes not from a flag, but from a default that holds only if xla trains the run
+	SplitsGPUs      bool   // in the runs that this task leads, each GPU has its own worker despite JoinsGPUs
 	Timeout         time.Duration
 	CheckpointEvery time.Duration
 	Transport       cli.Transport // empty leaves it to the workers' environment
 	Insecure        bool          // gradients and images may reach a NATS server on another machine unencrypted
-	NCCLInterface   string        // of a stated --address, if the workers use NCCL
-	Cores           int           // for all workers of this process; 0 for all that it may use
+	NCCLInterface   string        // network interface of a stated --address, if the workers use NCCL
+	Cores           int           // cores for all workers of this process; 0 for all that it may use
 
-	Metrics *telemetry.Supervisor // of this process, paused while it has workers; may be nil
+	Metrics *telemetry.Supervisor // serves this process's metrics, and pauses while it has workers; may be nil
 
 	Beside    bool // other runs have workers on this machine
-	FirstRank int  // then the local rank of the first worker, which decides on its port and, without Cards, on its GPU
+	FirstRank int  // with Beside, the first worker's local rank, which determines its port and, without Cards, its GPU
 	// Cards are the GPUs that the workers take in turn. A worker that cannot open its GPU then fails, and does not use the CPU.
 	Cards []int
-	// FirstGPUs are those at which the workers of a task begin, in turn. Without them, their local ranks decide.
+	// FirstGPUs lists the first GPU of each worker of a task, in turn. If it is empty, the workers' local ranks decide.
 	FirstGPUs []int
 	// Shown is the advice that the user has seen already, and need not get from the workers again.
 	Shown []string
 
 	InJob         bool // a launcher or scheduler has started this process
-	GPUs          int  // that this task adds to those of its job
-	GPUsPerWorker int  // which is also its weight, so that shards go to the workers in proportion to their GPUs
-	NodeGPUs      int  // that the launcher gives all tasks of this node; 0 if it does not say
+	GPUs          int  // GPUs that this task adds to its job's count
+	GPUsPerWorker int  // also each worker's weight, so that workers get shards in proportion to their GPUs
+	NodeGPUs      int  // GPUs that the launcher gives all tasks of this node; 0 if it does not say
 	Separate      bool // the launcher's other tasks train other runs, so this one keeps to its share whatever GPUs it sees
 
 	placement
 }
 
-// NATSOptions are those of a connection to a server that the user has named. The dashboard's sample images come through it.
+// NATSOptions returns the options of a connection to a server that the user has named. That connection carries the dashboard's
+// sample images.
 func (s Settings) NATSOptions() []nats.Option { return cli.GuardNATS(s.Insecure, s.Transport) }
 
 func (s Settings) cores() int {
@@ -78,13 +79,13 @@ type Run struct {
 	Data   string // folder of the images
 	Out    string
 	Stored *rundir.Mirror
-	Steps  int64 // of the whole run
-	Resume bool  // it goes on with what is in the folder
+	Steps  int64 // number of steps of the whole run
+	Resume bool  // the run continues from the contents of Out
 }
 
-// Screen is told how a run goes.
+// Screen displays the progress of a run.
 type Screen interface {
-	Update(s *api.RunStatus, steps int64) // s is nil if nobody knows now
+	Update(s *api.RunStatus, steps int64) // s is nil while the status is unknown
 	Note(e event.Event)
 }
 
@@ -109,7 +110,7 @@ func (s *shared) Note(e event.Event) {
 // ErrStopped says that the workers were asked to stop, and have.
 var ErrStopped = errors.New("the run was stopped")
 
-// Train runs it to its end and returns what rank 0 reported. Once stop is closed, the workers write a checkpoint and stop.
+// Train trains the run to its end and returns what rank 0 reported. Once stop is closed, the workers write a checkpoint and stop.
 func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show Screen) (*scoring.Result, error) {
 	spec := api.Spec{Run: t.ID, Resume: t.Resume}
 	if t.Resume {
@@ -117,7 +118,7 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 			return nil, err
 		}
 	}
-	if c.job.complete(t) { // under an earlier leader
+	if c.job.complete(t) { // the run finished under an earlier leader
 		return rundir.ReadResult(t.Out)
 	}
 	if _, alone := c.job.(*oneTask); alone && t.Recipe.Workers > 1 && devices.TakesGPUs(t.Recipe) {
@@ -127,7 +128,7 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	show = &shared{Screen: show}
 	if !c.counted {
 		c.counted = true
-		t.announce(c.certain(tasks), show)
+		t.announce(c.withoutStale(tasks), show)
 	}
 	spec.MinWorkers = max(1, min(workersOf(tasks), t.Recipe.Batch.Shards))
 	if err := t.create(ctx, c, spec); err != nil {
@@ -143,7 +144,7 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	return rundir.ReadResult(t.Out)
 }
 
-// create tells the coordinator and the output folder of the run.
+// create creates the run in the coordinator, and writes its recipe to the output folder.
 func (t *Run) create(ctx context.Context, c *Cluster, spec api.Spec) error {
 	if err := runspec.CreateRun(ctx, c.Client, t.Recipe, spec); err != nil {
 		return err

@@ -10,7 +10,7 @@ func splitGPUs(task *claim.Holder) {
 	task.Devices = 1
 }
 
-// splitGPUs takes back the default of one worker for all GPUs of the task.
+// splitGPUs replaces the default of one worker for all of the task's GPUs by one worker for each GPU.
 func (t *Task) splitGPUs() {
 	if len(t.FirstGPUs) > 0 {
 		first := t.FirstGPUs[0]

@@ -66,7 +66,7 @@ func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
 			w.terminate()
 		case <-checkpoints:
 			for _, p := range w.live {
-				_ = p.cmd.Process.Signal(syscall.SIGUSR1) // harmless once it is done
+				_ = p.cmd.Process.Signal(syscall.SIGUSR1) // harmless if the process has ended
 			}
 		case <-tick.C:
 			w.watch(ctx, every)
@@ -92,8 +92,8 @@ func (w *workers) terminate() {
 	w.stopped = true
 }
 
-// watch kills workers that hang: those that have dropped out of a run that nobody trains, and those that do not exit. Time counts in
-// looks, so that it pauses while this process is suspended.
+// watch kills workers that hang: workers that have dropped out of a run that nobody trains, and workers that do not exit. Each call
+// counts as the interval every, instead of reading the clock, so that the timeouts pause while this process is suspended.
 func (w *workers) watch(ctx context.Context, every time.Duration) {
 	s := w.cluster.status(ctx, w.run.ID)
 	stranded := w.noteStranding(s)
@@ -132,9 +132,10 @@ func (w *workers) noteStranding(s *api.RunStatus) bool {
 	return w.stranded
 }
 
-// exited handles a worker process that ended: it is replaced unless it ended well, the run has failed, or a new one would end alike.
+// exited handles a worker process that has ended. The worker is replaced, unless it succeeded, the run has failed, or a replacement
+// would fail in the same way.
 func (w *workers) exited(ctx context.Context, p *process) {
-	if !slices.Contains(w.live, p) { // watch has given it up
+	if !slices.Contains(w.live, p) { // watch has already dropped the process
 		return
 	}
 	w.unsaved = max(w.unsaved, p.tail.unsaved)
@@ -144,7 +145,7 @@ func (w *workers) exited(ctx context.Context, p *process) {
 		w.drop(p)
 		return
 	}
-	// Its lease would tell the others in a second; a word from us tells them now.
+	// The worker's lease would expire in about a second; leaving on its behalf tells the other workers now.
 	leaveCtx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	_ = w.cluster.Client.Leave(leaveCtx, w.run.ID, w.instance(p.name), "")
@@ -167,7 +168,7 @@ func (w *workers) exited(ctx context.Context, p *process) {
 		return
 	default:
 		w.replace(p, how)
-		w.err = p.tail.markFailure(w.err) // if it was the last
+		w.err = p.tail.markFailure(w.err) // w.err is set if that was the last worker
 		return
 	}
 	w.err = p.tail.markFailure(w.err)
@@ -198,8 +199,9 @@ func (w *workers) replace(p *process, how string) {
 	w.lose(p, how, why)
 }
 
-// retryWithoutP2P starts a worker without peer-to-peer transfers in place of one whose first sum has hung. That uses no restart. It is done
-// only once, and not against the user's setting. Otherwise no worker takes its place, since that would hang alike.
+// retryWithoutP2P replaces a worker whose first all-reduce among its GPUs has hung by one without peer-to-peer transfers. That uses
+// up no restart. It is done only once, and not against the user's setting. Otherwise the worker is not replaced, since a
+// replacement would hang too.
 func (w *workers) retryWithoutP2P(p *process, how string) {
 	w.drop(p)
 	if !w.stopped && !w.isDismissed() && !p.withoutP2P && !nccl.IsSet(nccl.EnvP2P) {
@@ -213,7 +215,7 @@ func (w *workers) retryWithoutP2P(p *process, how string) {
 	w.lose(p, how, nil)
 }
 
-// lose records a worker that is not replaced, for a reason that may be nil. The loss of the last one is the error of all.
+// lose records a worker that is not replaced. why is the reason, and may be nil. The loss of the last worker sets w.err.
 func (w *workers) lose(p *process, how string, why error) {
 	w.note(event.Mishap(how))
 	failure := fmt.Errorf("%s; its log is %s", how, w.run.Stored.Address(p.log))

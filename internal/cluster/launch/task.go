@@ -27,9 +27,9 @@ import (
 type Task struct {
 	Settings
 	Job     rendezvous.Job
-	Out     string // which all tasks share
-	Address string // as for Job.Address
-	Workers int    // of this task
+	Out     string // the output folder, which all tasks share
+	Address string // value of --address; see rendezvous.Job.Address
+	Workers int    // number of workers of this task
 
 	// Flexible says that neither the user nor the launcher has chosen the number of this task's GPUs.
 	Flexible bool
@@ -45,27 +45,27 @@ type Task struct {
 
 	folder rendezvous.Folder
 	before rendezvous.State // what the folder said before this task came
-	late   bool             // the job was training then
+	late   bool             // the job was already training when this task came
 	ip     netip.Addr
 	claim  *claim.Claim
 	claims *claim.Observer
 	began  time.Time
 
-	planned claim.Holder // its claim when it came
-	settled bool         // it has taken its GPUs
+	planned claim.Holder // this task's claim as it was on arrival
+	settled bool         // this task's GPUs are fixed; see settle
 
 	follower
 	voter   rendezvous.Voter
-	eager   time.Time // until then it looks at every tick
+	eager   time.Time // until this time, the rendezvous is read at every tick
 	looked  time.Time
 	leading *leadership // nil unless this task leads
-	ended   bool        // it waits for its workers, and then returns why
+	ended   bool        // the task only waits for its workers, and then returns why
 	why     error
-	forAll  bool // the job has the same outcome
+	forAll  bool // the whole job ends with the same outcome as this task
 }
 
-// Do takes part in the job until that is complete or has failed, or stop is closed. Then the other tasks go on without this one, unless they
-// are stopped, too.
+// Do takes part in the job until the job is complete or has failed, or until stop is closed. After a stop, the other tasks go on
+// without this one, unless they are stopped too.
 func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 	if err := rundir.Make(t.Out); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 	return t.loop(ctx, waiting, stop)
 }
 
-// loop reacts to all events of a task. waiting is ctx, until stop is closed.
+// loop reacts to all events of a task. waiting is like ctx, but also ends when stop is closed.
 func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -146,7 +146,8 @@ func interrupted(ctx context.Context) error {
 const (
 	// restInterval is how often a connected task with workers reads the rendezvous, in case it has missed an announcement.
 	restInterval = 10 * time.Second
-	// eagerness is how long it reads at every tick after one, or after a lost connection: a network file system shows changes late.
+	// eagerness is how long a task reads the rendezvous at every tick after an announcement or a lost connection, because a network
+	// file system shows changes late.
 	eagerness = 2 * time.Second
 )
 
@@ -180,7 +181,8 @@ func (t *Task) look(ctx, waiting context.Context) {
 	}
 }
 
-// outcome is how another task has ended the job. Where jobs have no ids of their own, those from before this task are of an earlier job.
+// outcome returns how another task has ended the job, if one has. If the job's id is not unique, outcomes from before this task
+// arrived belong to an earlier job.
 func (t *Task) outcome(s rendezvous.State) (rendezvous.Outcome, bool) {
 	for _, name := range s.Outcomes {
 		if !t.Job.Unique && slices.Contains(t.before.Outcomes, name) {
@@ -213,8 +215,8 @@ func (t *Task) end(why error) {
 	}
 }
 
-// fail ends this task. It ends all if its input is wrong or it has never reached the leader, unless the job is elastic or was training
-// when it came.
+// fail ends this task with an error. It ends the whole job if this task leads. It also does so if the task's input is wrong or the
+// task has never reached the leader, unless the job is elastic or was already training when the task came.
 func (t *Task) fail(ctx context.Context, err error) {
 	if t.leading != nil || !t.late && !t.Job.Elastic && (usererror.Is(err) || !t.reached) {
 		t.endAll(ctx, err)
@@ -223,13 +225,13 @@ func (t *Task) fail(ctx context.Context, err error) {
 	t.end(err)
 }
 
-// siblings is how long a task of torchrun or mpirun that fails waits for the others to come. Later ones would take its outcome for that of an
-// earlier job.
-const siblings = 5 * time.Second
+// siblingTimeout is how long a failing task of torchrun or mpirun waits for the other tasks to arrive. Tasks that arrive later would
+// mistake its outcome for that of an earlier job.
+const siblingTimeout = 5 * time.Second
 
 // endAll tells the other tasks the outcome of the job.
 func (t *Task) endAll(ctx context.Context, err error) {
-	for t.Job.Launcher != "" && !t.Job.Unique && time.Since(t.began) < siblings && t.arrived() < len(t.before.Tasks)+t.Job.Size && !t.reached && ctx.Err() == nil {
+	for t.Job.Launcher != "" && !t.Job.Unique && time.Since(t.began) < siblingTimeout && t.arrived() < len(t.before.Tasks)+t.Job.Size && !t.reached && ctx.Err() == nil {
 		time.Sleep(pollInterval)
 	}
 	o := rendezvous.Outcome{Task: t.name(), Usage: usererror.Is(err)}
@@ -247,13 +249,13 @@ func (t *Task) endAll(ctx context.Context, err error) {
 	}
 }
 
-// arrived counts the tasks that have come, also those that have left; 0 if the folder cannot be read.
+// arrived counts the tasks that have arrived, including any that have left. It returns 0 if the folder cannot be read.
 func (t *Task) arrived() int {
 	s, _ := t.folder.Read()
 	return len(s.Tasks)
 }
 
-// name is that of this task for people.
+// name returns the name of this task in messages.
 func (t *Task) name() string {
 	host, _ := os.Hostname()
 	if t.Job.Rank < 0 {
@@ -262,8 +264,8 @@ func (t *Task) name() string {
 	return fmt.Sprintf("task %d on %s", t.Job.Rank, host)
 }
 
-// leave stops the servers last, and gives up the claim. The last task removes the rendezvous, unless some that have yet to come need its outcome.
-// It returns why the task has ended.
+// leave ends this task: it disconnects, stops the servers if it leads, and releases the claim. The last task to leave removes the
+// rendezvous, unless tasks that have yet to arrive need its outcome. leave returns why the task has ended.
 func (t *Task) leave(ctx context.Context, why error) error {
 	t.disconnect()
 	if l := t.leading; l != nil {
@@ -277,7 +279,7 @@ func (t *Task) leave(ctx context.Context, why error) error {
 	if rundir.Writing(ctx, t.Out) != nil {
 		return why
 	}
-	_ = rundir.Withdraw(t.Out) // one that stays leads to no run
+	_ = rundir.Withdraw(t.Out) // an address that stays behind is harmless: it leads to no run
 	if !t.Job.Unique || t.arrived() >= t.Job.Size {
 		t.folder.Remove()
 	}

@@ -23,10 +23,10 @@ import (
 
 // share is the part of a run's workers that this process supervises.
 type share struct {
-	count, first int    // first is the local rank of the first, which decides on its GPU
+	count, first int    // number of workers, and the first worker's local rank, which determines its GPU
 	shared       bool   // other processes have workers on this machine
 	quiet        bool   // the leading task says what all workers compute with
-	name, id     string // tell the workers' logs, and their names in the run, from those of other processes
+	name, id     string // prefixes that distinguish the workers' logs, and their names in the run, from other processes'
 	ports        []int  // what each worker adds to the port of envHTTP; nil for its slot
 }
 
@@ -47,33 +47,33 @@ type workers struct {
 	note      func(event.Event)
 	relayed   sync.Map // the texts that relay has seen
 
-	stop      func() // asks them to write a checkpoint and leave; it may be called again
+	stop      func() // asks the workers to write a checkpoint and leave; idempotent
 	dismissed chan struct{}
-	cancel    context.CancelFunc // kills them
+	cancel    context.CancelFunc // kills the workers
 	done      chan struct{}
-	lost      atomic.Pointer[loss] // nil until one is not replaced
+	lost      atomic.Pointer[loss] // nil until a worker is lost and not replaced
 	reports   atomic.Int64         // see claim.Holder.Progress
 
-	// These belong to supervise until done is closed.
+	// The following fields belong to supervise until done is closed.
 	started  int
-	restarts int // left
+	restarts int // remaining restarts
 	live     []*process
 	exits    chan *process
-	stopped  bool  // they have had SIGTERM
+	stopped  bool  // the workers have been sent SIGTERM
 	stranded bool  // no worker of the run can read its images
 	unsaved  int64 // the last step of a worker that could not write its checkpoint
-	err      error // why they cannot continue
+	err      error // why the workers cannot continue
 
 	misplaced string // why this machine's hardware does not fit the run
 }
 
-// loss is how the last worker ended that was not replaced.
+// loss describes the latest worker that was not replaced: how many workers are left, and how it ended.
 type loss struct {
 	left int
 	err  error
 }
 
-// describe tells the leader of progress and of lost workers.
+// describe writes the workers' progress and losses into a task's claim, where the leader reads them.
 func (w *workers) describe(task *claim.Holder) {
 	task.Progress = w.reports.Load()
 	if l := w.lost.Load(); l != nil {
@@ -81,7 +81,7 @@ func (w *workers) describe(task *claim.Holder) {
 	}
 }
 
-// newWorkers starts none yet; begin does. note is called from other goroutines.
+// newWorkers prepares the workers, and begin starts them. note is called from other goroutines.
 func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers {
 	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, min(max(1, t.cores()/own.count), cli.MaxThreads)))
 	engineName := t.Recipe.Engine.Name
@@ -96,7 +96,7 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 			"--threads", threads, "--engine", engineName, "--address", "", // or METRIX_ENGINE and METRIX_ADDRESS would count
 			"--timeout", t.Timeout.String(), "--checkpoint-every", t.CheckpointEvery.String(),
 		},
-		env: []string{"OMP_NUM_THREADS=" + threads, "METRIX_NATS=" + c.url}, // everybody can read arguments
+		env: []string{"OMP_NUM_THREADS=" + threads, "METRIX_NATS=" + c.url}, // the URL may hold a token, and any user can read arguments
 	}
 	if t.Stored != nil {
 		w.args = append(w.args, "--scratch", t.Stored.Scratch())
@@ -120,8 +120,8 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 	return w
 }
 
-// start starts one more worker. Its slot decides which of the machine's cards it takes; a worker without others
-// takes one that is free.
+// start starts one more worker. Its slot determines which of the machine's GPUs it takes. The only worker on a machine takes a
+// free GPU.
 func (w *workers) start(slot int) error {
 	name := fmt.Sprintf("%sworker-%d", w.name, w.started)
 	env := slices.Clone(w.env)
@@ -155,7 +155,7 @@ func (w *workers) start(slot int) error {
 	return nil
 }
 
-// relay tells the user where a worker computes, unless another has said the same. Progress is only counted.
+// relay shows the user an event from a worker, unless another worker has sent the same text. Progress events are only counted.
 func (w *workers) relay(e event.Event) {
 	if e.Code == event.Progress {
 		w.reports.Add(1)
@@ -188,8 +188,8 @@ const (
 	envWeight  = "METRIX_WEIGHT"
 )
 
-// ServeMetrics serves the progress of this process while it has no workers, if these serve metrics. The process must be the only one at
-// that address, as in a pod. end must be called.
+// ServeMetrics serves this process's progress while it has no workers, if METRIX_HTTP makes the workers serve metrics. The process
+// must be the only one at that address, as in a pod. end must be called.
 func (s *Settings) ServeMetrics(ctx context.Context) (end func(), err error) {
 	address := os.Getenv(envHTTP)
 	if address == "" {
@@ -203,8 +203,8 @@ func (s *Settings) ServeMetrics(ctx context.Context) (end func(), err error) {
 	return s.Metrics.Close, nil
 }
 
-// nextAddress is addr with a port n higher, for workers of one machine that get one address; "" where that
-// says nothing.
+// nextAddress returns addr with a port that is n higher, so that the workers of one machine get distinct ports from one address.
+// It returns "" if addr has no fixed port number.
 func nextAddress(addr string, n int) string {
 	host, port, err := net.SplitHostPort(addr)
 	first, notNumber := strconv.Atoi(port)

@@ -24,11 +24,11 @@ const (
 // that takes no address space, and nothing of GOMEMLIMIT.
 type pacer struct {
 	mu      sync.Mutex
-	percent int // the process's own
+	percent int // the GC percentage that the process itself had set
 	stopped bool
 }
 
-// pace starts a pacer. That does nothing if the user has set GOGC, or if the process has not lowered the percentage.
+// pace starts a pacer. The pacer does nothing if the user has set GOGC, or if the process has not lowered the GC percentage.
 func pace() *pacer {
 	p := &pacer{percent: read("/gc/gogc:percent")}
 	p.stopped = os.Getenv("GOGC") != "" || p.percent < 0 || p.percent >= defaultPercent

@@ -15,8 +15,9 @@ import (
 // AddressUsage explains --address.
 const AddressUsage = "network interface, IP address or host name at which other tasks reach this node (default: the address of its host name)"
 
-// Address is the IP address at which the other tasks reach this one: that of an interface or a host that is named, or else that of this
-// host's name. Many systems resolve their own name to the loopback; then it is the first address of an interface.
+// Address returns the IP address at which the other tasks reach this one. name is an interface, an IP address or a host name; if it
+// is empty, this host's name is used. Many systems resolve their own name to the loopback, and then the first address of an
+// interface is used.
 func (j Job) Address(ctx context.Context, name string) (netip.Addr, error) {
 	if name == "" && j.OneNode {
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1}), nil
@@ -27,7 +28,7 @@ func (j Job) Address(ctx context.Context, name string) (netip.Addr, error) {
 	}
 	var found []netip.Addr
 	if device, err := net.InterfaceByName(name); err == nil {
-		found, _ = addresses(device.Addrs()) // none is reported below
+		found, _ = addresses(device.Addrs()) // a lack of addresses is reported below
 	} else if name != "" {
 		found = resolve(ctx, name)
 	} else {
@@ -42,7 +43,7 @@ func (j Job) Address(ctx context.Context, name string) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("--address %q is neither an interface nor an address of this node, which has %v", name, own)
 }
 
-// Interface is the network interface that a value of --address means. It is empty if the value is, or if Job.Address refuses it.
+// Interface returns the network interface that a value of --address means, or "" if the value is empty or Job.Address rejects it.
 func Interface(ctx context.Context, name string) string {
 	if name == "" {
 		return ""
@@ -51,7 +52,7 @@ func Interface(ctx context.Context, name string) string {
 	if err != nil {
 		return ""
 	}
-	if _, err := net.InterfaceByName(name); err == nil { // several may have its address
+	if _, err := net.InterfaceByName(name); err == nil { // several interfaces may have the same address
 		return name
 	}
 	return netdevice.NameOf(address)
@@ -60,14 +61,14 @@ func Interface(ctx context.Context, name string) string {
 func resolve(ctx context.Context, host string) []netip.Addr {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown name has none
+	found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown name has no addresses
 	for i := range found {
 		found[i] = found[i].Unmap()
 	}
 	return found
 }
 
-// addresses leaves out those that are valid on one link only.
+// addresses converts interface addresses to IP addresses, and leaves out link-local ones.
 func addresses(all []net.Addr, err error) (usable []netip.Addr, _ error) {
 	for _, a := range all {
 		if p, invalid := netip.ParsePrefix(a.String()); invalid == nil && !p.Addr().IsLinkLocalUnicast() {

@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// Cores is the share of this task of the cores that its process may use.
+// Cores returns this task's share of the usable cores, which are the cores that its process may use.
 func (j Job) Cores(usable int) int { return j.share(usable, runtime.NumCPU(), launcherCores()) }
 
-// share divides the cores of a node among its tasks. A task that mpirun has bound to some of them shares these only with the
-// tasks of the same binding, such as those on its socket.
+// share divides the cores of a node among its tasks. binding is the number of cores to which this process is bound. A task that
+// mpirun has bound to some cores shares them only with the tasks of the same binding, such as the tasks on its socket.
 func (j Job) share(usable, binding, node int) int {
 	switch {
 	case j.CPUs > 0:
@@ -33,7 +33,7 @@ func (j Job) underMPI() bool { return j.Launcher == MPI || j.Beside == MPI }
 // launcherCores counts the cores of the parent process, mpirun or its daemon. Inside an allocation or a container, these are fewer than
 // the machine's.
 func launcherCores() int {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", os.Getppid())) // without it, no binding is known
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", os.Getppid())) // without the file, no binding is known
 	return max(allowedCores(string(status)), runtime.NumCPU())
 }
 

@@ -3,28 +3,28 @@ package rendezvous
 import "time"
 
 const (
-	// Silence is how long a leader that cannot be reached must not have renewed its claim to count as lost. Either alone may be a fault of
-	// the network or of the file system.
+	// Silence is how long a leader must be both unreachable and without a renewal of its claim before it counts as lost. Either sign
+	// alone may be a fault of the network or of the file system.
 	Silence = 4 * time.Second
 	// Startup is how long the winner of a term may take to publish its address.
 	Startup = 15 * time.Second
 	// Precedence is how long other tasks leave the first term to task 0, whose output users look at.
 	Precedence = 3 * time.Second
-	// longestGap is the most that the time between two observations counts. The task or its file system stood still for the rest.
+	// longestGap caps the time that is counted between two observations. A longer gap means that the task or its file system stalled.
 	longestGap = time.Second
 )
 
 // Observation is what a task knows of its job at one time.
 type Observation struct {
-	At         time.Duration // since the task began
+	At         time.Duration // time since the task began
 	State      State
-	Unreadable bool // State says nothing
-	Connected  bool // to a leader
-	Leads      int  // the term in which this task does, or 0
+	Unreadable bool // the folder could not be read, so State is meaningless
+	Connected  bool // the task is connected to a leader
+	Leads      int  // the term in which this task leads, or 0
 
-	// Of the claim of State.Leader, unless the task is connected:
-	Renewed time.Time // by the leader's clock; only compared for equality
-	Gone    bool      // it was released, or its process is dead
+	// The following fields describe the claim of State.Leader. They are unset while the task is connected.
+	Renewed time.Time // last renewal, by the leader's clock; only compared for equality
+	Gone    bool      // the claim was released, or its process is dead
 }
 
 // Action is what a task does about the leadership.
@@ -33,22 +33,23 @@ type Action int
 // The actions.
 const (
 	Wait   Action = iota
-	Stand         // for the term after the one observed, with Folder.Elect
+	Stand         // stand for the term after the observed one, with Folder.Elect
 	Resign        // a later term has begun
 )
 
 // Voter is what a task remembers between two observations.
 type Voter struct {
-	NotBefore time.Duration // it does not stand earlier
+	NotBefore time.Duration // the task does not stand before this time
 
-	term      int  // the highest that it has seen
-	published bool // it has seen the leader of that term
+	term      int  // the highest term seen
+	published bool // the leader of that term has been seen
 	renewed   time.Time
-	at, quiet time.Duration // of the last observation; since the leader's last sign of life
+	at, quiet time.Duration // time of the last observation; time since the leader's last sign of life
 }
 
-// Next is the election, a pure function. A connected task never stands. A folder that cannot be read, or that shows less than it did before,
-// is no evidence against the leader, which could not have renewed its claim there.
+// Next is one step of the election, as a pure function: it returns the voter's new state and the action to take. A connected task
+// never stands. A folder that cannot be read, or that shows less than it did before, is no evidence against the leader, which could
+// not have renewed its claim there.
 func (v Voter) Next(o Observation) (Voter, Action) {
 	v.at, v.quiet = o.At, v.quiet+min(o.At-v.at, longestGap)
 	s := o.State

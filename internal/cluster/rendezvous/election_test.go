@@ -52,8 +52,8 @@ type world struct {
 	random *random.Rand
 	now    time.Duration
 	tasks  []*simulated
-	past   []snapshot    // of the folder, one a tick
-	folder snapshot      // as it is
+	past   []snapshot    // earlier states of the folder, one per tick
+	folder snapshot      // the current state
 	outage time.Duration // until then nobody reads or writes it
 	noisy  bool          // reads fail or are stale, and tasks are delayed
 }
@@ -112,7 +112,7 @@ func (w *world) act(i int, k *simulated) {
 	default:
 		if o.State.Term = seen.term; seen.leader >= 0 {
 			o.State.Leader, o.Renewed = &Leader{}, time.Time{}.Add(seen.renewed[seen.leader])
-			o.Gone = w.tasks[seen.leader].dead && seen.leader%2 == i%2 // on one host
+			o.Gone = w.tasks[seen.leader].dead && seen.leader%2 == i%2 // a death is visible only on the same host
 		}
 	}
 	var a Action

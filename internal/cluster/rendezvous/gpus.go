@@ -2,14 +2,14 @@ package rendezvous
 
 import "cmp"
 
-// Devices is the share of this task of the GPUs that its process sees.
+// Devices returns this task's share of the GPUs that its process sees.
 func (j Job) Devices(visible int) int {
 	return max(1, min(visible, cmp.Or(j.GPUs, max(visible, j.NodeGPUs)/j.LocalSize)))
 }
 
-// Keeping widens the share of a task that trains a run of its own to the GPUs that the run wants, if those that it sees may be its own
-// already: they are too few to divide among the tasks of the node, or CUDA_VISIBLE_DEVICES has chosen them. If other tasks see the same
-// ones after all, each GPU has as many workers as it would have within the shares.
+// Keeping is for a task that trains a run of its own. It widens the task's share to the number of GPUs that the run wants, if the
+// visible GPUs may already belong to this task alone: they are too few to divide among the node's tasks, or CUDA_VISIBLE_DEVICES has
+// chosen them. If other tasks see the same GPUs after all, each GPU has as many workers as it would have within the shares.
 func (j Job) Keeping(getenv func(string) string, visible, wanted int) Job {
 	mayBeOwn := visible < j.LocalSize || getenv("CUDA_VISIBLE_DEVICES") != ""
 	seesNode := visible == j.NodeGPUs
@@ -19,7 +19,8 @@ func (j Job) Keeping(getenv func(string) string, visible, wanted int) Job {
 	return j
 }
 
-// Found is what this task adds to the job's count of GPUs: those that are its own, or as the first task of its node, those that all share.
+// Found returns what this task adds to the job's count of GPUs. A task counts the GPUs that belong to it alone, and the first task
+// of a node counts the GPUs that the node's tasks share.
 func (j Job) Found(visible int) int {
 	switch {
 	case visible <= j.GPUs:
@@ -32,8 +33,9 @@ func (j Job) Found(visible int) int {
 	return 0
 }
 
-// FirstGPUs returns the GPUs at which the workers of this task begin, in turn, if each takes so many. They lie in the task's share, unless
-// the user has asked for more workers or devices than that has. It is nil if the task has no GPUs, or has the node to itself.
+// FirstGPUs returns the first GPU of each worker of this task, in turn; each is the number of GPUs per worker. The GPUs lie in the
+// task's share, unless the user has asked for more workers or devices than the share has. The result is nil if the task has no GPUs,
+// or has the node to itself.
 func (j Job) FirstGPUs(visible, workers, each int) (first []int) {
 	if visible == 0 || j.LocalSize == 1 && j.Beside == "" {
 		return nil

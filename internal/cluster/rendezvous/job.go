@@ -22,15 +22,15 @@ const (
 // Job is what a launcher tells one of its tasks.
 type Job struct {
 	Launcher string // empty for commands that a user starts one by one
-	ID       string // the same in all tasks; a name for a file
+	ID       string // the same in all tasks, and usable as a file name
 	Unique   bool   // no earlier job had this ID
 
-	Size, Rank           int  // Rank is -1 if the launcher does not say
-	LocalSize, LocalRank int  // among the tasks of this node
+	Size, Rank           int  // number of tasks, and this task's rank; Rank is -1 if the launcher does not say
+	LocalSize, LocalRank int  // the same among the tasks of this node
 	OneNode              bool // all tasks are on this node
-	CPUs, GPUs           int  // of this task; 0 if the launcher does not say
-	NodeGPUs             int  // of all tasks of this node; likewise
-	Terminal             bool // it is task 0, below srun --pty; see InShell
+	CPUs, GPUs           int  // CPUs and GPUs of this task; 0 if the launcher does not say
+	NodeGPUs             int  // GPUs of all tasks of this node; 0 if the launcher does not say
+	Terminal             bool // this is task 0 of srun --pty; see InShell
 
 	// Beside is the launcher whose job this task has left with --tasks. It still shares the node with that job's tasks.
 	Beside string
@@ -38,7 +38,7 @@ type Job struct {
 	Queued   bool // the tasks are pods, of which some may stay pending for long
 	Elastic  bool // the first task begins, and any number of others come and go; Size is 1
 	Least    int  // pods that an Elastic job asks for; 0 if it does not say
-	Follows  bool // it is a pod whose rank or index is above 0, and so begins no run while it sees no other
+	Follows  bool // this is a pod whose rank or index is above 0, so it begins no run while it sees no other pod
 	Requeues bool // the same command may be started again, and should then continue its run
 	Idle     int  // nodes of the allocation without a task, because a batch script does not use srun
 }
@@ -49,7 +49,8 @@ func InPod() Job {
 	return Job{Launcher: Pods, ID: fmt.Sprintf("pods-%d", os.Getuid()), Size: 1, Rank: -1, LocalSize: 1, Elastic: true, Requeues: true}
 }
 
-// Detect reads the variables of Kubeflow, torchrun, mpirun or Slurm. If tasks is not 0 and not their number, that many commands are started by other means.
+// Detect reads the job from the variables of Kubeflow, torchrun, mpirun or Slurm. tasks is the value of --tasks. If it is neither 0
+// nor the launcher's number of tasks, the job consists of that many commands that are started by other means.
 func Detect(getenv func(string) string, tasks int) (Job, error) {
 	e := &environment{getenv: getenv}
 	j := Job{Size: 1, Rank: -1, LocalSize: 1, Requeues: getenv("SLURM_JOB_ID") != ""}
@@ -87,7 +88,8 @@ func (j Job) Alone() Job {
 	return Job{ID: fmt.Sprintf("tasks-%d", os.Getuid()), Size: 1, Rank: -1, LocalSize: 1, CPUs: j.CPUs, Requeues: j.Requeues}
 }
 
-// byHand is the job of so many commands, which are not the tasks of a launcher's job. Each keeps the share of its node that it has there.
+// byHand returns a job of the given number of separately started commands, which are not the tasks of the launcher's job. Each
+// command keeps the share of its node that it has in the launcher's job.
 func (e *environment) byHand(launched Job, tasks int) Job {
 	j := launched.Alone()
 	j.Size = tasks
@@ -104,7 +106,7 @@ func (e *environment) byHand(launched Job, tasks int) Job {
 	return j
 }
 
-// environment remembers the first variable that is wrong.
+// environment reads a launcher's variables, and remembers the first one that is invalid.
 type environment struct {
 	getenv func(string) string
 	err    error
@@ -127,7 +129,7 @@ func (e *environment) number(name string, least int) int {
 	return n
 }
 
-// id names a job by some variables.
+// id derives a job's id from a hash of the named variables.
 func (e *environment) id(launcher string, names ...string) string {
 	sum := sha256.New()
 	for _, name := range names {
@@ -136,7 +138,8 @@ func (e *environment) id(launcher string, names ...string) string {
 	return fmt.Sprintf("%s-%d-%.6x", strings.ToLower(launcher), os.Getuid(), sum.Sum(nil))
 }
 
-// ranks reads where a task stands in its job. Where the number of tasks on the node is missing, each has one GPU, as is the custom.
+// ranks reads a task's ranks and the job's sizes from the named variables. If the number of tasks on the node is missing, each task
+// has one GPU, as is the custom.
 func (e *environment) ranks(j *Job, size, rank, localSize, localRank string) {
 	j.Size, j.Rank, j.LocalSize, j.LocalRank = e.number(size, 1), e.number(rank, 0), e.number(localSize, 1), e.number(localRank, 0)
 	if j.LocalSize == 0 && j.Size > 1 && e.getenv(localRank) != "" {
@@ -154,14 +157,15 @@ func (e *environment) mpirun(j *Job, size, rank, localSize, localRank string) {
 func (e *environment) torchrun(j *Job) {
 	j.Launcher, j.ID = Torchrun, e.id(Torchrun, "TORCHELASTIC_RUN_ID", "MASTER_PORT") // nodes may spell MASTER_ADDR differently
 	e.ranks(j, "WORLD_SIZE", "RANK", "LOCAL_WORLD_SIZE", "LOCAL_RANK")
-	if n := e.number("SLURM_CPUS_PER_TASK", 1); n > 0 { // they are those of torchrun
+	if n := e.number("SLURM_CPUS_PER_TASK", 1); n > 0 { // Slurm gave these CPUs to torchrun as a whole
 		j.CPUs = max(1, n/j.LocalSize)
 	}
 }
 
 func (e *environment) srun(j *Job) {
 	j.Launcher, j.Unique = Slurm, true
-	j.ID = e.id(Slurm, "SLURM_CLUSTER_NAME", "SLURM_JOB_ID", "SLURM_STEP_ID", "SLURM_RESTART_COUNT") // as in all components of a heterogeneous step
+	// These variables are equal in all components of a heterogeneous step.
+	j.ID = e.id(Slurm, "SLURM_CLUSTER_NAME", "SLURM_JOB_ID", "SLURM_STEP_ID", "SLURM_RESTART_COUNT")
 	j.Size, j.Rank, j.LocalRank = e.number("SLURM_STEP_NUM_TASKS", 1), e.number("SLURM_PROCID", 0), e.number("SLURM_LOCALID", 0)
 	j.LocalSize = cmp.Or(tasksOnNode(e.getenv("SLURM_STEP_TASKS_PER_NODE"), e.number("SLURM_NODEID", 0)), j.LocalRank+1)
 	j.OneNode = e.getenv("SLURM_STEP_NUM_NODES") == "1"
@@ -191,7 +195,8 @@ func InShell() bool {
 	return err == nil && tty.Close() == nil && os.Getenv("SLURM_TASK_PID") != strconv.Itoa(os.Getpid())
 }
 
-// tasksOnNode reads a list such as "2(x3),1": two tasks on each of three nodes, and one on the fourth. It is 0 if that does not say.
+// tasksOnNode returns the number of tasks on a node from a list such as "2(x3),1": two tasks on each of three nodes, and one on the
+// fourth. It returns 0 if the list is invalid or lacks the node.
 func tasksOnNode(list string, node int) int {
 	for item := range strings.SplitSeq(list, ",") {
 		count, repeat, repeated := strings.Cut(strings.TrimSuffix(item, ")"), "(x")

@@ -18,15 +18,15 @@ import (
 
 const (
 	skew        = 5 * time.Second  // how much later than another a task of srun may start
-	onceSilence = 30 * time.Second // after which a task counts as dead
+	onceSilence = 30 * time.Second // silence after which a task counts as dead
 	oncePoll    = 200 * time.Millisecond
 )
 
 // SharesCommands reports whether Once can leave a command to another task.
 func (j Job) SharesCommands() bool { return j.Launcher == Slurm && j.Size > 1 && !j.Terminal }
 
-// Once lets one task of srun run a command that all were given. It returns what run has returned in that task, or else calls run itself and
-// returns nil. A run that returns nil answers nobody.
+// Once lets a single task of srun run a command that all tasks were given. If another task runs the command, Once returns what run
+// returned there. Otherwise it calls run itself and returns nil. If run returns nil, no other task gets an answer.
 //
 // Each call keeps a request alive in a hidden folder below dir. The lowest rank runs the command, and answers each request on its own, so
 // that no later call finds an old answer. A task that sees no live lower rank runs the command too. So every task gets a result, also if
@@ -45,7 +45,7 @@ func (j Job) Once(ctx context.Context, dir string, command []string, run func() 
 	poll(ctx, oncePoll, func() bool {
 		_, higher := r.others()
 		for _, path := range higher {
-			_, unanswered := os.Stat(path + answerSuffix) // An earlier call may have answered it.
+			_, unanswered := os.Stat(path + answerSuffix) // An earlier call may have answered the request.
 			if answer != nil && !answered[path] && unanswered != nil {
 				answered[path] = disk.WriteFile(path+answerSuffix, answer) == nil
 			}

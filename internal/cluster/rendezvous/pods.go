@@ -15,7 +15,7 @@ func (e *environment) isKubeflowPod() bool {
 }
 
 // kubeflow makes each pod one task with all its GPUs. A PyTorchJob's WORLD_SIZE counts the processes that torchrun would start.
-// One with a range of nodes is elastic, and so is one without a Master, whose pods get no rank.
+// A PyTorchJob is elastic if it has a range of nodes, or if it has no Master, so that its pods get no rank.
 func (e *environment) kubeflow(j *Job) {
 	j.Launcher = Kubeflow
 	j.Requeues = true

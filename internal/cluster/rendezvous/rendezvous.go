@@ -23,7 +23,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Env tells a worker the Folder of its job.
+// Env is the environment variable that tells a worker the Folder of its job.
 const Env = "METRIX_RENDEZVOUS"
 
 // The names in a Folder.
@@ -37,15 +37,15 @@ const (
 // Folder is where the tasks of one job meet.
 type Folder string
 
-// In returns that of a job in an output folder.
+// In returns the Folder of a job inside an output folder.
 func In(out string, j Job) Folder { return Folder(filepath.Join(out, claim.Dir, j.ID)) }
 
 // Leader is what the leader of a term tells the other tasks.
 type Leader struct {
-	Claim        string      `json:"claim"`   // the name of its claim, which shows whether it is alive
-	Address      string      `json:"address"` // host:port of its NATS server
+	Claim        string      `json:"claim"`   // name of the leader's claim, which shows whether it is alive
+	Address      string      `json:"address"` // host:port of the leader's NATS server
 	Group        string      `json:"group"`
-	Certificates string      `json:"certificates"`       // their folder in the Folder
+	Certificates string      `json:"certificates"`       // name of the certificates' folder inside the Folder
 	Training     bool        `json:"training,omitempty"` // all tasks have arrived, in this term or an earlier one
 	Assignment   *Assignment `json:"assignment,omitempty"`
 }
@@ -53,19 +53,19 @@ type Leader struct {
 // Assignment is the run for which all tasks start workers. A job can have several, one after the other.
 type Assignment struct {
 	Run    run.ID `json:"run"`
-	Out    string `json:"out"`    // relative to the output folder
-	Recipe string `json:"recipe"` // of the job, in full
+	Out    string `json:"out"`    // the run's folder, relative to the output folder
+	Recipe string `json:"recipe"` // the job's complete recipe
 
-	WorkerPerGPU bool `json:"worker_per_gpu,omitempty"` // also in tasks that would give their GPUs to one
+	WorkerPerGPU bool `json:"worker_per_gpu,omitempty"` // each GPU gets a worker, even in tasks that would give all GPUs to one worker
 
-	GPUs map[string][]int `json:"gpus,omitempty"` // of the tasks, by the names of their claims; see gpushare.Divide
+	GPUs map[string][]int `json:"gpus,omitempty"` // GPUs of each task, by the name of its claim; see gpushare.Divide
 }
 
 // Outcome ends a job for all of its tasks.
 type Outcome struct {
-	Task  string `json:"task"`            // that says so
+	Task  string `json:"task"`            // name of the task that ended the job
 	Error string `json:"error,omitempty"` // empty if the job is complete
-	Usage bool   `json:"usage,omitempty"` // the user must correct it
+	Usage bool   `json:"usage,omitempty"` // the error is one that the user must correct
 }
 
 // State is what a Folder says at one time.
@@ -73,10 +73,10 @@ type State struct {
 	Term     int      // 0 before the first election
 	Leader   *Leader  // nil until the winner of the term has published it
 	Outcomes []string // names for Folder.Outcome
-	Tasks    []string // the names of those that have arrived, also if they have left
+	Tasks    []string // names of the tasks that have arrived, including any that have left
 }
 
-// Read returns the state, or none and why it cannot be read.
+// Read returns the state of the folder, or the zero State and an error.
 func (f Folder) Read() (s State, err error) {
 	entries, err := os.ReadDir(disk.Fresh(string(f)))
 	if err != nil {
@@ -100,7 +100,7 @@ func (f Folder) Read() (s State, err error) {
 	return s, nil
 }
 
-// parseLeader is nil for a text that is none, or whose paths leave their folders.
+// parseLeader returns nil if text is not a valid Leader, or if one of its paths leaves its folder.
 func parseLeader(text []byte) *Leader {
 	var l Leader
 	if json.Unmarshal(text, &l) != nil || !filepath.IsLocal(l.Claim) || !filepath.IsLocal(l.Certificates) || l.Assignment != nil && !filepath.IsLocal(l.Assignment.Out) {
@@ -111,7 +111,7 @@ func parseLeader(text []byte) *Leader {
 
 func (f Folder) term(n int) string { return f.Path(termPrefix + strconv.Itoa(n)) }
 
-// Path is that of a name in the folder.
+// Path returns the path of a name in the folder.
 func (f Folder) Path(name string) string { return filepath.Join(string(f), name) }
 
 // Arrive makes the folder if it is missing, and notes that a task has come.
@@ -122,8 +122,8 @@ func (f Folder) Arrive(task string) error {
 	return os.WriteFile(f.Path(taskPrefix+task), nil, 0o600)
 }
 
-// Elect reports whether this task is the first that asks to lead in a term. It does not make the Folder, which would be on the bare mount
-// point of a file system that is away.
+// Elect reports whether this task is the first that asks to lead in a term. It does not create the Folder, which would end up on
+// the bare mount point if the file system is not mounted.
 func (f Folder) Elect(term int) (won bool, err error) {
 	err = os.Mkdir(f.term(term), 0o700)
 	if errors.Is(err, fs.ErrExist) {
@@ -140,7 +140,7 @@ func (f Folder) Publish(term int, l Leader) error {
 // End tells all tasks to end.
 func (f Folder) End(task string, o Outcome) error { return write(f.Path(outcomePrefix+task), o) }
 
-// Outcome reads one that State names.
+// Outcome reads one of the outcomes that State.Outcomes names.
 func (f Folder) Outcome(name string) (o Outcome, err error) {
 	text, err := os.ReadFile(disk.Fresh(f.Path(name)))
 	if err == nil {
@@ -172,8 +172,8 @@ func (f Folder) RemoveOthers() {
 	}
 }
 
-// Dial connects to the NATS server of the present leader, whatever address is asked for. As the dialer of a NATS client, it makes that
-// reconnect to a new leader.
+// Dial connects to the NATS server of the present leader, whatever address is asked for. A NATS client with this dialer therefore
+// reconnects to a new leader.
 func (f Folder) Dial(network, _ string) (net.Conn, error) {
 	s, err := f.Read()
 	if s.Leader == nil {

@@ -15,7 +15,7 @@ import (
 // Note remembers the output folder that a command of a Slurm job has chosen, for the time after a requeue.
 type Note struct {
 	dir, name string
-	restarts  int // of the job so far
+	restarts  int // restarts of the job so far
 }
 
 // Restarted reports whether Slurm or torchrun has started this command again. If known is false, Kubernetes may have done so.
@@ -39,7 +39,7 @@ func NoteOf(getenv func(string) string, dir string, command []string) *Note {
 	return &Note{dir, fmt.Sprintf("%.8x", sum[:]), restarts}
 }
 
-// path is in the folder .slurm, or in one of this user's own if that belongs to another.
+// path returns the note's file. It is in the folder .slurm, or in a folder of this user's own if .slurm belongs to another user.
 func (n *Note) path() string {
 	return filepath.Join(owner.Name(n.dir+string(filepath.Separator), ".slurm"), n.name)
 }

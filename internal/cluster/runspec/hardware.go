@@ -34,8 +34,8 @@ func OtherHardware(err error) string {
 		"%s. A new run with --from keeps what this one has learned, on any machine", processor, refusal.Part, refusal.Got, refusal.Want, remedy)
 }
 
-// Misplaced is the error with which a worker ends that OtherHardware has a text for. It is no usage error, since a replacement on another
-// machine may be admitted. s is the status of the run, or nil if that is not known.
+// Misplaced returns the error with which a worker ends on unsuitable hardware; text comes from OtherHardware. It is no usage error,
+// since a replacement on another machine may be admitted. s is the status of the run, or nil if that is not known.
 func Misplaced(text string, s *api.RunStatus) error {
 	if s == nil || len(s.Members) == 0 {
 		return errors.New(text)

@@ -11,8 +11,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// OtherName is the name of the run with an output folder if a run with another folder has its own. It has at most 57 characters, as that
-// of a Kubernetes Job may.
+// OtherName returns the name for the run with the output folder out, if name is already taken by a run with another folder. The
+// result has at most 57 characters, so that it can name a Kubernetes Job.
 func OtherName(name, out string) string {
 	return fmt.Sprintf("%s-%.3x", strings.TrimRight(name[:min(len(name), 50)], "-"), sha256.Sum256([]byte(out)))
 }

@@ -1,4 +1,4 @@
-// Package runspec agrees with the coordinators on the recipe of a run, whoever begins it or joins it.
+// Package runspec creates or joins a run in the coordinators, and makes sure that all its processes agree on the recipe.
 package runspec
 
 import (
@@ -16,10 +16,10 @@ import (
 // AsBegun resolves a recipe again, for a run that has begun with another.
 type AsBegun func(begun *recipe.Recipe) (*recipe.Recipe, error)
 
-// Join begins the run that spec names with a recipe, or agrees with those who have begun it. again may be nil.
+// Join creates the run that spec names with the recipe r, or checks that the existing run has the same recipe. again may be nil.
 func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, again AsBegun) error {
 	err := CreateRun(ctx, client, r, spec)
-	if errors.Is(err, api.ErrConflict) && again != nil { // perhaps the defaults were others when it began
+	if errors.Is(err, api.ErrConflict) && again != nil { // the defaults may have changed since the run began
 		if same := asBegun(ctx, client, spec.Run, again); same != nil {
 			*r = *same
 			err = CreateRun(ctx, client, r, spec)
@@ -40,8 +40,8 @@ func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Sp
 	return nil
 }
 
-// CreateRun creates the run that spec names, or agrees with whoever has, and gives the recipe the processor
-// instructions that are fixed for the run.
+// CreateRun creates the run that spec names, or accepts an existing run with the same recipe. It then gives r the instruction set
+// (engine.isa) that is fixed for the run.
 func CreateRun(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec) error {
 	devices.FixISA(&r.Engine)
 	spec.Recipe, spec.Hash, spec.Shards = r.Canonical(), r.Hash(), r.Batch.Shards
@@ -78,8 +78,8 @@ func asBegun(ctx context.Context, client *api.Client, id run.ID, again AsBegun) 
 	return r
 }
 
-// retake gives the name of a run that has another recipe to this one, if nobody has trained it: mostly that of a Job that has failed
-// because its recipe was wrong. Otherwise it returns the conflict.
+// retake reuses the name of a run that has another recipe, if nobody has trained that run. Usually it belongs to a Job that failed
+// because its recipe was wrong. Otherwise retake returns the conflict.
 func retake(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, conflict error) error {
 	s, err := client.Status(ctx)
 	if err != nil {

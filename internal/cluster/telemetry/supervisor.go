@@ -14,7 +14,8 @@ import (
 // Supervisor serves the progress of a process that starts workers, at its first worker's address, whenever that worker does not run.
 // So a pod has one port, and a series also while it reads its dataset.
 //
-// Its meter provider is not the process's. The metrics of a coordinator in this process would pass for those of the control plane.
+// The Supervisor does not use the process's meter provider, because the metrics of a coordinator in this process would be mistaken
+// for the control plane's.
 type Supervisor struct {
 	address string
 	meters  *sdkmetric.MeterProvider

@@ -23,8 +23,9 @@ import (
 
 // Telemetry is a process's installed providers.
 type Telemetry struct {
-	Alive    func() error // why this process should be started again, or nil; set before Serve; nil: it never should
-	metrics  http.Handler // in the Prometheus text format
+	// Alive returns an error if this process should be restarted. Set it before Serve. If it is nil, the process is always alive.
+	Alive    func() error
+	metrics  http.Handler // serves the Prometheus text format
 	meters   *sdkmetric.MeterProvider
 	endSpans func()
 }
@@ -45,7 +46,7 @@ func Install(ctx context.Context, service, id string, warn func(text string)) *T
 func newMeters(res *resource.Resource) (*sdkmetric.MeterProvider, http.Handler) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	exporter, _ := otelprom.New(otelprom.WithRegisterer(registry)) // which fails only if the registry has such an exporter already
+	exporter, _ := otelprom.New(otelprom.WithRegisterer(registry)) // fails only if the registry has such an exporter already
 	meters := sdkmetric.NewMeterProvider(sdkmetric.WithReader(exporter), sdkmetric.WithResource(res))
 	return meters, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }
@@ -53,7 +54,7 @@ func newMeters(res *resource.Resource) (*sdkmetric.MeterProvider, http.Handler) 
 // resourceOf describes the process. What the variables OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES say has precedence.
 func resourceOf(ctx context.Context, service, id string) *resource.Resource {
 	own := resource.WithAttributes(attribute.String("service.name", "metrix-"+service), attribute.String("service.instance.id", id))
-	res, _ := resource.New(ctx, own, resource.WithHost(), resource.WithFromEnv()) // with an error, it has the attributes that are valid
+	res, _ := resource.New(ctx, own, resource.WithHost(), resource.WithFromEnv()) // even after an error, res has the valid attributes
 	return res
 }
 
@@ -93,7 +94,7 @@ func (t *Telemetry) Serve(addr string, ready func() error, page http.Handler) (*
 	return s, nil
 }
 
-// probe answers whether something is as it should be, which nil always is.
+// probe returns a handler that answers 200 if check is nil or succeeds, and otherwise 503 with the error.
 func probe(check func() error) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if check != nil {

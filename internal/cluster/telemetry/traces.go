@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// tracedShare is how many steps are traced unless OTEL_TRACES_SAMPLER says otherwise.
+	// tracedShare is the fraction of steps that are traced unless OTEL_TRACES_SAMPLER says otherwise.
 	tracedShare = 0.01
 	// flushLimit bounds the wait for the last spans: a collector that is away must not hold a finished run back.
 	flushLimit = 3 * time.Second
@@ -41,7 +41,7 @@ func installTraces(ctx context.Context, res *resource.Resource, warn func(string
 	for _, name := range ofExporter("OTEL_EXPORTER_OTLP_HEADERS") {
 		dropMalformedPairs(name, warn)
 	}
-	address, _ := url.Parse(endpoint) // collectorProblem has read it
+	address, _ := url.Parse(endpoint) // collectorProblem has validated the endpoint
 	name := fmt.Sprintf("the collector at %s://%s%s (%s)", address.Scheme, address.Host, address.Path, variable)
 	exporter, err := newExporter(context.WithoutCancel(ctx))
 	if err != nil {
@@ -76,7 +76,7 @@ func newExporter(ctx context.Context) (*otlptrace.Exporter, error) {
 // collector is an exporter whose first failure is a warning, and whose later ones are silent.
 type collector struct {
 	sdktrace.SpanExporter
-	open   context.Context // its end ends all exports
+	open   context.Context // cancelling it aborts all exports
 	name   string
 	warn   func(string)
 	warned sync.Once

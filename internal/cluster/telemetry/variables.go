@@ -20,17 +20,17 @@ type rule struct {
 	must  string // completes "it must be"
 }
 
-// ofExporter returns a variable of the exporter, after the one for traces alone, which has precedence.
+// ofExporter returns the two names of an exporter variable: first the one for traces alone, which has precedence, then name itself.
 func ofExporter(name string) []string {
 	return []string{strings.Replace(name, "_OTLP_", "_OTLP_TRACES_", 1), name}
 }
 
-// endpoints are the variables that name the collector, in that order.
+// endpoints returns the variables that name the collector, in order of precedence.
 func endpoints() []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"}
 }
 
-// protocols are the variables that name its protocol.
+// protocols returns the variables that name the collector's protocol, in order of precedence.
 func protocols() []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"}
 }
@@ -45,7 +45,7 @@ func chosen(names []string) (name, value string) {
 	return "", ""
 }
 
-// collectorRules are those without which spans could reach another collector than the user means, or none.
+// collectorRules returns the rules for variables whose wrong values could send spans to the wrong collector, or to none.
 func collectorRules() []rule {
 	return []rule{
 		{endpoints(), isEndpoint, "a URL such as http://COLLECTOR:4318"},
@@ -56,7 +56,7 @@ func collectorRules() []rule {
 	}
 }
 
-// tuningRules are those of variables that tracing can do without.
+// tuningRules returns the rules for variables that tracing can do without.
 func tuningRules() []rule {
 	samplers := []string{"always_on", "always_off", "traceidratio", "parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio"}
 	sizes := []string{"OTEL_BSP_SCHEDULE_DELAY", "OTEL_BSP_MAX_QUEUE_SIZE", "OTEL_BSP_MAX_EXPORT_BATCH_SIZE"}
@@ -90,7 +90,7 @@ func dropMalformed(warn func(string)) {
 		for _, name := range r.names {
 			if _, value := chosen([]string{name}); value != "" && !r.valid(value) {
 				warn(fmt.Sprintf("%s is ignored, because it must be %s", name, r.must))
-				_ = os.Unsetenv(name) // which fails only for a malformed name
+				_ = os.Unsetenv(name) // fails only for a malformed name
 			}
 		}
 	}
@@ -114,7 +114,7 @@ func dropMalformedPairs(name string, warn func(string)) {
 	valid := slices.DeleteFunc(slices.Clone(entries), func(entry string) bool { return !isPair(entry) })
 	if value != "" && len(valid) < len(entries) {
 		warn(fmt.Sprintf("a part of %s is ignored, because each entry between its commas must be key=value, with %% written as %%25", name))
-		_ = os.Setenv(name, strings.Join(valid, ",")) // which fails only for a malformed name
+		_ = os.Setenv(name, strings.Join(valid, ",")) // fails only for a malformed name
 	}
 }
 

@@ -18,15 +18,15 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Standalone workers have no leading process, so they do what metrix train does at the beginning and at the end of a run: they tell its
-// warnings, and give its folder the recipe, the warnings and the report.
+// Standalone workers have no leading process, so they do what metrix train does at the beginning and at the end of a run: they log the
+// run's warnings, and write the recipe, the warnings and the report to its folder.
 //
-// The worker that has written the result writes these too. The first worker that ends well completes a Job, so the others wait for the
-// report, and write it themselves if it does not come. So does a worker that finds a finished run without one. If the run stops or fails, the last
-// worker to leave writes them.
+// The worker that has written the result writes these files too. The first worker that succeeds completes a Kubernetes Job, so the
+// others wait for the report, and write it themselves if it does not come. So does a worker that finds a finished run without a report.
+// If the run stops or fails, the last worker to leave writes the files.
 
 const (
-	reportPatience = 10 * time.Second // after which the writer of the result is taken for lost
+	reportPatience = 10 * time.Second // time after which the writer of the result counts as lost
 	reportInterval = 200 * time.Millisecond
 )
 
@@ -40,14 +40,15 @@ func (p *Process) logEvent(e event.Event) {
 	}
 }
 
-// conclude ends a standalone worker of a finished run. q is the request for that run, which isPrepared says has told its warnings.
-// A report that cannot be written is no error, since the result is safe.
+// conclude ends a standalone worker of a finished run. q is the request for that run, and isPrepared says that job.Prepare has already
+// reported its warnings. With awaitsWriter, conclude first waits for another worker to write the report. A report that cannot be
+// written is no error, since the result is safe.
 func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepared, awaitsWriter bool) {
 	if p.supervised() {
 		return
 	}
 	result, err := rundir.FetchResult(ctx, p.Out)
-	if err != nil || !result.Finished { // it is on the host of rank 0, or others train the refit
+	if err != nil || !result.Finished { // the result is on the host of rank 0, or other workers train the refit
 		return
 	}
 	isWritten := report.IsWritten(ctx, p.Out, result)
@@ -96,7 +97,7 @@ func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Res
 	return nil
 }
 
-// writeFiles writes the recipe and the warnings to the last of a run's folders, and then the report, which so vouches for both.
+// writeFiles writes the recipe and the warnings to the last of a run's folders. The report comes last, so it proves that both exist.
 func (p *Process) writeFiles(ctx context.Context, stored *rundir.Mirror, folders []string, q job.Request, result *scoring.Result) error {
 	out := folders[len(folders)-1]
 	if err := writeRecipe(out, *q.Recipe, result.Engine); err != nil {
@@ -167,7 +168,7 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 	return stored.Address(page), stored.PushFiles(ctx, append(files, page)...)
 }
 
-// loggedScores are the attributes with the scores of a finished run. As in a table, they are over the queries of seen and unseen classes.
+// loggedScores returns log attributes with the scores of a finished run. As in a table, they cover queries of seen and unseen classes.
 func loggedScores(r *recipe.Recipe, result *scoring.Result) []any {
 	images, e := summary.Delivered(r, result, r.Data.Validation > 0)
 	if e == nil {
@@ -176,5 +177,5 @@ func loggedScores(r *recipe.Recipe, result *scoring.Result) []any {
 	return []any{"images", images, "Recall@1", rounded(e.RecallAt1()), "MAP@R", rounded(e.Metrics.MAPAtR)}
 }
 
-// rounded is a score as the log of an evaluation has it.
+// rounded rounds a score to three decimals, as in the log of an evaluation.
 func rounded(score float64) float64 { return math.Round(1000*score) / 1000 }

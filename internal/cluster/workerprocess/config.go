@@ -21,7 +21,7 @@ import (
 	"github.com/metrixml/metrix/worker"
 )
 
-// config opens the engine for a job.
+// config opens the engine for a job, and returns the worker's configuration.
 func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error) {
 	r, set, plan := j.Recipe, j.Images, j.Split
 	p.log.Info(plan.Contents(set), "test", plan.String())
@@ -59,8 +59,8 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	}, nil
 }
 
-// useISA is engines.UseISA, unless engines.Check has started the libraries in this process. The limit would then only mislead the
-// program's later runs about its processor.
+// useISA is devices.UseISA, unless devices.Check has already started the libraries in this process. The limit on the instruction
+// set would then only mislead the program's later runs about its processor.
 func (p *Process) useISA(level string) error {
 	if p.inside && !devices.CanUseGPUs() {
 		return nil
@@ -68,7 +68,7 @@ func (p *Process) useISA(level string) error {
 	return devices.UseISA(level)
 }
 
-// closeEngine gives back the GPU memory of a stage that has ended well. The next stage would find it taken.
+// closeEngine frees the GPU memory of a stage that has succeeded, so that the next stage can use it.
 func (p *Process) closeEngine() {
 	if err := devices.Close(p.engine); err != nil {
 		p.log.Warn("the engine cannot be closed", "reason", err)

@@ -30,8 +30,8 @@ func (p *Process) status(ctx context.Context, client *api.Client) (*api.RunStatu
 	return nil, err
 }
 
-// refused marks the error of an object store that wants other credentials or another bucket as one of the user, so that a Job
-// fails at once. It does not if the run has begun: then the keys have ended, and who waits and tries again will find new ones.
+// refused turns an object store's rejection of the credentials or the bucket into a usage error, so that a Job fails at once. It does
+// not if the run has begun: then the credentials have expired, and a worker that retries later will find new ones.
 func (p *Process) refused(ctx context.Context, client *api.Client, err error) error {
 	if !errors.Is(err, bucket.ErrRefused) {
 		return err

@@ -25,7 +25,7 @@ import (
 
 func (p *Process) supervised() bool { return p.inside || cli.Supervised() }
 
-// claims are those on the output folder. store is nil unless that is in an object store.
+// claims returns the claims on the output folder. store is nil unless that folder is in an object store.
 func (p *Process) claims(store *bucket.Folder) *claim.Folder {
 	if store != nil {
 		return claim.InStore(store, "")
@@ -33,7 +33,7 @@ func (p *Process) claims(store *bucket.Folder) *claim.Folder {
 	return claim.OnDisk(p.Out)
 }
 
-// isAbandoned reports whether no process has a claim on the output folder. Of workers that end together, it holds at least for the last.
+// isAbandoned reports whether no process has a claim on the output folder. If workers end together, that is true at least for the last.
 func (p *Process) isAbandoned(ctx context.Context, store *bucket.Folder) bool {
 	ctx, cancel := context.WithTimeout(ctx, reportPatience)
 	defer cancel()
@@ -48,17 +48,18 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	}
 	folder := p.claims(store)
 	if store == nil {
-		_ = os.MkdirAll(p.Out, 0o777) // claiming it says what is wrong
+		_ = os.MkdirAll(p.Out, 0o777) // the claim reports any error
 	}
 	s, err := p.status(waiting, client)
 	if s == nil {
 		return ctx, nil, cmp.Or(err, fmt.Errorf("run %s was removed while this worker got ready", p.Run))
 	}
-	// Runs of other clusters may have the same names, but were created at other times. So was this one, if its coordinators have lost it once.
+	// The owner includes the run's creation time, because a run of another cluster may have the same name. The time also changes if
+	// the coordinators lose this run and it is created again.
 	me := claim.Holder{Owner: fmt.Sprint(p.Group, " ", p.Run, " ", s.Created.UnixNano()), Command: "a worker of run " + p.Run, Group: p.Group, Worker: p.Name}
 	me.Cards = cardsOf(p.gpus)
 	c, err := rundir.Claim(waiting, folder, p.Out, me, func(other claim.Holder) bool {
-		if other.Group != p.Group || other.Worker == "" { // the group of a metrix train is its own
+		if other.Group != p.Group || other.Worker == "" { // each metrix train has a group of its own
 			return other.Group == p.Group
 		}
 		s, _ := p.status(waiting, client)
@@ -76,7 +77,7 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 		cancel()
 		c.Release()
 		if store == nil && rundir.Writing(ctx, p.Out) == nil {
-			_ = rundir.Withdraw(p.Out) // one that stays leads to no run
+			_ = rundir.Withdraw(p.Out) // an address that stays behind is harmless: it leads to no run
 		}
 	}, nil
 }
@@ -96,7 +97,7 @@ func (p *Process) delivered(ctx context.Context, client *api.Client, own *scorin
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	spec, _ := client.Describe(ctx, run.ID(p.Run)) // otherwise it is not known where the result is
+	spec, _ := client.Describe(ctx, run.ID(p.Run)) // after an error, the place of the result is unknown
 	if own != nil && spec.Out == vfs.Abs(p.Out) {
 		log.Warn("the workers do not share their output folder; the result is on the host of rank 0", "folder", p.Out)
 		return nil

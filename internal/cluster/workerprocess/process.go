@@ -1,5 +1,7 @@
-// Package workerprocess is the process around package worker: it connects to NATS, finds the recipe, the images and the engine
-// of a run, trains, and tells errors that another try can mend from those that it cannot.
+// Package workerprocess is the process around package worker. It connects to NATS, finds the recipe, the images and the engine of a
+// run, and trains. It separates errors that a retry can fix from errors that the user must correct.
+//
+// A worker is either supervised, that is started by metrix train or run inside another program, or standalone, as in a Kubernetes Job.
 package workerprocess
 
 import (
@@ -52,7 +54,7 @@ type Process struct {
 
 	Run, File  string         // the name of the run, and the file of its recipe
 	Set        []string       // overrides keys of the file
-	Recipe     *recipe.Recipe // what both say; nil to join a run that there is
+	Recipe     *recipe.Recipe // the recipe from File and Set; nil to join an existing run
 	Rename     bool           // see runspec.NameFor
 	MinWorkers int
 	Fetching   hub.Progress
@@ -66,17 +68,17 @@ type Process struct {
 	Weight             float64
 
 	log      *slog.Logger
-	inside   bool          // another program, whose signals and runtime settings stay its own
+	inside   bool          // the worker runs inside another program, whose signals and runtime settings it leaves alone
 	late     bool          // the run had finished before this worker came
-	own      netip.Addr    // of Address; zero without one
+	own      netip.Addr    // the IP address that Address names; zero if Address is empty
 	engine   engine.Engine // nil until it is opened
-	gpus     []int         // that its engine has opened
+	gpus     []int         // the GPUs that the engine has opened
 	datasets *split.Opener
 	images   string // the dataset, if File stands for one or Data names it
 
 	notes       *rundir.Notes // that a standalone worker has told
-	refits      bool          // it trains the refit, which has no warnings of its own
-	wroteResult bool          // of the stage that it has trained
+	refits      bool          // this worker trains the refit, which has no warnings of its own
+	wroteResult bool          // this worker wrote the result of the stage that it trained
 	leftLast    bool          // no other worker had the output folder when this one stopped or failed
 }
 
@@ -91,12 +93,12 @@ func (p *Process) Work(ctx context.Context) error {
 	if os.Getenv("GOGC") == "" {
 		defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent))
 	}
-	if limit := devices.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // of the container
+	if limit := devices.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // the container's memory limit
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
 	}
 	ctx, stop, release := cli.Interrupts(ctx)
 	defer release()
-	ctx, cancel := cli.Until(ctx, cli.Leashed()) // the process that started this one
+	ctx, cancel := cli.Until(ctx, cli.Leashed()) // ends when the parent process is gone
 	defer cancel()
 
 	tel := telemetry.Install(ctx, "worker", p.Name, func(text string) { p.log.Warn(text, event.Telemetry.Attr("")) })
@@ -124,7 +126,7 @@ func (p *Process) WorkInside(ctx context.Context, stop <-chan struct{}, log *slo
 
 // name fills in the names that were not given.
 func (p *Process) name() {
-	process, err := os.Hostname() // in a container that of the container
+	process, err := os.Hostname() // in a container, this is the container's name
 	if err != nil {
 		process = "unknown"
 	}
@@ -192,7 +194,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	return err
 }
 
-// connected says why a worker cannot take part in a run, or nil. Whether it does is what the coordinator says.
+// connected returns an error unless both NATS connections are up. Whether the worker takes part in a run is for the coordinator to say.
 func connected(connections *[2]*nats.Conn) error {
 	if connections == nil {
 		return errors.New("waiting for NATS")
@@ -265,7 +267,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	result, err := untilGPUFails(cfg.Engine, func() (*scoring.Result, error) { return worker.Run(ctx, *cfg) })
 	isRefused := errors.Is(err, worker.ErrOtherRecipe) || errors.Is(err, api.ErrUnfit) || runspec.OtherHardware(err) != ""
 	isEarly = err != nil && !isRefused && !p.supervised()
-	if result == nil && err != nil && cfg.NCCL { // the worker was abandoned, perhaps within a sum
+	if result == nil && err != nil && cfg.NCCL { // the worker was abandoned, perhaps within an all-reduce
 		new(nccl.Warnings).CopyTo(log)
 	}
 	switch {
@@ -292,6 +294,6 @@ func (p *Process) misplaced(ctx context.Context, client *api.Client, log *slog.L
 		log.Error(text, event.OtherHardware.Attr(""))
 		return cli.Usage(errors.New(text))
 	}
-	s, _ := p.status(ctx, client) // Without it, the worker ends as if it were alone.
+	s, _ := p.status(ctx, client) // Without a status, the worker ends as if it were alone.
 	return runspec.Misplaced(text, s)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// optionalAddress is the one that a worker can do without, or empty. A pod with its own coordinator has no probes, and nobody has asked
-// for the address that metrix job gives it.
+// optionalAddress returns the HTTP address that this worker can do without, or "". A pod with its own coordinator has no probes, and
+// the user has not asked for the address that metrix job gives it.
 func optionalAddress() string {
 	if os.Getenv(cli.SupervisedEnv) == cli.InPod {
 		return ":8080"
@@ -20,8 +20,8 @@ func optionalAddress() string {
 	return ""
 }
 
-// serve begins to serve metrics and probes. The server is nil if the worker has no address, or can do without one that cannot be used. A
-// supervised worker can, since nothing probes it.
+// serve begins to serve metrics and probes. The server is nil if the worker has no address, or if it cannot listen there and can do
+// without a server. A supervised worker always can, since nothing probes it.
 func (p *Process) serve(tel *telemetry.Telemetry, ready func() error, optional string) (*telemetry.Server, error) {
 	if p.HTTP == "" {
 		return nil, nil

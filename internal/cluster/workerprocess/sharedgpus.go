@@ -25,12 +25,13 @@ func cardsOf(gpus []int) *claim.Cards {
 	return cards
 }
 
-// warnOfSharedGPUs compares the claim of this worker with the others. Those that are neither alive nor members may be its predecessors.
+// warnOfSharedGPUs warns if another worker's claim lists one of this worker's GPUs. It ignores claims of workers that are neither
+// alive nor members, which may be this worker's predecessors.
 func (p *Process) warnOfSharedGPUs(ctx context.Context, folder *claim.Folder, me claim.Holder, members []api.MemberStatus) {
 	if me.Cards == nil {
 		return
 	}
-	all, _ := claim.NewObserver(folder).All(ctx) // there is only a warning to lose
+	all, _ := claim.NewObserver(folder).All(ctx) // an error costs only the warning
 	var others []claim.Holder
 	for _, s := range all {
 		member := slices.ContainsFunc(members, func(m api.MemberStatus) bool { return m.Worker == s.Worker })

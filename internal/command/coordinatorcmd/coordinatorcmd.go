@@ -22,10 +22,10 @@ import (
 	"github.com/metrixml/metrix/internal/results/watch"
 )
 
-// shortestElection keeps the heartbeat timeout above the pauses of a busy machine.
+// shortestElection is the minimum of --election-timeout. It keeps the heartbeat timeout above the pauses of a busy machine.
 const shortestElection = 200 * time.Millisecond
 
-// New is the command of one node of the raft group.
+// New returns the command that runs one node of the Raft group.
 func New() *cobra.Command {
 	var o struct{ id, raftAddr, nats, tls, group, dataDir, http, token string }
 	var insecure bool
@@ -54,7 +54,7 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 	f.StringVar(&o.id, "id", "", "unique name of this node (required)")
 	f.StringVar(&o.raftAddr, "raft-addr", "", "host:port at which the other nodes reach this one (required with --peers)")
 	f.StringToStringVar(&peers, "peers", nil, "all nodes of a new group as `id=host:port,...`, this one included (default: a group of one)")
-	f.Lookup("peers").DefValue = "" // not "[]"
+	f.Lookup("peers").DefValue = "" // The help would otherwise show "[]".
 	f.StringVar(&o.nats, "nats", nats.DefaultURL, "URL of the NATS server")
 	f.StringVar(&o.tls, "tls", "", credentials.Usage)
 	f.BoolVar(&insecure, "insecure", false, "let other machines connect without certificates: any of them can destroy the group")

@@ -10,15 +10,16 @@ import (
 	"github.com/metrixml/metrix/internal/machine/access"
 )
 
-// dashboard says where the page of --http is, and who may see it. It has sample images, paths and labels.
+// dashboard says where the page of --http is, and who may see it. Access is limited because the page shows sample images,
+// paths and labels.
 type dashboard struct {
-	address   string // empty for none
-	token     string // with which everybody may; empty for none
-	generated bool   // the token is part of the page's address
+	address   string // empty if no page is served
+	token     string // lets anybody who sends it see the page; may be empty
+	generated bool   // the token was generated, and is part of the page's address
 	inPod     bool
 }
 
-// newDashboard generates a token if the user could not open the page without one.
+// newDashboard returns the dashboard's settings. It generates a token if the user could not open the page without one.
 func newDashboard(address, token string) (d dashboard, err error) {
 	d = dashboard{address: address, inPod: rendezvous.InKubernetes(os.Getenv)}
 	d.token, err = access.CleanToken(token)
@@ -31,7 +32,7 @@ func newDashboard(address, token string) (d dashboard, err error) {
 
 // url is the address of the page with its token, for a server that listens on host:port.
 func (d dashboard) url(listening string) string {
-	host, port, _ := net.SplitHostPort(listening) // A listener has written it.
+	host, port, _ := net.SplitHostPort(listening) // A listener's address is always valid.
 	if net.ParseIP(host).IsUnspecified() {
 		host = "localhost"
 	}
@@ -56,8 +57,8 @@ func (d dashboard) guard(page http.Handler) http.Handler {
 	return guarded
 }
 
-// isOwner reports whether a request needs no token. kubectl port-forward arrives on a pod's own loopback from the node's root, whom a
-// sandbox or a user namespace does not identify.
+// isOwner reports whether a request needs no token. kubectl port-forward arrives on a pod's own loopback from the node's root user.
+// A sandbox or a user namespace cannot identify that user, so an unidentified caller counts as the owner in a pod.
 func (d dashboard) isOwner(r *http.Request) bool {
 	caller := access.CallerOf(r)
 	return access.HasFixedHost(r) && (caller == access.Owner || caller == access.Unidentified && d.inPod)

@@ -25,7 +25,7 @@ type check struct {
 	Command []string
 
 	Prints    any            // the JSON that the command prints
-	Tolerance float64        // of the numbers in Prints
+	Tolerance float64        // tolerance for the numbers in Prints
 	Files     map[string]any // JSON files afterwards
 	Bits      map[string]any // the same, but only on a machine that rounds as the release's did
 

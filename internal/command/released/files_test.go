@@ -110,7 +110,7 @@ func readSplit(t *testing.T, run string) map[string][2]string {
 	return images
 }
 
-// assertSameSplit compares the images of a run with those that the release listed, if it did.
+// assertSameSplit compares a run's split.json with the release's, if the release has listed the images in one.
 func assertSameSplit(t *testing.T, expected, run string) {
 	t.Helper()
 	if isMissing(filepath.Join(expected, "split.json")) {
@@ -133,7 +133,7 @@ func readQueries(t *testing.T, run string) (queries []string) {
 	return queries
 }
 
-// assertSameQueries compares the images that a run has scored with those that the release listed, if it did.
+// assertSameQueries compares the queries in a run's predictions.csv with the release's, if the release has written that file.
 func assertSameQueries(t *testing.T, expected, run string) {
 	t.Helper()
 	if !isMissing(filepath.Join(expected, "predictions.csv")) {

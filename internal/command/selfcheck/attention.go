@@ -16,11 +16,11 @@ const (
 	// attentionModel has four blocks of a ViT-S, which compile fast, and 785 tokens, which keep a GPU busy.
 	attentionModel = "model.arch=vit4 model.width=384 model.norm=layer data.size=224 data.resize=224 loss.form=multi_similarity mix.level=none"
 	attentionSteps = 25
-	// attentionTolerance is for the gradient against that of plain attention, both in bf16.
+	// attentionTolerance bounds the relative error of the gradient with fused attention against plain attention, both in bf16.
 	attentionTolerance = 0.1
 )
 
-// attention checks engine.attention cudnn. Training does not need it, so a failure says how to go on.
+// attention checks fused attention (engine.attention: cudnn). Training does not need it, so an error says how to do without it.
 func (c *checker) attention(ctx context.Context) (string, error) {
 	if !engine.Has(c.Engine.Name, engine.FusedAttention) || c.Engine.Precision != "bf16" || !devices.Accelerated() || devices.Visible() == 0 {
 		return "fused attention needs xla in bf16 on an NVIDIA GPU", errSkipped
@@ -35,7 +35,8 @@ func (c *checker) attention(ctx context.Context) (string, error) {
 	return text, nil
 }
 
-// compareAttention compares the gradient and the speed of a model with fused attention with those of plain attention, and repeats its run.
+// compareAttention compares the gradient and the speed of fused attention with those of plain attention, and checks that a fused run
+// is reproducible. plain has the overrides of the model.
 func (c *checker) compareAttention(ctx context.Context, plain string) (string, error) {
 	fused := plain + " engine.attention=cudnn"
 	_, want, err := c.gradient(ctx, "plain-gradient", plain)
@@ -47,7 +48,7 @@ func (c *checker) compareAttention(ctx context.Context, plain string) (string, e
 		return "", err
 	}
 	relative := relativeError(got, want)
-	if !(relative <= attentionTolerance) { // also if it is NaN
+	if !(relative <= attentionTolerance) { // The negation also catches NaN.
 		return "", fmt.Errorf("with fused attention, the gradient has a relative error of %.2g (tolerance %g)", relative, attentionTolerance)
 	}
 	var speeds [3]float64

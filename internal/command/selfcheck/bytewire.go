@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	// byteSteps ends with the first step whose gradients train.wire byte scales. The steps before it are those of short.
+	// byteSteps is the number of steps up to and including the first whose gradients train.wire byte scales. The earlier steps are
+	// the same as with train.wire short.
 	byteSteps = 4
-	// byteTolerance is for Adam's first moment after that step. Rounding to a byte changes it by about 0.02.
+	// byteTolerance bounds the relative error of Adam's first moment after those steps. Rounding to a byte changes it by about 0.02.
 	byteTolerance = 0.1
 )
 
-// byteWire compares a step with train.wire byte with one with short, and repeats it.
+// byteWire compares a run with train.wire byte against a run with short, and checks that the first is reproducible.
 func (c *checker) byteWire(ctx context.Context) (string, error) {
 	if !engine.MayHave(c.Engine.Name, engine.ScalesGradients) {
 		return "the " + c.Engine.Name + " engine has no train.wire byte", errSkipped
@@ -32,7 +33,7 @@ func (c *checker) byteWire(ctx context.Context) (string, error) {
 		return "", err
 	}
 	relative := relativeError(got, want)
-	if !(relative > 0 && relative <= byteTolerance) { // also if it is NaN
+	if !(relative > 0 && relative <= byteTolerance) { // The negation also catches NaN.
 		return "", fmt.Errorf("with train.wire byte, the relative error of Adam's first moment against short is %.2g; it must be above 0 and at most %g", relative, byteTolerance)
 	}
 	again, _, err := c.firstMoment(ctx, "wire-byte-again", "byte")
@@ -43,7 +44,7 @@ func (c *checker) byteWire(ctx context.Context) (string, error) {
 	return fmt.Sprintf("relative error against short: %.2g; %s", relative, text), err
 }
 
-// firstMoment trains with a wire, and returns the parameter hash and Adam's first moment.
+// firstMoment trains with a value of train.wire, and returns the parameter hash and Adam's first moment.
 func (c *checker) firstMoment(ctx context.Context, name, wire string) (hash string, moment []float32, err error) {
 	hash, err = c.train(ctx, name, byteSteps, nil, "--set=train.wire="+wire)
 	if err != nil {

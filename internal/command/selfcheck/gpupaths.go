@@ -38,7 +38,8 @@ func (c *checker) copies(ctx context.Context) (string, error) {
 	return sameHash(fmt.Sprintf("a run that copies images between %d devices", n), hash, want)
 }
 
-// checkTransfers fails a run whose worker has found wrong sums or copies between its GPUs. It has avoided them, so its hash does not show them.
+// checkTransfers returns an error if a run's worker has logged wrong sums or copies between its GPUs. The worker avoids such
+// transfers, so the parameter hash does not reveal them.
 func (c *checker) checkTransfers(name string) error {
 	logs, err := c.readLogs(name)
 	if wrong := cmp.Or(logged(logs, event.WrongSum), logged(logs, event.WrongPeerCopy)); wrong != "" {
@@ -53,7 +54,7 @@ func (c *checker) recompute(ctx context.Context) (string, error) {
 		return "the " + c.Engine.Name + " engine recomputes only if it lacks memory", errSkipped
 	}
 	usual := c.env
-	c.env = append([]string{gpumemory.EnvRecompute + "=1"}, usual...) // which leaves a run without the gradient cache as it is
+	c.env = append([]string{gpumemory.EnvRecompute + "=1"}, usual...) // The variable does not affect a run without the gradient cache.
 	defer func() { c.env = usual }()
 	text, err := c.reproduce(ctx, "recompute", "a run that recomputes its activations", runSteps, "--set=batch.gradient_cache=on")
 	if err != nil {

@@ -29,8 +29,8 @@ func (c *checker) transformer(ctx context.Context) (string, error) {
 	return c.compare(ctx, "transformer", trial{"multi_similarity", "embed", "model.arch=vit4 model.width=64 model.norm=layer"})
 }
 
-// compare compares some steps with a CPU engine's in f32, and the first also in the precision of training. Rounding can flip a ReLU or
-// a maximum, so gradients differ by more than losses.
+// compare compares the loss and gradient of each trial with those of a CPU engine in f32. The first trial is also compared in the
+// precision of training. Rounding can flip a ReLU or a maximum, so gradients have a larger tolerance than losses.
 func (c *checker) compare(ctx context.Context, check string, trials ...trial) (string, error) {
 	if c.reference == "" {
 		return "there is no second engine to compare with", errSkipped
@@ -49,7 +49,7 @@ func (c *checker) compare(ctx context.Context, check string, trials ...trial) (s
 				return "", err
 			}
 			lossError, gradientError = max(lossError, math.Abs(loss/wantLoss-1)), max(gradientError, relativeError(got, want))
-			if !(lossError <= lossTolerance && gradientError <= tolerance) { // also if one is NaN
+			if !(lossError <= lossTolerance && gradientError <= tolerance) { // The negation also catches NaN.
 				return "", fmt.Errorf("%s with %s mixup in %s differs from %s: the relative error is %.2g for the loss (tolerance %g), and %.2g for the gradient (tolerance %g)",
 					t.loss, t.level, precision, c.reference, lossError, lossTolerance, gradientError, tolerance)
 			}
@@ -75,7 +75,7 @@ func (c *checker) gradient(ctx context.Context, name, set string) (loss float64,
 	return log[0].Loss.Total, gradient, err
 }
 
-// relativeError is the norm of the difference of two vectors, over that of the second.
+// relativeError returns the norm of got - want, divided by the norm of want.
 func relativeError(got, want []float32) float64 {
 	var difference, norm float64
 	for i, w := range want {

@@ -25,7 +25,7 @@ const (
 	longestRawLine = 1 << 14
 )
 
-// Log is the first and the last lines of one.
+// Log has the first and the last lines of a log, for the report.
 type Log struct {
 	Name  string   `json:"name"`
 	Lines []string `json:"lines"`
@@ -49,31 +49,31 @@ func (e *excerpt) add(line string) {
 	}
 }
 
-// anonymous returns the lines for the report.
-func (e *excerpt) anonymous(names []string) (lines []string) {
+// anonymise returns the excerpt's lines for the report, anonymised and cut to longestLine.
+func (e *excerpt) anonymise(names []string) (lines []string) {
 	all := slices.Clone(e.first)
 	if e.omitted > 0 {
 		all = append(all, fmt.Sprintf("(%d lines are left out)", e.omitted))
 	}
 	for _, line := range append(all, e.last...) {
-		line = anonymous(line, names)
+		line = anonymise(line, names)
 		lines = append(lines, strings.ToValidUTF8(line[:min(len(line), longestLine)], ""))
 	}
 	return lines
 }
 
 var (
-	// ofXLA matches a line of XLA's log, which is mixed into that of its process.
-	ofXLA = regexp.MustCompile(`\b[IWEF]\d{4} [\d:.]+ +\d+ \S+\] `)
-	// ofDriver matches the name of an error of NVIDIA's driver.
-	ofDriver = regexp.MustCompile(`CUDA_ERROR_[A-Z_]+`)
+	// xlaLogLine matches a line of XLA's log, which is mixed into the log of its process.
+	xlaLogLine = regexp.MustCompile(`\b[IWEF]\d{4} [\d:.]+ +\d+ \S+\] `)
+	// driverErrorName matches the name of an error of NVIDIA's driver.
+	driverErrorName = regexp.MustCompile(`CUDA_ERROR_[A-Z_]+`)
 )
 
 // evidence is what the processes of one command have logged.
 type evidence struct {
 	xla         excerpt
 	processes   []*processLog
-	driverError string // the first
+	driverError string // the first error of NVIDIA's driver in any log
 }
 
 // processLog is a writer for the log of one process. XLA's lines go to the excerpt that all processes share.
@@ -84,7 +84,7 @@ type processLog struct {
 	partial []byte
 }
 
-// writer adds a process. Only one of the writers may be used at a time.
+// writer returns the writer for the log of a further process. Only one of the writers may be used at a time.
 func (e *evidence) writer(name string) *processLog {
 	p := &processLog{of: e, name: name}
 	e.processes = append(e.processes, p)
@@ -102,21 +102,21 @@ func (p *processLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// flush takes the line in progress.
+// flush adds the buffered line to its excerpt.
 func (p *processLog) flush() {
 	line := strings.TrimSpace(string(p.partial))
 	p.partial = p.partial[:0]
-	p.of.driverError = cmp.Or(p.of.driverError, ofDriver.FindString(line))
+	p.of.driverError = cmp.Or(p.of.driverError, driverErrorName.FindString(line))
 	switch {
 	case line == "":
-	case ofXLA.MatchString(line):
+	case xlaLogLine.MatchString(line):
 		p.of.xla.add(line)
 	default:
 		p.add(line)
 	}
 }
 
-// addWorkers adds the logs of a run's workers. One that cannot be read is left out.
+// addWorkers adds the logs of a run's workers. It skips a log that cannot be read.
 func (e *evidence) addWorkers(out string) {
 	for _, path := range workerLogs(out) {
 		file, err := os.Open(path)
@@ -130,9 +130,9 @@ func (e *evidence) addWorkers(out string) {
 	}
 }
 
-// workerLogs lists their files.
+// workerLogs lists the log files of a run's workers.
 func workerLogs(out string) (paths []string) {
-	entries, _ := os.ReadDir(rundir.Logs(out)) // a run may fail before it has any
+	entries, _ := os.ReadDir(rundir.Logs(out)) // A run may fail before it has any logs.
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), "worker-") {
 			paths = append(paths, filepath.Join(rundir.Logs(out), entry.Name()))
@@ -141,20 +141,20 @@ func workerLogs(out string) (paths []string) {
 	return paths
 }
 
-// logs returns those for the report.
+// logs returns the anonymised excerpts of all logs, for the report.
 func (e *evidence) logs(names []string) (logs []Log) {
-	if lines := e.xla.anonymous(names); lines != nil {
+	if lines := e.xla.anonymise(names); lines != nil {
 		logs = append(logs, Log{"XLA", lines})
 	}
 	for _, p := range e.processes {
-		if lines := p.anonymous(names); lines != nil {
+		if lines := p.anonymise(names); lines != nil {
 			logs = append(logs, Log{p.name, lines})
 		}
 	}
 	return logs
 }
 
-// readLogs returns all that the workers of the run with a name have logged.
+// readLogs returns the concatenated logs of the named run's workers.
 func (c *checker) readLogs(name string) (logs []byte, err error) {
 	for _, path := range workerLogs(filepath.Join(c.dir, name)) {
 		log, err := os.ReadFile(path)
@@ -176,13 +176,13 @@ func findEvent(log []byte, code event.Code) (_ event.Event, found bool) {
 	return event.Event{}, false
 }
 
-// logged returns the message of the first event with a code in a worker's log, or is empty. The worker's own logger quotes its messages,
-// and the default one, which engines use, does not.
+// logged returns the message of the first event with the given code in a worker's log, or "". The worker's own logger quotes its
+// messages, and the default logger, which engines use, does not.
 func logged(log []byte, code event.Code) string {
 	record := regexp.MustCompile(`(?m)(?: msg=(".*")|^\S+ \S+ WARN (.*)) event=` + string(code) + `$`).FindSubmatch(log)
 	if record == nil {
 		return ""
 	}
-	quoted, _ := strconv.Unquote(string(record[1])) // empty if there is none
+	quoted, _ := strconv.Unquote(string(record[1])) // empty if the message is not quoted
 	return cmp.Or(quoted, string(record[2]))
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// nccl trains with --transport nccl on two workers. With four GPUs, each takes two, so that it has XLA's communicator beside its own.
+// nccl trains with --transport nccl on two workers. With at least four GPUs, each worker takes two, so that XLA's NCCL communicator
+// runs beside the worker's own.
 func (c *checker) nccl(ctx context.Context) (string, error) {
 	if !engine.Has(c.Engine.Name, engine.NCCL) || devices.Accelerated() && devices.Visible() < 2 {
 		return "--transport nccl needs xla on two NVIDIA GPUs", errSkipped

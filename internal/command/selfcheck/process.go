@@ -18,7 +18,8 @@ import (
 	"github.com/metrixml/metrix/internal/machine/crash"
 )
 
-// metrix runs the program and returns its standard output. Once kill, if it is not nil, reports true, the program's workers get SIGKILL.
+// metrix runs the program and returns its standard output. kill, unless it is nil, is polled; once it returns true, the program's
+// workers get SIGKILL.
 func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) ([]byte, error) {
 	var out bytes.Buffer
 	var cause crash.Cause
@@ -28,7 +29,7 @@ func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) 
 	defer log.flush()
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, io.MultiWriter(&cause, log), time.Second
 	cmd.Env = os.Environ()
-	if !nccl.IsSet(nccl.EnvP2P) { // a sum that hangs must fail its check, and not be tried again
+	if !nccl.IsSet(nccl.EnvP2P) { // A sum that hangs must fail its check, not be retried without peer-to-peer transfers.
 		cmd.Env = append(cmd.Env, nccl.EnvP2P+"=0")
 	}
 	cmd.Env = append(cmd.Env, c.env...)
@@ -59,7 +60,7 @@ func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) 
 	}
 }
 
-// killChildren sends SIGKILL to those of a process. Workers have process groups of their own.
+// killChildren sends SIGKILL to the children of a process. It finds them in /proc, since workers have process groups of their own.
 func killChildren(parent int) {
 	all, _ := filepath.Glob("/proc/[0-9]*/status")
 	for _, file := range all {

@@ -13,10 +13,10 @@ import (
 	"github.com/metrixml/metrix/internal/engine/xlaflags"
 )
 
-// remedy is a variable that avoids a known kind of fault.
+// remedy is a value of an environment variable that avoids a known kind of fault.
 type remedy struct{ name, variable, value string }
 
-// setting is the remedy as a shell takes it.
+// setting returns the remedy as an assignment for a shell.
 func (r remedy) setting() string {
 	if r.variable != xlaflags.Env {
 		return r.variable + "=" + r.value
@@ -24,9 +24,10 @@ func (r remedy) setting() string {
 	return fmt.Sprintf("%s='%s'", r.variable, strings.ReplaceAll(r.value, "'", `'\''`))
 }
 
-// remediesFor returns those that the user has not set, in the order in which they are tried after a failure with some detail.
+// remediesFor returns the remedies that the user has not set already, in the order in which they are tried. detail is the message
+// of the failure.
 func (c *checker) remediesFor(detail string) (all []remedy) {
-	if own, err := xlaflags.Read(); err == nil { // otherwise the checks have failed for that reason
+	if own, err := xlaflags.Read(); err == nil { // Unreadable flags would be the reason why the checks have failed.
 		for _, r := range []remedy{
 			{"without CUDA graphs", xlaflags.Env, "--xla_gpu_enable_command_buffer="},
 			{"without virtual memory management", xlaflags.Env, "--xla_gpu_experimental_vmm_disabled=true"},
@@ -41,7 +42,7 @@ func (c *checker) remediesFor(detail string) (all []remedy) {
 		return all
 	}
 	withoutP2P := remedy{"without peer-to-peer transfers", nccl.EnvP2P, "1"}
-	if strings.Contains(detail, nccl.EnvP2P) { // each other try may wait for a sum that hangs
+	if strings.Contains(detail, nccl.EnvP2P) { // This remedy goes first, since every other try may wait for a sum that hangs.
 		return slices.Insert(all, 0, withoutP2P)
 	}
 	return append(all, withoutP2P)
@@ -49,7 +50,7 @@ func (c *checker) remediesFor(detail string) (all []remedy) {
 
 // Remedy is the repetition of a failed check with a setting.
 type Remedy struct {
-	Setting string `json:"setting"` // as a shell takes it
+	Setting string `json:"setting"` // assignment of the variable, for a shell
 	Check   Check  `json:"check"`
 }
 
@@ -58,11 +59,11 @@ func (c *checker) canRemedy() bool {
 	return len(c.report.GPUs) > 0 && devices.Accelerated() && devices.MayTakeXLA(c.Engine.Name)
 }
 
-// tryRemedies repeats a check with each remedy that the user has not set, until it passes. It returns the setting with which it has, or "".
+// tryRemedies repeats a failed check with each remedy, until it passes. It returns the setting that made it pass, or "".
 func (c *checker) tryRemedies(ctx context.Context, failed check, detail string) (setting string, err error) {
 	for i, r := range c.remediesFor(detail) {
 		setting = r.setting()
-		// Runs with other options are of another engine, so the repetition shares none with the first try.
+		// Other options amount to another engine, so the repetition reuses no run of the first try.
 		again := &checker{Options: c.Options, reference: c.reference, hashes: map[int64]string{}, env: []string{r.variable + "=" + r.value}}
 		again.dir = filepath.Join(c.dir, fmt.Sprint("remedy-", i))
 		if err := os.Mkdir(again.dir, 0o700); err != nil {
@@ -73,7 +74,7 @@ func (c *checker) tryRemedies(ctx context.Context, failed check, detail string) 
 			return "", ctx.Err()
 		}
 		fmt.Fprintf(c.Out, "%-12s %-8s %s: %s\n", result.Name, result.Verdict, r.name, result.Detail)
-		c.report.Remedies = append(c.report.Remedies, Remedy{anonymous(setting, localNames()), again.publishable(result)})
+		c.report.Remedies = append(c.report.Remedies, Remedy{anonymise(setting, localNames()), again.publishable(result)})
 		if err := c.report.write(c.File); err != nil {
 			return "", err
 		}
@@ -84,7 +85,7 @@ func (c *checker) tryRemedies(ctx context.Context, failed check, detail string) 
 	return "", nil
 }
 
-// repeatAlone runs a check, after the one whose run it compares with.
+// repeatAlone runs a single check. If that compares with the run of an earlier check, the earlier check runs first.
 func (c *checker) repeatAlone(ctx context.Context, one check) Check {
 	if one.after != nil {
 		if before := c.run(ctx, check{name: one.name, run: one.after}); before.Verdict == "failed" {

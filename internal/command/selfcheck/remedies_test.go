@@ -73,7 +73,7 @@ func TestTheDoctorKnowsTheRemedyForSumsAmongGPUs(t *testing.T) {
 	} {
 		c := onGPU(t)
 		c.report.GPUs = []string{"H100", "H100"}
-		cpu := filepath.Join(c.dir, "cpu_plugin.so") // for which the check takes two devices
+		cpu := filepath.Join(c.dir, "cpu_plugin.so") // With a CPU plugin, the check takes two devices.
 		require.NoError(t, os.WriteFile(cpu, nil, 0o600))
 		t.Setenv("METRIX_XLA_PLUGIN", cpu)
 		require.NoError(t, os.WriteFile(c.Program, fmt.Appendf(nil, `#!/bin/sh

@@ -14,23 +14,23 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Report is made to be published: it has no user name, host name, address, folder or UUID.
+// Report is the result of all checks. It is made to be published: it has no user name, host name, address, folder or UUID.
 type Report struct {
 	Passed       bool            `json:"passed"` // all checks have ended, and none has failed
 	Version      string          `json:"version"`
 	Machine      devices.Machine `json:"machine"`
 	Kernel       string          `json:"kernel,omitempty"`
 	GPUs         []string        `json:"gpus,omitempty"`
-	FreeGPUBytes []int64         `json:"free_gpu_memory_bytes,omitempty"` // before the checks
-	Driver       string          `json:"driver,omitempty"`                // its version
-	DriverError  string          `json:"driver_error,omitempty"`          // the first, at its start or in a check that has failed
-	CUDA         string          `json:"cuda,omitempty"`                  // the newest that the driver supports
+	FreeGPUBytes []int64         `json:"free_gpu_memory_bytes,omitempty"` // free memory of each GPU before the checks
+	Driver       string          `json:"driver,omitempty"`                // version of the driver
+	DriverError  string          `json:"driver_error,omitempty"`          // the driver's first error, at its start or in a failed check
+	CUDA         string          `json:"cuda,omitempty"`                  // newest CUDA version that the driver supports
 	CuDNN        string          `json:"cudnn,omitempty"`
 	CuBLAS       string          `json:"cublas,omitempty"`
-	Engine       string          `json:"engine,omitempty"` // with the versions of its libraries
+	Engine       string          `json:"engine,omitempty"` // the engine, with the versions of its libraries
 	Precision    string          `json:"precision,omitempty"`
 	Checks       []Check         `json:"checks"`
-	Remedies     []Remedy        `json:"remedies,omitempty"` // for the first check that has failed
+	Remedies     []Remedy        `json:"remedies,omitempty"` // repetitions of the first failed check
 	Speed        *Speed          `json:"resnet50,omitempty"`
 }
 
@@ -41,7 +41,7 @@ type Check struct {
 	Detail  string  `json:"detail"`
 	Seconds float64 `json:"seconds"`
 
-	// These are of the last command of a check that has failed.
+	// DriverError and Logs come from the last command of a failed check.
 	DriverError string `json:"driver_error,omitempty"`
 	Logs        []Log  `json:"logs,omitempty"`
 }
@@ -54,8 +54,9 @@ func (r *Report) describe(found *devices.Report) {
 		r.GPUs = append(r.GPUs, fmt.Sprintf("%s, %d MiB, compute capability %s", d.Name, d.MemoryBytes>>20, d.Capability))
 	}
 	for _, e := range found.Engines {
-		if e.Name == found.Used { // which was examined in f32, unless another precision was asked for
-			r.Engine = anonymous(engine.WithoutPrecision(e.Description, engine.Precision(found.Precision)), localNames())
+		// The precision is cut from the description, since the engine was examined in f32 unless another precision was asked for.
+		if e.Name == found.Used {
+			r.Engine = anonymise(engine.WithoutPrecision(e.Description, engine.Precision(found.Precision)), localNames())
 		}
 	}
 }
@@ -71,7 +72,7 @@ func (r *Report) write(file string) error {
 	return nil
 }
 
-// localNames are those of the host and the user, and the host's addresses.
+// localNames returns the names of the host and the user, and the host's addresses, which must not appear in the report.
 func localNames() []string {
 	host, _ := os.Hostname() // empty if it is unknown
 	short, _, _ := strings.Cut(host, ".")
@@ -90,12 +91,12 @@ func localNames() []string {
 
 var (
 	folders   = regexp.MustCompile(`\B/[^\s"',;]*/`)
-	addresses = regexp.MustCompile(`(\d+(\.\d+){3}|\[[\da-f:]+\])[:<]\d+`) // with a port, unlike versions
+	addresses = regexp.MustCompile(`(\d+(\.\d+){3}|\[[\da-f:]+\])[:<]\d+`) // requires a port, so that versions do not match
 	uuids     = regexp.MustCompile(`(?i)(?:(?:MIG|GPU)-)*[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|\b(?-i:MIG|GPU)-[\da-f][\w/-]*|\b[\da-f]{32}\b`)
 )
 
-// anonymous removes names, the folders of paths, network addresses and UUIDs from a message.
-func anonymous(text string, names []string) string {
+// anonymise removes the given names, the folders of paths, network addresses and UUIDs from a message.
+func anonymise(text string, names []string) string {
 	text = uuids.ReplaceAllString(text, "UUID")
 	text = folders.ReplaceAllString(addresses.ReplaceAllString(text, "ADDRESS"), ".../")
 	for _, name := range names {

@@ -27,7 +27,7 @@ train: {eval_every_epochs: 0, eval_every_steps: 10, checkpoint_every_steps: 5}
 
 const runSteps = 20
 
-// steps trains with overrides of the recipe, separated by spaces. It returns the step log, without the evaluations.
+// steps trains n steps with overrides of the recipe, which are separated by spaces. It returns the step log, without the evaluations.
 func (c *checker) steps(ctx context.Context, name string, n int64, overrides string) ([]scoring.StepRecord, error) {
 	if _, err := c.train(ctx, name, n, nil, strings.Fields(strings.ReplaceAll(" "+overrides, " ", " --set="))...); err != nil {
 		return nil, err
@@ -65,7 +65,8 @@ func (c *checker) train(ctx context.Context, name string, steps int64, kill func
 	return result.ParameterHash, nil
 }
 
-// reproduce trains a run, and compares it with an undisturbed one of one worker on one device.
+// reproduce trains a run, and compares its parameter hash with that of an undisturbed run of one worker on one device.
+// what describes the run in the result.
 func (c *checker) reproduce(ctx context.Context, name, what string, steps int64, flags ...string) (_ string, err error) {
 	if c.hashes[steps] == "" {
 		if c.hashes[steps], err = c.train(ctx, "before-"+name, steps, nil); err != nil {
@@ -106,10 +107,11 @@ func (c *checker) compileAfresh(name string) (done func()) {
 	return func() { c.cache = "" }
 }
 
-// resume kills a run that is too long to end by itself first, and resumes it with fewer steps.
+// resume kills the worker of a long run after its first checkpoint. It then resumes the run with fewer steps, and compares it with
+// an undisturbed run.
 func (c *checker) resume(ctx context.Context) (string, error) {
 	saved := func() int64 {
-		_, m, _, _ := rundir.Checkpoint(rundir.Checkpoints(filepath.Join(c.dir, "resume"))) // of step 0 while there is none
+		_, m, _, _ := rundir.Checkpoint(rundir.Checkpoints(filepath.Join(c.dir, "resume"))) // m.Step is 0 while there is no checkpoint.
 		return m.Step
 	}
 	killed := false

@@ -19,14 +19,14 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// patience bounds one check.
-const patience = 5 * time.Minute
+// checkTimeout bounds the time of one check.
+const checkTimeout = 5 * time.Minute
 
 // Options say what is checked.
 type Options struct {
 	Program string        // path of metrix
-	Version string        // of it
-	Engine  recipe.Engine // without a precision, the one that training defaults to
+	Version string        // version of metrix
+	Engine  recipe.Engine // if it has no precision, training's default is used
 	File    string        // receives the report after each check
 	Out     io.Writer     // receives a line for each check
 }
@@ -35,20 +35,20 @@ type Options struct {
 type checker struct {
 	Options
 	report    Report
-	dir       string           // temporary
-	reference string           // another engine, on the CPU
-	hashes    map[int64]string // of undisturbed runs, by their steps
-	speedHash string           // of the run that speed has timed
+	dir       string           // temporary folder of the runs
+	reference string           // name of a second engine, on the CPU, to compare with
+	hashes    map[int64]string // parameter hashes of undisturbed runs, by their number of steps
+	speedHash string           // parameter hash of the run that speed has timed
 	cache     string           // XDG_CACHE_HOME of the commands; empty for the user's
-	env       []string         // further variables of the commands
-	evidence  *evidence        // of the last command
-	peakBytes int64            // resident, of the largest process of the last command
+	env       []string         // further environment variables of the commands
+	evidence  *evidence        // logs of the last command
+	peakBytes int64            // peak resident memory of the last command's largest process
 }
 
 // errSkipped is returned by a check that has nothing to compare here.
 var errSkipped = errors.New("skipped")
 
-// check is one that Run runs.
+// check is a named test of this machine, which Run runs.
 type check struct {
 	name     string
 	run      func(*checker, context.Context) (detail string, err error)
@@ -56,7 +56,7 @@ type check struct {
 	optional bool                                                       // training does not need it, so a failure is a warning
 }
 
-// checks returns all in their order. The others need the first.
+// checks returns all checks in the order in which they run. The first must pass, since the others need its engine.
 func checks() []check {
 	return []check{
 		{name: "engine", run: (*checker).engine},
@@ -83,7 +83,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	defer temp.Remove() //nolint:errcheck // it is in nobody's way
 	c := &checker{Options: o, dir: temp.Path, hashes: map[int64]string{}}
-	c.report = Report{Version: o.Version, Kernel: anonymous(gpudriver.Kernel(), localNames())}
+	c.report = Report{Version: o.Version, Kernel: anonymise(gpudriver.Kernel(), localNames())}
 	if err := c.report.write(o.File); err != nil {
 		return nil, err
 	}
@@ -91,11 +91,11 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return &c.report, c.runAll(ctx, checks())
 }
 
-// runAll runs some checks, and then repeats the first that has failed with the remedies.
+// runAll runs the given checks, and then repeats the first failed check with the remedies.
 func (c *checker) runAll(ctx context.Context, all []check) error {
 	var failed []string
 	var first check
-	var detail string // of its failure
+	var detail string // message of the first failure
 	for i, one := range all {
 		if err := c.report.write(c.File); err != nil {
 			return err
@@ -136,7 +136,7 @@ func (c *checker) runAll(ctx context.Context, all []check) error {
 	return fmt.Errorf("%s; if you report this, attach %s", text, c.File)
 }
 
-// run runs a check. If that fails, it adds the driver's error in the logs of its last command.
+// run runs a check. If the check fails, the result also names any driver error in the logs of its last command.
 func (c *checker) run(ctx context.Context, one check) Check {
 	c.evidence = new(evidence)
 	result := judge(ctx, one.name, func(ctx context.Context) (string, error) { return one.run(c, ctx) })
@@ -156,19 +156,19 @@ func (c *checker) run(ctx context.Context, one check) Check {
 // publishable anonymises the result of the last check, and adds the logs to a failure.
 func (c *checker) publishable(result Check) Check {
 	names := localNames()
-	result.Detail = anonymous(result.Detail, names)
+	result.Detail = anonymise(result.Detail, names)
 	if result.Verdict == "failed" || result.Verdict == "warning" {
 		result.Logs = c.evidence.logs(names)
 	}
 	return result
 }
 
-// driverPatience bounds the wait for the driver's description.
-const driverPatience = time.Minute
+// driverTimeout bounds the wait for the driver's description.
+const driverTimeout = time.Minute
 
-// askDriver adds that to the report, which then has it even if the engine crashes.
+// askDriver adds the driver's description to the report, which then has it even if the engine crashes.
 func (c *checker) askDriver(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, driverPatience)
+	ctx, cancel := context.WithTimeout(ctx, driverTimeout)
 	defer cancel()
 	out, err := c.metrix(ctx, nil, "doctor", "--driver")
 	var survey gpudriver.Survey
@@ -183,9 +183,9 @@ func (c *checker) askDriver(ctx context.Context) {
 	}
 }
 
-// judge runs a check, and ends it if it takes too long.
+// judge runs a check with a timeout, and turns its error into a verdict.
 func judge(ctx context.Context, name string, run func(context.Context) (string, error)) Check {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	began, verdict := time.Now(), "failed"
 	detail, err := run(ctx)
@@ -195,14 +195,15 @@ func judge(ctx context.Context, name string, run func(context.Context) (string, 
 	case errors.Is(err, errSkipped):
 		verdict = "skipped"
 	case ctx.Err() != nil:
-		detail = fmt.Sprintf("it did not end in %v; the device or its driver may hang", patience)
+		detail = fmt.Sprintf("it did not end in %v; the device or its driver may hang", checkTimeout)
 	default:
 		detail = err.Error()
 	}
 	return Check{Name: name, Verdict: verdict, Detail: detail, Seconds: time.Since(began).Round(time.Second).Seconds()}
 }
 
-// engine finds the one that training would use. A GPU that it passes over is a failure, since the other checks would not test it.
+// engine finds the engine that training would use. It fails if that engine leaves a GPU unused, since the other checks would then
+// not test the GPU.
 func (c *checker) engine(ctx context.Context) (string, error) {
 	out, err := c.metrix(ctx, nil, "doctor", "--json", "--engine", c.Engine.Name, "--precision", cmp.Or(c.Engine.Precision, "f32"))
 	var found devices.Report

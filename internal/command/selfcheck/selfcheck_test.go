@@ -23,14 +23,14 @@ func TestMessagesLoseNamesFoldersAndAddresses(t *testing.T) {
 		"dial [fe80::1]:4222":                                  "dial ADDRESS",
 		"cudnn 9.10.2.21, linux/amd64, 7 images/s":             "cudnn 9.10.2.21, linux/amd64, 7 images/s",
 	} {
-		require.Equal(t, want, anonymous(text, []string{"node3", "", "user7"}))
+		require.Equal(t, want, anonymise(text, []string{"node3", "", "user7"}))
 	}
 }
 
 func FuzzAnonymous(f *testing.F) {
 	f.Add("open /home/a/b: 10.0.0.7:1", "a(\xff")
 	f.Fuzz(func(t *testing.T, text, name string) {
-		require.False(t, strings.HasPrefix(anonymous("user7 "+text, []string{"user7", name}), "user7"))
+		require.False(t, strings.HasPrefix(anonymise("user7 "+text, []string{"user7", name}), "user7"))
 	})
 }
 

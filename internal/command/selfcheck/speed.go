@@ -12,17 +12,17 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// Speed is that of training steps of a ResNet-50 on one device.
+// Speed has the throughput and the peak memory of training a ResNet-50 on one device.
 type Speed struct {
 	BatchSize       int     `json:"batch_size"`
 	ImageSize       int     `json:"image_size"`
 	ImagesPerSecond float64 `json:"images_per_second"`
 	HostBytes       int64   `json:"peak_host_memory_bytes"`
-	GPUBytes        int64   `json:"peak_gpu_memory_bytes,omitempty"` // only xla tells
+	GPUBytes        int64   `json:"peak_gpu_memory_bytes,omitempty"` // only xla reports it
 }
 
-// trainResNet trains with the step of sop/multi_similarity_metrix_feature, or on a CPU a much smaller one, and returns the parameter hash.
-// The rate in the step log is that of the last 20 steps, and never includes the first, which compiles.
+// trainResNet trains with the step of sop/multi_similarity_metrix_feature, or on a CPU with a much smaller step. It returns the speed
+// and the parameter hash. The throughput in the step log covers the last 20 steps, and never the first step, which compiles.
 func (c *checker) trainResNet(ctx context.Context, name string) (_ *Speed, hash string, err error) {
 	s, shards, steps := &Speed{BatchSize: 100, ImageSize: 224}, 4, 40
 	if !devices.IsGPU(c.Engine.Name) {
@@ -59,7 +59,8 @@ func (c *checker) speed(ctx context.Context) (string, error) {
 	return text, nil
 }
 
-// resnet50 repeats the run of speed. cuDNN chooses its algorithms by shape, so those of the small CNN say nothing of these.
+// resnet50 checks that the run of speed is reproducible. cuDNN chooses its algorithms by shape, so a reproducible small CNN proves
+// nothing about a ResNet-50.
 func (c *checker) resnet50(ctx context.Context) (string, error) {
 	if c.speedHash == "" {
 		return "there is no first run to compare with", errSkipped

@@ -1,7 +1,7 @@
 // Package audit finds images and classes whose labels their embeddings contradict.
 //
-// It compares images with classes: the similarity of an image and a class is the cosine of its embedding and the sum
-// of the class's embeddings, itself left out. So a class is known by all its images, and a few wrong ones among them
+// It compares images with classes. The similarity of an image and a class is the cosine between the image's embedding and the sum
+// of the class's embeddings, without the image itself. So a class is represented by all its images, and a few mislabelled ones
 // change little.
 package audit
 
@@ -18,29 +18,30 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Audit is a labelled set, prepared for the questions below.
+// Audit holds labelled embeddings, grouped by class. It finds suspect labels (Suspects), classes that look alike (Pairs) and
+// duplicate images (Copies). An image is identified by its row in the set.
 type Audit struct {
 	set     *vectors.Set
 	threads int
 	classes []class
-	of      []int // class of each image
+	of      []int // index in classes of each image's class
 	halves  [2]half
 }
 
-// half is the part of the set for training, or the other one, whose classes differ.
+// half is either the training images of the set or all its other images. The two halves have separate classes.
 type half struct {
-	images  [2]int // [lo, hi)
+	images  [2]int // range of rows, [lo, hi)
 	classes []int
 }
 
 type class struct {
 	name   string
 	images []int
-	sum    []float32 // of the embeddings
+	sum    []float32 // sum of the images' embeddings
 }
 
-// New prepares a set whose images for training come first. Images without a label are an error. An image is compared with the
-// classes of its own split or, if they are taken together, with all.
+// New prepares the audit of a set whose training images come first. Images without a label are an error. An image is compared
+// with the classes of its own half or, if together is set, with all classes.
 func New(set *vectors.Set, together bool, threads int) (*Audit, error) {
 	a := &Audit{set: set, threads: threads, of: make([]int, set.Len())}
 	first := slices.IndexFunc(set.Splits, func(split string) bool { return split != "train" })
@@ -73,7 +74,7 @@ func New(set *vectors.Set, together bool, threads int) (*Audit, error) {
 	return a, nil
 }
 
-// classNames returns some labels, each in the first spelling of its class.
+// classNames returns the labels, each respelt like the first label of its class.
 func classNames(labels []string) []string {
 	names, first := make([]string, len(labels)), map[string]string{}
 	for i, label := range labels {
@@ -86,7 +87,7 @@ func classNames(labels []string) []string {
 
 func (a *Audit) row(i int) []float32 { return a.set.X[i*a.set.Dim : (i+1)*a.set.Dim] }
 
-// options are those of a search that shows its progress.
+// options returns the options of a search that shows its progress under the title what.
 func (a *Audit) options(ctx context.Context, what string, queries int) retrieval.Options {
 	return retrieval.Options{Threads: a.threads, Progress: progress.Begin(ctx, what, queries)}
 }
@@ -95,15 +96,16 @@ func (a *Audit) options(ctx context.Context, what string, queries int) retrieval
 type Suspect struct {
 	Image int     `json:"image"`
 	Class string  `json:"class"`
-	Like  string  `json:"like"`  // the other class
-	Score float64 `json:"score"` // the difference of the two cosines, above 0
-	Sure  bool    `json:"sure"`  // whether the label is wrong beyond doubt, see surer
-	// Own and Other are the most similar images of the two classes.
+	Like  string  `json:"like"`  // the class that the image is more similar to
+	Score float64 `json:"score"` // cosine with Like minus cosine with Class; above 0
+	Sure  bool    `json:"sure"`  // whether the label is wrong beyond doubt; see sureThreshold
+	// Own and Other are the images of Class and of Like that are most similar to Image.
 	Own   []int `json:"own"`
 	Other []int `json:"other"`
 }
 
-// Suspects returns all suspects, the worst first. The worst ones have as many similar images of both classes as evidence says.
+// Suspects returns all suspects, the worst first. Only the first worst suspects have Own and Other, with up to evidence
+// images each.
 func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, error) {
 	var all []Suspect
 	var margins []float64
@@ -135,7 +137,7 @@ func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, e
 		}
 	}
 	slices.SortStableFunc(all, func(x, y Suspect) int { return cmp.Compare(y.Score, x.Score) })
-	beyond := surer(margins)
+	beyond := sureThreshold(margins)
 	for k := range all {
 		s := &all[k]
 		s.Sure = s.Score > beyond
@@ -148,35 +150,35 @@ func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, e
 	return all, nil
 }
 
-// How sure a network must be of its classes before it may contradict a label.
+// These constants say how well a network must separate the classes before it may contradict a label.
 const (
-	leastRight = 0.7 // share of the images that are nearest to their own class
-	surerThan  = 0.9 // share of the images that are less clearly of their own class than a suspect of the other
+	leastRight   = 0.7 // least share of the images that are nearest to their own class
+	sureQuantile = 0.9 // quantile of the images' margins that the score of a sure suspect exceeds
 )
 
-// surer returns the score above which a label is wrong beyond doubt, given by how much images are more similar to their
-// own class than to any other: an image with a wrong label is as much more similar to the class that it belongs to, and
-// few with a right one are. A network that does not separate the classes is sure of nothing.
-func surer(margins []float64) float64 {
+// sureThreshold returns the score above which a label is wrong beyond doubt. An image's margin is its similarity to its own
+// class minus that to the nearest other class. A mislabelled image prefers its true class by a typical margin, which few
+// correctly labelled images do. If the network does not separate the classes, the threshold is infinite.
+func sureThreshold(margins []float64) float64 {
 	slices.Sort(margins)
 	wrong, _ := slices.BinarySearch(margins, 0)
 	if len(margins) == 0 || float64(wrong) > (1-leastRight)*float64(len(margins)) {
 		return math.Inf(1)
 	}
-	return margins[int(surerThan*float64(len(margins)))]
+	return margins[int(sureQuantile*float64(len(margins)))]
 }
 
-// nearest returns the n of some images that are most similar to image i, without itself.
+// nearest returns the n images of a list that are most similar to image i, without i itself.
 func (a *Audit) nearest(i int, images []int, n int) []int {
 	return a.towards(slices.DeleteFunc(slices.Clone(images), func(k int) bool { return k == i }), a.row(i), n)
 }
 
-// Pair are two classes whose images are as similar to each other as those of one class.
+// Pair is two classes whose images are as similar to each other as the images within a class are.
 type Pair struct {
 	A     string  `json:"a"`
 	B     string  `json:"b"`
-	Score float64 `json:"score"` // mean cosine between the classes less that within them, 0 or more
-	// ImagesA and ImagesB are those most similar to the other class.
+	Score float64 `json:"score"` // mean cosine between the classes minus the mean cosine within them; 0 or more
+	// ImagesA and ImagesB are the images of each class that are most similar to the other class.
 	ImagesA []int `json:"images_a"`
 	ImagesB []int `json:"images_b"`
 
@@ -186,7 +188,8 @@ type Pair struct {
 // candidates is how many classes each class is compared with.
 const candidates = 10
 
-// Pairs returns all pairs of classes, the worst first. The worst ones have a few images of each class.
+// Pairs returns all pairs of classes that look alike, the worst first. Only the first worst pairs have ImagesA and ImagesB,
+// with up to evidence images each.
 func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) {
 	sums := retrieval.Rows{Dim: a.set.Dim}
 	for i, c := range a.classes {
@@ -226,7 +229,7 @@ func (c class) cohesion() float64 {
 	return (dot(c.sum, c.sum) - n) / (n * (n - 1))
 }
 
-// towards returns the n of some images that are most similar to a vector; of equals, the earlier ones.
+// towards returns the n images of a list that are most similar to the vector x. In a tie, the earlier image comes first.
 func (a *Audit) towards(images []int, x []float32, n int) []int {
 	best, scores := []int{}, []float64{}
 	for _, i := range images {
@@ -257,7 +260,7 @@ func unit(x []float32) []float32 {
 	return out
 }
 
-// withoutItself is the cosine of x and a sum that x is part of, without x.
+// withoutItself returns the cosine between x and sum - x, where x is one of the terms of sum.
 func withoutItself(sum, x []float32) float64 {
 	xx, xs, ss := dot(x, x), dot(x, sum), dot(sum, sum)
 	return (xs - xx) / math.Sqrt(max(ss-2*xs+xx, 1e-12)*xx)

@@ -33,8 +33,8 @@ func repeat(texts ...string) (out []string) {
 	return out
 }
 
-// By hand: a lies at 0 degrees and b at 90, but the third b at 5. Without it, b lies at 95, so that its cosine with b is
-// that of 90 degrees and with a (0, 2 and 4, so 2) that of 3. c is like a, but a class for testing.
+// Class a lies at 0 degrees and b at 90, but the third image of b lies at 5. Without that image, b lies at 95. So the image is
+// 90 degrees from b, and 3 degrees from a (0, 2 and 4, so 2). Class c lies where a does, but is a test class.
 func TestSuspects(t *testing.T) {
 	a := onCircle(t, repeat("a", "b", "c"), repeat("train", "train", "test"), 0, 2, 4, 90, 100, 5, 1, 2, 3)
 	found, err := a.Suspects(t.Context(), 10, 2)
@@ -91,9 +91,9 @@ func TestImagesNeedAClass(t *testing.T) {
 // A label is wrong beyond doubt if the network is as sure of the other class as of a tenth of all images. One that finds
 // the classes of too few images is never sure.
 func TestSurer(t *testing.T) {
-	require.Equal(t, 0.9, surer([]float64{0.5, 0.1, 0.2, 0.9, 0.3, -0.4, 0.4, 0.6, 0.7, 0.8}))
-	require.Equal(t, math.Inf(1), surer([]float64{-0.1, -0.2, -0.3, -0.4, 0.4, 0.6, 0.7, 0.8, 0.9, 1}))
-	require.Equal(t, math.Inf(1), surer(nil))
+	require.Equal(t, 0.9, sureThreshold([]float64{0.5, 0.1, 0.2, 0.9, 0.3, -0.4, 0.4, 0.6, 0.7, 0.8}))
+	require.Equal(t, math.Inf(1), sureThreshold([]float64{-0.1, -0.2, -0.3, -0.4, 0.4, 0.6, 0.7, 0.8, 0.9, 1}))
+	require.Equal(t, math.Inf(1), sureThreshold(nil))
 }
 
 func TestTheLengthOfTheListsChangesNeitherCountsNorTable(t *testing.T) {

@@ -13,22 +13,22 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
-// Copy are two images that look the same although they are of different classes, or one is for training and
-// the other is not.
+// Copy is two images that look the same, although they are of different classes, or only one of them is a training image.
 type Copy struct {
 	Images     [2]int  `json:"images"`     // in ascending order
-	Difference float64 `json:"difference"` // see difference
+	Difference float64 `json:"difference"` // difference of their thumbnails; see the function difference
 }
 
-// What may be copies: images among the nearest of each other, whose pixels are then compared.
+// Two images are candidates for a Copy if one is among the copyNear nearest neighbours of the other. Their thumbnails are
+// then compared.
 const (
 	copyNear       = 5
-	copySimilarity = 0.9   // cosine
-	copyDifference = 0.005 // share of the contrast
-	copySide       = 16    // pixels
+	copySimilarity = 0.9   // least cosine of two candidates
+	copyDifference = 0.005 // largest difference of the thumbnails, as a share of their variance
+	copySide       = 16    // side of a thumbnail, in pixels
 )
 
-// Copies returns the copies, the most equal first. load decodes image i; images that it cannot are left out.
+// Copies returns the copies, the most similar first. load decodes image i; images that it cannot decode are left out.
 func (a *Audit) Copies(ctx context.Context, load func(i int) (*image.RGBA, error)) ([]Copy, error) {
 	near, err := a.neighbours(ctx, copyNear, a.set.Len() <= exactImages)
 	if err != nil {
@@ -67,7 +67,7 @@ func (a *Audit) Copies(ctx context.Context, load func(i int) (*image.RGBA, error
 	return all, nil
 }
 
-// thumbnails fills in the samples of small copies of the images that are keys.
+// thumbnails sets small[i] to the RGB samples of a thumbnail of image i, for every key i of the map.
 func thumbnails(ctx context.Context, threads int, small map[int][]uint8, load func(i int) (*image.RGBA, error)) error {
 	var images []int
 	for i := range small {
@@ -79,7 +79,7 @@ func thumbnails(ctx context.Context, threads int, small map[int][]uint8, load fu
 		defer loaded(1)
 		img, err := load(images[at])
 		if err != nil {
-			return nil // it was there a moment ago, or is in a pack that is gone: no evidence
+			return nil // The file has vanished, or its pack has. That is no evidence of a copy.
 		}
 		tiny := image.NewRGBA(image.Rect(0, 0, copySide, copySide))
 		imagedraw.BiLinear.Scale(tiny, tiny.Rect, img, img.Rect, imagedraw.Src, nil)

@@ -15,14 +15,16 @@ import (
 )
 
 const (
-	exactImages = 20_000 // up to so many, all pairs are compared
-	probes      = 3      // cells of each image
+	exactImages = 20_000 // most images for which all pairs are compared
+	probes      = 3      // number of cells that each image is in
 	cellBlock   = 1024   // queries of a cell that are copied at a time
 )
 
-// neighbours returns the k nearest other images of each image. Unless exact, it searches an inverted file: probes sqrt(N) random
-// images are the centroids of cells, each image is in the cells of its nearest centroids, and is compared with the images of these.
-// That takes 2 probes N sqrt(N) comparisons instead of N^2. Near-duplicates nearly always share a cell; other neighbours may be missed.
+// neighbours returns the k nearest other images of each image.
+//
+// Unless exact is set, it searches an inverted file. Its centroids are probes*sqrt(N) random images. Each image is put into the
+// cells of its nearest centroids, and is compared with the images in those cells. That takes 2*probes*N*sqrt(N) comparisons
+// instead of N^2. Near-duplicates nearly always share a cell; other neighbours may be missed.
 // Of images with equal vectors, only the first is in the cells, which thousands of placeholders would otherwise fill.
 func (a *Audit) neighbours(ctx context.Context, k int, exact bool) ([][]retrieval.Neighbor, error) {
 	n := a.set.Len()
@@ -59,7 +61,7 @@ func (a *Audit) neighbours(ctx context.Context, k int, exact bool) ([][]retrieva
 	return a.withEquals(near, equals, k), nil
 }
 
-// nearestOf returns the k best of some neighbours, each once.
+// nearestOf returns the k best neighbours of a list, without duplicates.
 func nearestOf(list []retrieval.Neighbor, k int) []retrieval.Neighbor {
 	slices.SortFunc(list, func(x, y retrieval.Neighbor) int {
 		return cmp.Or(cmp.Compare(y.Score, x.Score), cmp.Compare(x.Index, y.Index))
@@ -68,7 +70,7 @@ func nearestOf(list []retrieval.Neighbor, k int) []retrieval.Neighbor {
 	return list[:min(k, len(list))]
 }
 
-// equals returns, for the first image of each vector, all images that have it. It has nil for the others.
+// equals groups the images whose vectors are equal. The entry of a group's first image lists the group; other entries are nil.
 func (a *Audit) equals() [][]int32 {
 	keys := make([]vectors.Key, a.set.Len())
 	parallel.For(a.threads, len(keys), func(_, i int) { keys[i] = vectors.KeyOf(dtype.Bytes(a.row(i))) })
@@ -104,10 +106,10 @@ func (a *Audit) withEquals(near [][]retrieval.Neighbor, equals [][]int32, k int)
 	return all
 }
 
-// block is some images of a cell, and all of them.
+// block is a unit of the search: up to cellBlock queries of a cell, and all images of that cell.
 type block struct{ queries, cell []int32 }
 
-// cells has the first image of each vector in its cells.
+// cells builds the inverted file from the first image of each distinct vector, and returns its cells, cut into blocks.
 func (a *Audit) cells(ctx context.Context, rows retrieval.Rows, equals [][]int32) (blocks []block, err error) {
 	n := rows.Len()
 	firsts := slices.DeleteFunc(random.Of(0, random.Cluster).Perm(n), func(image int) bool { return equals[image] == nil })

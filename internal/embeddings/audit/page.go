@@ -24,14 +24,15 @@ var (
 
 // pageData is what the page's script knows of an audit.
 type pageData struct {
-	ID      string         `json:"id"`      // The browser keeps the user's decisions under it.
-	Table   string         `json:"table"`   // It is Table.CSV.
-	Images  []int          `json:"images"`  // They are those of the table's lines.
-	Labels  []string       `json:"labels"`  // They are those of the images, with one spelling for each class.
-	Changed map[int]string `json:"changed"` // It has the labels that the table has changed, by image.
+	ID      string         `json:"id"`      // key under which the browser stores the user's decisions
+	Table   string         `json:"table"`   // text of Table.CSV
+	Images  []int          `json:"images"`  // image of each line of the table
+	Labels  []string       `json:"labels"`  // label of each image, with one spelling for each class
+	Changed map[int]string `json:"changed"` // labels that the table has changed, by image
 }
 
-// WritePage writes the page, which is one file and works without a server. It saves the table with the user's decisions.
+// WritePage writes the report as one HTML file, which works without a server. The page lets the user decide on the findings,
+// and save the table with these decisions.
 func (r *Report) WritePage(path string, index *vectors.Set, pics *serve.Images, table *Table) error {
 	data := pageData{Table: string(table.CSV), Images: table.images, Labels: classNames(index.Labels), Changed: table.changed}
 	id := sha256.New()

@@ -15,7 +15,7 @@ type Report struct {
 	Suspects []Suspect `json:"suspects"`
 	Pairs    []Pair    `json:"pairs"`
 	Copies   []Copy    `json:"copies"`
-	// Counts are of all findings. The lists above have only the worst.
+	// Counts counts all findings, while the lists above have only the worst ones.
 	Counts Counts `json:"counts"`
 
 	unlisted []Suspect
@@ -32,7 +32,7 @@ type Counts struct {
 // evidence is how many similar images of each class are shown.
 const evidence = 3
 
-// Examine counts the findings of each kind, and lists the worst. together is that of New.
+// Examine counts the findings of each kind, and lists the worst ones. See New for together.
 func Examine(ctx context.Context, index *vectors.Set, pics *serve.Images, together bool, worst, threads int) (*Report, error) {
 	a, err := New(index, together, threads)
 	if err != nil {
@@ -52,7 +52,7 @@ func Examine(ctx context.Context, index *vectors.Set, pics *serve.Images, togeth
 	return r, nil
 }
 
-// shorten counts the findings, and then cuts each list to a length.
+// shorten counts the findings, and then cuts each list to the given length.
 func (r *Report) shorten(length int) {
 	r.Counts = Counts{Suspects: len(r.Suspects), Pairs: len(r.Pairs), Copies: len(r.Copies)}
 	for _, s := range r.Suspects {

@@ -14,13 +14,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Table is the dataset as a table, with its rows that have no label, and its other columns. Where a label is wrong beyond doubt, there is
-// none, or that of the class which the image looks like. For all suspects, the column was has the old label.
+// Table is the audited dataset as a CSV table, including its unlabelled rows and its other columns. A label that is wrong beyond
+// doubt is removed, or replaced by the class that the image looks like. For every suspect, the column "was" has the old label.
 type Table struct {
 	CSV []byte
 
-	images  []int          // They are the images of the lines after the header, or -1 for a line that was not audited.
-	changed map[int]string // It has the new labels of images.
+	images  []int          // image of each line after the header; -1 for a line that was not audited
+	changed map[int]string // new labels, by image
 }
 
 // The columns with which the table of a dataset begins.
@@ -31,8 +31,8 @@ const (
 	ownColumns
 )
 
-// Table returns the table of the report. whole is the result of dataset.Set.Table. Of its lines, only those go whose images are in the
-// audited splits and could not be read.
+// Table returns the table of the report. whole is the result of dataset.Set.Table. A line of it is dropped only if its image is in
+// the audited splits and could not be read. With relabel, wrong labels are replaced instead of removed.
 func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited ...*dataset.Split) (*Table, error) {
 	source, err := readLines(whole)
 	if err != nil {
@@ -54,8 +54,8 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 		}
 	}
 	header := []string{"path", "label", "split", "was", "looks_like", "score"}
-	places := otherPlaces(source, ownColumns)
-	for _, at := range places {
+	columns := otherColumns(source, ownColumns)
+	for _, at := range columns {
 		name := source[0][at]
 		for slices.Contains(header, name) {
 			name += "_1"
@@ -80,7 +80,7 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 			label = other
 		}
 		out := append([]string{line[pathColumn], label, split}, verdict...)
-		for _, at := range places {
+		for _, at := range columns {
 			out = append(out, line[at])
 		}
 		lines = append(lines, out)
@@ -109,7 +109,7 @@ func placeOfLine(line []string, boxColumn int) place {
 	return at
 }
 
-// rowsByPlace returns the rows of the index for each audited image. They are nil if it could not be read.
+// rowsByPlace returns the rows of the index for each audited image. The list is nil for an image that could not be read.
 func rowsByPlace(index *vectors.Set, audited []*dataset.Split) (map[place][]int, error) {
 	rows := map[place][]int{}
 	for _, split := range audited {
@@ -128,7 +128,7 @@ func rowsByPlace(index *vectors.Set, audited []*dataset.Split) (map[place][]int,
 	return rows, nil
 }
 
-// mostAlike returns that of the rows of one file which has a label, and if possible a split.
+// mostAlike returns the row, among those of one file, that has the given label and, if possible, also the given split.
 func mostAlike(index *vectors.Set, rows []int, label, split string) int {
 	likeness := func(i int) int {
 		switch {
@@ -142,8 +142,9 @@ func mostAlike(index *vectors.Set, rows []int, label, split string) int {
 	return slices.MaxFunc(rows, func(a, b int) int { return likeness(a) - likeness(b) })
 }
 
-// otherPlaces returns the columns of a table from the first on, with the box before the others. Box and camera count only if a line has one.
-func otherPlaces(lines [][]string, first int) (places []int) {
+// otherColumns returns the indices of a table's columns from the column first on, with the box columns before the others.
+// The box and camera columns are included only if some line has a value in them.
+func otherColumns(lines [][]string, first int) (columns []int) {
 	var others []int
 	for at := first; at < len(lines[0]); at++ {
 		isBox := slices.Contains(vectors.BoxColumns(), lines[0][at])
@@ -151,15 +152,15 @@ func otherPlaces(lines [][]string, first int) (places []int) {
 		switch {
 		case !filled && (isBox || lines[0][at] == "camera"):
 		case isBox:
-			places = append(places, at)
+			columns = append(columns, at)
 		default:
 			others = append(others, at)
 		}
 	}
-	return append(places, others...)
+	return append(columns, others...)
 }
 
-// readLines reads what usertext.CSV has written, without the marks before formulas.
+// readLines parses a table that usertext.CSV has written, and removes the apostrophes that escape formulas.
 func readLines(table []byte) ([][]string, error) {
 	lines, err := csv.NewReader(bytes.NewReader(table)).ReadAll()
 	for _, line := range lines {

@@ -16,22 +16,22 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Encoder is the network of a checkpoint on all cores, or on all cards of the machine.
+// Encoder embeds images with the network of a checkpoint, on all cores or on all GPUs of the machine.
 type Encoder struct {
-	Path      string // of the checkpoint, or the name of the published network
+	Path      string // path of the checkpoint, or the name of the pretrained network
 	Published bool
-	Name      string // of the run, with WeightsID or ExactID
+	Name      string // name of the run, followed by WeightsID or ExactID
 	Network   *trained.Network
 	Recipe    *recipe.Recipe
 	Maker     vectors.Maker
 	Placement devices.Placement
 	// Threshold is the similarity below which a Prediction is "unknown"; nil for none.
 	Threshold *float64
-	// ThresholdSource says where that is from, for a server to show; it may be nil.
+	// ThresholdSource says where Threshold comes from, for a server to show. It may be nil.
 	ThresholdSource *scoring.ThresholdSource
 	*trained.Encoder
 
-	Engines []engine.Engine // which Close leaves open
+	Engines []engine.Engine // Close leaves the engines open.
 }
 
 // New opens a network for embedding, on all devices.
@@ -43,7 +43,7 @@ func New(n *trained.Network, engineName string, threads int) (*Encoder, error) {
 	return On(n, all, at, threads)
 }
 
-// On is New on engines that are open.
+// On is like New, but uses engines that are already open.
 func On(n *trained.Network, all []engine.Engine, at devices.Placement, threads int) (_ *Encoder, err error) {
 	r := n.Recipe
 	if _, err := os.Stat(n.Path); err == nil { // a published network has no path
@@ -63,16 +63,17 @@ func On(n *trained.Network, all []engine.Engine, at devices.Placement, threads i
 	return e, nil
 }
 
-// WeightsID ends the name of a model that frames images in its own way.
+// WeightsID returns the suffix of a model's name that identifies its weights. It is used if the model has its own fit.
 func WeightsID(m vectors.Maker) string { return fmt.Sprintf(":%.12s", m.Network) }
 
-// ExactID also covers the preprocessing. Clients compute it from the metadata of an index (docs/guides/pgvector.md).
+// ExactID is like WeightsID, but also covers the preprocessing. Clients compute it from the metadata of an index
+// (docs/guides/pgvector.md).
 func ExactID(m vectors.Maker) string {
 	return fmt.Sprintf(":%.6x", sha256.Sum256([]byte(m.Network+m.Preprocessing)))
 }
 
-// Deliver returns the set with its images as the network was trained on them. Here a broken image is left out, and none
-// takes its place.
+// Deliver returns a view of the set that decodes images as they were decoded in the network's training. Unlike in training, a
+// broken image is left out and is not replaced by another.
 func (e *Encoder) Deliver(set *dataset.Set) (*dataset.Set, error) {
 	d := trained.Delivery(e.Recipe, set)
 	d.ReplaceBroken = false

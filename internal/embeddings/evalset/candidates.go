@@ -8,20 +8,23 @@ import (
 	"github.com/metrixml/metrix/internal/eval/split"
 )
 
-// candidates are the queries of a dataset, of a search in an index or of stored embeddings, before those that the model was given are left out.
+// candidates are the queries of an evaluation before the images that the model has seen are left out. They come from a dataset,
+// from a search in an index, or from stored embeddings.
 type candidates struct {
 	split.Fold
-	sums, imageSums []uint64 // The queries are places in these.
-	published       bool     // published says that they are those of a benchmark.
+	// sums has the content hash of each image's file, and imageSums the hash that also covers its box. The queries index both.
+	sums, imageSums []uint64
+	published       bool // published says that the queries belong to a published benchmark.
 }
 
 // unseenQueries are the candidates that are scored.
 type unseenQueries struct {
 	split.Fold
-	fitted int // fitted counts those that are left out because the model was fitted on them.
+	fitted int // fitted counts the queries that are left out because the model was fitted on them.
 }
 
-// unseen leaves out the candidates that a model was given. A benchmark has a few copies of its own, and keeps them.
+// unseen leaves out the candidates that the model has seen. A published benchmark has a few copies of training images among its
+// queries, so it keeps all queries unless the model was fitted on more than half of them.
 func (c candidates) unseen(e split.Exposure) unseenQueries {
 	if c.sums == nil || c.published && 2*e.Fitted.Among(pick(c.sums, c.Queries)) <= len(c.Queries) {
 		return unseenQueries{Fold: c.Fold}
@@ -30,7 +33,8 @@ func (c candidates) unseen(e split.Exposure) unseenQueries {
 	return unseenQueries{fold, fitted}
 }
 
-// unseenOrFitted is unseen for the queries of an index. If the model was fitted on all of them, the user has asked for those.
+// unseenOrFitted is like unseen, for the queries of an index. If no query would be left, it keeps the queries that the model was
+// fitted on, since the user has evidently asked for them.
 func (c candidates) unseenOrFitted(e split.Exposure) unseenQueries {
 	if kept := c.unseen(e); len(kept.Queries) > 0 {
 		return kept
@@ -39,7 +43,7 @@ func (c candidates) unseenOrFitted(e split.Exposure) unseenQueries {
 	return c.unseen(e)
 }
 
-// check fails if no query is left. name is what the candidates are called.
+// check fails if no query is left. name is what the error calls the candidates.
 func (u unseenQueries) check(name string) error {
 	switch {
 	case len(u.Queries) > 0:

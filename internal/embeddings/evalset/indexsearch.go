@@ -14,14 +14,14 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Queries are searched in an index as stored embeddings are in a gallery. Each dataset numbers its own cameras and groups, so these are
-// compared by their names.
+// Queries are searched in an index as stored embeddings are in a gallery. Each dataset has its own numbers for cameras and
+// groups, so cameras and groups are compared by name.
 
-// Search has the queries that can be read, and the labelled images of an index, with the same numbers for their classes.
+// Search holds the embeddings of the readable queries and of an index's labelled images, with the same class numbers in both.
 // No query finds its own file, its group, or an image of its class from its camera.
 type Search struct {
 	Queries, Gallery retrieval.Rows
-	Known            int // The first so many queries are of classes that the index has.
+	Known            int // number of queries, at the start, whose classes the index has
 	Cameras          bool
 }
 
@@ -48,7 +48,7 @@ func (q *Queries) Search(ctx context.Context, embedded retrieval.Rows, index *ve
 	return s, err
 }
 
-// labelledRows returns those of an index, in its memory.
+// labelledRows returns the labelled rows of an index. It compacts their vectors in place, and so overwrites index.X.
 func (q *Queries) labelledRows(index *vectors.Set, classes classNumbers) *savedRows {
 	s := &savedRows{rows: retrieval.Rows{X: index.X[:0], Dim: index.Dim}, table: index.Table}
 	for row, label := range index.Labels {
@@ -66,7 +66,7 @@ func (q *Queries) labelledRows(index *vectors.Set, classes classNumbers) *savedR
 	return s
 }
 
-// readableRows returns the queries that are not broken, and Known without the others.
+// readableRows returns the queries whose images can be read, and how many of them are of classes that the index has.
 func (q *Queries) readableRows(embedded retrieval.Rows, classes classNumbers) (s *savedRows, known int) {
 	s = &savedRows{rows: retrieval.Rows{Dim: embedded.Dim}}
 	for i, im := range q.Split.Images {
@@ -85,7 +85,7 @@ func (q *Queries) readableRows(embedded retrieval.Rows, classes classNumbers) (s
 	return s, known
 }
 
-// readRelations finds the cameras and groups of an index, and if it has any, those of the queries at a path.
+// readRelations reads the cameras and groups of an index. If it has any, those of the queries are read from the path data.
 func (q *Queries) readRelations(ctx context.Context, data string, index *vectors.Table) error {
 	ofIndex, lost := relationsOf(index)
 	if ofIndex == nil && !lost {
@@ -119,7 +119,7 @@ func (q *Queries) readRelations(ctx context.Context, data string, index *vectors
 	return nil
 }
 
-// tableOf describes the images of a set as an index does, and returns the key of each.
+// tableOf describes the images of a set as an index does, and returns the keyOf each image.
 func tableOf(set *dataset.Set) (t *vectors.Table, keys []string) {
 	t = new(vectors.Table)
 	for _, s := range []*dataset.Split{set.Train, set.Test, cmp.Or(set.Rest, new(dataset.Split))} {
@@ -131,7 +131,8 @@ func tableOf(set *dataset.Set) (t *vectors.Table, keys []string) {
 	return t, keys
 }
 
-// keyOf identifies an image in every view of a set. Those of a pack put different folders before its paths.
+// keyOf identifies an image in every view of a set. The views of a pack put different folders before its paths, so there the
+// key has only the file's name and stamp.
 func keyOf(set *dataset.Set, s *dataset.Split, i int) string {
 	if set.Layout != dataset.LayoutPack {
 		return vfs.Abs(s.File(i)) + s.Images[i].Box.String()

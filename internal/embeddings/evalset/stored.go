@@ -29,17 +29,17 @@ import (
 // unitTolerance is how far from 1 the length of a row may be, to pass as normalised in float32.
 const unitTolerance = 1e-5
 
-// Notes are what one should know of files of embeddings.
+// Notes are what Read reports about files of embeddings, besides their rows.
 type Notes struct {
-	Normalised []string // files whose rows had to be
+	Normalised []string // files whose rows had to be normalised
 	Cameras    bool     // the rows have cameras
-	Gallery    string   // says what the queries are searched in
+	Gallery    string   // description of what the queries are searched in
 	// Remarks say which rows are not scored, and why the scores may be too high.
 	Remarks []event.Event
-	// Network has made the embeddings. It is nil if that is unknown, not on this machine, or no longer the same.
+	// Network is the model that made the embeddings. It is nil if the model is unknown, is not on this machine, or has changed.
 	Network *trained.Network
 
-	Names evaluate.Names // of the rows; those of tensors have their numbers as paths
+	Names evaluate.Names // names of the rows; the path of a tensor's row is its number
 }
 
 // remark adds a remark, unless it is empty.
@@ -49,13 +49,13 @@ func (n *Notes) remark(text string) {
 	}
 }
 
-// origin is the model that made a file of metrix embed.
+// origin identifies the model with which metrix embed made a file.
 type origin struct {
 	vectors.Maker
 	checkpoint string
 }
 
-// open returns Notes.Network. o may be nil.
+// open opens the model for Notes.Network, or returns nil. o may be nil.
 func (o *origin) open(ctx context.Context) *trained.Network {
 	if o == nil || !filepath.IsAbs(o.checkpoint) && !bucket.Is(o.checkpoint) {
 		return nil
@@ -70,7 +70,8 @@ func (o *origin) open(ctx context.Context) *trained.Network {
 	return model
 }
 
-// Read reads queries and what they are searched in: the other file, if there is one, or each other.
+// Read reads the embeddings of the queries from file, and those of the gallery from other. If other is empty, the gallery is in
+// file too. which is the value of --split.
 func Read(ctx context.Context, file, other, which string, threads int) (queries, gallery retrieval.Rows, notes Notes, err error) {
 	if file == other {
 		return queries, gallery, notes, errors.New("--gallery and --embeddings are the same file, so every query would find itself: leave out --gallery")
@@ -110,7 +111,7 @@ func Read(ctx context.Context, file, other, which string, threads int) (queries,
 	return queries, gallery, notes, err
 }
 
-// read is readStored with rows of unit length.
+// read calls readStored, and normalises the rows to unit length.
 func (n *Notes) read(path, which string, classes classNumbers) (*savedRows, error) {
 	s, err := readStored(path, which, classes)
 	if err != nil {
@@ -126,7 +127,7 @@ func (n *Notes) read(path, which string, classes classNumbers) (*savedRows, erro
 	return &s, nil
 }
 
-// checkGallery refuses to search the rows of a file in those of another model.
+// checkGallery refuses a gallery whose embeddings are of another model than the queries in s.
 func (s *savedRows) checkGallery(file string, gallery *savedRows, other string) error {
 	if s.maker != nil && gallery.maker != nil {
 		if err := s.maker.Check(other, gallery.maker.Maker); err != nil {
@@ -139,7 +140,7 @@ func (s *savedRows) checkGallery(file string, gallery *savedRows, other string) 
 	return nil
 }
 
-// normaliseRows gives all rows unit length if one has not, and says so.
+// normaliseRows scales all rows to unit length if any row has another length, and reports whether it did.
 func normaliseRows(rows retrieval.Rows) (scaled bool, err error) {
 	lengths := make([]float64, rows.Len())
 	for i := range lengths {
@@ -167,22 +168,23 @@ const (
 	labelsTensor     = "labels"     // N whole numbers
 )
 
-// savedRows are embeddings from a file, by whatever made them.
+// savedRows are embeddings from a file, which metrix embed or another program has written.
 type savedRows struct {
 	rows  retrieval.Rows
-	names []evaluate.Name // of each row
+	names []evaluate.Name // name of each row
 
-	// These are only set for a file of metrix embed.
+	// The following fields are set only for a file of metrix embed.
 	table     vectors.Table
-	chosen    []int      // chosen has the place of each row in table.
-	parts     []string   // of each row, such as query or gallery
-	maker     *origin    // maker is the model.
-	sums      []uint64   // of the contents of each row's image
-	relations []relation // of each row
-	trained   split.Seen // trained has the file's training images, if other rows are scored.
+	chosen    []int      // index of each row in table
+	parts     []string   // split of each row, such as query or gallery
+	maker     *origin    // model that made the embeddings
+	sums      []uint64   // content hash of each row's image
+	relations []relation // camera and group of each row
+	trained   split.Seen // hashes of the file's training images, if other rows are scored
 }
 
-// readStored reads a file of embeddings. split chooses among those of metrix embed; classes numbers the classes.
+// readStored reads a file of embeddings. which, the value of --split, selects rows of a file of metrix embed. classes numbers
+// the labels.
 func readStored(path, which string, classes classNumbers) (savedRows, error) {
 	switch strings.ToLower(filepath.Ext(vectors.Clean(path))) {
 	case ".npy", ".parquet":
@@ -207,8 +209,8 @@ func readStored(path, which string, classes classNumbers) (savedRows, error) {
 	return s, err
 }
 
-// chooseVectors returns the vectors of one split, as --split says. Without it they are those for testing, or all where no
-// image has a split. Images without a class cannot be scored and are left out, as are those marked in the column left_out.
+// chooseVectors returns the vectors of the split that --split names. The default is the test images, or all images if there are
+// no test images. Images without a class cannot be scored and are left out, as are those marked in the column left_out.
 func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s savedRows, err error) {
 	rows := withoutLeftOut(&set.Table, bySplit(set.Splits))
 	tests := func(part string) bool { return part == "test" || part == "query" || part == "gallery" }
@@ -256,7 +258,7 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 	return s, nil
 }
 
-// withoutLeftOut deletes from some rows of an index those that are marked in the column left_out.
+// withoutLeftOut filters a list of an index's rows: it deletes the rows that are marked in the column left_out.
 func withoutLeftOut(t *vectors.Table, rows []int) []int {
 	for name, cells := range t.Columns {
 		if !dataset.LeavesOut(name, "yes") {
@@ -271,7 +273,8 @@ func nameOf(t *vectors.Table, row int) evaluate.Name {
 	return evaluate.Name{Path: t.Paths[row], Label: t.Labels[row], Box: t.Box(row)}
 }
 
-// bySplit returns the rows of a file, which may be in a table's order, split by split.
+// bySplit returns the row indices of a file, sorted by split: train, val, query, gallery and then the others. The file itself
+// may be in the order of the dataset's table.
 func bySplit(splits []string) []int {
 	rows, rank := make([]int, len(splits)), map[string]int{"train": -4, "val": -3, "query": -2, "gallery": -1}
 	for i := range rows {
@@ -281,7 +284,7 @@ func bySplit(splits []string) []int {
 	return rows
 }
 
-// seenVectors says so if the model that made a file was trained on some of its rows, or may have been.
+// seenVectors returns a warning if the model that made a file was trained on some of the given rows, or may have been.
 func seenVectors(t *vectors.Table, rows []int) string {
 	if !filepath.IsAbs(t.Checkpoint) { // the name of a published model
 		return ""
@@ -304,7 +307,7 @@ func seenVectors(t *vectors.Table, rows []int) string {
 	if record, _ := split.ReadRecord(t.Checkpoint); record != nil && record.Seen.Among(sums) > 0 {
 		return fmt.Sprintf(seenImages, record.Seen.Among(sums), len(rows))
 	}
-	// The rows of bounding boxes and of raw packs do not have the sums of their files, so the images may have been seen all the same.
+	// The rows of bounding boxes and of raw packs lack the hashes of their files, so the images may have been seen all the same.
 	if both := trained.ClassesOf(m).Among(slices.Collect(maps.Keys(labels))); len(both) > 0 {
 		return fmt.Sprintf("%d of these %d classes are named like training classes of the model; if it was trained on these images, the scores are too high.",
 			len(both), len(labels))
@@ -312,17 +315,16 @@ func seenVectors(t *vectors.Table, rows []int) string {
 	return ""
 }
 
-// divide returns the rows that are queries and those that they are compared with: each other, unless the file tells
-// queries from a gallery.
+// divide returns the queries and the gallery among the rows. Both are all rows, unless the file has the splits query and gallery.
 func (s *savedRows) divide() (queries, gallery selection) {
 	first := slices.Index(s.parts, "gallery")
 	if first < 1 || s.parts[0] != "query" {
 		return s.all(), s.all()
 	}
-	return selection{s, places(0, first)}, selection{s, places(first, s.rows.Len())}
+	return selection{s, indexRange(0, first)}, selection{s, indexRange(first, s.rows.Len())}
 }
 
-func (s *savedRows) all() selection { return selection{s, places(0, s.rows.Len())} }
+func (s *savedRows) all() selection { return selection{s, indexRange(0, s.rows.Len())} }
 
 // readTensors reads the embeddings and labels of a safetensors file.
 func readTensors(path string, classes classNumbers) (rows retrieval.Rows, err error) {
@@ -364,7 +366,7 @@ func pickTensor(tensors []checkpoint.Tensor, name string) (checkpoint.Tensor, er
 	return checkpoint.Tensor{}, fmt.Errorf("there is no tensor %q; the file has %d tensors, such as %q", name, len(names), names[:min(len(names), 8)])
 }
 
-// classNumbers numbers classes by the normal forms of their names, in the order in which they come.
+// classNumbers numbers classes by their canonical labels, in the order of their first appearance.
 type classNumbers map[string]int32
 
 func (c classNumbers) of(name string) int32 {
@@ -377,7 +379,7 @@ func (c classNumbers) of(name string) int32 {
 	return n
 }
 
-// TrainedOn reports whether the model that made some embeddings is known to have been trained on any of their images.
+// TrainedOn reports whether the model that made the embeddings of t is known to have been trained on any of their images.
 func TrainedOn(t *vectors.Table) bool {
 	sums := make([]uint64, len(t.Contents))
 	for i := range sums {
@@ -387,7 +389,7 @@ func TrainedOn(t *vectors.Table) bool {
 	return record != nil && record.Seen.Among(sums) > 0
 }
 
-// contentSum identifies the image of a row, as dataset.Files.Sums does.
+// contentSum returns the content hash of a row's image, in the form that dataset.Files.Sums has.
 func contentSum(t *vectors.Table, row int) uint64 { return sumOfKey(t.Contents[row]) }
 
 func sumOfKey(key vectors.Key) uint64 { return binary.BigEndian.Uint64(key[:]) >> 16 }

@@ -29,8 +29,8 @@ func sourceOf(t *vectors.Table) vectors.Reading {
 	return source
 }
 
-// relationsOf returns the camera and the group of each row of an index, from its columns and its paths. They are nil if no row has any.
-// lost says that the images had some all the same.
+// relationsOf returns the camera and the group of each row of an index, from its columns and its paths. The list is nil if no row
+// has either. lost says that the images had cameras, groups or episodes which the index does not store.
 func relationsOf(t *vectors.Table) (all []relation, lost bool) {
 	source := sourceOf(t)
 	relations := dataset.Reading{Pattern: source.Pattern, Label: source.Label}.Relations(t.ColumnNames(), t.Restricted)
@@ -47,13 +47,13 @@ func relationsOf(t *vectors.Table) (all []relation, lost bool) {
 	return all, all == nil && t.Restricted
 }
 
-// selection is some rows of a file, in ascending order.
+// selection is a subset of a file's rows. at has their indices, in ascending order.
 type selection struct {
 	*savedRows
 	at []int
 }
 
-// embeddings returns them without a copy, if they are consecutive.
+// embeddings returns the embeddings of the selected rows. They are not copied if the rows are consecutive.
 func (s selection) embeddings() retrieval.Rows {
 	all := s.rows
 	all.IDs = make([]int64, all.Len())
@@ -67,7 +67,8 @@ func (s selection) embeddings() retrieval.Rows {
 	return all.Select(rows)
 }
 
-// testOf returns the split of some queries and their gallery, whose labels are among so many classes, and the sums of its rows.
+// testOf returns the queries and their gallery as a split, and the content hash of each of its images. classes is the number of
+// classes.
 func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) {
 	test, parts := &dataset.Split{Classes: make([]string, classes)}, []selection{queries}
 	if queries.savedRows != gallery.savedRows || !slices.Equal(queries.at, gallery.at) {
@@ -110,13 +111,14 @@ func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) 
 // storedSearch is a search among stored embeddings.
 type storedSearch struct {
 	queries, gallery selection
-	classes          int    // The labels are among so many classes.
-	name             string // name is what errors call it.
-	unseen           bool   // unseen says that the rows which the model was fitted on are no queries.
+	classes          int    // number of classes
+	name             string // name is what errors call the search.
+	unseen           bool   // unseen says that the rows which the model was fitted on are not used as queries.
 	threads          int
 }
 
-// arrange returns the rows of the queries that count and of their gallery, with the IDs by which related rows do not find each other.
+// arrange returns the embeddings of the queries that are scored and of their gallery. The rows have the IDs that keep related
+// images from finding each other.
 func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery retrieval.Rows, err error) {
 	q, g := s.queries, s.gallery
 	published := dataset.IsPublished(sourceOf(&q.table).Found)

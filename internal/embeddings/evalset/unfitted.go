@@ -44,8 +44,8 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	return images, checkScorable(images.Split, images.describe())
 }
 
-// withModel returns the images, and the choice with the model that is scored. That is the one from before the refit, if the images are
-// those that its run held out and the refit has included.
+// withModel returns the images to score, and a copy of c with the model to score. If the run held these images out and its refit
+// then trained on them, that is the model from before the refit.
 func (c choice) withModel(ctx context.Context, which string) (choice, Images, error) {
 	if !asksForUnseen(which) {
 		images, err := c.images(ctx, which)
@@ -76,7 +76,8 @@ func (c choice) withModel(ctx context.Context, which string) (choice, Images, er
 	return c, images, err
 }
 
-// hash returns the sums of some images, and the training files that count against them. It reads no file twice.
+// hash returns the content hashes of the images, and those of the training images whose copies must not be scored. It reads no
+// file twice.
 func (c choice) hash(ctx context.Context, images Images) (sums []uint64, exposure split.Exposure, err error) {
 	if images.training == nil || images.published {
 		sums, err = hashSplit(ctx, images.Split)
@@ -99,20 +100,21 @@ func hashSplit(ctx context.Context, s *dataset.Split) ([]uint64, error) {
 	return split.Hash(ctx, &dataset.Set{Train: s, Test: s.Select(nil)})
 }
 
-// exposureTo returns that to a training split, given its sums.
+// exposureTo returns the exposure of a model to a training split, given the content hashes of the split's files.
 func exposureTo(training *dataset.Split, sums []uint64) split.Exposure {
 	return split.Exposure{Files: split.Seen{}.With(sums), Images: split.Seen{}.With(split.ImageSums(training, sums))}
 }
 
-// leaveOutSeen takes from the queries those that the model was given. They stay in the gallery. It returns the sums of the new split.
+// leaveOutSeen removes the queries that the model has seen. These images stay in the gallery. It returns the content hashes of
+// the new split.
 func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64, error) {
-	all := candidates{split.Fold{Queries: places(0, c.Queries()), Known: c.Known}, sums, split.ImageSums(c.Split, sums), c.published}
+	all := candidates{split.Fold{Queries: indexRange(0, c.Queries()), Known: c.Known}, sums, split.ImageSums(c.Split, sums), c.published}
 	kept := all.unseen(exposure)
 	if err := kept.check(c.describe()); err != nil || len(kept.Queries) == c.Queries() {
 		return sums, err
 	}
 	c.note(kept.String())
-	order := slices.Concat(kept.Queries, places(c.Gallery(), len(c.Images)))
+	order := slices.Concat(kept.Queries, indexRange(c.Gallery(), len(c.Images)))
 	c.amongGallery = c.Gallery() == 0
 	c.Split = c.Select(order)
 	c.QueryImages = len(kept.Queries)
@@ -121,7 +123,7 @@ func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64,
 	return pick(sums, order), nil
 }
 
-// describe is what errors call the images.
+// describe returns the name that errors use for the images.
 func (c *Images) describe() string {
 	if c.Name == SplitAll {
 		return "dataset " + c.Root
@@ -129,7 +131,8 @@ func (c *Images) describe() string {
 	return c.Name + " split of " + c.Root
 }
 
-// NoteNearCopies counts the queries with a near-identical image in the gallery, given the embeddings, and those with one in training.
+// NoteNearCopies adds warnings about the queries that have a near-identical image in the gallery, judged by the embeddings in
+// rows, and about those that have one among the training images.
 func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, threads int) error {
 	if c.published || c.drawn || c.Name == splitTrain {
 		return nil
@@ -147,7 +150,8 @@ func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, thread
 	return err
 }
 
-// nearCopies warns of the queries of a test that have a near-identical image in the gallery. n has made the embeddings, and may be nil.
+// nearCopies returns a warning about the queries that have a near-identical image in the gallery, or "". n is the model that
+// made the embeddings, and may be nil.
 func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, queries, gallery retrieval.Rows, threads int) (string, error) {
 	limit := float32(evaluate.NearInEmbeddings)
 	if n != nil && n.Published && !n.FromExport {
@@ -162,7 +166,7 @@ func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, qu
 
 // checkScorable refuses a test on which every model scores the same, as a run does. Each dataset of a combined pack must give a score.
 func checkScorable(test *dataset.Split, name string) error {
-	relations, gallery := evaluate.RelationsOf(test), places(test.Gallery(), len(test.Images))
+	relations, gallery := evaluate.RelationsOf(test), indexRange(test.Gallery(), len(test.Images))
 	queries := map[string][]int{}
 	for q := range test.Queries() {
 		queries[test.Dataset(q)] = append(queries[test.Dataset(q)], q)
@@ -184,7 +188,7 @@ func nothingToScore(flaw, remedy string) error {
 	return fmt.Errorf("there is nothing to score: %s; %s", flaw, remedy)
 }
 
-// sentence ends a clause that begins with a number, unless it is empty.
+// sentence adds a full stop to a clause that begins with a number, and so needs no capital. An empty clause stays empty.
 func sentence(clause string) string {
 	if clause == "" {
 		return ""
@@ -192,8 +196,8 @@ func sentence(clause string) string {
 	return clause + "."
 }
 
-// places returns the numbers from lo up to hi.
-func places(lo, hi int) []int {
+// indexRange returns the integers in [lo, hi).
+func indexRange(lo, hi int) []int {
 	all := make([]int, hi-lo)
 	for i := range all {
 		all[i] = lo + i
@@ -201,7 +205,7 @@ func places(lo, hi int) []int {
 	return all
 }
 
-// pick returns some values, or nil if there are none.
+// pick returns the values at the given indices, or nil if values is nil.
 func pick[T any](values []T, at []int) (picked []T) {
 	for k := 0; k < len(at) && values != nil; k++ {
 		picked = append(picked, values[at[k]])

@@ -14,15 +14,15 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
-// The key of an image, table.Contents[i], identifies the contents of its file. A zero key has two meanings, one after the other:
+// The key of an image, table.Contents[i], is a hash of its file's contents. A zero key has two meanings, one after the other:
 //
 //   - Before the image is read, its key is not known yet. readKeys, embedBlock or load reads it.
-//   - After that, the file cannot be used. read has named it and cleared its key, and the image gets no vector.
+//   - After that, the file cannot be used. read has reported it and cleared its key, and the image gets no vector.
 
-// maxFaults is how many files a disk may fail to deliver. Beyond that, it is not the files that are at fault.
+// maxFaults is how many files a disk may fail to deliver. Beyond that, the disk is at fault and the command fails.
 const maxFaults = 20
 
-// readKeys reads the keys of some rows.
+// readKeys reads the keys of the given rows, in parallel.
 func (w *indexing) readKeys(ctx context.Context, rows []int) error {
 	if len(rows) == 0 {
 		return ctx.Err()
@@ -38,7 +38,7 @@ func (w *indexing) readKeys(ctx context.Context, rows []int) error {
 	})
 }
 
-// embedRows adds the vectors of some rows to the partial file. Either all of them have their keys, or none.
+// embedRows embeds the given rows and adds their vectors to the partial file. Either all rows have their keys, or none has.
 func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n int)) error {
 	if len(rows) == 0 {
 		return ctx.Err()
@@ -60,13 +60,14 @@ func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n in
 	})
 }
 
-// embedBlock embeds some images and keeps their vectors at once. reach is called before each is loaded.
+// embedBlock embeds a block of images and adds their vectors to the partial file at once. It calls reach(k) before it loads
+// image part[k].
 func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []int, reach func(k int)) error {
 	dim := w.encoder.Dim
 	x := make([]float32, len(part)*dim)
 	for at := 0; at < len(part) && e.Cache != nil; at++ { // a cached image is not loaded
 		if i := part[at]; w.table.Contents[i] == (vectors.Key{}) {
-			w.table.Contents[i], _ = w.images[i].key() // load says what is wrong
+			w.table.Contents[i], _ = w.images[i].key() // load reports the error
 		}
 	}
 	err := e.EmbedSource(ctx, x, len(part), evaluate.Source{
@@ -79,7 +80,7 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []
 		Intact: func(k int) bool { return w.table.Contents[part[k]] != vectors.Key{} },
 		Load: func(ctx context.Context, pixels []float32, k int) error {
 			reach(k)
-			clear(pixels) // of an image that is left out
+			clear(pixels) // An image that is left out stays blank.
 			return w.load(ctx, pixels, part[k], e.Transform)
 		},
 	})
@@ -89,7 +90,7 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []
 	var keys []vectors.Key
 	rows := x[:0]
 	for k, i := range part {
-		if key := w.table.Contents[i]; key != (vectors.Key{}) { // all have been read, so one without a key is unusable
+		if key := w.table.Contents[i]; key != (vectors.Key{}) { // All images have been read, so one without a key is unusable.
 			keys, rows = append(keys, key), append(rows, x[k*dim:(k+1)*dim]...)
 		}
 	}
@@ -99,8 +100,8 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []
 // load prepares image i for the network, unless it is left out. The key is read before the pixels: if the file changes in
 // between, the next update sees that.
 func (w *indexing) load(ctx context.Context, pixels []float32, i int, t *dataset.Transform) error {
-	if w.table.Contents[i] == (vectors.Key{}) { // not read yet
-		if err := w.readKey(ctx, i); err != nil || w.table.Contents[i] == (vectors.Key{}) { // unusable
+	if w.table.Contents[i] == (vectors.Key{}) { // The key has not been read yet.
+		if err := w.readKey(ctx, i); err != nil || w.table.Contents[i] == (vectors.Key{}) { // The image is unusable.
 			return err
 		}
 	}
@@ -127,7 +128,8 @@ func (w *indexing) readKey(ctx context.Context, i int) error {
 	})
 }
 
-// read calls use, which reads image i, and repeats it if a disk fails. An image whose file cannot be used is named and loses its key.
+// read calls use, which reads image i, and retries it if a disk fails. An image whose file cannot be used is reported and loses
+// its key.
 func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) error {
 	var denied error
 	err := dataset.Persistently(ctx, func() error {
@@ -142,7 +144,7 @@ func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) er
 		if err := w.checkVanished(i); err != nil {
 			return err
 		}
-		err = use(w.images[i]) // The share may be back already.
+		err = use(w.images[i]) // The network share may be back already.
 	}
 	if err = cmp.Or(err, denied); w.images[i].packed || !errors.As(err, new(*dataset.FileError)) {
 		return err

@@ -10,14 +10,14 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
-// finish checks the parts before they become the index, and joins them if that is one file.
+// finish checks the parts before they become the index, and joins them if the index is one file.
 func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (err error) {
 	if err := p.loadOld(ctx); err != nil {
 		return err
 	}
 	switch {
 	case !p.target.InParts():
-		if p.hasOutdated() { // Other tasks have replaced some of the vectors that this one has kept.
+		if p.hasOutdated() { // Other tasks have replaced some of the vectors that this task has kept.
 			p.partial.Clear()
 		}
 		p.whole, err = p.partial.AddParts(ctx, folder, m)
@@ -46,7 +46,7 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 		m.About, err = vectors.HeaderOf(ctx, folder, m.Parts[0])
 		return err
 	}
-	if p.target.Task.Alone() { // The file is the one that a disk would get.
+	if p.target.Task.Alone() { // A single task writes the same file as it would on a disk.
 		p.whole.Plan = ""
 		p.whole.Update = ""
 	}

@@ -11,13 +11,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// An index is not written if that looks like an accident: many images cannot be read, or many would leave the old index.
+// An index is not written if it looks like an accident: many images cannot be read, or many would leave the old index.
 // The guards run as soon as a refusal is certain, and again before the index is published.
 
-// fewUnreadable is the number of unreadable images that any dataset may have. More must be at most a tenth of all.
+// fewUnreadable is the number of unreadable images that any dataset may have. A larger number is accepted only up to a tenth
+// of all images.
 const fewUnreadable = 10
 
-// guard refuses a table that lacks so many of the dataset's rows, or that the update refuses. The table may be nil if there is no old index.
+// guard refuses the new table t if too many images are unreadable, or if the update refuses it. Of the dataset's rows, lacking
+// have no vector. t may be nil if there is no old index.
 func (w *indexing) guard(t *vectors.Table, lacking, rows int) error {
 	removal, unreadable := w.checkTable(t), w.checkReadable(lacking, rows)
 	switch {
@@ -29,7 +31,7 @@ func (w *indexing) guard(t *vectors.Table, lacking, rows int) error {
 	return usererror.Mark(fmt.Errorf("%w. Also, %w", unreadable, removal))
 }
 
-// guardKeys is guard of the task's own table, all of whose keys were read.
+// guardKeys calls guard for the task's own table, all of whose keys have been read.
 func (w *indexing) guardKeys() error {
 	lacking := 0
 	for row := range w.table.Len() {
@@ -40,8 +42,9 @@ func (w *indexing) guardKeys() error {
 	return w.guard(&w.table, lacking, w.table.Len())
 }
 
-// checkReadable refuses an index if too many images cannot be read. Those that keep their embeddings count, and so do files in
-// unsupported formats. If no row is left, --skip-broken would not help, and writing the index fails.
+// checkReadable refuses an index if too many images cannot be read. That includes unreadable images that keep their old
+// embeddings, and files in unsupported formats. If no row is left, --skip-broken would not help, so it is left to the writing
+// of the index to fail.
 func (w *indexing) checkReadable(lacking, rows int) error {
 	unreadable, all := lacking+w.kept+len(w.unsupported), rows+len(w.unsupported)
 	if w.skipBroken || lacking == rows || unreadable <= fewUnreadable || 10*unreadable <= all {
@@ -55,7 +58,8 @@ func (w *indexing) checkReadable(lacking, rows int) error {
 		unreadable, all, w.target.Address, remedy))
 }
 
-// withoutConverted returns those of some files in unsupported formats that have no row of the same name, as IMG_1.HEIC has in IMG_1.jpg.
+// withoutConverted filters a list of files in unsupported formats. It drops a file if a row has the same name in another
+// format, as IMG_1.jpg has for IMG_1.HEIC.
 func withoutConverted(files, rows []string) []string {
 	if len(files) == 0 {
 		return nil
@@ -70,8 +74,8 @@ func withoutConverted(files, rows []string) []string {
 	})
 }
 
-// doubtsRebuild reports whether the paths alone suggest that a rebuild removes too many images. The keys then decide that before
-// anything is embedded, since the images may have moved.
+// doubtsRebuild reports whether the paths alone suggest that a rebuild removes too many images. The images may only have moved,
+// so the keys then settle the question before anything is embedded.
 func (w *indexing) doubtsRebuild() bool {
 	if u := w.update; !u.hasOld() || !u.Replaces || u.Old.Len() == 0 {
 		return false

@@ -16,12 +16,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// Progress is told what a user should know, by one goroutine at a time. How far the work is goes through the context (package progress).
+// Progress receives the messages for the user, from one goroutine at a time. Counts of finished work go through the context
+// instead (package progress).
 type Progress interface {
 	Line(format string, args ...any)
 }
 
-// indexing is an index in the making.
+// indexing is one task's state while it builds an index. Row i of table describes images[i]; an update may append further rows.
 type indexing struct {
 	show    Progress
 	encoder *encoder.Encoder
@@ -29,43 +30,45 @@ type indexing struct {
 	target  *vectors.Target
 	update  *Update // may be nil
 	images  []setImage
-	table   vectors.Table // its keys are zero for images that were not read yet, or cannot be
+	table   vectors.Table // rows of the index; a key is zero if the image has not been read yet, or cannot be read
 	partial *vectors.Partial
 	threads int
 	remote  bool // the images are in a bucket
-	raw     bool // they are in a raw pack, so that reading a key reads the pixels
-	ordered bool // they are the rows of a table or of shards
+	raw     bool // the images are in a raw pack, so reading a key reads the pixels
+	ordered bool // the images are the rows of a table or of shards
 
-	pieces *Pieces // nil unless the images are those of one piece after the other
-	scans  *scans  // nil unless they have the vectors of all images
+	pieces *Pieces // nil unless the images are read one piece at a time
+	scans  *scans  // nil unless the scans of shards have the vectors of all images
 
 	start    time.Time
-	embedded int      // images that this task has given to the network
-	redone   int      // those of them that an earlier release has embedded as blank
-	missing  []string // the paths that it has left out
+	embedded int      // number of images that this task has given to the network
+	redone   int      // number of images that are embedded again, since an earlier release read them as blank
+	missing  []string // paths of the images that this task has left out
 
-	toldOfLabels bool // see checkTable
+	warnedOfLabels bool // checkTable has warned of lost labels
 
 	skipBroken  bool     // any number of images may be unreadable
-	unsupported []string // the files that are no rows because of their format
-	kept        int      // the rows of an update that cannot be read now, and keep their vectors
+	unsupported []string // files that get no row because of their format
+	kept        int      // number of rows of an update that cannot be read now, and keep their vectors
 
-	mu       sync.Mutex             // guards show and the following
-	unread   []int                  // images that are there but cannot be read now
-	faults   int                    // those of them that are not for want of permission
-	vanished map[string]bool        // the files of planned images that are gone
-	faint    map[string]faintImages // by the reason
-	broken   map[int]error          // nil if broken images are named at once; in a scan, nobody knows yet whether they are rows
+	mu       sync.Mutex             // guards show and the following fields
+	unread   []int                  // images that exist but cannot be read now
+	faults   int                    // number of unread images that failed for another reason than permission
+	vanished map[string]bool        // files that existed at the start and are gone
+	faint    map[string]faintImages // faint images, by the reason that dataset.Split.Faint gives
+	// broken collects the errors of broken images while a shard is scanned, when it is not yet known whether they are rows of
+	// the dataset. It is nil if broken images are reported at once.
+	broken map[int]error
 }
 
-// faintImages are images of which next to nothing is left.
+// faintImages counts the images that are almost blank after decoding, and has the path of one.
 type faintImages struct {
 	count   int
 	example string
 }
 
-// Write embeds all images of a set and writes the index, or this task's parts of it. Vectors that an interrupted command or the index of
-// an update has are not computed again. update may be nil.
+// Write embeds all images of a set and writes the index, or this task's parts of it. It reuses the vectors of an interrupted
+// command and of the index that is updated. update may be nil.
 func Write(ctx context.Context, e *encoder.Encoder, show Progress, source Source, target *vectors.Target, update *Update) error {
 	w := newIndexing(e, show, target, update)
 	w.skipBroken = source.SkipBroken
@@ -76,8 +79,8 @@ func newIndexing(e *encoder.Encoder, show Progress, target *vectors.Target, upda
 	return &indexing{show: show, encoder: e, target: target, update: update, threads: e.Embedders[0].Threads, start: time.Now(), faint: map[string]faintImages{}}
 }
 
-// take makes the images of a source those of w. The plan stays.
-func (w *indexing) take(source Source) (err error) {
+// useSource replaces w's images and table by those of a source. The table keeps its plan.
+func (w *indexing) useSource(source Source) (err error) {
 	plan := w.table.Plan
 	w.images, w.table, err = listImages(w.encoder, source)
 	w.table.Plan = plan
@@ -100,7 +103,7 @@ func (w *indexing) dropLongColumns(t *vectors.Table) {
 
 // write embeds a whole source.
 func (w *indexing) write(ctx context.Context, source Source) error {
-	err := w.take(source)
+	err := w.useSource(source)
 	if err != nil {
 		return err
 	}
@@ -126,7 +129,7 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 	return nil
 }
 
-// tellLeftOut says which images are missing or faint.
+// tellLeftOut reports the images that are missing, faint or embedded again.
 func (w *indexing) tellLeftOut() {
 	show := w.show
 	if len(w.missing) > 0 {
@@ -143,7 +146,7 @@ func (w *indexing) tellLeftOut() {
 	}
 }
 
-// writeFile writes a file on a disk, beside which its partial file waits if the command is interrupted.
+// writeFile writes the index as one file on a disk. If the command is interrupted, the partial file stays beside it for a resume.
 func (w *indexing) writeFile(ctx context.Context) (err error) {
 	w.table.Plan = ""
 	w.partial, err = vectors.Begin(w.target.Address, w.encoder.Maker, w.encoder.Dim, w.encoder.Recipe.Engine.Precision)
@@ -161,7 +164,7 @@ func (w *indexing) writeFile(ctx context.Context) (err error) {
 	return nil
 }
 
-// tellWritten says what the index has. Its table is needed only for an update.
+// tellWritten reports the size of the written index and what has changed. table is needed only for an update.
 func (w *indexing) tellWritten(rows int, table *vectors.Table) {
 	w.show.Line("%s: %d vectors of %d values, %.0f images/s", w.target.Address, rows, w.encoder.Dim, w.rate())
 	if u := w.update; u.hasOld() && u.Replaces && rows < u.Old.Len() {
@@ -209,12 +212,12 @@ func (w *indexing) checkUpdate() error {
 	w.kept = w.update.keep(&w.table, w.unread, w.set)
 	if w.kept > 0 {
 		w.show.Line("%d images cannot be read now and keep their embeddings.", w.kept)
-		w.table.BlackGrounds = w.update.Old.BlackGrounds // The next update looks at them.
+		w.table.BlackGrounds = w.update.Old.BlackGrounds // The next update checks these images for transparency.
 	}
 	return w.guardKeys()
 }
 
-// hasVectors reports whether addOld adds any.
+// hasVectors reports whether addOld has any vectors to add.
 func (w *indexing) hasVectors() bool { return w.update.keepsVectors() || w.scans != nil }
 
 // addOld adds the vectors of the scans, and those that an update keeps, to the partial file.

@@ -9,19 +9,20 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// checkTable is Update.check that also warns, once, if most rows are about to lose their labels.
+// checkTable calls Update.check, and also warns, once, if most rows are about to lose their labels.
 func (w *indexing) checkTable(t *vectors.Table) error {
-	if err := w.update.check(w.target.Address, t); err != nil || !w.update.hasOld() || w.toldOfLabels {
+	if err := w.update.check(w.target.Address, t); err != nil || !w.update.hasOld() || w.warnedOfLabels {
 		return err
 	}
 	if text := lostLabels(w.update.Old, t); text != "" {
-		w.toldOfLabels = true
+		w.warnedOfLabels = true
 		w.show.Line("Warning: in %s, %s.", w.target.Address, text)
 	}
 	return nil
 }
 
-// lostLabels says that most labelled rows of an index have no label in a new table, and probably why. Otherwise it is empty.
+// lostLabels returns a warning, with the probable cause, if most labelled rows of an index have no label in the new table.
+// Otherwise it returns "".
 func lostLabels(old, now *vectors.Table) string {
 	labelled := countLabels(old)
 	if labelled == 0 || 2*(now.Len()-countLabels(now)) <= labelled {

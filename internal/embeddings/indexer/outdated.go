@@ -8,15 +8,16 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
-// A key does not show whether an image is laid over black, which an index without vectors.Table.BlackGrounds has embedded as blank.
-// So its first update decodes the images that can have transparency, and embeds those again.
+// A transparent image that would be blank over white is laid over black. An index without vectors.Table.BlackGrounds has embedded
+// such images as blank, so their vectors are outdated, and the keys do not show which images these are. The first update of such
+// an index therefore decodes the images that can have transparency, and embeds the affected ones again.
 
-// hasOutdated reports whether such vectors may be among those that are kept.
+// hasOutdated reports whether the vectors that are kept may include outdated ones.
 func (w *indexing) hasOutdated() bool {
 	return w.update.keepsVectors() && !w.update.Old.BlackGrounds || w.partial != nil && w.partial.Outdated
 }
 
-// onBlack returns those of some rows whose images are laid over black.
+// onBlack returns those of the given rows whose images are laid over black.
 func (w *indexing) onBlack(ctx context.Context, rows []int) (found []int, err error) {
 	ahead := w.lookahead(rows, 1)
 	defer ahead.close()
@@ -39,7 +40,8 @@ func (w *indexing) onBlack(ctx context.Context, rows []int) (found []int, err er
 	return found, err
 }
 
-// forgetOutdated drops the outdated vectors of some rows from the partial file. The scans of shards have replaced theirs already.
+// forgetOutdated drops the outdated vectors of the given rows from the partial file. The scans of shards have already replaced
+// their outdated vectors.
 func (w *indexing) forgetOutdated(ctx context.Context, rows []int) error {
 	if !w.hasOutdated() || w.scans != nil || w.raw {
 		return nil

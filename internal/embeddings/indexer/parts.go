@@ -16,17 +16,18 @@ import (
 // inParts is an index that is written in parts.
 type inParts struct {
 	*indexing
-	count, total int // of the parts and of their rows
-	// rowsOf returns the rows of the table that a part has, and their places in the index. It may replace the table first.
+	count, total int // number of parts, and of rows in all parts
+	// rowsOf returns the rows of the table that belong to a part, and their positions in the whole index. It may replace the table
+	// first.
 	rowsOf func(part int) (rows, places []int, err error)
 
 	finished bool           // this task has found all parts, and checked them
-	rows     int            // of the finished index
-	whole    *vectors.Table // its table, if that was read
-	refused  []string       // the parts, if this task has found that they must not be published
+	rows     int            // number of rows of the finished index
+	whole    *vectors.Table // table of the finished index, if it was read
+	refused  []string       // names of the parts, if this task has found that they must not be published
 }
 
-// writeParts does this task's share, and returns when the index is complete.
+// writeParts writes this task's share of the parts, and returns when the index is complete.
 func (w *indexing) writeParts(ctx context.Context) (err error) {
 	order, size := w.readingOrder(), partRows(len(w.images))
 	if w.table.Plan == "" {
@@ -56,7 +57,7 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 		}
 		id = planOfUpdate(id, &w.table)
 	}
-	for row := len(order); row < w.table.Len(); row++ { // Only the old index has these.
+	for row := len(order); row < w.table.Len(); row++ { // Only the old index has these rows.
 		order = append(order, row)
 	}
 	ranges := slices.Collect(slices.Chunk(order, size))
@@ -65,7 +66,7 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 	return p.run(ctx, id)
 }
 
-// run writes the parts of the job with an ID.
+// run writes this task's parts of the job with the given ID, and reports the outcome.
 func (p *inParts) run(ctx context.Context, id string) (err error) {
 	w := p.indexing
 	if w.isLate() && !w.changesRows() {
@@ -101,7 +102,7 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 	return nil
 }
 
-// do runs the job.
+// do runs the parts.Job with the given ID. It discards refused parts, and joins parts that no other task shares into one file.
 func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	t := p.target
 	job := p.job(id)
@@ -124,7 +125,7 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	if !t.InParts() || t.Exists || t.Task.Alone() {
 		return outcome, err
 	}
-	// If each task has its own output, it expects a file.
+	// A task that does not share its output folder with the others is expected to write one file.
 	if err == nil && outcome.Manifest.Unshared && (p.scans == nil || p.scans.Unshared) {
 		return outcome, p.becomeFile(ctx, outcome.Manifest)
 	}
@@ -136,7 +137,7 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	return outcome, err
 }
 
-// job says where the parts with an ID go, and how they are published.
+// job returns the parts.Job with the given ID, which says where the parts go and how they are published.
 func (w *indexing) job(id string) parts.Job {
 	t := w.target
 	job := parts.Job{Address: t.Folder, ID: id, Ext: vectors.PartExtension, Replaces: t.Manifest, Supersede: w.deletesOthers(), Note: w.show.Line}
@@ -146,9 +147,9 @@ func (w *indexing) job(id string) parts.Job {
 	return job
 }
 
-// published returns the Job.Published of parts that end in the index.
+// published returns the Job.Published callback for a job whose parts end up in the index file.
 func (w *indexing) published() func(context.Context) (bool, error) {
-	plan := w.table.Plan // The table is replaced while a job asks.
+	plan := w.table.Plan // The table may be replaced while the job calls the callback.
 	return func(ctx context.Context) (bool, error) { return w.target.Published(ctx, plan) }
 }
 
@@ -158,13 +159,13 @@ func (w *indexing) isLate() bool {
 	return !w.target.Task.Alone() && u.hasOld() && u.Old.Plan == w.table.Plan && (u.Old.BlackGrounds || u.Refusal != nil)
 }
 
-// changesRows reports whether an update, whose keys were read, differs from the old index.
+// changesRows reports whether an update, whose keys have been read, differs from the old index.
 func (w *indexing) changesRows() bool {
 	u := w.update
 	return u.keepsVectors() && (vectors.Compare(u.Old, &w.table) != vectors.Changes{} || u.Old.BlackGrounds != w.table.BlackGrounds)
 }
 
-// completeAlready ends a late task of the job with an ID.
+// completeAlready ends a late task: it says that the index is complete, and rank 0 tidies up the job with the given ID.
 func (w *indexing) completeAlready(ctx context.Context, id string) error {
 	if w.target.Task.Rank == 0 {
 		w.job(id).Tidy(ctx)
@@ -189,7 +190,7 @@ func explainOthers(err error) error {
 	return err
 }
 
-// countParts returns a Job.Progress that shows the parts which were missing at first.
+// countParts returns a Job.Progress callback that counts only the parts which were missing at its first call.
 func countParts(ctx context.Context, what string) func(finished, total int) {
 	var written func(n int)
 	before := 0

@@ -16,35 +16,36 @@ import (
 )
 
 const (
-	usualParts   = 64      // enough for the tasks of a job, and a kill costs little
+	usualParts   = 64      // enough parts for the tasks of a job, and a killed task loses little
 	mostPartRows = 1 << 16 // 100 MB with 384 dimensions
-	lookers      = 32      // files whose metadata is asked for at a time, as they may be on a network
+	statWorkers  = 32      // goroutines that stat files, which may be on a network
 )
 
-// partRows is the number of rows of a part, in an index of n. Parts are whole blocks, so an image has the batch that it has in one file.
+// partRows returns the number of rows of a part, in an index of n rows. Parts are whole blocks, so an image is embedded in the
+// same batch as when one file is written.
 func partRows(n int) int {
 	const block = evaluate.BlockRows
 	blocks := (n + usualParts*block - 1) / (usualParts * block)
 	return min(mostPartRows, max(1, blocks)*block)
 }
 
-// stamp changes when the image does, and is found without reading it if possible. A pack has the hash. A file or a shard is known by its
-// size and its time of modification.
+// stamp returns a value that changes when the image does, if possible without reading the image. For a pack, it is the stored
+// hash. For a file or a shard, it is made of the size and the modification time.
 func (im setImage) stamp() filehash.Key {
 	if !im.packed {
 		if _, _, info, err := archive.Holder(im.split.File(im.at)); err == nil {
 			return filehash.KeyOf("", info.Size(), info.ModTime().UnixNano())
 		}
 	}
-	sum, _ := im.split.Stamp(im.at) // an image without one is left out, until it has one
+	sum, _ := im.split.Stamp(im.at) // An image without a stamp is left out until it has one.
 	return filehash.KeyOf(sum)
 }
 
-// plan hashes all that decides the parts: the model, the rows, their order and the state of their images.
+// plan hashes everything that decides the parts: the model, the rows, their order and the stamps of their images.
 func (w *indexing) plan(ctx context.Context, order []int) (string, error) {
 	stamps := make([]filehash.Key, len(w.images))
 	looked := progress.Begin(ctx, "images checked for changes", len(stamps))
-	err := parallel.Each(ctx, lookers, len(stamps), func(i int) error {
+	err := parallel.Each(ctx, statWorkers, len(stamps), func(i int) error {
 		defer looked(1)
 		stamps[i] = w.images[i].stamp()
 		return nil

@@ -9,15 +9,16 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// A bucket is told of its images by their bytes, since it joins neighbours into one request. Other storage is told by their number.
+// Images are announced to the storage for prefetching, in lists. For a bucket, a list is limited by its bytes, since the bucket
+// joins neighbouring images into one request. For other storage, the number of images is limited too.
 const (
-	announcedBytes  = 16 << 20 // at a time; the last request of an announcement may be short
+	announcedBytes  = 16 << 20 // bytes of a list; its last request may be short
 	announcedImages = 64
-	listsAhead      = 4 // that are announced beyond the image being read
+	listsAhead      = 4 // lists that are announced beyond the image being read
 )
 
-// readingOrder returns the rows in the order in which they are embedded. A pack is sorted by class, and is read from its start to its end
-// unless the engine's bits depend on the batch.
+// readingOrder returns the rows in the order in which they are embedded. The rows of a pack are sorted by class, but they are read
+// in the order of their offsets, unless the engine's results depend on the batch.
 func (w *indexing) readingOrder() []int {
 	rows := make([]int, len(w.images))
 	offsets := make([]int64, len(w.images))
@@ -31,24 +32,24 @@ func (w *indexing) readingOrder() []int {
 	return rows
 }
 
-// lookahead announces the images of some rows before they are read. The nil lookahead announces nothing.
+// lookahead prefetches the images of a list of rows shortly before they are read. A nil lookahead does nothing.
 type lookahead struct {
 	images []setImage
-	rows   []int // in the order of reading
-	reads  int   // of each image
+	rows   []int // rows in reading order
+	reads  int   // how often each image is read
 
 	mu    sync.Mutex
 	lists []announcement
 }
 
-// announcement is a range of the rows of a lookahead.
+// announcement is a range [lo, hi) of the rows of a lookahead, which is prefetched together.
 type announcement struct {
 	lo, hi   int
 	finished int      // finished counts the rows that are no longer needed.
 	releases []func() // releases is nil unless the rows are announced.
 }
 
-// lookahead returns that of some rows, each of which will be read so many times. The caller closes it.
+// lookahead returns a lookahead for the given rows, each of which will be read reads times. The caller closes it.
 func (w *indexing) lookahead(rows []int, reads int) *lookahead {
 	if reads == 0 {
 		return nil
@@ -69,12 +70,13 @@ func (w *indexing) lookahead(rows []int, reads int) *lookahead {
 	return l
 }
 
-// listOf returns the number of the list with row k.
+// listOf returns the index of the announcement that contains row k.
 func (l *lookahead) listOf(k int) int {
 	return sort.Search(len(l.lists), func(n int) bool { return l.lists[n].hi > k })
 }
 
-// reach is called before row k is read. Images of a pack that the feature cache has are not read, so long runs of them are not fetched.
+// reach announces the list of row k and the following lists, and is called before that row is read. Images of a pack that are in
+// the feature cache are not read, so long runs of them are not fetched.
 func (l *lookahead) reach(k int) {
 	if l == nil {
 		return
@@ -129,7 +131,7 @@ func (a *announcement) release() {
 	a.releases = nil
 }
 
-// readsForKey returns how often an image is read for its key, which the index of an encoded pack has.
+// readsForKey returns how often an image is read to get its key. The index of a pack of encoded images has the keys already.
 func (w *indexing) readsForKey(row int) int {
 	if w.images[row].packed && !w.raw {
 		return 0

@@ -16,13 +16,14 @@ import (
 type setImage struct {
 	split       *dataset.Split
 	at          int
-	packed, raw bool // it is in a pack; in one of pixels
-	planned     bool // its file was there at the start
+	packed, raw bool // whether the image is in a pack, and in a raw pack
+	planned     bool // whether the image's file existed at the start
 }
 
 func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.split, im.at, im.raw) }
 
-// listImages lists the images of a source, in the order of its table if it has one, and describes them.
+// listImages lists the images of a source, in the order of the dataset's table if it has one. It also returns the index's table
+// with a row for each image, still without keys.
 func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, error) {
 	set := source.Set
 	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path, Reading: source.record(), Fit: e.Network.ChosenFit(), BlackGrounds: true}

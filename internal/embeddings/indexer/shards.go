@@ -16,14 +16,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
-// Shards are embedded as they are read, before anybody knows their labels. The scan of each, with its vectors and rows, is a part in the folder
-// Target.Scans. One task then opens the dataset from the scans, finds each row's vector by its key, and writes the index.
+// Shards are embedded as they are read, before their labels are known. The scan of a shard has its vectors and rows, and is stored
+// as a part in the folder Target.Scans. One task then opens the dataset from the scans, finds each row's vector by its key, and
+// writes the index.
 
-// scans are those of all shards.
+// scans are the stored scans of all shards.
 type scans struct {
 	*parts.Manifest
 	folder *parts.Folder
-	bytes  []int64 // bytes are those of the vectors in each.
+	bytes  []int64 // size of the vectors in each scan, in bytes
 }
 
 func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces) (err error) {
@@ -73,7 +74,7 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 	job.ID += w.target.Version()
 	job.Progress = countParts(ctx, "shards embedded")
 	job.Write = func(ctx context.Context, shard int, f *os.File) error {
-		w.partial.Clear() // of a scan that was abandoned
+		w.partial.Clear() // Drop the vectors of a scan that was abandoned.
 		return shards.Scan(ctx, shard, f, func(images *dataset.Set, out io.Writer) (map[int]error, error) {
 			return w.embedScanned(progress.With(ctx, nil), images, kept, out)
 		})
@@ -128,7 +129,7 @@ func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, kept m
 	return w.broken, w.partial.Drain(out)
 }
 
-// joinScans writes the index.
+// joinScans opens the dataset from the scans of all shards, and writes the index.
 func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s *scans) error {
 	scanned, err := shards.Open(ctx, s.folder, s.Manifest)
 	if err != nil {
@@ -158,7 +159,7 @@ func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s
 	return w.write(ctx, source)
 }
 
-// joinRanges writes the parts that write would, and holds the rows of only one at a time.
+// joinRanges writes the same parts as indexing.write would, but holds the rows of only one part at a time.
 func (w *indexing) joinRanges(ctx context.Context, scanned dataset.Scanned) error {
 	total := scanned.Summary.Rows
 	size := partRows(total)
@@ -166,7 +167,7 @@ func (w *indexing) joinRanges(ctx context.Context, scanned dataset.Scanned) erro
 		source := w.pieces.source
 		source.Set, err = scanned.Read(part*size, min((part+1)*size, total))
 		if err == nil {
-			err = w.take(source)
+			err = w.useSource(source)
 		}
 		if err != nil {
 			return nil, err
@@ -178,7 +179,7 @@ func (w *indexing) joinRanges(ctx context.Context, scanned dataset.Scanned) erro
 	})
 }
 
-// addTo adds the vectors of the scans, which may be nil, to a partial file.
+// addTo adds the vectors of the scans to a partial file. s may be nil.
 func (s *scans) addTo(ctx context.Context, partial *vectors.Partial) error {
 	if s == nil {
 		return nil

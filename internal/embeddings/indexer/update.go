@@ -15,19 +15,21 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Update is a file of embeddings that is brought up to date, or replaced.
+// Update describes how an existing index is brought up to date, or replaced.
 type Update struct {
-	Old   *vectors.Table // of the file; nil if it is replaced and has none. It has no rows until a task needs them.
-	Force bool           // any number of images may be relabelled, and unfinished parts of another index be deleted
+	// Old is the table of the existing index. It has no rows until loadOld reads them. It is nil if a file without a table is
+	// replaced.
+	Old   *vectors.Table
+	Force bool // any number of images may be relabelled, and unfinished parts of another index be deleted
 	// Removes says that any number of images may be removed.
 	Removes bool
-	// ToRemove is the advice of a rebuild that is refused because it would remove many images.
+	// ToRemove is the advice in the error that refuses a rebuild because it would remove many images.
 	ToRemove string
-	// Refusal, if not nil, is the answer to a task whose index exists, unless that is the very index which the task would write.
+	// Refusal, if not nil, is the error for a task whose index exists, unless it is the very index which the task would write.
 	Refusal error
-	// Rereads says that the user has said how the labels are read, so that they may differ from the file's.
+	// Rereads says that the user has said how the labels are read, so they may differ from the labels of the old index.
 	Rereads bool
-	// Replaces says that all images are embedded anew, so that Old only guards against their removal, and tells what changes.
+	// Replaces says that all images are embedded anew. Old then serves only to guard against their removal, and to report changes.
 	Replaces bool
 }
 
@@ -43,16 +45,16 @@ func (w *indexing) loadOld(ctx context.Context) (err error) {
 	}
 	u.Old, err = w.target.Old(ctx)
 	switch {
-	case u.Replaces && !errors.Is(err, bucket.ErrAway): // It may be damaged.
+	case u.Replaces && !errors.Is(err, bucket.ErrAway): // An index that is replaced may be damaged.
 		return ctx.Err()
 	case err == nil:
-		err = w.encoder.Check(w.target.Address, u.Old) // It may have been replaced since its header was read.
+		err = w.encoder.Check(w.target.Address, u.Old) // The index may have been replaced since its header was read.
 	}
 	return usererror.Mark(err)
 }
 
-// keepPaths lets the paths of a table begin where those of the old index do, although other rows have moved the folder that holds all
-// images. A new image outside the old folder gets a path with "..".
+// keepPaths makes the paths of t relative to the root of the old index, even if added or removed rows have changed the folder
+// that holds all images. A new image outside the old root gets a path with "..".
 func (u *Update) keepPaths(t *vectors.Table) {
 	if !u.hasOld() || u.Replaces || u.Old.Data != t.Data || u.Old.Root == t.Root || t.Reading.Found == dataset.LayoutPack {
 		return
@@ -71,7 +73,7 @@ func (u *Update) keepPaths(t *vectors.Table) {
 	}
 }
 
-// tell says what has changed. Of a file that is replaced, that is only what a user may not expect.
+// tell reports what has changed. For an index that is replaced, it reports only relabelled images, which a user may not expect.
 func (u *Update) tell(show Progress, t *vectors.Table) {
 	if !u.hasOld() {
 		return
@@ -90,8 +92,8 @@ func (u *Update) tell(show Progress, t *vectors.Table) {
 	}
 }
 
-// keep gives the images that are there but cannot be read now the embeddings that they had, and returns their number. They
-// are the rows of t in unread, and those in the folders that the set could not list, which are appended to t.
+// keep gives the images that exist but cannot be read now their old keys, and so their old embeddings, and returns their number.
+// These images are the rows of t in unread, and the old rows in folders that the set could not list, which are appended to t.
 func (u *Update) keep(t *vectors.Table, unread []int, set *dataset.Set) (kept int) {
 	if !u.keepsVectors() || len(unread)+len(set.Denied) == 0 {
 		return 0

@@ -13,27 +13,28 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// An image may be deleted while a catalogue is embedded, and is then left out. If many vanish, a share is away, and the task fails before
-// it publishes their part. The first image that is missed decides this by its neighbours, so it does not matter where in a part that is.
+// An image may be deleted while a catalogue is embedded, and is then left out. If many images vanish, a network share is probably
+// down, and the task fails before it publishes their part. The two cases are told apart at the first missing image, by a look at
+// its neighbours, so it does not matter where in a part that image is.
 
-// neighbours is the number of images on each side that are looked at.
+// neighbours is the number of images on each side of a missing image that checkVanished looks at.
 const neighbours = 128
 
-// isGone reports whether the file of an image is out of reach, and not for want of permission.
+// isGone reports whether the file of an image is out of reach for another reason than permission.
 func (im setImage) isGone() bool {
 	_, _, _, err := archive.Holder(im.split.File(im.at))
 	return err != nil && !errors.Is(err, fs.ErrPermission)
 }
 
-// notePlanned notes the images whose files are there at the start. A table may name others.
+// notePlanned marks as planned the images whose files exist at the start. A table may also name files that do not exist.
 func (w *indexing) notePlanned(ctx context.Context) error {
 	if w.scans != nil || w.set.Layout == dataset.LayoutPack {
 		return nil
 	}
-	return parallel.Each(ctx, lookers, len(w.images), func(i int) error {
+	return parallel.Each(ctx, statWorkers, len(w.images), func(i int) error {
 		im := &w.images[i]
 		im.planned = !im.isGone()
-		if !im.planned && inPaths(w.set.Layout) { // It was listed, so it has vanished already, unless it is a dangling link.
+		if !im.planned && inPaths(w.set.Layout) { // The file was listed, so it has vanished already, unless it is a dangling link.
 			_, err := os.Lstat(im.split.File(im.at))
 			im.planned = err != nil
 		}

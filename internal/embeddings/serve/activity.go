@@ -5,14 +5,14 @@ import (
 	"sync"
 )
 
-// activity counts things in progress, so that others can wait for a moment without any. The zero value has none.
+// activity counts operations in progress, so that a goroutine can wait until there are none. The zero value is idle.
 type activity struct {
 	mu    sync.Mutex
 	count int
 	ended chan struct{} // closed when count returns to 0
 }
 
-// begin counts one more until end is called.
+// begin counts an operation as in progress until end is called.
 func (a *activity) begin() (end func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

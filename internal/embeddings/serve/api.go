@@ -35,7 +35,7 @@ func (s *Server) embeddings(r *http.Request, q *question) (any, error) {
 		}
 		return nil
 	})
-	usage := map[string]int{"prompt_tokens": 0, "total_tokens": 0} // clients expect it
+	usage := map[string]int{"prompt_tokens": 0, "total_tokens": 0} // OpenAI's clients expect this field.
 	return map[string]any{"object": "list", "data": data, "model": p.model.Name, "usage": usage}, err
 }
 
@@ -58,7 +58,7 @@ func (s *Server) search(r *http.Request, q *question) (any, error) {
 	return map[string]any{"results": results, "model": p.model.Name}, err
 }
 
-// searchStored finds the images that are similar to one of the index, which is given by its path and its box.
+// searchStored finds the images that are similar to an image of the index, which is given by its path and its box.
 func (s *Server) searchStored(r *http.Request, q *question) (any, error) {
 	defer s.queries.begin()()
 	p := s.shelf.current(r.Context())
@@ -77,7 +77,7 @@ func (s *Server) searchStored(r *http.Request, q *question) (any, error) {
 	return map[string]any{"results": []Found{found}, "model": p.model.Name}, err
 }
 
-// plan refuses a search that the pair cannot answer.
+// plan returns the plan of the search that q asks for, or an error if the model and the index cannot answer it.
 func (p *pair) plan(q *question) (*plan, error) {
 	if err := p.check(q); err != nil {
 		return nil, err
@@ -90,11 +90,12 @@ func (p *pair) plan(q *question) (*plan, error) {
 	return wanted, nil
 }
 
-// modelID matches the end of an Encoder's Name. OpenAI's clients must name a model, so any other name stands for the one that is served.
+// modelID matches the hash at the end of an Encoder's Name. OpenAI's clients must name a model, so a name without such a hash
+// stands for the model that is served.
 var modelID = regexp.MustCompile(`:[0-9a-f]{12}$`)
 
-// answersTo reports whether the end of an id names the model. Earlier releases named it by its weights alone, also where an index gave it
-// another fit.
+// answersTo reports whether id, a match of modelID, names the served model. Earlier releases named a model by its weights alone,
+// even if an index gave it another fit.
 func (p *pair) answersTo(id string) bool {
 	m := p.model
 	return id == modelID.FindString(m.Name) || id == encoder.ExactID(m.Maker) || p.index != nil && id == encoder.WeightsID(m.Maker)
@@ -117,11 +118,11 @@ func (m *model) isNot(name string) error {
 	return notFound{fmt.Errorf("this server has the model %s, not %.200q", m.Name, name)}
 }
 
-// modelCard describes what is served. Its first four fields are OpenAI's.
+// modelCard describes the served model and index. Its first four fields are those of OpenAI's API.
 type modelCard struct {
 	ID      string `json:"id"`
 	Object  string `json:"object"`
-	Created int64  `json:"created"` // when it was loaded
+	Created int64  `json:"created"` // Unix time at which the model was loaded
 	OwnedBy string `json:"owned_by"`
 
 	Dimensions      int                      `json:"dimensions"`

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
-// AwaitShelf is OpenShelf for a server that may start between the replacement of its model and that of its index. It waits until they
-// match or ctx ends, unless the model is pinned. It is called once.
+// AwaitShelf is like OpenShelf, for a server that may start after its model was replaced and before its index was. It waits until
+// the two match or ctx ends, unless the model is pinned. It must be called only once.
 func (s *Server) AwaitShelf(ctx context.Context, origin Origin) (*Shelf, error) {
 	tried, _ := origin.look(ctx) // OpenShelf reports the error
 	shelf, err := OpenShelf(ctx, origin, s.config.Threads)
@@ -21,7 +21,7 @@ func (s *Server) AwaitShelf(ctx context.Context, origin Origin) (*Shelf, error) 
 	for err != nil {
 		slog.Warn("not ready: waiting until the model and the index match", "reason", usererror.Sentence(err))
 		var retry <-chan time.Time
-		if !errors.As(err, new(mismatch)) { // such as a file that is being replaced
+		if !errors.As(err, new(mismatch)) { // For example, a file is just being replaced.
 			retry = time.After(retryInterval)
 		}
 		tried = origin.awaitChange(ctx, tried, retry)
@@ -33,7 +33,7 @@ func (s *Server) AwaitShelf(ctx context.Context, origin Origin) (*Shelf, error) 
 	return shelf, nil
 }
 
-// awaitChange returns the versions of the origin once they are others than before, it is time to retry, or ctx ends.
+// awaitChange waits until the versions of the origin differ from before, retry fires or ctx ends, and returns the versions.
 func (o Origin) awaitChange(ctx context.Context, before versions, retry <-chan time.Time) versions {
 	for tick := time.Tick(o.pollInterval()); ; {
 		select {
@@ -44,7 +44,7 @@ func (o Origin) awaitChange(ctx context.Context, before versions, retry <-chan t
 		case <-tick:
 		}
 		seen, err := o.look(ctx)
-		gone := seen.model == "" && before.model != "" // its name must not be taken for that of a pretrained model
+		gone := seen.model == "" && before.model != "" // The path of a missing model must not be taken for the name of a pretrained one.
 		if err == nil && seen != before && !gone {
 			return seen
 		}

@@ -31,7 +31,7 @@ func parseBox(text string) (b Box, err error) {
 // notIndexed says that the index has no row with a path and a box.
 type notIndexed struct{ error }
 
-// rowOf finds a row by its path and its box. The box may be nil if the path has only one, or has a row for the whole image.
+// rowOf finds a row by its path and its box. box may be nil if the path has only one box, or has a row for the whole image.
 func (x *Index) rowOf(path string, box *Box) (int, error) {
 	var wanted Box
 	if box != nil {

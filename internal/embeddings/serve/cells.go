@@ -11,7 +11,7 @@ import (
 // value of each line: ["41","42"]. A filter finds the row if one of its lines passes.
 // Any other array is a list, such as ["red", "wool"], whose elements have nothing to do with those of other columns.
 
-// addLines records the values of the cell with a code, if it has several.
+// addLines records the values of a cell that has several. code is the cell's code in the column.
 func (c *column) addLines(code int32, cell string) {
 	values := vectors.ValuesOf(cell)
 	if values == nil {
@@ -29,8 +29,8 @@ func (c *column) addLines(code int32, cell string) {
 	}
 }
 
-// oneLinePasses reports whether a row, of which each cell passes, has a line that meets all conditions. A boot that is in stock only
-// in size 41 is not found by size=42 and stock=yes.
+// oneLinePasses reports whether a row has a single line that meets all conditions, given that each of its cells passes. A boot
+// that is in stock only in size 41 is not found by size=42 and stock=yes.
 func (p *plan) oneLinePasses(row int32) bool {
 	for _, c := range p.conditions {
 		values := c.linesOf(row)
@@ -47,7 +47,8 @@ func (p *plan) oneLinePasses(row int32) bool {
 	return true
 }
 
-// linePasses reports whether one of so many lines of a row meets all conditions. An array of another length is not of these lines.
+// linePasses reports whether one line of a row meets all conditions. lines is the row's number of lines; an array of another
+// length does not describe these lines, and is ignored.
 func (p *plan) linePasses(row int32, line, lines int) bool {
 	for _, c := range p.conditions {
 		values := c.linesOf(row)
@@ -58,7 +59,7 @@ func (p *plan) linePasses(row int32, line, lines int) bool {
 	return true
 }
 
-// linesOf returns the values of a row's lines. It is nil if the cell is plain text, or is wanted as a whole.
+// linesOf returns the value of each line of a row. It returns nil if the cell is plain text, or if the filter matches it as a whole.
 func (c *condition) linesOf(row int32) []string {
 	code := c.column.codes[row]
 	if c.whole[code] {

@@ -13,12 +13,12 @@ type certificate struct {
 	certFile, keyFile string
 
 	mu      sync.Mutex
-	pair    *tls.Certificate // the last whose files belonged together
+	pair    *tls.Certificate // last certificate whose two files belonged together
 	read    time.Time
-	failure string // of the last reading; empty if it succeeded
+	failure string // error of the last reading; empty if it succeeded
 }
 
-// TLSConfig returns a configuration with a certificate that new connections read again, at most once in a pollInterval.
+// TLSConfig returns a configuration whose certificate is reloaded for new connections, at most once in a pollInterval.
 func TLSConfig(certFile, keyFile string) (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {

@@ -2,20 +2,20 @@ package serve
 
 import "github.com/metrixml/metrix/dataset"
 
-// column is a column of an index, prepared for filters and groups. Each distinct value has a code, counted from 0.
-// Values are compared in their normal form, in which codeOf, lines and holders have them.
+// column is a dictionary-encoded column of an index, prepared for filtering and grouping. Each distinct value has a code, counted
+// from 0. Values are compared in their normal form, and codeOf, lines and holders store them in that form.
 type column struct {
 	normal func(value string) string
 
-	codes  []int32 // of each row
+	codes  []int32 // code of each row
 	codeOf map[string]int32
 	blank  int32 // the code of the empty value; -1 if no row has it
 
-	sorted []int32 // the rows by code, and ascending within one
-	starts []int32 // where each code begins in sorted, and then the end
+	sorted []int32 // rows sorted by code, and ascending within a code
+	starts []int32 // offset in sorted of each code, followed by len(sorted)
 
-	lines   map[int32][]string // the values of the cells that have several, by code
-	holders map[string][]int32 // the codes of those cells, by value
+	lines   map[int32][]string // values of each cell that has several, by the cell's code
+	holders map[string][]int32 // codes of the cells with several values, by each value that they hold
 }
 
 // newColumn prepares a column whose values are compared as labels are.
@@ -62,5 +62,5 @@ func newColumnBy(normal func(string) string, values []string) *column {
 	return c
 }
 
-// rows returns the rows that have a code, ascending.
+// rows returns the rows that have the given code, in ascending order.
 func (c *column) rows(code int32) []int32 { return c.sorted[c.starts[code]:c.starts[code+1]] }

@@ -12,10 +12,10 @@ import (
 
 // An object with many rare fields is one column of JSON in an index. A query names its fields like columns, as in details.colour.
 
-// longestField bounds the bytes of a field's name in a filter.
+// longestField is the greatest length of a field's name in a filter, in bytes.
 const longestField = 256
 
-// column returns the column or the field with a name, or nil.
+// column returns the column or the field with the given name, or nil.
 func (x *Index) column(name string) *column {
 	prepared := x.columns[name]
 	if owner, _, isField := strings.Cut(name, "."); isField && x.Columns[owner] != nil {
@@ -29,9 +29,9 @@ func (x *Index) column(name string) *column {
 	return prepared()
 }
 
-// fieldsOf finds the fields of the objects in a table's columns. Each is prepared when it is first used.
+// fieldsOf finds the fields of the JSON objects in a table's columns. Each field is prepared as a column when it is first used.
 func fieldsOf(t *vectors.Table) map[string]func() *column {
-	cells := map[string]map[int][]string{} // by field and row, with a value for each line
+	cells := map[string]map[int][]string{} // values by field and row, one for each line of the row
 	for name, texts := range t.Columns {
 		for row, text := range texts {
 			lines := []string{text}
@@ -68,21 +68,22 @@ func fieldsOf(t *vectors.Table) map[string]func() *column {
 	return fields
 }
 
-// eachField passes on the fields of a text if that is a JSON object, and reports whether it is one.
-func eachField(name, text string, take func(field, value string)) bool {
+// eachField calls visit for each field of text, if text is a JSON object, and reports whether it is one. Nested objects are
+// flattened, with names such as name.key.key.
+func eachField(name, text string, visit func(field, value string)) bool {
 	var object map[string]json.RawMessage
 	if !strings.HasPrefix(text, "{") || len(text) > vectors.MaxCell || json.Unmarshal([]byte(text), &object) != nil {
 		return false
 	}
 	for key, raw := range object {
-		if eachField(name+"."+key, string(raw), take) {
+		if eachField(name+"."+key, string(raw), visit) {
 			continue
 		}
 		var value string
 		if json.Unmarshal(raw, &value) != nil {
 			value = strings.TrimSuffix(string(raw), ".0")
 		}
-		take(name+"."+key, value)
+		visit(name+"."+key, value)
 	}
 	return true
 }

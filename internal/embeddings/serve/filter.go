@@ -11,29 +11,29 @@ import (
 // Query says which hits are wanted.
 type Query struct {
 	Top     int
-	Classes []string // a hit has one of them; none: any class
-	Filters []string // each COLUMN=VALUE; a hit has one of the values of every column that is named
-	GroupBy string   // a column of whose values each gets only its best hit; empty for none
+	Classes []string // A hit has one of these classes. If the list is empty, it may have any.
+	Filters []string // Each is COLUMN=VALUE. In every column that is named, a hit has one of the values.
+	GroupBy string   // column of which each value gets only its best hit; empty for no grouping
 }
 
-// plan is a Query for one index.
+// plan is a Query compiled for one index.
 type plan struct {
 	top        int
-	conditions []*condition // the one with the fewest rows first
-	groups     *column      // nil for none
+	conditions []*condition // sorted by their number of matching rows, the fewest first
+	groups     *column      // column to group by; nil for none
 	predicts   bool
-	byLine     bool // a condition is met by one of the values of a cell
+	byLine     bool // Some condition is met by one value of a cell with several (cells.go).
 }
 
-// condition is met by the rows that have one of some values in a column.
+// condition is a filter on one column. A row meets it if its cell has one of the wanted values.
 type condition struct {
 	column  *column
-	allowed bitset // by code
+	allowed bitset // codes of the cells that meet the condition
 	codes   []int32
 	rows    int
 
-	values map[string]bool // that were asked for
-	whole  map[int32]bool  // the codes of the cells that are such a value
+	values map[string]bool // wanted values, in their normal form
+	whole  map[int32]bool  // codes of the cells that equal a wanted value as a whole
 }
 
 // bitset is a set of numbers below its size.
@@ -43,7 +43,7 @@ func newBitset(size int) bitset   { return make(bitset, (size+63)/64) }
 func (b bitset) add(i int32)      { b[i>>6] |= 1 << (i & 63) }
 func (b bitset) has(i int32) bool { return b[i>>6]>>(i&63)&1 != 0 }
 
-// plan refuses a query that names a class or a column which the index lacks. Any other value that no row has only matches nothing.
+// plan compiles a query. It refuses a class or a column that the index lacks. Any other value that no row has just matches nothing.
 func (x *Index) plan(q Query) (*plan, error) {
 	p := &plan{top: q.Top, predicts: len(x.names) > 0}
 	for _, class := range q.Classes {
@@ -94,7 +94,7 @@ func (x *Index) noColumn(name string) error {
 	return fmt.Errorf("the index has no column %.100q; it has %s", name, strings.Join(append([]string{"class", "path", "split"}, x.ColumnNames()...), ", "))
 }
 
-// someClasses names the classes that are next to a name in the alphabet.
+// someClasses names the classes that are alphabetically closest to near, for an error message.
 func (x *Index) someClasses(near string) string {
 	if len(x.names) == 0 {
 		return "it has no labels"
@@ -103,7 +103,7 @@ func (x *Index) someClasses(near string) string {
 	return fmt.Sprintf("its %d classes include %s", len(x.names), strings.Join(x.names[max(0, at-2):min(len(x.names), at+2)], ", "))
 }
 
-// allow adds a value to those that a column may have.
+// allow adds a wanted value to the condition on column c, which it creates if necessary.
 func (p *plan) allow(c *column, value string) {
 	at := slices.IndexFunc(p.conditions, func(other *condition) bool { return other.column == c })
 	if at < 0 {
@@ -141,7 +141,7 @@ func (p *plan) matches(row int32) bool {
 	return !p.byLine || len(p.conditions) == 1 || p.oneLinePasses(row)
 }
 
-// mostRows is an upper bound of the rows that match, of so many.
+// mostRows returns an upper bound on the number of matching rows. all is the number of rows in the index.
 func (p *plan) mostRows(all int) int {
 	if len(p.conditions) == 0 {
 		return all

@@ -9,19 +9,20 @@ import (
 	"unicode"
 )
 
-// Clients add parameters of their own, such as request_id. These are ignored, and named in the answer. One that may be meant to change
-// the answer is refused.
+// Clients add parameters of their own, such as request_id. Such parameters are ignored, and named in the response. An unknown
+// parameter that may be meant to change the result is refused.
 
 const (
 	ignoredHeader = "Metrix-Ignored-Parameters"
-	mostIgnored   = 32 // that an answer names
+	mostIgnored   = 32 // most ignored parameters in a request
 )
 
 // otherNames are what other search APIs call our parameters, in lower case and without separators.
 var otherNames = strings.Fields(`k n limit count maxresults numresults classes classname label labels category where group distinct
 	minscore minsimilarity dim dims format encoding bbox input inputs`)
 
-// resemblesOurs reports whether a name is a parameter of any route, has one as a word, misspells one, or means one elsewhere.
+// resemblesOurs reports whether a name is a parameter of any route, contains one as a word, misspells one, or is another API's
+// name for one.
 func resemblesOurs(name string) bool {
 	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return !unicode.IsLetter(r) })
 	joined := strings.Join(words, "")
@@ -33,7 +34,7 @@ func resemblesOurs(name string) bool {
 	return slices.Contains(otherNames, joined)
 }
 
-// withinOneTypo allows one letter that is added, dropped or replaced, or two that are swapped.
+// withinOneTypo reports whether a and b differ by at most one added, dropped or replaced letter, or by two swapped letters.
 func withinOneTypo(a, b string) bool {
 	for a != "" && b != "" && a[0] == b[0] {
 		a, b = a[1:], b[1:]
@@ -69,7 +70,7 @@ func (q *question) refuseColumns(columns []string) error {
 	return nil
 }
 
-// nameIgnored lists the ignored parameters in a header, which a thumbnail can have too.
+// nameIgnored lists the ignored parameters in a response header, which also works for responses that are not JSON.
 func (q *question) nameIgnored(w http.ResponseWriter) {
 	for _, name := range q.ignored {
 		w.Header().Add(ignoredHeader, url.QueryEscape(name))

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/internal/machine/access"
 )
 
-// normalize brings what a user has written into the form in which requests have it, or refuses it.
+// normalize converts the user's token, prefix, hosts and origins to the form in which requests have them, or refuses them.
 func (c *Config) normalize() (err error) {
 	c.Token, err = access.CleanToken(c.Token)
 	if err != nil {
@@ -72,8 +72,9 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// answersTo refuses names that another site may have pointed at this machine. A token stops such a site too, and so does a certificate,
-// and a public server hides nothing from it. Then all names are answered unless the user has listed some.
+// answersTo reports whether the request's Host is accepted. It refuses names that another site may have pointed at this machine
+// (DNS rebinding). A token or a TLS certificate stops such a site too, and a public server has nothing to hide from it. In these
+// cases all names are accepted, unless the user has listed some.
 func (s *Server) answersTo(r *http.Request) bool {
 	if access.HasFixedHost(r) || slices.Contains(s.config.Hosts, access.HostName(r.Host)) {
 		return true
@@ -85,7 +86,8 @@ func (s *Server) allowsOrigin(origin string) bool {
 	return origin != "" && (slices.Contains(s.config.Origins, origin) || slices.Contains(s.config.Origins, "*"))
 }
 
-// shareWithOrigins lets the pages of the allowed origins read responses (CORS), including refusals. Browsers hide them from all others.
+// shareWithOrigins lets the pages of the allowed origins read responses (CORS), including refusals. Browsers hide the responses
+// from all other pages.
 func (s *Server) shareWithOrigins(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(s.config.Origins) > 0 {

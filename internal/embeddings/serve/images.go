@@ -19,18 +19,18 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// Images shows the images of a file of vectors.
+// Images reads the original images of an index, so that pages can show them.
 type Images struct {
 	table  *vectors.Table
 	Decode func(data []byte) (*image.RGBA, error)
-	pack   *dataset.Set // holds the images; nil: files do
-	order  []int        // of the pack's rows, see dataset.Set.Order
+	pack   *dataset.Set // pack that holds the images; nil if they are files
+	order  []int        // order of the pack's rows; see dataset.Set.Order
 	files  archive.Tree
 
 	opening sync.Once // sets pack
 }
 
-// OpenImages finds the images of a table, which may have been moved away since: then image fails.
+// OpenImages returns the images of a table. They may have been moved since they were embedded, and Image then fails.
 func OpenImages(t *vectors.Table) (*Images, error) {
 	decode, err := dataset.Delivery{ExifRotation: dataset.RotationOn}.DecodeFunc()
 	if err != nil {
@@ -47,7 +47,7 @@ func OpenImages(t *vectors.Table) (*Images, error) {
 func (p *Images) openPack() {
 	open := dataset.OpenPack
 	if r := p.table.Reading; r != nil && r.Found == dataset.LayoutPack {
-		open = dataset.Reading{}.OpenImages // with the rows that have no label
+		open = dataset.Reading{}.OpenImages // This includes the rows that have no label.
 	}
 	if set, err := open(p.table.Data); err == nil {
 		upright, _ := set.With(dataset.Delivery{ExifRotation: dataset.RotationOn}) // a raw pack stays as it is
@@ -56,7 +56,8 @@ func (p *Images) openPack() {
 	}
 }
 
-// packed returns the split and the place of row i in the pack, or nil if the pack has another image there.
+// packed returns the split of the pack that has row i, and the image's index in it. The split is nil if the pack has another image
+// there.
 func (p *Images) packed(i int) (*dataset.Split, int) {
 	at := i
 	if i < len(p.order) {
@@ -103,7 +104,7 @@ func (p *Images) Image(i int) (*image.RGBA, error) {
 	return dataset.Delivery{ExifRotation: dataset.RotationOn}.DecodeBox(data, p.table.Box(i))
 }
 
-// shrink returns img with its longer side brought to at most side.
+// shrink scales img down so that its longer side is at most side pixels.
 func shrink(img image.Image, side int) image.Image {
 	b := img.Bounds()
 	scale := float64(side) / float64(max(b.Dx(), b.Dy()))
@@ -118,10 +119,10 @@ func shrink(img image.Image, side int) image.Image {
 // The longer sides of images on pages, in pixels.
 const (
 	imageSide  = 192
-	screenSide = 1600 // of one that is looked at alone
+	screenSide = 1600 // for an image that is shown on its own
 )
 
-// DataURL is a small copy of an image for a page that is one file; an image that cannot be shown has none.
+// DataURL returns a thumbnail of an image as a data URL, for a self-contained page. It returns "" if err is not nil or encoding fails.
 func DataURL(img image.Image, err error) template.URL {
 	var b bytes.Buffer
 	if err != nil || jpeg.Encode(&b, shrink(img, imageSide), nil) != nil {

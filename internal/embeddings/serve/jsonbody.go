@@ -25,11 +25,11 @@ const (
 // jsonBody fills a question from a JSON object.
 type jsonBody struct {
 	*question
-	items       int // that were read, see maxItems
+	items       int // number of names and values read so far; see maxItems
 	columnBytes int // see maxColumnBytes
 }
 
-// readJSON takes the members of an object, which has no white space around it.
+// readJSON reads parameters and images from a JSON object, which must have no white space around it.
 func (q *question) readJSON(object []byte) error {
 	if !json.Valid(object) {
 		return fmt.Errorf("the body is no valid JSON: %w", json.Unmarshal(object, new(struct{})))
@@ -93,7 +93,7 @@ func (b *jsonBody) eachMember(object []byte, visit func(name string, value []byt
 	return nil
 }
 
-// text decodes a string that is no image.
+// text decodes a JSON string other than an image, and counts it against the limits.
 func (b *jsonBody) text(quoted []byte) (text string, err error) {
 	b.items++
 	switch {
@@ -106,7 +106,7 @@ func (b *jsonBody) text(quoted []byte) (text string, err error) {
 	return text, err
 }
 
-// setMember takes a member of the body. null is as good as leaving it out.
+// setMember sets a parameter from a member of the body. A null value counts as absent.
 func (b *jsonBody) setMember(name string, value []byte) error {
 	switch {
 	case string(value) == "null":
@@ -123,7 +123,8 @@ func (b *jsonBody) setMember(name string, value []byte) error {
 	return b.setTexts(name, "", value)
 }
 
-// setTexts takes a string or a list of them, each behind a prefix. A number is refused, as the values 7 and 007 differ.
+// setTexts sets a parameter from a string or a list of strings, and puts prefix before each. A number is refused, since the
+// values 7 and 007 differ.
 func (b *jsonBody) setTexts(name, prefix string, value []byte) error {
 	onlyStrings := false
 	for item := range oneOrMany(value) {
@@ -149,7 +150,7 @@ func (b *jsonBody) setTexts(name, prefix string, value []byte) error {
 	return nil
 }
 
-// setInput takes an image or a list of them, each a data URL or base64.
+// setInput adds an image or a list of images, each as a data URL or in base64.
 func (b *jsonBody) setInput(value []byte) error {
 	for item := range oneOrMany(value) {
 		var text string

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// What keeps slow and greedy clients from taking the server from the others.
+// These limits keep slow and greedy clients from starving the others.
 const (
 	maxInFlight  = 256 << 20 // bytes of all requests and responses in progress
-	largeBytes   = 8 << 20   // a request with more leaves a quarter of that to the smaller ones
-	requestBytes = 64 << 10  // what a request counts as without its bodies; also the limit of its headers
+	largeBytes   = 8 << 20   // a larger request must leave a quarter of maxInFlight to the smaller ones
+	requestBytes = 64 << 10  // bytes that a request counts as without its bodies; also the limit of its headers
 	stallTime    = 10 * time.Second
 	minimumRate  = 16 << 10         // bytes a second, on average, after the first stallTime of a transfer
-	idleTime     = 11 * time.Minute // load balancers keep an idle connection for up to ten, and must be the ones to close it
+	idleTime     = 11 * time.Minute // Load balancers keep an idle connection for up to ten minutes, and must close it first.
 )
 
 var (
@@ -28,13 +28,14 @@ var (
 	errTooSlow  = fmt.Errorf("the request stalled for %v, or came at less than %d KB/s; send it again", stallTime, minimumRate>>10)
 )
 
-// exchange is a request with its response. It counts their bytes as in flight until it ends, and gives both transfers deadlines.
+// exchange wraps a request's body and its response. It counts the bytes of both as in flight until the request ends, and sets
+// deadlines for both transfers.
 type exchange struct {
 	http.ResponseWriter
 	control  *http.ResponseController
 	body     io.ReadCloser
-	inFlight *atomic.Int64 // of the server
-	held     int64         // of those
+	inFlight *atomic.Int64 // bytes in flight in the whole server
+	held     int64         // this exchange's share of inFlight
 
 	upload, download transfer
 }
@@ -55,22 +56,23 @@ func (t *transfer) deadline() time.Time {
 	return now.Add(stallTime + min(0, earned.Sub(now)))
 }
 
-// limit makes each request an exchange. Deadlines fail only on connections that have ended, or in tests that have none.
+// limit wraps each request in an exchange. Errors of setting deadlines are ignored: they occur only on connections that have
+// ended, or in tests without a connection.
 func (s *Server) limit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := &exchange{ResponseWriter: w, control: http.NewResponseController(w), body: http.MaxBytesReader(w, r.Body, MaxBody), inFlight: &s.inFlight}
 		defer func() { x.inFlight.Add(-x.held) }()
-		if r.ContentLength != 0 { // also for a body that only the HTTP server reads, to discard it
+		if r.ContentLength != 0 { // This also covers a body that only the HTTP server reads, to discard it.
 			_ = x.control.SetReadDeadline(x.upload.deadline())
 		}
-		limited := *r // the HTTP server looks at the body of its own
+		limited := *r // Copy the request, since the HTTP server inspects the body of the original.
 		limited.Body = x
 		switch {
 		case isProbe(r): // a busy server is alive
 			next.ServeHTTP(x, &limited)
 		case r.ContentLength > MaxBody:
 			fail(x, errTooLarge)
-		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength) || !x.take(requestBytes):
+		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength) || !x.reserve(requestBytes):
 			fail(x, errBusy)
 		default:
 			next.ServeHTTP(x, &limited)
@@ -78,13 +80,13 @@ func (s *Server) limit(next http.Handler) http.Handler {
 	})
 }
 
-// fits reports whether an exchange may have so many bytes, with which the server has all.
+// fits reports whether an exchange may hold own bytes when the whole server then holds all bytes.
 func fits(own, all int64) bool {
 	return all <= maxInFlight && (own <= largeBytes || all <= maxInFlight/4*3)
 }
 
-// take counts n more bytes, if they fit.
-func (x *exchange) take(n int) bool {
+// reserve counts n more bytes as in flight if they fit, and reports whether they did.
+func (x *exchange) reserve(n int) bool {
 	if !fits(x.held+int64(n), x.inFlight.Add(int64(n))) {
 		x.inFlight.Add(-int64(n))
 		return false
@@ -98,11 +100,11 @@ func (x *exchange) Read(p []byte) (int, error) {
 	_ = x.control.SetReadDeadline(x.upload.deadline())
 	n, err := x.body.Read(p)
 	x.upload.bytes += int64(n)
-	if err == io.EOF { // or it would end the request while that is computed
+	if err == io.EOF { // Otherwise the deadline would cancel the request while its answer is computed.
 		_ = x.control.SetReadDeadline(time.Time{})
 	}
 	switch {
-	case !x.take(n):
+	case !x.reserve(n):
 		return n, errBusy
 	case errors.As(err, new(*http.MaxBytesError)):
 		return n, errTooLarge
@@ -129,9 +131,9 @@ func (x *exchange) Write(p []byte) (written int, err error) {
 	return written, err
 }
 
-// send responds with a finished body, so that a slow client holds nothing else.
+// send responds with a complete body, so that a slow client holds only those bytes and no other resource.
 func send(w http.ResponseWriter, contentType string, body []byte) {
-	if x, ok := w.(*exchange); ok && !x.take(len(body)) {
+	if x, ok := w.(*exchange); ok && !x.reserve(len(body)) {
 		fail(w, errBusy)
 		return
 	}

@@ -35,7 +35,7 @@ func (p pipes) Accept() (net.Conn, error) {
 func limited(t *testing.T, test func(t *testing.T, s *Server, post func(announced, sent int) net.Conn)) {
 	synctest.Test(t, func(t *testing.T) {
 		s, listener := &Server{}, pipes{make(chan net.Conn), make(chan struct{})}
-		web := &http.Server{Handler: s.limit(answering(nil, func(r *http.Request, _ *question) (any, error) {
+		web := &http.Server{Handler: s.limit(jsonHandler(nil, func(r *http.Request, _ *question) (any, error) {
 			time.Sleep(time.Minute)
 			return make([]byte, 1<<20), r.Context().Err()
 		}))}

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// lingerTime is how long a server that stops leaves idle connections open. A request may be on its way in each, and would fail.
+	// lingerTime is how long a stopping server leaves idle connections open. A request may be on its way in any of them, and would fail.
 	lingerTime = time.Second
-	// drainTime is how long accepted requests may take after that. Kubernetes and systemd have shorter limits of their own.
+	// drainTime is how long accepted requests may take after lingerTime. Kubernetes and systemd have shorter limits of their own.
 	drainTime = 10 * time.Minute
 )
 
 // Serve answers on a listener, which it closes. When stop is closed, it takes no more connections, and returns once the accepted
-// requests are answered. When ctx ends, it gives those up.
+// requests are answered. When ctx ends, it abandons these requests.
 func (s *Server) Serve(ctx context.Context, listener net.Listener, stop <-chan struct{}) error {
 	var connections activity
 	web := &http.Server{
@@ -42,7 +42,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener, stop <-chan s
 	case <-ctx.Done():
 	}
 	s.draining.Store(true)
-	_ = listener.Close() // Serve returns the error that matters, which is that it was closed
+	_ = listener.Close() // web.Serve then returns an error, which says only that the listener was closed.
 	<-ended
 
 	lingering, cancel := context.WithTimeout(ctx, lingerTime)

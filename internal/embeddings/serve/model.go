@@ -23,17 +23,17 @@ type model struct {
 	*encoder.Encoder
 	loaded time.Time
 
-	batches  int                          // how many images keep all devices and threads busy
-	decoding *semaphore.Weighted          // images that are being decoded
-	decoded  *semaphore.Weighted          // and those that wait for the network, too
-	embeds   *queue[[]float32, []float32] // pixels to vectors
+	batches  int                          // number of images that keep all devices and threads busy
+	decoding *semaphore.Weighted          // limits the images that are being decoded
+	decoded  *semaphore.Weighted          // limits the images that are being decoded or wait for the network
+	embeds   *queue[[]float32, []float32] // batches the forward passes, from pixels to vectors
 
-	users   sync.WaitGroup // requests
+	users   sync.WaitGroup // requests that use the model
 	running sync.WaitGroup
 	stop    context.CancelFunc
 }
 
-// startModel takes an encoder over, until close.
+// startModel starts a goroutine for each embedder of an encoder. The model owns the encoder, which close frees.
 func startModel(e *encoder.Encoder, threads int) *model {
 	m := &model{Encoder: e, loaded: time.Now(), batches: len(e.Embedders)*evaluate.BlockRows + threads}
 	m.decoding = semaphore.NewWeighted(int64(threads))
@@ -72,8 +72,8 @@ func (m *model) close() error {
 	return errors.Join(m.Encoder.Close(), devices.CloseAll(m.Engines))
 }
 
-// checkUnchanged refuses a checkpoint that was replaced between the reading of its manifest and that of its weights, which would then
-// pass for those of another model. One that is gone by now was read whole.
+// checkUnchanged refuses a checkpoint that was replaced between the reading of its manifest and the reading of its weights. The
+// weights would then pass for those of another model. A checkpoint that has been deleted since was read completely.
 func (m *model) checkUnchanged() error {
 	if m.Published {
 		return nil
@@ -85,7 +85,7 @@ func (m *model) checkUnchanged() error {
 	return nil
 }
 
-// embed calls use with the vector of each image. It may be called by several goroutines.
+// embed calls use with the vector of each image, from several goroutines. It is safe for concurrent use.
 func (m *model) embed(ctx context.Context, images [][]byte, use func(ctx context.Context, i int, x []float32) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(m.batches) // so that the images of other requests get their turn

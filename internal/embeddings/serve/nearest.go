@@ -24,15 +24,15 @@ type Hit struct {
 	Label      string            `json:"label"`
 	Split      string            `json:"split,omitempty"`
 	Similarity float32           `json:"similarity"`        // cosine
-	Image      int               `json:"image"`             // number in the index
+	Image      int               `json:"image"`             // row in the index
 	Columns    map[string]string `json:"columns,omitempty"` // the other columns of the table that was indexed
 }
 
-// Found is what was found for one picture.
+// Found is the result of the search for one query image.
 type Found struct {
 	Picture string `json:"picture,omitempty"`
 	Hits    []Hit  `json:"hits"`
-	// Prediction is there if an image of the user's was searched for among rows with labels.
+	// Prediction is set if the query is an uploaded or local image, and the searched rows have labels.
 	Prediction *Prediction `json:"prediction,omitempty"`
 }
 
@@ -40,14 +40,14 @@ type Found struct {
 type Index struct {
 	*vectors.Set
 	labels      *column
-	names       []string                         // of the classes, sorted
-	columns     map[string]func() *column        // all that a query can name; each is prepared when it is first used
-	longestName int                              // of those, in bytes
+	names       []string                         // sorted names of the classes
+	columns     map[string]func() *column        // all columns that a query can name; each is prepared when it is first used
+	longestName int                              // length of the longest key of columns, in bytes
 	fields      func() map[string]func() *column // see fieldsOf
 	classifier  *evaluate.Classifier
 }
 
-// NewIndex prepares vectors for searches whose classes are predicted by a rule of eval.prediction.
+// NewIndex prepares vectors for searches. rule is the value of eval.prediction, by which classes are predicted.
 func NewIndex(set *vectors.Set, rule string) *Index {
 	x := &Index{Set: set, labels: newColumn(set.Labels)}
 	x.names = slices.DeleteFunc(slices.Sorted(maps.Keys(x.labels.codeOf)), func(name string) bool { return name == "" })
@@ -72,7 +72,8 @@ func NewIndex(set *vectors.Set, rule string) *Index {
 // SimilarLabels names the classes that may be typing errors. It is empty if there are none.
 func (x *Index) SimilarLabels() string { return dataset.SimilarLabels(x.names) }
 
-// Search returns the top images for each of some vectors, and its prediction without a threshold, which does not depend on top.
+// Search returns the top nearest images of each query vector. Each result also has a prediction, which does not depend on top,
+// and to which no threshold has been applied yet.
 func (x *Index) Search(ctx context.Context, vectors []float32, top, threads int) ([]Found, error) {
 	return x.Find(ctx, vectors, Query{Top: top}, threads)
 }
@@ -90,7 +91,7 @@ func (x *Index) Find(ctx context.Context, vectors []float32, q Query, threads in
 	return x.answer(ctx, all, threads)
 }
 
-// CheckThreshold refuses a threshold that a user gives if it can have no effect. It may be nil.
+// CheckThreshold refuses a user's threshold if it can have no effect. threshold may be nil.
 func (x *Index) CheckThreshold(threshold *float64) error {
 	if threshold != nil && len(x.names) == 0 {
 		return usererror.Mark(errors.New("the threshold applies to the predicted class, and this index has no labels; leave it out"))
@@ -98,7 +99,7 @@ func (x *Index) CheckThreshold(threshold *float64) error {
 	return nil
 }
 
-// hits is never nil, so that JSON has a list.
+// hits converts neighbours to hits. The result is never nil, so that JSON has a list.
 func (x *Index) hits(near []retrieval.Neighbor) []Hit {
 	hits := make([]Hit, len(near))
 	for k, n := range near {

@@ -14,15 +14,15 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// outcome is a response that remembers how it ended.
+// outcome is a ResponseWriter that records the status of the response, and why the request was refused.
 type outcome struct {
 	http.ResponseWriter
-	draining *atomic.Bool // of the server
+	draining *atomic.Bool // whether the server is stopping
 	status   int
-	reason   string // of a refusal
+	reason   string // why the request was refused
 }
 
-// WriteHeader tells the client of a server that stops to take another connection for its next request.
+// WriteHeader records the status. If the server is stopping, it tells the client to use another connection for its next request.
 func (o *outcome) WriteHeader(status int) {
 	if o.draining.Load() {
 		o.Header().Set("Connection", "close")
@@ -42,7 +42,7 @@ func (o *outcome) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController set deadlines.
 func (o *outcome) Unwrap() http.ResponseWriter { return o.ResponseWriter }
 
-// noteReason keeps why a request is refused, for the log.
+// noteReason records why a request is refused, for the log.
 func noteReason(w http.ResponseWriter, err error) {
 	if x, ok := w.(*exchange); ok {
 		w = x.ResponseWriter
@@ -52,7 +52,7 @@ func noteReason(w http.ResponseWriter, err error) {
 	}
 }
 
-// observe measures all requests but probes by their route, and logs those that are refused.
+// observe records the duration of all requests except probes, by route, and logs the refused requests.
 func (s *Server) observe(routes *http.ServeMux, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()
@@ -103,7 +103,7 @@ func (l *boundedLog) warn(kind int, message string, args ...any) {
 	l.to.Warn(message, args...)
 }
 
-// admit reports whether a line may be written, and how many were not since the last.
+// admit reports whether a line of a kind may be written, and how many lines of that kind were omitted before it.
 func (l *boundedLog) admit(kind int) (omitted int, admitted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,7 +125,7 @@ func (l *boundedLog) admit(kind int) (omitted int, admitted bool) {
 	return omitted, admitted
 }
 
-// Write takes a line of the HTTP server's own log, such as that of a failed TLS handshake.
+// Write takes a line of the HTTP server's own log, such as the report of a failed TLS handshake.
 func (l *boundedLog) Write(line []byte) (int, error) {
 	l.warn(0, "connection failed", "reason", strings.TrimSpace(string(line)))
 	return len(line), nil

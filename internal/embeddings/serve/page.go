@@ -25,21 +25,21 @@ var serveScript string
 
 var servePage = template.Must(template.New("serve").Parse(serveTemplate))
 
-// What the page shows before a search.
+// These constants limit what the page shows before a search.
 const (
 	examplesShown = 12
-	classesShown  = 2000 // to choose from; others can be typed
-	valuesShown   = 200  // the same of another column
+	classesShown  = 2000 // classes offered as choices; others can be typed
+	valuesShown   = 200  // values of any other column offered as choices
 )
 
 // field is a column by which the page can filter and group.
 type field struct {
 	Name    string   `json:"name"`
 	Choices []string `json:"choices"`
-	Classes bool     `json:"classes"` // it has the labels
+	Classes bool     `json:"classes"` // whether the column has the labels
 }
 
-// pageFields lists the labels, if there is a choice of them, and the table's other columns.
+// pageFields lists the columns that the page offers: the labels, if there are several classes, and the table's other columns.
 func (x *Index) pageFields() []field {
 	fields := []field{}
 	if len(x.names) > 1 {
@@ -67,13 +67,13 @@ func (x *Index) pageFields() []field {
 	return fields
 }
 
-// overview is what the page knows of the pair that answers.
+// overview is what the page knows of the live pair.
 type overview struct {
 	Version  string  `json:"version"` // changes with the index, the model and Stale, and is the same on all replicas
 	Size     string  `json:"size"`
 	Fields   []field `json:"fields"`
 	Examples []Hit   `json:"examples"`
-	Stale    string  `json:"stale"` // says why the pair is stale; empty if it is not
+	Stale    string  `json:"stale"` // why the pair is stale; empty if it is not
 }
 
 func (s *Server) overview(r *http.Request) overview {
@@ -94,7 +94,7 @@ func (s *Server) overview(r *http.Request) overview {
 	return o
 }
 
-// rowsDigest identifies the rows of an index. Unlike the version of its file, it is the same for a copy.
+// rowsDigest hashes the rows of an index. Unlike the version of the index's file, the hash is the same for a copy of the file.
 func (x *Index) rowsDigest() []byte {
 	hash := sha256.New()
 	columns := [][]string{{x.Root}, x.Paths, x.Labels, x.Splits}
@@ -142,7 +142,7 @@ func writePage(w io.Writer, o overview) error {
 	return servePage.Execute(w, map[string]any{"Overview": o, "Script": template.JS(serveScript)})
 }
 
-// pageOverview answers an open page, which asks every few seconds. An unchanged overview is not sent again.
+// pageOverview sends the overview to an open page, which polls every few seconds. An unchanged overview is not sent again.
 func (s *Server) pageOverview(w http.ResponseWriter, r *http.Request) {
 	o := s.overview(r)
 	tag := strconv.Quote(o.Version)

@@ -6,18 +6,19 @@ import (
 	"strconv"
 )
 
-// Prediction answers which class an image is of: the most similar one by the model's rule, unless that similarity is below the threshold.
+// Prediction is the predicted class of an image: the most similar class by the model's rule. The class is unknown if that
+// similarity is below the threshold.
 type Prediction struct {
 	Class      *string  `json:"class"` // nil: unknown
 	Nearest    string   `json:"nearest_class"`
 	Similarity float32  `json:"similarity"`
 	Threshold  *float64 `json:"threshold"`      // nil: the model has none, and no class is unknown
-	Note       string   `json:"note,omitempty"` // says that for people
+	Note       string   `json:"note,omitempty"` // explains a missing threshold to people
 }
 
 const onlyNearest = `this is only the nearest class, and an impostor gets one too: the model has no threshold for "unknown", which --threshold sets`
 
-// Decide gives the prediction its class, unless its similarity is below a threshold. Both may be nil.
+// Decide sets the prediction's class, unless its similarity is below the threshold. p and threshold may be nil.
 func (p *Prediction) Decide(threshold *float64) {
 	if p == nil {
 		return
@@ -40,7 +41,7 @@ func ParseThreshold(text string) (*float64, error) {
 	return &t, nil
 }
 
-// String says it for people.
+// String describes the prediction for people.
 func (p *Prediction) String() string {
 	switch {
 	case p.Threshold == nil:

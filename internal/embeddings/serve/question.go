@@ -13,43 +13,43 @@ var (
 	searchParameters    = []string{"top", "class", "filter", "group_by", "threshold", "dimensions", "model"}
 	storedParameters    = []string{"path", "box", "top", "class", "filter", "group_by", "model"}
 	imageParameters     = []string{"path", "box", "large"}
-	// clientParameters ask for nothing. OpenAI's and Azure's clients send them, and jQuery does to pass caches.
+	// clientParameters are accepted and have no effect. OpenAI's and Azure's clients send them, and jQuery sends "_" to bypass caches.
 	clientParameters = []string{"user", "api-version", "_"}
 )
 
-// question is what a request asks for.
+// question is a parsed request: its images and its parameters.
 type question struct {
 	Query
 	input      [][]byte // image files
 	model      string
 	format     string   // float or base64
-	dimensions int      // of the vectors; 0: as many as they have
-	threshold  *float64 // in place of the model's
-	path       string   // of a row of the index
-	box        *Box     // of that row
+	dimensions int      // expected length of the vectors; 0 for any
+	threshold  *float64 // overrides the model's threshold
+	path       string   // path of a row of the index
+	box        *Box     // box of that row
 	large      bool
 
-	takes   []string          // the parameters of the route
-	given   map[string]string // those that have one value
-	ignored []string          // those that the route does not take
+	routeParameters []string          // parameters that the route accepts
+	given           map[string]string // values of the single-valued parameters that were given
+	ignored         []string          // given parameters that the route does not accept
 }
 
 func (q *question) knows(name string) bool {
-	return slices.Contains(q.takes, name) || slices.Contains(clientParameters, name)
+	return slices.Contains(q.routeParameters, name) || slices.Contains(clientParameters, name)
 }
 
 func (q *question) unknown(name string) error {
-	if len(q.takes) == 0 {
+	if len(q.routeParameters) == 0 {
 		return fmt.Errorf("%.100q is no parameter of this route, which takes none", name)
 	}
 	hint := ""
-	if slices.Contains(q.takes, "filter") {
+	if slices.Contains(q.routeParameters, "filter") {
 		hint = "; filter by a column with filter=COLUMN=VALUE"
 	}
-	return fmt.Errorf("%.100q is no parameter of this route, which takes %s%s", name, strings.Join(q.takes, ", "), hint)
+	return fmt.Errorf("%.100q is no parameter of this route, which takes %s%s", name, strings.Join(q.routeParameters, ", "), hint)
 }
 
-// set takes the values of a parameter. Only class and filter can have several.
+// set records the values of a parameter. Only class and filter can have several.
 func (q *question) set(name string, values ...string) error {
 	if !q.knows(name) {
 		return q.ignore(name)
@@ -119,7 +119,7 @@ func (q *question) setOne(name, value string) (err error) {
 	return err
 }
 
-// shown is a value for a message: a whole number as it is, and the beginning of anything else in quotes.
+// shown formats a value for an error message: a whole number as it is, and the beginning of anything else in quotes.
 func shown(value string) string {
 	if _, err := strconv.Atoi(value); err == nil && len(value) < 100 {
 		return value

@@ -2,16 +2,16 @@ package serve
 
 import "context"
 
-// queue answers requests in batches: those that arrive while a batch is computed are the next one. So a single
-// request waits for nobody, and many cost little more than one.
+// queue answers requests in batches: the requests that arrive while a batch is computed form the next batch. So a single
+// request waits for no others, and many cost little more than one.
 type queue[Q, A any] struct {
-	waiting chan request[Q, A]
-	most    int // requests in a batch
+	waiting  chan request[Q, A]
+	maxBatch int // most requests in a batch
 }
 
 type request[Q, A any] struct {
 	question Q
-	answer   chan<- answer[A] // has room
+	answer   chan<- answer[A] // buffered, so that sending never blocks
 }
 
 type answer[A any] struct {
@@ -19,8 +19,8 @@ type answer[A any] struct {
 	err   error
 }
 
-func newQueue[Q, A any](most int) *queue[Q, A] {
-	return &queue[Q, A]{waiting: make(chan request[Q, A]), most: most}
+func newQueue[Q, A any](maxBatch int) *queue[Q, A] {
+	return &queue[Q, A]{waiting: make(chan request[Q, A]), maxBatch: maxBatch}
 }
 
 // run answers requests until ctx ends. Several goroutines may run a queue; batch returns an answer to each question.
@@ -33,7 +33,7 @@ func (q *queue[Q, A]) run(ctx context.Context, batch func([]Q) ([]A, error)) {
 		case <-ctx.Done():
 			return
 		}
-		for more := true; more && len(requests) < q.most; {
+		for more := true; more && len(requests) < q.maxBatch; {
 			select {
 			case r := <-q.waiting:
 				requests = append(requests, r)

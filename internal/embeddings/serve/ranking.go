@@ -8,13 +8,14 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// ranking keeps the k best of the rows that it is offered. Of equal scores, the one that was offered first ranks higher.
+// ranking keeps the k best of the rows that it is offered. In a tie, the row that was offered first ranks higher.
 type ranking struct {
 	k     int
-	floor float32 // what a row must beat
+	floor float32 // score that a row must beat
 	near  []retrieval.Neighbor
 
-	groups *column           // of each of its values, only the best row is kept, but every row without a value; may be nil
+	// groups is the column to group by, or nil. Only the best row with each value is kept. Rows without a value are not grouped.
+	groups *column
 	best   map[int32]float32 // the scores in near, by group
 }
 
@@ -61,7 +62,7 @@ func (r *ranking) replaceInGroup(n retrieval.Neighbor) bool {
 	return true
 }
 
-// merge offers the rows of a ranking of later rows.
+// merge offers r the rows of another ranking, which covers later rows of the index.
 func (r *ranking) merge(later *ranking) {
 	for _, n := range later.near {
 		r.offer(n)

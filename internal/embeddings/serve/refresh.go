@@ -17,19 +17,20 @@ import (
 )
 
 const (
-	// smallIndex is the size of a local file that takes milliseconds to load, so the next request does that and never sees the old one.
+	// smallIndex is the size up to which a local index loads in milliseconds. The next request then loads a changed index itself,
+	// and never sees the old one.
 	smallIndex = 16 << 20
 
 	pollInterval       = time.Second
 	bucketPollInterval = 5 * time.Second // each request to a store has a price
-	lookTime           = time.Minute     // that a store may take to tell the versions
+	versionTimeout     = time.Minute     // timeout for reading the versions from a store
 	retryInterval      = 30 * time.Second
 )
 
 // mismatch says that a model and an index do not belong together, which reading them again cannot change.
 type mismatch struct{ error }
 
-// pollInterval is the time between two looks.
+// pollInterval returns the time between two checks of the origin's versions.
 func (o Origin) pollInterval() time.Duration {
 	if bucket.Is(o.Index) || bucket.Is(o.Model) && !o.Pinned {
 		return bucketPollInterval
@@ -51,9 +52,9 @@ func (s *Shelf) Watch(ctx context.Context) {
 	}
 }
 
-// look returns the versions that the origin has now.
+// look returns the current versions of the origin's model and index.
 func (o Origin) look(ctx context.Context) (seen versions, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
 	if !o.Pinned {
 		seen.model, err = versionOf(ctx, o.Model)
@@ -64,8 +65,8 @@ func (o Origin) look(ctx context.Context) (seen versions, err error) {
 	return seen, err
 }
 
-// refresh loads what has changed at the origin, and reports whether it has read anything. A new index goes live with the model that made it,
-// whether that is the current one or the origin's new one. Until they match, the old pair answers and is stale.
+// refresh loads what has changed at the origin, and reports whether it has read anything. A new index goes live with the model that
+// made it, whether that is the live model or the origin's new one. Until they match, the old pair answers and is stale.
 func (s *Shelf) refresh(ctx context.Context) bool {
 	before := s.now.Load()
 	seen, err := s.origin.look(ctx)
@@ -90,7 +91,7 @@ func (s *Shelf) refresh(ctx context.Context) bool {
 	return seen != before.from
 }
 
-// load brings the pair as near to the origin's versions as it can, and says why it is not there.
+// load brings the live pair as close to the versions in seen as it can. Its error says why it could not reach them.
 func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
 	old := s.now.Load()
 	if seen == old.from {
@@ -127,7 +128,8 @@ func (p *pair) hasPrecisionOf(set *vectors.Set) bool {
 
 // loadModel makes the origin's model live, if it has made the index.
 func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, seen versions) error {
-	if seen.model == "" && s.now.Load().from.model != "" { // its name must not be taken for that of a pretrained model
+	// The path of a missing model must not be taken for the name of a pretrained one.
+	if seen.model == "" && s.now.Load().from.model != "" {
 		return mismatch{fmt.Errorf("the model %s is gone", s.origin.Model)}
 	}
 	m, err := s.openModel(ctx, set, func(e *encoder.Encoder) error { return s.match(e, set) })
@@ -140,7 +142,8 @@ func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, seen versions) 
 	return nil
 }
 
-// match returns a mismatch unless a model has made an index. Without an index, clients keep the embeddings, so only the same model matches.
+// match returns a mismatch unless the model e has made the index set. A server without an index (set is nil) leaves the
+// embeddings to its clients, so then only the live model matches.
 func (s *Shelf) match(e *encoder.Encoder, set *vectors.Set) error {
 	switch {
 	case set == nil && e.Maker != s.now.Load().model.Maker:
@@ -153,7 +156,7 @@ func (s *Shelf) match(e *encoder.Encoder, set *vectors.Set) error {
 	return nil
 }
 
-// markStale keeps why the pair is stale, which is nil if it is not, and logs each change of that.
+// markStale records why the pair is stale, or with a nil error that it is not, and logs each change.
 func (s *Shelf) markStale(ctx context.Context, why error) {
 	if ctx.Err() != nil {
 		return
@@ -171,18 +174,19 @@ func (s *Shelf) markStale(ctx context.Context, why error) {
 	}
 }
 
-// glance loads a small local index of the current model before a request. All else is left to refresh.
-func (s *Shelf) glance(ctx context.Context) {
+// reloadSmallIndex runs before a request. It loads a changed index if that is small, local and made by the live model. Everything
+// else is left to refresh.
+func (s *Shelf) reloadSmallIndex(ctx context.Context) {
 	info, err := os.Stat(s.origin.Index)
 	if err != nil || info.IsDir() || info.Size() > smallIndex || fileVersion(info) == s.now.Load().from.index || !s.loading.TryLock() {
 		return
 	}
 	defer s.loading.Unlock()
 	seen, old := fileVersion(info), s.now.Load()
-	if seen == s.glanced || seen == old.from.index {
+	if seen == s.smallVersion || seen == old.from.index {
 		return
 	}
-	s.glanced = seen
+	s.smallVersion = seen
 	set, err := vectors.Fetch(ctx, s.origin.Index)
 	if err == nil && s.match(old.model.Encoder, set) == nil && old.hasPrecisionOf(set) {
 		_ = s.put(old.model, set, versions{old.from.model, seen}) // refresh meets the same error, and reports it

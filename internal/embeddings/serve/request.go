@@ -12,13 +12,13 @@ import (
 	"slices"
 )
 
-// What one request may ask for.
+// The limits of one request.
 const (
-	MaxBody      = 64 << 20 // bytes
+	MaxBody      = 64 << 20 // bytes of the body
 	maxImages    = 256
 	maxTop       = 1000
-	maxValues    = 10_000   // of classes and filters together
-	maxTextBytes = 64 << 10 // of a parameter's name or value
+	maxValues    = 10_000   // classes and filters together
+	maxTextBytes = 64 << 10 // bytes of a parameter's name or value
 )
 
 var errLongText = fmt.Errorf("a parameter has a name or a value of more than %d KiB; send images as files or as input", maxTextBytes>>10)
@@ -31,10 +31,10 @@ func (b badRequest) Unwrap() error { return b.error }
 // notFound says that the server does not have what a request names.
 type notFound struct{ error }
 
-// readQuestion reads the parameters of a request, given those that its route takes. They are in the address, and in the body
-// of a POST: a form, a JSON object or an image, none of which begins with a brace.
-func readQuestion(r *http.Request, takes []string) (*question, error) {
-	q := &question{Query: Query{Top: DefaultTop}, takes: takes, given: map[string]string{}}
+// readQuestion parses a request, given the parameters that its route accepts. Parameters are in the URL, and in the body of a POST.
+// The body is a form, a JSON object or an image; no image begins with a brace.
+func readQuestion(r *http.Request, routeParameters []string) (*question, error) {
+	q := &question{Query: Query{Top: DefaultTop}, routeParameters: routeParameters, given: map[string]string{}}
 	err := q.readAddress(r.URL.RawQuery)
 	if err == nil && r.Method == http.MethodPost {
 		err = q.readBody(r)

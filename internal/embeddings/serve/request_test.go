@@ -17,10 +17,10 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-func ask(takes []string, query, body string) (*question, error) {
+func ask(routeParameters []string, query, body string) (*question, error) {
 	r := httptest.NewRequest("POST", "/", strings.NewReader(body))
 	r.URL.RawQuery = query
-	return readQuestion(r, takes)
+	return readQuestion(r, routeParameters)
 }
 
 func TestTheAddressAndJSONAskAlike(t *testing.T) {

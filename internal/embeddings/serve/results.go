@@ -18,7 +18,7 @@ import (
 //go:embed search.tmpl.html
 var searchTemplate string
 
-// Results are what was found for some pictures.
+// Results are the results of the searches for a list of query images.
 type Results struct {
 	Index   string  `json:"index"`
 	Images  int     `json:"images"`
@@ -48,7 +48,7 @@ func ReadQuery(file string) ([]byte, error) {
 	return data, err
 }
 
-// WritePage writes the results with their pictures. Nothing on the page is fetched from elsewhere.
+// WritePage writes the results as a self-contained HTML page with thumbnails.
 func (r Results) WritePage(path string, index *vectors.Set) error {
 	pics, err := OpenImages(&index.Table)
 	if err != nil {

@@ -19,14 +19,15 @@ type search struct {
 const (
 	scanQueries = 128  // searches that share a pass over the rows
 	threadRows  = 1024 // the fewest rows that are worth a thread
-	// gatherCost is about how many times longer a row takes if it must first be copied beside others.
+	// gatherCost is roughly how many times longer a row takes to score if it must first be gathered into a contiguous block.
 	gatherCost = 4
 )
 
-// answer answers searches in the index. If their filters leave few rows, only those are scored. Otherwise all searches share a pass over
-// all rows, in which a filter is asked only about the few rows that would enter a ranking. So a filter adds no work either way.
+// answer runs searches in the index. If their filters leave few rows, only these rows are scored. Otherwise all searches share a
+// pass over all rows, and a filter is evaluated only for the few rows that would enter a ranking. So a filter adds no work
+// either way.
 func (x *Index) answer(ctx context.Context, all []search, threads int) ([]Found, error) {
-	var runs [][]search // neighbours with one plan
+	var runs [][]search // consecutive searches with the same plan
 	rows := 0
 	for i, s := range all {
 		if i == 0 || s.plan != all[i-1].plan {
@@ -62,7 +63,7 @@ type rankings struct {
 	candidates ranking // the labelled rows from which the class is predicted
 }
 
-// scan answers searches by one pass over some rows, or over all if among is nil. Each thread ranks a part of them.
+// scan answers searches by one pass over the rows in among, or over all rows if among is nil. Each thread ranks a part of the rows.
 func (x *Index) scan(ctx context.Context, all []search, among []int32, threads int) ([]Found, error) {
 	queries := retrieval.Rows{Dim: x.Dim}
 	for _, s := range all {
@@ -97,7 +98,7 @@ func (x *Index) scan(ctx context.Context, all []search, among []int32, threads i
 	return found, nil
 }
 
-// rank ranks the rows [from, to) for each search, or those of them that are listed, counted from there.
+// rank ranks the rows [from, to) for each search. If listed is not nil, it ranks only the listed rows, which count from row from.
 func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, from, to int, listed []int32) ([]rankings, error) {
 	ranked := make([]rankings, len(all))
 	floors := make([]float32, len(all))

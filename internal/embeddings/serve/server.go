@@ -18,16 +18,16 @@ import (
 
 // Config says whom a server answers, and where.
 type Config struct {
-	Token       string   // that every caller needs; empty: it answers only its own user and root
+	Token       string   // token that every caller needs; if empty, only the server's own user and root are answered
 	TokenInPath bool     // an address may begin with the token, see access.TokenInPath
-	Public      bool     // it answers everybody, and has no token
-	Hosts       []string // names that it answers to, besides localhost and addresses
-	Origins     []string // of other sites whose pages may call it
-	PathPrefix  string   // below which it has all routes once more
+	Public      bool     // answer everybody, without a token
+	Hosts       []string // host names that are accepted, besides localhost and IP addresses
+	Origins     []string // origins of other sites whose pages may call the server
+	PathPrefix  string   // prefix below which all routes are served a second time
 	Threads     int
 
 	Metrics http.Handler // answers /metrics; nil for no such route
-	Log     *slog.Logger // of refused requests
+	Log     *slog.Logger // log of refused requests
 }
 
 // Server answers requests over HTTP with one network and, if it has one, the index of its vectors.
@@ -35,11 +35,11 @@ type Server struct {
 	config     Config
 	loaded     chan struct{} // closed once there is a shelf
 	shelf      *Shelf
-	mismatched chan struct{} // closed if it has had to wait for a matching model and index
+	mismatched chan struct{} // closed if the server has had to wait for a matching model and index
 
-	draining atomic.Bool  // it has been told to stop
-	inFlight atomic.Int64 // bytes, see exchange
-	queries  activity     // that thumbnails wait for
+	draining atomic.Bool  // the server has been told to stop
+	inFlight atomic.Int64 // bytes in flight; see exchange
+	queries  activity     // queries in progress, which thumbnails wait for
 
 	searches    *queue[search, Found]
 	thumbnails  *thumbnails
@@ -57,7 +57,7 @@ func NewServer(c Config) (*Server, error) {
 	return s, s.instruments.register(s)
 }
 
-// Compute answers requests from a shelf until ctx ends. It is called once.
+// Compute gives the server its shelf, and runs the searches of requests until ctx ends. It must be called only once.
 func (s *Server) Compute(ctx context.Context, shelf *Shelf) {
 	s.shelf = shelf
 	close(s.loaded)
@@ -74,7 +74,7 @@ func (s *Server) isLoaded() bool {
 	}
 }
 
-// find answers a batch of searches. Around a reload, they are in two indexes.
+// find answers a batch of searches. Around a reload, the batch may have searches in two indexes.
 func (s *Server) find(ctx context.Context, all []search) (answers []Found, err error) {
 	for len(all) > 0 {
 		n := 1
@@ -91,19 +91,19 @@ func (s *Server) find(ctx context.Context, all []search) (answers []Found, err e
 	return answers, nil
 }
 
-// Handler has the addresses that the server answers.
+// Handler returns the handler of all the server's routes.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, handler := range map[string]http.HandlerFunc{
-		"POST /v1/embeddings":    answering(embeddingParameters, s.embeddings),
-		"GET /v1/models":         answering(nil, s.models),
-		"GET /v1/models/{id...}": answering(nil, s.oneModel),
-		"POST /v1/search":        s.withIndex(answering(searchParameters, s.search)),
-		"GET /v1/search":         s.withIndex(answering(storedParameters, s.searchStored)),
+		"POST /v1/embeddings":    jsonHandler(embeddingParameters, s.embeddings),
+		"GET /v1/models":         jsonHandler(nil, s.models),
+		"GET /v1/models/{id...}": jsonHandler(nil, s.oneModel),
+		"POST /v1/search":        s.withIndex(jsonHandler(searchParameters, s.search)),
+		"GET /v1/search":         s.withIndex(jsonHandler(storedParameters, s.searchStored)),
 		"GET /images/{number}":   s.withIndex(s.image),
 		"GET /{$}":               s.withIndex(s.page),
 		"GET /page/overview":     s.withIndex(s.pageOverview),
-		"GET /page/examples":     s.withIndex(answering([]string{"class", "filter"}, s.pageExamples)),
+		"GET /page/examples":     s.withIndex(jsonHandler([]string{"class", "filter"}, s.pageExamples)),
 	} {
 		mux.HandleFunc(pattern, s.onceLoaded(handler))
 	}
@@ -117,7 +117,8 @@ func (s *Server) Handler() http.Handler {
 	return handler
 }
 
-// stripPrefix also accepts paths without the prefix, as probes and proxies that strip it send them.
+// stripPrefix removes Config.PathPrefix from the path. It also accepts paths without the prefix, which come from probes and from
+// proxies that strip it.
 func (s *Server) stripPrefix(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rest, found := strings.CutPrefix(r.URL.Path+"/", s.config.PathPrefix+"/")
@@ -130,7 +131,8 @@ func (s *Server) stripPrefix(next http.Handler) http.Handler {
 	})
 }
 
-// onceLoaded holds requests that arrive while the server starts, unless that may take for ever.
+// onceLoaded holds back requests that arrive while the server starts. It refuses them while the model and the index do not match,
+// since that may last for ever.
 func (s *Server) onceLoaded(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -168,7 +170,8 @@ func isProbe(r *http.Request) bool {
 	return (r.URL.Path == livenessPath || r.URL.Path == readinessPath) && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
-// probe answers anybody, so it tells nothing else. A stale server is ready: all replicas become stale together, and they still answer.
+// probe answers health checks from anybody, so it reveals nothing else. A stale server is ready: all replicas become stale
+// together, and they still answer.
 func (s *Server) probe(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == readinessPath && (!s.isLoaded() || s.draining.Load()) {
 		http.Error(w, "not ready", http.StatusServiceUnavailable)
@@ -177,10 +180,10 @@ func (s *Server) probe(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintln(w, "ok")
 }
 
-// answering reads the parameters that a route takes, and writes what answer returns as JSON.
-func answering(takes []string, answer func(*http.Request, *question) (any, error)) http.HandlerFunc {
+// jsonHandler returns a handler that parses the route's parameters, calls answer, and writes its result as JSON.
+func jsonHandler(routeParameters []string, answer func(*http.Request, *question) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		q, err := readQuestion(r, takes)
+		q, err := readQuestion(r, routeParameters)
 		if err != nil {
 			fail(w, err)
 			return
@@ -202,7 +205,7 @@ func answering(takes []string, answer func(*http.Request, *question) (any, error
 	}
 }
 
-// refuse answers with an error in the shape that clients of such servers read.
+// refuse responds with an error in the JSON shape that OpenAI's clients read.
 func refuse(w http.ResponseWriter, status int, err error) {
 	kind := "invalid_request_error"
 	if status >= http.StatusInternalServerError {

@@ -15,20 +15,20 @@ import (
 
 // Origin says where a server's model and index come from.
 type Origin struct {
-	Model string // as the user has named it
-	Index string // empty if only embeddings are served
-	// Pinned keeps the first model for good, and does not look at its files again.
+	Model string // path or name of the model, as the user gave it
+	Index string // path of the index; empty if only embeddings are served
+	// Pinned says that the first model is kept for good, and its files are not checked again.
 	Pinned bool
 	// Open opens the model as it is now, for an index that may be nil.
 	Open func(ctx context.Context, index *vectors.Table) (*encoder.Encoder, error)
 }
 
-// collection is an index and the images that it was made of. Requests may use it after it was replaced, so it is left to the garbage
-// collector, which also closes the file of its pack.
+// collection is an index and the images that it was made of. Requests may still use a collection after it was replaced, so it is
+// left to the garbage collector, which also closes the file of its pack.
 type collection struct {
 	*Index
 	images *Images
-	fields func() []field // that the page offers
+	fields func() []field // columns that the page offers
 	digest func() []byte  // see Index.rowsDigest
 }
 
@@ -41,7 +41,7 @@ func newCollection(set *vectors.Set, e *encoder.Encoder) (*collection, error) {
 	return &collection{index, images, sync.OnceValue(index.pageFields), sync.OnceValue(index.rowsDigest)}, nil
 }
 
-// versions are those of a model and an index.
+// versions holds the version of a model and the version of an index.
 type versions struct{ model, index version }
 
 // pair is a model with an index that it has made. It never changes, and a request uses only one, so no answer mixes two models.
@@ -51,26 +51,27 @@ type pair struct {
 	from  versions
 }
 
-// Shelf has the pair that a server answers with, and replaces it when its files have been replaced (see refresh).
+// Shelf holds the live pair, with which a server answers, and replaces it when its files have been replaced (see refresh).
 type Shelf struct {
 	origin  Origin
 	threads int
 
-	swapping sync.RWMutex // held to count a user of the model, so that a replaced one gets no more
+	swapping sync.RWMutex // read-locked while a request registers with the model, so that a replaced model gets no new users
 	now      atomic.Pointer[pair]
 	stale    atomic.Pointer[string] // why the pair is not what the origin has now; nil if it is
 	retiring sync.WaitGroup         // replaced models that still have requests
 
-	loading sync.Mutex // held while files are read; requests go on with the last pair. It guards the following.
-	tried   versions
-	retry   time.Time // when tried is tried again; zero for never
-	glanced version   // of the small index that a request has last read
+	// loading is held while files are read, during which requests go on with the last pair. It guards the following fields.
+	loading      sync.Mutex
+	tried        versions
+	retry        time.Time // when to load the versions in tried again; zero for never
+	smallVersion version   // version of the small index that a request has last read
 }
 
 // OpenShelf loads a model and its index. Close must be called.
 func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) {
 	s := &Shelf{origin: origin, threads: threads}
-	seen, err := origin.look(ctx) // before the files are read: they may be replaced meanwhile
+	seen, err := origin.look(ctx) // Get the versions first: the files may be replaced while they are read.
 	if err != nil {
 		return nil, usererror.Mark(err)
 	}
@@ -121,7 +122,7 @@ func (s *Shelf) openModel(ctx context.Context, set *vectors.Set, check func(*enc
 	return m, nil
 }
 
-// put makes a model and an index, which may be nil, the pair that answers. A replaced model is freed once its requests have ended.
+// put makes a model and an index, which may be nil, the live pair. A replaced model is freed once its requests have ended.
 func (s *Shelf) put(m *model, set *vectors.Set, from versions) (err error) {
 	next := &pair{model: m, from: from}
 	if set != nil {
@@ -157,13 +158,13 @@ func (p *pair) rows() int {
 
 // current returns the pair for a request that embeds nothing.
 func (s *Shelf) current(ctx context.Context) *pair {
-	s.glance(ctx)
+	s.reloadSmallIndex(ctx)
 	return s.now.Load()
 }
 
 // borrow returns the pair with a model that stays open until done is called.
 func (s *Shelf) borrow(ctx context.Context) (p *pair, done func()) {
-	s.glance(ctx)
+	s.reloadSmallIndex(ctx)
 	s.swapping.RLock()
 	defer s.swapping.RUnlock()
 	p = s.now.Load()
@@ -171,7 +172,7 @@ func (s *Shelf) borrow(ctx context.Context) (p *pair, done func()) {
 	return p, p.model.users.Done
 }
 
-// Serving returns what answers now: the encoder, and the index or nil.
+// Serving returns the live encoder, and the live index or nil.
 func (s *Shelf) Serving() (*encoder.Encoder, *Index) {
 	p := s.now.Load()
 	if p.index == nil {
@@ -180,7 +181,7 @@ func (s *Shelf) Serving() (*encoder.Encoder, *Index) {
 	return p.model.Encoder, p.index.Index
 }
 
-// Close waits for the requests that use a model, and frees it. No new ones may come.
+// Close waits for the requests that use a model, and frees the model. No new requests may come.
 func (s *Shelf) Close() error {
 	s.retiring.Wait()
 	p := s.now.Load()

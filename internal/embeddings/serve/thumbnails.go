@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	thumbnailBytes = 64 << 20 // of the cache
-	entryBytes     = 256      // what a thumbnail in it costs besides its file
-	// thumbnailPatience is how long a thumbnail waits for a moment without queries. A server that has none must still show its page.
+	thumbnailBytes = 64 << 20 // size of the cache
+	entryBytes     = 256      // overhead of a cached thumbnail, besides its JPEG file
+	// thumbnailPatience is how long a thumbnail waits for a moment without queries. A server that is never idle must still show its page.
 	thumbnailPatience = 2 * time.Second
-	// waitingThumbnails is how many may wait for their turn. More would take the bytes in flight from the queries.
+	// waitingThumbnails is how many thumbnails may wait for their turn. More would use up the bytes in flight that queries need.
 	waitingThumbnails = 512
 )
 
-// image answers with a copy of an image of the index: a small one, or with large=1 one that fills a screen.
+// image responds with a scaled copy of an image of the index: a thumbnail or, with large=1, one that fills a screen.
 func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 	q, err := readQuestion(r, imageParameters)
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 		side = screenSide
 	}
 	tag := fmt.Sprintf(`"%x-%d"`, p.keyOf(row), side)
-	keep := func() { // a number may come to mean another image, so browsers must ask again
+	keep := func() { // A row number may come to mean another image, so browsers must revalidate.
 		w.Header().Set("ETag", tag)
 		w.Header().Set("Cache-Control", "private, no-cache")
 	}
@@ -72,8 +72,8 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 	send(w, "image/jpeg", file)
 }
 
-// rowOfImage finds the row that a request names by its number. Numbers can change when images are added; a path and a box that are
-// given, too, find the image all the same.
+// rowOfImage finds the row that a request names by its number. Numbers can change when images are added. If the request also gives
+// a path and a box, these find the image all the same.
 func (x *Index) rowOfImage(number string, q *question) (int, error) {
 	row, err := strconv.Atoi(number)
 	exists := err == nil && row >= 0 && row < x.Len()
@@ -88,7 +88,8 @@ func (x *Index) rowOfImage(number string, q *question) (int, error) {
 	return 0, fmt.Errorf("the images have the numbers 0 to %d", x.Len()-1)
 }
 
-// keyOf knows a row's image by its contents and its box, so that its thumbnails outlast a reload. Not every index has the contents.
+// keyOf identifies a row's image by its content hash and its box, so that its thumbnails outlast a reload. If the index has no
+// hashes, it uses the index's version and the row.
 func (p *pair) keyOf(row int) vectors.Key {
 	r := p.index.Row(row)
 	if r.Content == (vectors.Key{}) {
@@ -97,14 +98,14 @@ func (p *pair) keyOf(row int) vectors.Key {
 	return vectors.KeyOf(fmt.Append(r.Content[:], r.Box))
 }
 
-// thumbnails is a cache that drops what was used least recently. It makes one thumbnail at a time, between queries.
+// thumbnails is an LRU cache of thumbnails. It renders one at a time, between queries.
 type thumbnails struct {
 	turn    *semaphore.Weighted
 	waiting atomic.Int64
 
 	mu     sync.Mutex
 	room   int       // bytes that are free
-	recent list.List // of thumbnail, the last used first
+	recent list.List // thumbnail values, the most recently used first
 	byTag  map[string]*list.Element
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
-// version changes when a model or an index is replaced, and is found without reading it. It is empty for what is not there, which includes
-// a pretrained model that is given by its name.
+// version is a string that changes when a model or an index is replaced, and is found without reading its contents. It is empty
+// if there is no such file, as for a pretrained model that is given by its name.
 type version string
 
 func fileVersion(info fs.FileInfo) version {
@@ -68,7 +68,7 @@ func localVersion(name string) (version, error) {
 	})
 }
 
-// fileExtensions are those of indexes and of models that are a single file.
+// fileExtensions are the extensions of indexes and of models that are a single file.
 var fileExtensions = []string{".npy", ".parquet", ".safetensors", ".pt", ".pth", ".bin"}
 
 func objectVersion(ctx context.Context, address string) (_ version, err error) {
@@ -105,8 +105,9 @@ func objectVersion(ctx context.Context, address string) (_ version, err error) {
 	}, look)
 }
 
-// folderVersion joins the versions of the files that identify a model. Of a run, these are the JSON files of the checkpoints among which
-// rundir.FindCheckpoint chooses: a manifest has the hashes of the weights, and an amendment the threshold. Of an export, they are all files.
+// folderVersion joins the versions of the files that identify a model. For a run, these are the JSON files of the checkpoints among
+// which rundir.FindCheckpoint chooses: a manifest has the hashes of the weights, and an amendment the threshold. For an export,
+// they are all its files.
 func folderVersion(glob func(pattern string) []string, look func(name string) (version, error)) (version, error) {
 	pattern := "*"
 	for _, folder := range []string{"", "*", rundir.Best(rundir.Refit("")) + "/*", rundir.Best("") + "/*", rundir.Checkpoints("") + "/*"} {
@@ -118,7 +119,7 @@ func folderVersion(glob func(pattern string) []string, look func(name string) (v
 	var all version
 	for _, name := range glob(pattern) {
 		v, err := look(name)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have been deleted just now
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // The file may have been deleted just now.
 			return "", err
 		}
 		all += version(name+" ") + v

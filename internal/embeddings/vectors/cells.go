@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// ValuesOf returns the elements of a cell that is a JSON array, or nil if it is plain text. So is a long array of numbers.
+// ValuesOf returns the elements of a cell that is a JSON array, or nil if the cell is plain text. A long array of numbers counts as
+// plain text.
 func ValuesOf(cell string) []string {
 	const mostOtherBytes = 256
 	var elements []json.RawMessage
@@ -32,7 +33,8 @@ func longestValue(cell string) int {
 	return len(slices.MaxFunc(values, func(a, b string) int { return len(a) - len(b) }))
 }
 
-// MaxCell is the most bytes of a cell that an index stores. Every hit carries its cells, and longer ones are embeddings or images.
+// MaxCell is the size in bytes of the largest cell that an index stores. Every hit carries its cells, and longer cells are usually
+// embeddings or images.
 const MaxCell = 4096
 
 // DropLongColumns removes the columns that have a cell above MaxCell, and returns their names.

@@ -12,7 +12,7 @@ type Changes struct {
 	Added, Changed, Moved, Removed int
 	// Relabelled counts the images that stay or move, and get another label.
 	Relabelled int
-	// OtherColumns counts those of them that get other text in Table.Columns.
+	// OtherColumns counts the images that stay or move, and get other text in Table.Columns.
 	OtherColumns int
 }
 
@@ -82,7 +82,8 @@ func (t *Table) countRemoved(matches []int) int {
 	return len(removed)
 }
 
-// hasCells reports whether row i has the text that a row of another table has in its Columns. A missing column is empty.
+// hasCells reports whether row i of t has the same cells as a row of other, in all of other's Columns. A missing column counts
+// as empty.
 func (t *Table) hasCells(i int, other *Table, row int) bool {
 	for name, cells := range other.Columns {
 		own := ""
@@ -96,7 +97,7 @@ func (t *Table) hasCells(i int, other *Table, row int) bool {
 	return true
 }
 
-// likeness is what two rows must share to be taken for the same.
+// likeness is the key by which Match pairs an old row with a new one. Each round of matching sets only some of its fields.
 type likeness struct {
 	RowID
 	content Key
@@ -156,8 +157,8 @@ func CheckRemoval(file string, old, now *Table) error {
 	return checkMany(file, old, now, removed, "add --force")
 }
 
-// CheckRebuild refuses to replace old by now if many images would leave. toRemove says how to allow that. An image also stays if it has
-// its path below another root, since a raw pack has other keys than its files.
+// CheckRebuild refuses to replace old by now if many images would be removed. toRemove says how to allow that. An image also counts
+// as staying if it has the same path below another root, since a raw pack has other keys than its files.
 func CheckRebuild(file string, old, now *Table, toRemove string) error {
 	removed := Compare(old, now).Removed
 	if removed > 0 && old.Root != now.Root {

@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
-// Header returns the table of the index that exists, without its rows. It reads the manifest, or a few kilobytes of a file.
+// Header returns the table of the existing index, without its rows. It reads the manifest, or a few kilobytes of a file.
 func (t *Target) Header(ctx context.Context) (*Table, error) {
 	var header Table
 	text, err := t.headerText(ctx)
@@ -29,11 +29,11 @@ func (t *Target) Header(ctx context.Context) (*Table, error) {
 	if err == nil && header.Format == Format && header.Network != "" && !isPart {
 		return &header, nil
 	}
-	whole, err := t.Old(ctx) // Another program or release has written it, or it is damaged.
+	withRows, err := t.Old(ctx) // Another program or release has written the index, or it is damaged.
 	if err != nil {
 		return nil, err
 	}
-	return new(whole.withoutRows()), nil
+	return new(withRows.withoutRows()), nil
 }
 
 func (t *Target) headerText(ctx context.Context) ([]byte, error) {
@@ -66,7 +66,7 @@ func HeaderOf(ctx context.Context, folder *parts.Folder, name string) ([]byte, e
 }
 
 func headerOfParquet(f io.ReaderAt, size int64) (text []byte, err error) {
-	defer func() { // The module panics on some damaged files.
+	defer func() { // The Parquet module panics on some damaged files.
 		if wrong := recover(); wrong != nil {
 			err = fmt.Errorf("%v", wrong)
 		}
@@ -79,7 +79,8 @@ func headerOfParquet(f io.ReaderAt, size int64) (text []byte, err error) {
 	return []byte(about), nil
 }
 
-// headerOfNumPy cuts the JSON before its first column. A string cannot contain that key, because its quotes would be escaped.
+// headerOfNumPy returns the table's JSON, cut before the key "paths" of its first column. A JSON string cannot contain that key,
+// because its quotes would be escaped.
 func headerOfNumPy(f io.ReaderAt) ([]byte, error) {
 	const mostBytes = 16 << 10
 	vectors, err := readArray(f, 0)

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// Key knows an image by its contents: the beginning of a SHA-256.
+// Key identifies an image by its contents. It is the first 16 bytes of a SHA-256.
 type Key [16]byte
 
 // KeyOf is the key of an image with the given contents.
@@ -17,7 +17,7 @@ func KeyOf(contents []byte) Key {
 	return Key(sum[:len(Key{})])
 }
 
-// KeyOfImage knows image i of a split by its file and its box, or by its pixels if it is of a raw pack.
+// KeyOfImage returns the key of image i of a split: a hash of its file and its box, or of its pixels if it is in a raw pack.
 func KeyOfImage(split *dataset.Split, i int, raw bool) (Key, error) {
 	if raw {
 		img, err := split.Decode(i)
@@ -27,7 +27,7 @@ func KeyOfImage(split *dataset.Split, i int, raw bool) (Key, error) {
 		return KeyOf(append(img.Pix, byte(img.Rect.Dx()), byte(img.Rect.Dx()>>8))), nil
 	}
 	var key Key
-	sum, err := split.Sum(i) // which begins with the file's SHA-256
+	sum, err := split.Sum(i) // The sum begins with the file's SHA-256.
 	if err == nil {
 		err = key.UnmarshalText([]byte(sum[:2*len(key)]))
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
-// The header of an array: magic, version, the length of the rest, and a literal of Python that blanks fill up
-// to numpyHeader bytes.
+// The header of a NumPy array has the magic string, the version, the length of the rest, and a Python literal that is padded with
+// spaces to numpyHeader bytes.
 const (
 	numpyMagic  = "\x93NUMPY\x01\x00"
 	numpyHeader = 128
@@ -35,7 +35,7 @@ const (
 	numpyByte  = "|u1"
 )
 
-// numpy writes a file; the header comes last, when the number of rows is known.
+// numpy is the sink of a .npy file. The header is written last, when the number of rows is known.
 type numpy struct {
 	file  *os.File
 	buf   *bufio.Writer

@@ -23,11 +23,11 @@ var (
 
 // array is where and how a file holds an array of up to two dimensions.
 type array struct {
-	kind      string // NumPy's letter
-	width     int64  // the number after it
-	fortran   bool   // the columns are contiguous, and not the rows
+	kind      string // NumPy's letter for the element type, such as f
+	width     int64  // number after that letter, such as 4
+	fortran   bool   // whether the columns are contiguous instead of the rows
 	rows, dim int64  // 1 and 0 where the array has fewer dimensions
-	start     int64  // of the values in the file
+	start     int64  // offset of the values in the file
 }
 
 // readArray reads the header at an offset, in any version of NumPy's format.
@@ -102,7 +102,7 @@ func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
 	return s, n, err
 }
 
-// readRows fills dst with the rows of an array of floats from the first on.
+// readRows fills dst with consecutive rows of an array of floats, beginning with row first.
 func (a array) readRows(dst []float32, f io.ReaderAt, first int) error {
 	if !a.fortran {
 		return a.readValues(dst, f, int64(first)*a.dim)

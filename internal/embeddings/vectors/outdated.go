@@ -22,7 +22,7 @@ func (s *Set) Outdated(file string) string {
 	return fmt.Sprintf("An earlier version made %s and may have read %s; `metrix embed --update` embeds them again.", file, strings.Join(flaws, ", and "))
 }
 
-// countPale counts the WebP files of format 0, whose program read lossy ones with pale colours.
+// countPale counts the WebP images of an index of format 0, whose release decoded lossy WebP files with pale colours.
 func (t *Table) countPale() (pale int) {
 	for _, path := range t.Paths {
 		if t.Format == 0 && strings.EqualFold(filepath.Ext(path), ".webp") {
@@ -32,7 +32,8 @@ func (t *Table) countPale() (pale int) {
 	return pale
 }
 
-// findBlank returns a row that may have lost its content to a white ground, or -1. Such rows have one vector, though their files differ.
+// findBlank returns a row whose transparent image may have become blank over a white background, or -1. Such rows have equal
+// vectors, although their files differ.
 func (s *Set) findBlank() int {
 	if s.BlackGrounds {
 		return -1

@@ -10,7 +10,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// The columns of a Parquet file. Those of the box follow, if a row has one, and then those of Table.Columns.
+// The fixed columns of a Parquet file. The box columns follow, if a row has a box, and then Table.Columns.
 const (
 	columnPath      = "path"
 	columnLabel     = "label"
@@ -31,8 +31,8 @@ func isOwnColumn(name string) bool {
 }
 
 const (
-	parquetKey  = "metrix" // of the table without its columns
-	parquetRows = 1 << 14  // of a group, which is in memory as a whole while it is written
+	parquetKey  = "metrix" // metadata key of the table without its columns
+	parquetRows = 1 << 14  // rows of a row group, which is in memory as a whole while it is written
 )
 
 // orderedGroup is a parquet.Group whose columns keep the order in which they were added.
@@ -74,7 +74,7 @@ func schemaOf(t *Table) *parquet.Schema {
 type parquetSink struct {
 	out   *parquet.GenericWriter[any]
 	table *Table
-	names []string // of table.Columns
+	names []string // sorted names of table.Columns
 	dim   int
 	rows  []parquet.Row
 }
@@ -122,7 +122,7 @@ func (p *parquetSink) appendRow(row parquet.Row, i int, vector []float32) parque
 	}
 	for _, name := range p.names {
 		if name == t.Order {
-			place, _ := strconv.ParseInt(t.Columns[name][i], 10, 64) // WritePart has formatted it
+			place, _ := strconv.ParseInt(t.Columns[name][i], 10, 64) // WritePart has formatted this number.
 			add(parquet.Int64Value(place), 0)
 			continue
 		}

@@ -15,9 +15,9 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
-// readParquet reads column by column, whatever types another program has given them.
+// readParquet reads a Parquet index column by column, whatever types another program has given the columns.
 func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, err error) {
-	defer func() { // the module panics on some damaged files
+	defer func() { // The Parquet module panics on some damaged files.
 		if wrong := recover(); wrong != nil {
 			s, err = nil, fmt.Errorf("its pages cannot be read: %v", wrong)
 		}
@@ -140,10 +140,10 @@ func (t *Table) parseBoxes(columns map[string][]string) (err error) {
 	return nil
 }
 
-// readEmbeddings reads the vectors, and returns their number. With a visitor, they go there.
+// readEmbeddings reads the vectors, and returns their number. They go to visit if it is not nil, and otherwise into s.X.
 func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (rows int, err error) {
 	leaf := file.Root().Column(columnEmbedding)
-	for leaf != nil && len(leaf.Columns()) == 1 { // a list
+	for leaf != nil && len(leaf.Columns()) == 1 { // Descend into the list type.
 		leaf = leaf.Columns()[0]
 	}
 	if leaf == nil || !leaf.Leaf() {
@@ -153,7 +153,7 @@ func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (row
 	if err != nil {
 		return 0, err
 	}
-	length, visited := 0, 0 // of the row that is being read; rows
+	length, visited := 0, 0 // values of the current row so far; rows that were given to visit
 	endRow := func() error {
 		if rows == 0 {
 			s.Dim = length
@@ -200,7 +200,7 @@ func (s *Set) reserve(size int64, visit visitor) {
 	}
 }
 
-// floatOf returns what converts the values of a type.
+// floatOf returns the function that converts the values of a Parquet type to float32.
 func floatOf(t parquet.Type) (func(parquet.Value) float32, error) {
 	switch {
 	case t.Kind() == parquet.Float:

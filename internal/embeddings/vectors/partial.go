@@ -21,18 +21,20 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// Partial is a file of vectors in the making: PATH.partial, with a hash of the network and then a row for each image
-// whose vector is known: its key, the vector and their checksum, in any order. Rows that were added survive the process
-// and, once synced, the machine. One process at a time may make a file, which disk.Claim ensures; its goroutines may add
-// rows at once. Where there are no locks, Finish notices rows that another process has overwritten.
+// Partial collects the vectors of an index while it is built, in the file PATH.partial. The file has a hash of the network, and then
+// a row for each image whose vector is known, in any order. A row is the image's key, the vector and their checksum.
+//
+// Rows that were added survive a crash of the process and, once synced, of the machine. Only one process at a time may write the
+// file, which disk.Claim ensures; its goroutines may add rows concurrently. On a file system without locks, Finish notices rows
+// that another process has overwritten.
 type Partial struct {
 	path  string
-	own   string // of the partial file
+	own   string // path of the partial file
 	maker Maker
 	kind  format
 	dim   int
 	file  *os.File
-	id    [sha256.Size]byte // starts the file
+	id    [sha256.Size]byte // hash at the start of the file
 
 	nameless bool // see Target.Scratch
 	// Outdated says that a release without Table.BlackGrounds has begun the file.
@@ -40,10 +42,10 @@ type Partial struct {
 
 	mu   sync.Mutex
 	rows map[Key]int
-	next int // number of the next row; two processes can have left a key twice
+	next int // index of the next row; above len(rows) if two processes have written the same key
 }
 
-// Begin makes the partial file of path, or goes on with the one that is there if it is of the same network and precision.
+// Begin creates the partial file for the index at path, or resumes an existing one of the same network and precision.
 func Begin(path string, m Maker, dim int, precision string) (*Partial, error) {
 	p, err := newPartial(path, m, dim, precision)
 	if err != nil {
@@ -55,7 +57,7 @@ func Begin(path string, m Maker, dim int, precision string) (*Partial, error) {
 	return p, nil
 }
 
-// open opens the partial file, which no more users may read than the file that it will replace.
+// open opens the partial file. It is readable by no more users than the index that it will replace.
 func (p *Partial) open() (err error) {
 	mode := fs.FileMode(0o666)
 	if old, err := os.Stat(p.path); err == nil {
@@ -78,7 +80,7 @@ func (p *Partial) open() (err error) {
 	return nil
 }
 
-// CanResume reports whether Begin would go on with the partial file of path.
+// CanResume reports whether Begin would resume the partial file of path.
 func CanResume(path string, m Maker, dim int, precision string) bool {
 	file, _, err := disk.Open(workName(path, partialSuffix))
 	if err != nil {
@@ -98,19 +100,19 @@ func newPartial(path string, m Maker, dim int, precision string) (*Partial, erro
 	return &Partial{path: path, own: workName(path, partialSuffix), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
 }
 
-// partialID hashes what decides the vectors. Releases without Table.BlackGrounds have left out the precision.
+// partialID hashes what decides the vectors. Releases without Table.BlackGrounds left out the precision.
 func partialID(about ...any) [sha256.Size]byte {
 	return sha256.Sum256(fmt.Appendln(nil, append([]any{"metrix partial", Format}, about...)...))
 }
 
 func (p *Partial) name() string { return p.own }
 
-// The parts of a row: its key, the vector and a checksum of both.
+// rowSize is the number of bytes of a row: its key, the vector and a checksum of both.
 func (p *Partial) rowSize() int { return len(Key{}) + 4*p.dim + crc32.Size }
 
 func (p *Partial) offset(row int) int64 { return sha256.Size + int64(row)*int64(p.rowSize()) }
 
-// find reads which rows are there, up to the first that was not written whole, or begins anew.
+// find loads the keys of the file's rows, up to the first damaged row. If the file does not begin with id, it starts an empty file.
 func (p *Partial) find(id []byte) error {
 	in, row := bufio.NewReaderSize(p.file, 1<<20), make([]byte, max(p.rowSize(), len(id)))
 	if _, err := io.ReadFull(in, row[:len(id)]); err != nil || !bytes.Equal(row[:len(id)], id) {
@@ -123,7 +125,7 @@ func (p *Partial) find(id []byte) error {
 	row = row[:p.rowSize()]
 	for {
 		_, err := io.ReadFull(in, row)
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || err == nil && !whole(row) {
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || err == nil && !hasValidChecksum(row) {
 			return nil
 		}
 		if err != nil {
@@ -134,19 +136,20 @@ func (p *Partial) find(id []byte) error {
 	}
 }
 
-func whole(row []byte) bool {
+// hasValidChecksum reports whether a row ends in the checksum of its key and vector.
+func hasValidChecksum(row []byte) bool {
 	end := len(row) - crc32.Size
 	return binary.LittleEndian.Uint32(row[end:]) == crc32.ChecksumIEEE(row[:end])
 }
 
-// Len is the number of images whose vectors are there.
+// Len is the number of images whose vectors p has.
 func (p *Partial) Len() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.rows)
 }
 
-// Clear forgets all rows of a Partial without a name.
+// Clear forgets all rows. It is only for a Partial from Target.Scratch.
 func (p *Partial) Clear() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -154,14 +157,14 @@ func (p *Partial) Clear() {
 	p.next = 0
 }
 
-// Forget drops the vector of an image, so that Add takes another.
+// Forget drops the vector of an image, so that Add accepts a new one.
 func (p *Partial) Forget(k Key) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.rows, k)
 }
 
-// Has reports whether the vector of an image is there.
+// Has reports whether p has the vector of an image.
 func (p *Partial) Has(k Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -169,7 +172,7 @@ func (p *Partial) Has(k Key) bool {
 	return ok
 }
 
-// Add keeps the vectors of images that are not there yet.
+// Add stores vectors under their keys. It skips the keys that p has already.
 func (p *Partial) Add(keys []Key, x []float32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -190,14 +193,14 @@ func (p *Partial) Add(keys []Key, x []float32) error {
 	return out.Flush()
 }
 
-// Drain writes the rows of a Partial without a name, and forgets them. No row may be added meanwhile.
+// Drain writes the rows to out, and forgets them. It is only for a Partial from Target.Scratch. No row may be added meanwhile.
 func (p *Partial) Drain(out io.Writer) error {
 	defer p.Clear()
 	_, err := io.Copy(out, io.NewSectionReader(p.file, p.offset(0), p.offset(p.next)-p.offset(0)))
 	return err
 }
 
-// AddDrained is Add of the rows in so many bytes that Drain has written.
+// AddDrained adds the rows that Drain has written, of which it reads size bytes from in.
 func (p *Partial) AddDrained(in io.Reader, size int64) error {
 	const mostBytes = 4 << 20
 	buffer := make([]byte, min(size, int64(p.rowSize()*(mostBytes/p.rowSize()+1))))
@@ -209,7 +212,7 @@ func (p *Partial) AddDrained(in io.Reader, size int64) error {
 		var keys []Key
 		x := make([]float32, len(buffer)/p.rowSize()*p.dim)
 		for row := range slices.Chunk(buffer, p.rowSize()) {
-			if len(row) < p.rowSize() || !whole(row) {
+			if len(row) < p.rowSize() || !hasValidChecksum(row) {
 				return errors.New("an embedding has the wrong checksum")
 			}
 			copy(dtype.Bytes(x[len(keys)*p.dim:][:p.dim]), row[len(Key{}):])
@@ -222,7 +225,7 @@ func (p *Partial) AddDrained(in io.Reader, size int64) error {
 	return nil
 }
 
-// AddOld is Add of the rows of the index that p will replace, a few at a time. added is told how many it has gone through.
+// AddOld adds the rows of the index that p will replace, a few at a time. It calls added with the number of rows of each step.
 func (p *Partial) AddOld(ctx context.Context, added func(rows int)) error {
 	old, err := p.addAll(added, func(visit visitor) (*Set, error) { return readAt(ctx, p.path, visit) })
 	if err != nil {
@@ -231,9 +234,9 @@ func (p *Partial) AddOld(ctx context.Context, added func(rows int)) error {
 	return p.maker.Check(p.path, old.Maker) // Another command may have replaced the index.
 }
 
-// addAll is Add of the rows that read visits, and returns their table.
+// addAll adds the rows that read visits, and returns their table.
 func (p *Partial) addAll(added func(rows int), read func(visitor) (*Set, error)) (*Table, error) {
-	var failed error // and not what is read
+	var failed error // an error of adding, as opposed to one of reading
 	s, err := read(func(keys []Key, x []float32) error {
 		if len(keys) == 0 {
 			return nil
@@ -248,7 +251,7 @@ func (p *Partial) addAll(added func(rows int), read func(visitor) (*Set, error))
 	return tableOf(s, cmp.Or(failed, err))
 }
 
-// Close leaves the partial file for another Begin, if it has rows.
+// Close keeps the partial file for a later Begin if it has rows, and deletes it otherwise.
 func (p *Partial) Close() error {
 	if p.nameless {
 		return p.file.Close()
@@ -262,8 +265,8 @@ func (p *Partial) Close() error {
 // finishRows is how many rows are copied at a time.
 const finishRows = 1024
 
-// Finish writes the file, whole or not at all, removes the partial one and closes it. The file has the images of t, in
-// their order, but for those without a vector, whose paths it returns.
+// Finish writes the index atomically, and removes and closes the partial file. The index has the images of t in their order,
+// except for the images without a vector, whose paths Finish returns.
 func (p *Partial) Finish(t Table) (missing []string, err error) {
 	defer p.file.Close()
 	err = disk.WriteOutput(p.path, func(f *os.File) (err error) {
@@ -303,7 +306,7 @@ func (p *Partial) write(f *os.File, kind format, t *Table) error {
 		if err := p.reread(row, p.offset(p.rows[key]), key[:]); err != nil {
 			return err
 		}
-		if !whole(row) {
+		if !hasValidChecksum(row) {
 			return p.overwritten()
 		}
 		x = x[:len(x)+p.dim]
@@ -324,7 +327,7 @@ func (p *Partial) write(f *os.File, kind format, t *Table) error {
 	return out.close()
 }
 
-// reread fills dst with bytes that were written before, and must still start with prefix.
+// reread fills dst with bytes that were written before. It fails unless they still start with prefix.
 func (p *Partial) reread(dst []byte, offset int64, prefix []byte) error {
 	_, err := p.file.ReadAt(dst, offset)
 	if errors.Is(err, io.EOF) || err == nil && !bytes.HasPrefix(dst, prefix) {

@@ -19,7 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
-// PartExtension is that of a part, and of an index in parts.
+// PartExtension is the file extension of a part, and of an index in parts.
 const PartExtension = ".parquet"
 
 // orderColumn is the usual Table.Order.
@@ -28,8 +28,8 @@ const orderColumn = "_row"
 // partBytes is the size up to which a part in a bucket is fetched with one request.
 const partBytes = 2 << 30
 
-// WritePart writes some rows of a table as a part, but for those without a vector. All parts of a table have the same columns.
-// inIndex has the place of each of these rows in the whole index.
+// WritePart writes the given rows of a table as a part, except for the rows without a vector. All parts of a table have the same
+// columns. inIndex has the position of each of these rows in the whole index.
 func (p *Partial) WritePart(f *os.File, all *Table, rows, inIndex []int) error {
 	t := all.withoutRows()
 	t.Format = Format
@@ -55,7 +55,7 @@ func (p *Partial) WritePart(f *os.File, all *Table, rows, inIndex []int) error {
 	return p.write(f, formats[PartExtension], &t)
 }
 
-// AddParts is Add of the rows of all parts, and returns their table.
+// AddParts adds the rows of all parts to p, and returns their table.
 func (p *Partial) AddParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (*Table, error) {
 	return p.addAll(func(int) {}, func(visit visitor) (*Set, error) { return readParts(ctx, folder, m, visit) })
 }
@@ -85,7 +85,7 @@ func CountRows(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (in
 }
 
 func rowsOfPart(f io.ReaderAt, size int64, name string) (rows int, err error) {
-	defer func() { // the module panics on some damaged files
+	defer func() { // The Parquet module panics on some damaged files.
 		if wrong := recover(); wrong != nil {
 			err = fmt.Errorf("%v", wrong)
 		}
@@ -118,7 +118,7 @@ func currentAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	return folder.Current(ctx)
 }
 
-// readFolder reads an index in parts. It begins again if an update deletes them meanwhile.
+// readFolder reads an index in parts. It starts again if an update deletes the parts meanwhile.
 func readFolder(ctx context.Context, address string, visit visitor) (*Set, error) {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {
@@ -143,15 +143,15 @@ func readFolder(ctx context.Context, address string, visit visitor) (*Set, error
 // ErrNoRows is the error of parts that are all empty.
 var ErrNoRows = errors.New("none of the images can be read")
 
-// placed is a row of a part.
+// placed is a row of a part, with its position in the whole index.
 type placed struct {
-	place int // in the index
-	read  int // the number of rows before it in all parts
+	place int // position in the index
+	read  int // number of rows that were read before it, in all parts
 	table *Table
 	row   int
 }
 
-// readParts reads all parts, and puts their rows in order. A visitor gets them part by part.
+// readParts reads all parts, and puts their rows in the index's order. A visitor gets the vectors part by part instead.
 func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, visit visitor) (*Set, error) {
 	var all *Set
 	var rows []placed
@@ -175,7 +175,7 @@ func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, vis
 		all.X = append(all.X, part.X...)
 		part.X = nil
 		for row, text := range places {
-			place, _ := strconv.Atoi(text) // a row without one comes first
+			place, _ := strconv.Atoi(text) // A row without a position comes first.
 			rows = append(rows, placed{place, len(rows), &part.Table, row})
 		}
 	}
@@ -194,7 +194,7 @@ func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, vis
 	return all, nil
 }
 
-// readPart returns nil for a part without rows.
+// readPart reads one part. It returns nil for a part without rows.
 func readPart(ctx context.Context, folder *parts.Folder, name string, visit visitor) (*Set, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

@@ -7,6 +7,6 @@ type Reading struct {
 	Label   string `json:"label,omitempty"`
 	// Legacy is in some stored indexes, and has no effect: Found says how their labels were read.
 	Legacy bool `json:"legacy,omitempty"`
-	// Found is the layout that the images then had.
+	// Found is the layout that the images had when they were embedded.
 	Found string `json:"found"`
 }

@@ -9,7 +9,8 @@ import (
 	"slices"
 )
 
-// Box is the part of a file that a row is of: left, top, right and bottom, in pixels of the upright image. The zero Box is all of it.
+// Box is the region of an image file that a row stands for: left, top, right and bottom, in pixels of the upright image. The zero
+// Box is the whole image.
 type Box [4]int
 
 // BoxOf converts a rectangle, which is empty for the whole file.
@@ -28,7 +29,7 @@ func (b Box) MarshalJSON() ([]byte, error) {
 	return json.Marshal([4]int(b))
 }
 
-// Box is the part of its file that row i is of; it is empty for all of it.
+// Box returns the region of its file that row i stands for. It is empty for the whole image.
 func (t *Table) Box(i int) image.Rectangle {
 	if len(t.Boxes) == 0 {
 		return image.Rectangle{}
@@ -40,7 +41,7 @@ func (t *Table) Box(i int) image.Rectangle {
 // Place is the absolute path of image i as text, which stays the same when the root of a table moves up or down.
 func (t *Table) Place(i int) string { return filepath.Join(t.Root, filepath.FromSlash(t.Paths[i])) }
 
-// RowID identifies a row among those of all tables.
+// RowID identifies a row by its absolute path and its box, so that rows of different tables can be matched.
 type RowID struct {
 	Place string
 	Box   image.Rectangle
@@ -80,8 +81,8 @@ func (t *Table) content(i int) Key {
 	return t.Contents[i]
 }
 
-// Append adds a row. A column that it lacks, or that the rows before it lack, is empty there. A column whose name is one of the file's own
-// gets the suffix _1.
+// Append adds a row. If the new row or the earlier rows lack a column, their cells in it are empty. A column that is named like a
+// fixed column of the file gets the suffix _1.
 func (t *Table) Append(r Row) {
 	before := t.Len()
 	t.Paths = append(t.Paths, r.Path)
@@ -109,7 +110,7 @@ func (t *Table) Append(r Row) {
 	}
 }
 
-// Conform gives a table exactly some columns, and boxes if it is asked to. What it lacked is empty.
+// Conform gives a table exactly the named columns and, if boxes is set, a box for each row. New cells and boxes are empty.
 func (t *Table) Conform(columns []string, boxes bool) {
 	own := t.Columns
 	t.Columns = map[string][]string{}
@@ -132,7 +133,8 @@ func (t *Table) Grow(n int) {
 	t.Contents = slices.Grow(t.Contents, n)
 }
 
-// freeName returns the name under which one of some columns is stored.
+// freeName returns the name under which a column is stored. A name that clashes with a fixed column gets the suffix _1, repeatedly
+// if another column in all has that name.
 func freeName(name string, all map[string]string) string {
 	for taken := isOwnColumn(name); taken; {
 		name += "_1"
@@ -141,7 +143,7 @@ func freeName(name string, all map[string]string) string {
 	return name
 }
 
-// withoutRows returns what the table says of all its rows.
+// withoutRows returns the table's header: the fields that apply to all rows.
 func (t Table) withoutRows() Table {
 	t.Paths = nil
 	t.Labels = nil
@@ -152,7 +154,7 @@ func (t Table) withoutRows() Table {
 	return t
 }
 
-// check refuses columns that do not belong to n rows.
+// check fails unless the table names its network and each of its columns has n rows, with n above 0.
 func (t *Table) check(n int) error {
 	if n < 1 || t.Network == "" {
 		return fmt.Errorf("it has %d embeddings, of model %q", n, t.Network)

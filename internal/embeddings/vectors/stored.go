@@ -63,7 +63,8 @@ func isDir(address string) bool {
 	return err == nil && info.IsDir()
 }
 
-// readFile reads an index that is one file. An object is read from a temporary copy, so that a server leaves none of each version.
+// readFile reads an index that is one file. An object in a bucket is read from a temporary copy, so that a server does not
+// accumulate a copy of each version.
 func readFile(ctx context.Context, address string, visit visitor) (s *Set, err error) {
 	if _, err := formatOf(address); err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ const stagedSuffix = ".parts"
 // scansSuffix ends the name of the folder in which the embeddings of shards wait for their rows.
 const scansSuffix = ".shards"
 
-// workName is the address of unfinished work on an index. On a disk, it avoids what another user has left.
+// workName returns the address of unfinished work on an index. On a disk, it avoids the names of files that another user has left.
 func workName(address, suffix string) string {
 	if bucket.Is(address) {
 		return address + suffix
@@ -32,7 +32,8 @@ func workName(address, suffix string) string {
 	return owner.Name(address, suffix)
 }
 
-// Target is the place of an index that a command writes.
+// Target is the destination of an index that a command writes. It remembers what was there when it was opened, so that it notices
+// if another command writes the index meanwhile.
 type Target struct {
 	Address string
 	Task    parts.Task
@@ -41,13 +42,13 @@ type Target struct {
 	// and empty if one task writes a file on a disk, through a Partial.
 	Folder string
 
-	// Manifest is that of the index in parts which was there at first, or nil.
+	// Manifest is the manifest of the index in parts that OpenTarget found, or nil.
 	Manifest *parts.Manifest
 
 	release func()     // nil unless the file is claimed
 	parent  vfs.Folder // parent has the file under name.
 	name    string
-	version string // that the file had at first; empty if there was none
+	version string // version of the file that OpenTarget found; empty if there was none
 }
 
 // OpenTarget finds what is at a path or an address. A task that works alone keeps other commands from writing that path, until Close.
@@ -72,7 +73,8 @@ func OpenTarget(ctx context.Context, address string, task parts.Task) (t *Target
 
 func (t *Target) onDisk() bool { return t.parent.Store() == nil }
 
-// survey chooses Folder. An index keeps its form, and a new one is in parts if tasks share it and it is Parquet.
+// survey finds what exists at Address, and chooses Folder. An existing index keeps its form. A new index is in parts if it is
+// Parquet and tasks share it.
 func (t *Target) survey(ctx context.Context) (err error) {
 	t.version, err = t.look(ctx)
 	if err != nil {
@@ -113,7 +115,7 @@ func (t *Target) look(ctx context.Context) (string, error) {
 // InParts reports whether the index is, or is to be, a folder of parts.
 func (t *Target) InParts() bool { return t.Folder == t.Address }
 
-// Old reads the table of the index that exists.
+// Old reads the table of the existing index.
 func (t *Target) Old(ctx context.Context) (*Table, error) {
 	return tableOf(readAt(ctx, t.Address, skipVectors))
 }
@@ -124,7 +126,8 @@ func (t *Target) Changed(ctx context.Context) (bool, error) {
 	return err == nil && version != t.version, err
 }
 
-// Published reports whether the index of a plan was completed since OpenTarget. The error is a parts.ErrOvertaken if another one was.
+// Published reports whether the index with the given plan was completed since OpenTarget. The error is a parts.ErrOvertaken if an
+// index with another plan was.
 func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
 	now := *t
 	changed, err := t.Changed(ctx)
@@ -144,8 +147,8 @@ func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
 	return err == nil, err
 }
 
-// Version identifies the index that was there at first, and is empty if there was none. The ID of temporary parts includes it, so that no
-// later job has their names.
+// Version identifies the index that OpenTarget found, and is empty if there was none. The ID of temporary parts includes it, so that
+// no later job uses their names.
 func (t *Target) Version() string {
 	if t.Manifest != nil {
 		return t.Manifest.ID + t.Manifest.Commit
@@ -156,10 +159,10 @@ func (t *Target) Version() string {
 // Scans is the folder in which the embeddings of shards wait for their rows.
 func (t *Target) Scans() string { return workName(t.Address, scansSuffix) }
 
-// HasScans reports whether that folder is on this disk.
+// HasScans reports whether the folder Scans exists on this disk.
 func (t *Target) HasScans() bool { return isDir(t.Scans()) }
 
-// Scratch returns an empty Partial without a name, of which nothing outlasts the process.
+// Scratch returns an empty Partial in an unlinked file, of which nothing outlasts the process.
 func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 	dir := filepath.Dir(t.Address)
 	if !t.onDisk() {
@@ -209,7 +212,7 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	return disk.WriteOutput(t.Address, fill)
 }
 
-// claimFor syncs the new file, and keeps other tasks from publishing theirs until Close.
+// claimFor syncs the new file, and keeps other tasks from publishing their files until Close.
 func (t *Target) claimFor(f *os.File) error {
 	err := f.Sync()
 	if err == nil && t.release == nil {
@@ -218,7 +221,7 @@ func (t *Target) claimFor(f *os.File) error {
 	return err
 }
 
-// checkUnchanged fails if a file has been written since OpenTarget, or parts of another plan.
+// checkUnchanged fails if the index file, or parts with another plan, have been published since OpenTarget.
 func (t *Target) checkUnchanged(ctx context.Context, plan string) error {
 	changed, err := t.Changed(ctx)
 	if changed {

@@ -1,4 +1,4 @@
-// Package vectors keeps the embeddings of images in a file, together with their paths and classes and the
+// Package vectors reads and writes indexes. An index is a file with the embeddings of images, their paths and classes, and the
 // identity of the network that made them.
 //
 // Only vectors of one network, of images prepared in one way, can be compared. Every file therefore has a Maker,
@@ -10,9 +10,8 @@
 //
 // An index in parts is a folder with the extension .parquet, of such Parquet files (package parts). Reading puts their rows back in order.
 //
-// A row is identified by its path and its box (RowID), and its image is known by its contents (Key).
-// So the vectors of a file are worth keeping when images were added, renamed
-// or changed, and so are those of a Partial, which lies beside the file while it is made.
+// A row is identified by its path and its box (RowID), and its image by a hash of its contents (Key). So the vectors of an index can
+// be reused when images were added, renamed or changed. So can those of a Partial, which lies beside the index while it is built.
 package vectors
 
 import (
@@ -28,8 +27,8 @@ import (
 
 // Maker identifies what turns an image into a vector: two hashes, SHA-256 in hexadecimal.
 type Maker struct {
-	Network       string `json:"network"`       // of architecture and weights
-	Preprocessing string `json:"preprocessing"` // of all that decides the pixels that the network sees
+	Network       string `json:"network"`       // hash of the architecture and the weights
+	Preprocessing string `json:"preprocessing"` // hash of everything that decides the pixels that the network sees
 }
 
 // Check says why vectors of m cannot be compared with those in a file of another maker; nil if they can.
@@ -45,26 +44,27 @@ func (m Maker) Check(file string, other Maker) error {
 	return nil
 }
 
-// Format is the version of the files that this package writes, and the newest that it reads. Those of format 0 do not
+// Format is the version of the files that this package writes, and the newest that it reads. Files of format 0 do not
 // have Contents.
 const Format = 1
 
-// Table says where vectors come from. Its columns have an entry for each image.
+// Table describes the vectors of an index: a header says where they come from, and each column has an entry for each image.
 type Table struct {
 	Format int `json:"format"`
 	Maker
-	Checkpoint string   `json:"checkpoint"`           // folder, as it was when the vectors were made
-	Data       string   `json:"data"`                 // what the images were opened from
+	Checkpoint string   `json:"checkpoint"`           // folder of the checkpoint when the vectors were made
+	Data       string   `json:"data"`                 // path or address that the images were opened from
 	Root       string   `json:"root"`                 // folder that paths start from
 	Restricted bool     `json:"restricted,omitempty"` // cameras, episodes or the groups of a pattern in a pack restrict what a query is compared with
 	Reading    *Reading `json:"reading,omitempty"`    // nil in the files of earlier releases
 	// Packed has the layout and the pattern of the files of a pack. It is nil for other data, and in the files of earlier releases.
 	Packed *Reading `json:"packed,omitempty"`
-	// CheckpointAddress is that of Checkpoint in a bucket, of which Checkpoint is then a copy.
+	// CheckpointAddress is the address of the checkpoint if it is in a bucket. Checkpoint is then a local copy.
 	CheckpointAddress string `json:"checkpoint_address,omitempty"`
 	// Fit is the fit that --fit has given a pretrained model in place of its own.
 	Fit string `json:"fit,omitempty"`
-	// Precision is the one that the model was asked to compute in. The files of earlier releases lack it, and have the model's own.
+	// Precision is the precision that the model was asked to compute in. The files of earlier releases lack it, and were computed in
+	// the model's own precision.
 	Precision string `json:"precision,omitempty"`
 	// BlackGrounds says that images which would be blank over white were laid over black. Up to release 0.7.0, they were blank.
 	BlackGrounds bool `json:"black_grounds,omitempty"`
@@ -72,13 +72,13 @@ type Table struct {
 	Plan string `json:"plan,omitempty"`
 	// Update extends Plan by the contents of the images, if an update has written the index.
 	Update string `json:"update,omitempty"`
-	// Order names the column of a part that has each row's place in the whole index. It is empty in a table that was read.
+	// Order names the column of a part that has each row's position in the whole index. It is empty in a table that was read.
 	Order string `json:"order,omitempty"`
 
-	Paths    []string `json:"paths,omitempty"`    // as disk.Text writes them
+	Paths    []string `json:"paths,omitempty"`    // paths relative to Root, as disk.Text writes them
 	Labels   []string `json:"labels,omitempty"`   // "" where the class is not known
 	Splits   []string `json:"splits,omitempty"`   // train, test, query or gallery
-	Contents []Key    `json:"contents,omitempty"` // of format 1 on, unless another program has dropped them
+	Contents []Key    `json:"contents,omitempty"` // content hashes, from format 1 on, unless another program has dropped them
 	Boxes    []Box    `json:"boxes,omitempty"`    // nil if every row is a whole file, and in the files of earlier releases
 	// Columns has the other columns of the dataset's table, as text.
 	Columns map[string][]string `json:"columns,omitempty"`
@@ -116,7 +116,8 @@ type format struct {
 	read func(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, err error)
 }
 
-// visitor is given the vectors of a file in order, some at a time, with their keys if the format has any. They are valid during the call.
+// visitor is given the vectors of a file in order, some at a time, with their keys if the format has any. The slices are valid only
+// during the call.
 type visitor func(keys []Key, x []float32) error
 
 // sink takes the rows of a file in order.
@@ -147,7 +148,7 @@ func Read(address string) (*Set, error) { return Fetch(context.Background(), add
 // Fetch is Read with a context for the download.
 func Fetch(ctx context.Context, address string) (*Set, error) { return readAt(ctx, address, nil) }
 
-// ReadTable is Read without the memory of the vectors.
+// ReadTable is like Read, but skips the vectors and so does not need their memory.
 func ReadTable(address string) (*Table, error) {
 	return tableOf(readAt(context.Background(), address, skipVectors))
 }
@@ -161,7 +162,7 @@ func tableOf(s *Set, err error) (*Table, error) {
 	return &s.Table, nil
 }
 
-// read reads the file at a path, which errors call by a name.
+// read reads the file at path. name is what errors call the file.
 func read(path, name string, visit visitor) (*Set, error) {
 	kind, err := formatOf(path)
 	if err != nil {
@@ -176,7 +177,7 @@ func read(path, name string, visit visitor) (*Set, error) {
 	if err != nil {
 		return nil, cmp.Or(disk.CheckPlain(path), err)
 	}
-	if s.Order != "" { // it is one part, or another program has joined the parts
+	if s.Order != "" { // The file is a single part, or another program has joined the parts.
 		s.takeOrder()
 		s.Plan = ""
 		s.Update = ""

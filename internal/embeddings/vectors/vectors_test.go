@@ -66,7 +66,7 @@ func TestNumPyHeader(t *testing.T) {
 	require.Contains(t, string(numpyHead(numpyByte, 7, 0)), "'shape': (7, ), }")
 }
 
-// An interrupted program goes on with all rows that were written whole, but not with those of another network.
+// An interrupted program resumes with all rows that were written completely, but not with the rows of another network.
 func TestBeginGoesOn(t *testing.T) {
 	path, m := filepath.Join(t.TempDir(), "v.npy"), sample().Maker
 	p, err := Begin(path, m, 2, "f32")
@@ -133,7 +133,7 @@ func TestBeginGoesOnAfterARepeatedKey(t *testing.T) {
 	require.Equal(t, []float32{1, 0, 0, 1, 0.6, 0.8}, got.X)
 }
 
-// Files of the released version, which know no contents, open whole; those of a newer one are named as such.
+// Files of the released version, which have no content hashes, can be read in full. Files of a newer version are reported as such.
 func TestFilesOfOtherVersions(t *testing.T) {
 	for extension := range formats {
 		old, err := Read("testdata/format0" + extension)

@@ -11,21 +11,21 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// command is one piece of work for the card, by value: which kernel or library call, on which places.
-// Programs are made of them without a card; commands run in order on one stream.
+// command describes one piece of work for the GPU as plain data: a kernel launch or a call of cuDNN, with its operands.
+// Programs are built from commands without a GPU. Commands run in order on one stream.
 type command struct {
 	launch *launch
 	conv   *convolve
 }
 
-// launch is one kernel.
+// launch describes one launch of a kernel.
 type launch struct {
 	kernel   string
 	geometry kernels.Geometry
 	args     []argument
 }
 
-// argument of a kernel: a place, or bytes passed by value.
+// argument is one argument of a kernel: a place in GPU memory, or bytes that are passed by value.
 type argument struct {
 	place place
 	value []byte // nil for a place
@@ -38,7 +38,7 @@ const (
 	backwardWeights
 )
 
-// convolve is one call of cuDNN. The place that it writes is y forward, x for backwardData, w for
+// convolve describes one call of cuDNN. The call writes y in the direction forward, x in backwardData, and w in
 // backwardWeights.
 type convolve struct {
 	shape     convShape
@@ -47,8 +47,8 @@ type convolve struct {
 	x, w, y   place
 }
 
-// convShape is what a convolution costs and how it is computed depends on. Its fields are in pixels,
-// channels in memory, and rows.
+// convShape has all that the cost and the algorithm of a convolution depend on. n is the number of rows, and c and k
+// are the input and output channels as they lie in memory. The other numbers are in pixels.
 type convShape struct {
 	bf16                bool
 	n, c, h, w          int
@@ -56,12 +56,12 @@ type convShape struct {
 	stride, pad, oh, ow int
 }
 
-// half is one direction of a program.
+// half is the forward or the backward pass of a program.
 type half struct {
 	commands  []command
-	in, out   *buffer // what the caller gives and gets; either may be nil
-	mirrored  *buffer // which images are, if in is bytes
-	slab      int64   // bytes of the slab
+	in, out   *buffer // the caller's input and output; either may be nil
+	mirrored  *buffer // says which images are mirrored, if the input is bytes
+	slab      int64   // bytes that the commands need on the slab
 	prepared  bool    // every convolution has its algorithm
 	workspace int64   // bytes that the most demanding of these algorithms needs
 }
@@ -74,20 +74,20 @@ type builder struct {
 	slab     []*lower.Span
 	in, out  *buffer
 	mirrored *buffer
-	tape     int64 // bytes of the tape so far
+	tape     int64 // bytes allocated on the tape so far
 }
 
-// now is the number of the command that is emitted next.
+// now returns the index of the command that is emitted next.
 func (b *builder) now() int { return len(b.commands) }
 
-// temporary is memory of the slab, in use from now on.
+// temporary allocates a buffer on the slab, which is in use from the next command on.
 func (b *builder) temporary(bytes int64) *buffer {
 	t := &buffer{space: onSlab, Span: lower.Span{Bytes: bytes, First: b.now(), Last: b.now()}}
 	b.slab = append(b.slab, &t.Span)
 	return t
 }
 
-// keep is memory of the tape, or of the slab where there will be no backward.
+// keep allocates a buffer on the tape, or on the slab if no backward pass will follow.
 func (b *builder) keep(bytes int64) *buffer {
 	if b.g.mode == engine.Eval {
 		return b.temporary(bytes)
@@ -97,7 +97,7 @@ func (b *builder) keep(bytes int64) *buffer {
 	return t
 }
 
-// write makes the memory of a value.
+// write allocates the buffer of a value.
 func (b *builder) write(v *value) *buffer {
 	if v.keep {
 		v.buf = b.keep(v.bytes(b.n))
@@ -107,6 +107,7 @@ func (b *builder) write(v *value) *buffer {
 	return v.buf
 }
 
+// at returns the place of a buffer, or the null pointer for nil.
 func at(b *buffer) place {
 	if b == nil {
 		return place{}
@@ -114,19 +115,22 @@ func at(b *buffer) place {
 	return place{space: b.space, buf: b}
 }
 
+// param returns the place of a parameter.
 func param(b *builder, r model.Ref) place {
 	return place{space: ofParams, at: 4 * int64(b.g.layout.model.Params[r].Offset)}
 }
 
+// grad returns the place of a parameter's gradient.
 func grad(b *builder, r model.Ref) place {
 	return place{space: ofGrads, at: 4 * int64(b.g.layout.model.Params[r].Offset)}
 }
 
+// statistic returns the place of a batch norm's mean or variance in s, which is ofBuffers or ofStatistics.
 func statistic(b *builder, s space, r model.Ref) place {
 	return place{space: s, at: 4 * int64(b.g.layout.model.Buffers[r].Offset)}
 }
 
-// emit appends a command that works on places.
+// emit appends a command, and marks the buffers of its operands as in use.
 func (b *builder) emit(c command, places ...place) {
 	for _, p := range places {
 		p.buf.use(b.now())
@@ -134,8 +138,8 @@ func (b *builder) emit(c command, places ...place) {
 	b.commands = append(b.commands, c)
 }
 
-// call emits a kernel. Arguments are buffers (nil for a null pointer), places, or numbers and structs
-// of the very types of the kernel.
+// call emits the launch of a kernel. An argument is a buffer (nil for a null pointer), a place, or a number or struct
+// of exactly the type that the kernel declares.
 func (b *builder) call(kernel string, g kernels.Geometry, args ...any) {
 	l := &launch{kernel: kernel, geometry: g}
 	var places []place
@@ -158,7 +162,7 @@ func (b *builder) call(kernel string, g kernels.Geometry, args ...any) {
 	b.emit(command{launch: l}, places...)
 }
 
-// typed is the name of a kernel for the type of v.
+// typed returns the name of the kernel's variant for the element type of v.
 func typed(kernel string, v *value) string {
 	if v.bf16 {
 		return kernel + "_bf16"
@@ -166,14 +170,14 @@ func typed(kernel string, v *value) string {
 	return kernel + "_f32"
 }
 
-// columns is the geometry of a reduction over area pixels of each image.
+// columns returns the launch geometry of a reduction over area pixels of each image.
 func columns(area int, v *value, images int) kernels.Geometry {
 	return kernels.Columns(area, v.channels, int(16/elementSize(v.bf16)), images)
 }
 
-// give adds d to the gradient with respect to v. No command writes over a gradient, so several values may have the
-// same.
-func (b *builder) give(v *value, d *buffer) {
+// addGradient adds d to the gradient with respect to v. No command overwrites a gradient, so several values may share
+// one buffer for their gradients.
+func (b *builder) addGradient(v *value, d *buffer) {
 	if v.image {
 		return
 	}
@@ -185,14 +189,14 @@ func (b *builder) give(v *value, d *buffer) {
 	v.gradient = d
 }
 
-// take returns the gradient with respect to v, which is complete.
+// take returns the gradient with respect to v, which must be complete, and removes it from v.
 func (b *builder) take(v *value) *buffer {
 	d := v.gradient
 	v.gradient = nil
 	return d
 }
 
-// finish places the buffers.
+// finish assigns the buffers their offsets on the slab, and returns the finished pass.
 func (b *builder) finish() *half {
 	b.in.use(0)
 	b.mirrored.use(0)

@@ -7,13 +7,13 @@ import (
 	"unsafe"
 )
 
-// cuDNN's numbers.
+// Values of cuDNN's enumerations.
 const (
 	nhwc             = 1
 	typeFloat        = 0
 	typeBFloat16     = 9
 	crossCorrelation = 1
-	defaultMath      = 0 // of single precision: TF32 where the card has it
+	defaultMath      = 0 // for single precision: TF32 if the GPU has it
 	tensorMath       = 1
 	fmaMath          = 3
 	deterministic    = 1
@@ -22,26 +22,26 @@ const (
 // perf is cudnnConvolution*AlgoPerf_t.
 type perf struct {
 	algorithm, status int32
-	_                 [2]int32 // its estimate of the time
+	_                 [2]int32 // cuDNN's estimate of the time
 	memory            uint64
 	determinism, math int32
 	_                 [4]int32
 }
 
-// convPlan is the descriptors of a convolution, and the algorithm of each direction once it is chosen.
+// convPlan holds cuDNN's descriptors of a convolution, and the algorithm of each direction once it is chosen.
 type convPlan struct {
 	shape     convShape
 	x, w, y   uintptr
-	conv      [3]uintptr // by direction, for each has its own math
+	conv      [3]uintptr // a descriptor for each direction, since each has its own math type
 	chosen    [3]bool
 	algorithm [3]int32
 	workspace [3]int64
 }
 
-// maxPlans bounds the descriptors kept, which are a few hundred bytes each.
+// maxPlans bounds the number of cached plans, whose descriptors take a few hundred bytes each.
 const maxPlans = 4096
 
-// plan returns the plan of a shape with the algorithm of a direction chosen.
+// plan returns the plan for the shape of c, with the algorithm chosen for the direction of c.
 func (n *dnn) plan(c *convolve) (*convPlan, error) {
 	p := n.plans[c.shape]
 	if p == nil {
@@ -66,6 +66,7 @@ func (n *dnn) plan(c *convolve) (*convPlan, error) {
 	return p, nil
 }
 
+// describe creates the descriptors of the plan.
 func (p *convPlan) describe(n *dnn) error {
 	s := &p.shape
 	kind := uintptr(typeFloat)
@@ -99,7 +100,7 @@ func (p *convPlan) describe(n *dnn) error {
 	return n.check(status, "describing a convolution")
 }
 
-// free gives the descriptors back.
+// free destroys the descriptors.
 func (p *convPlan) free(n *dnn) {
 	for function, list := range map[uintptr][]uintptr{
 		n.f.freeTensor: {p.x, p.y}, n.f.freeFilter: {p.w}, n.f.freeConv: p.conv[:],
@@ -112,7 +113,7 @@ func (p *convPlan) free(n *dnn) {
 	}
 }
 
-// operands are the descriptors in the order in which cuDNN takes them, the written one last.
+// operands returns the descriptors in the order in which cuDNN takes them, with the output last.
 func (p *convPlan) operands(direction int) [3]uintptr {
 	switch direction {
 	case backwardData:
@@ -125,11 +126,11 @@ func (p *convPlan) operands(direction int) [3]uintptr {
 
 var directions = [...]string{"forward", "data", "weights"}
 
-// largestWorkspace is what an algorithm may take, in bytes, where there is another.
+// largestWorkspace is the most bytes of workspace that an algorithm may need, unless no algorithm needs so little.
 const largestWorkspace = 1 << 30
 
-// choose takes the first deterministic algorithm in the order of cuDNN's own estimate; one that takes too much
-// memory only if there is no other. Nothing is measured: machines of a run that measured might not agree.
+// choose selects the first deterministic algorithm in the order of cuDNN's own estimate. An algorithm whose workspace is
+// too large is selected only if there is no other. Nothing is benchmarked, since the machines of a run might then disagree.
 func (p *convPlan) choose(n *dnn, direction int) error {
 	const most = 16
 	var found [most]perf

@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// convOp is a convolution by cuDNN, its bias by a kernel.
+// convOp is a convolution. cuDNN computes it, and a separate kernel adds the bias.
 type convOp struct {
 	l       *model.Conv
 	weights *weights
@@ -51,7 +51,7 @@ func (o *convOp) backward(b *builder) {
 	}
 	dx := b.temporary(o.x.bytes(b.n))
 	o.emit(b, backwardData, at(dx), w.copy, at(dy))
-	b.give(o.x, dx)
+	b.addGradient(o.x, dx)
 }
 
 // biasGradient adds the sums of dy over rows and pixels to a bias's gradient.

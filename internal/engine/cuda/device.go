@@ -21,26 +21,27 @@ import (
 //go:embed kernels/kernels.ptx
 var ptx string
 
-// device is a card and what every replica on it shares: the driver's context, the stream, kernels and the
-// handle of cuDNN. Calls are made by whoever has entered, one at a time.
+// device is a GPU with what all its replicas share: the driver's context, the stream, the kernels and the handle of cuDNN.
+// A goroutine must call enter before it uses the device, so only one uses it at a time.
 type device struct {
 	mu        sync.Mutex
 	card      cu.Device
 	context   cu.CUContext
-	name      string // as the user knows it
-	model     string // as NVIDIA calls it
-	version   string // of CUDA, that the driver serves
+	name      string // the GPU's name in messages, with its number
+	model     string // NVIDIA's name of the product
+	version   string // the newest CUDA version that the driver supports
 	stream    cu.Stream
 	module    cu.Module
 	functions map[string]uintptr
-	launch    uintptr // cuLaunchKernel: gorgonia.org/cu's copies but eight bytes of each parameter
-	dnn       *dnn
-	scratch   scratch
-	closed    bool
+	// launch is the address of cuLaunchKernel. The wrapper in gorgonia.org/cu copies only eight bytes of each parameter.
+	launch  uintptr
+	dnn     *dnn
+	scratch scratch
+	closed  bool
 }
 
-// enter makes the card's context that of the calling goroutine's thread and keeps others out, until
-// leave.
+// enter locks the device, locks the goroutine to its thread, and makes the GPU's context current on that thread.
+// All this lasts until leave.
 func (d *device) enter() error {
 	d.mu.Lock()
 	runtime.LockOSThread()
@@ -64,7 +65,7 @@ func (d *device) check(err error, operation string, args ...any) error {
 	return translate(resultOf(err), fmt.Sprintf(operation, args...), d.name)
 }
 
-// resultOf is the driver's number of an error; gorgonia.org/cu keeps its type to itself.
+// resultOf returns the driver's code (CUresult) of an error, or -1. gorgonia.org/cu does not export the error's type.
 func resultOf(err error) int {
 	if v := reflect.ValueOf(err); v.CanInt() {
 		return int(v.Int())
@@ -72,7 +73,7 @@ func resultOf(err error) int {
 	return -1
 }
 
-// call calls a function of C. Pointers among args stay alive until it returns, and no longer.
+// call calls a C function. Pointers among args stay alive until it returns, and no longer.
 //
 //go:uintptrescapes
 func call(function uintptr, args ...uintptr) uintptr {
@@ -80,10 +81,10 @@ func call(function uintptr, args ...uintptr) uintptr {
 	return r
 }
 
-// handle is the driver's own name of a stream.
+// handle returns the driver's raw handle of a stream.
 func handle(s cu.Stream) uintptr { return uintptr(unsafe.Pointer(s.C())) }
 
-// openDevice takes hold of a card.
+// openDevice retains the primary context of a GPU, and prepares the GPU for use.
 func openDevice(precision engine.Precision, number int, m *probe.Machine) (*device, error) {
 	d := &device{launch: m.Driver.Function("cuLaunchKernel"), functions: map[string]uintptr{}, version: m.CUDA}
 	if err := d.identify(number, m.Devices); err != nil {
@@ -105,7 +106,7 @@ func openDevice(precision engine.Precision, number int, m *probe.Machine) (*devi
 	return d, nil
 }
 
-// identify finds the card and refuses those that cannot run the kernels.
+// identify finds the GPU with a given number, and refuses it if it cannot run the kernels.
 func (d *device) identify(number int, all []probe.Device) (err error) {
 	if number < 0 || number >= len(all) {
 		return &Error{Unavailable, fmt.Sprintf("there is no GPU %d among the %d that this process sees: choose another, or look at CUDA_VISIBLE_DEVICES", number, len(all))}
@@ -126,7 +127,7 @@ func (d *device) identify(number int, all []probe.Device) (err error) {
 	return nil
 }
 
-// equip makes the stream, loads the kernels and opens cuDNN.
+// equip creates the stream, loads the kernels and opens cuDNN.
 func (d *device) equip(precision engine.Precision, m *probe.Machine) (err error) {
 	if d.stream, err = cu.MakeStream(cu.NonBlocking); err != nil {
 		return d.check(err, "making a stream")
@@ -138,7 +139,7 @@ func (d *device) equip(precision engine.Precision, m *probe.Machine) (err error)
 	return err
 }
 
-// close lets go of the card. Replicas must be closed by then.
+// close releases the GPU. Its replicas must be closed first.
 func (d *device) close() {
 	if d.closed || d.enter() != nil {
 		return
@@ -146,7 +147,7 @@ func (d *device) close() {
 	d.closed = true
 	d.dnn.close()
 	if d.module != (cu.Module{}) {
-		_ = d.module.Unload() // a lost card answers nothing, and there is nothing more to do
+		_ = d.module.Unload() // a lost GPU fails every call, and nothing more can be done
 	}
 	if d.stream != cu.NoStream {
 		_ = d.stream.Destroy()
@@ -155,7 +156,7 @@ func (d *device) close() {
 	_ = d.card.ReleasePrimaryCtx()
 }
 
-// alloc takes memory of the card.
+// alloc allocates GPU memory.
 func (d *device) alloc(bytes int64) (uintptr, error) {
 	p, err := cu.MemAlloc(bytes)
 	if err == nil {

@@ -13,19 +13,19 @@ import (
 	"github.com/metrixml/metrix/internal/engine/cuda/probe"
 )
 
-// dnn is cuDNN: its legacy interface, convolutions only.
+// dnn is a handle of cuDNN. It uses the legacy interface, and only for convolutions.
 type dnn struct {
 	device  *device
 	version int
 	handle  uintptr
-	math    int32 // CUDNN_FMA_MATH and so on, of single precision
+	math    int32 // the math type for single precision, such as CUDNN_FMA_MATH
 	plans   map[convShape]*convPlan
-	one     [2]float32 // 1 and 0, that cuDNN reads by address
+	one     [2]float32 // the scaling factors 1 and 0, which cuDNN takes by address
 	f       dnnFunctions
-	text    func(status int32) string // cuDNN's own words for a status
+	text    func(status int32) string // cuDNN's message for a status
 }
 
-// dnnFunctions are addresses, called with purego.SyscallN.
+// dnnFunctions holds the addresses of cuDNN's functions, which are called with purego.SyscallN.
 type dnnFunctions struct {
 	create, destroy, setStream, version uintptr
 	newTensor, setTensor, freeTensor    uintptr
@@ -34,7 +34,7 @@ type dnnFunctions struct {
 	algorithms, workspace, run          [3]uintptr // by direction
 }
 
-// oldestDNN is the first cuDNN with convolutions of bfloat16 in its legacy interface.
+// oldestDNN is the first version of cuDNN with bfloat16 convolutions in its legacy interface.
 const oldestDNN = 8100
 
 func openDNN(d *device, precision engine.Precision, lib probe.Library) (*dnn, error) {
@@ -56,6 +56,7 @@ func openDNN(d *device, precision engine.Precision, lib probe.Library) (*dnn, er
 	return n, n.check(call(n.f.setStream, n.handle, handle(d.stream)), "giving cuDNN a stream")
 }
 
+// lookUp finds the addresses of cuDNN's functions in lib.
 func (n *dnn) lookUp(lib probe.Library) error {
 	f, text := &n.f, uintptr(0)
 	for name, target := range map[string]*uintptr{
@@ -83,8 +84,8 @@ func (n *dnn) lookUp(lib probe.Library) error {
 	return nil
 }
 
-// check turns a status of cuDNN into an error. What lies behind an execution that failed, the driver
-// knows.
+// check turns a status of cuDNN into an error. If the driver reports an error too, check returns that one, because only
+// the driver knows why an execution has failed.
 func (n *dnn) check(status uintptr, operation string, args ...any) error {
 	code := int32(status)
 	if code == 0 {

@@ -108,7 +108,7 @@ func TestCloseTakesTapesAlong(t *testing.T) {
 	assert.ErrorIs(t, err, errClosed)
 }
 
-// The loss of a run follows that of the engine gorgonia, step by step.
+// The loss of a run matches the loss of the engine gorgonia, step by step.
 func TestLossFollowsGorgonia(t *testing.T) {
 	m, err := model.Build(model.Spec{Arch: "conv4", Side: 16, Dim: 16, Norm: "batch", Width: 8})
 	require.NoError(t, err)

@@ -12,18 +12,18 @@ var ErrNotBuilt = errors.New("cuda: this program was built without the engine cu
 type Failure uint8
 
 const (
-	// Unavailable: this machine has no card, driver or library that serves; Find says what to install.
+	// Unavailable means that this machine has no usable GPU, driver or library. Find says what to install.
 	Unavailable Failure = iota + 1
-	// OutOfMemory: the card's memory does not hold the call; fewer rows in one might.
+	// OutOfMemory means that the call does not fit the GPU's memory. A call with fewer rows might.
 	OutOfMemory
-	// Lost: the card, or this process's hold on it, is gone for the life of the process. A worker
-	// leaves the run; its shards move on.
+	// Lost means that the GPU, or this process's context on it, is gone for the life of the process. The worker
+	// leaves the run, and other workers take over its shards.
 	Lost
-	// Refused: a library refused a call, which is a fault of this program or of that library.
+	// Refused means that a library has refused a call, which is a bug in this program or in that library.
 	Refused
 )
 
-// Error is one sentence with the remedy.
+// Error is a failure of the engine, described in one sentence that includes the remedy.
 type Error struct {
 	Failure  Failure
 	Sentence string
@@ -32,7 +32,7 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return "cuda: " + e.Sentence }
 
-// FailureOf returns the kind of an error's failure; 0 if it is none of this engine's.
+// FailureOf returns the kind of failure of an error, or 0 if the error is not an Error of this engine.
 func FailureOf(err error) Failure {
 	var e *Error
 	if errors.As(err, &e) {
@@ -50,8 +50,8 @@ const (
 	resultUnsupportedPTX = 222
 )
 
-// loses says whether a context answers nothing any more after a result. The driver's log names the Xid behind it.
-func loses(result int) bool {
+// isFatal reports whether a result of the driver leaves the context unusable. The driver's log names the Xid error behind it.
+func isFatal(result int) bool {
 	switch result {
 	case 4, 214, 220, 226, 700, 702, 709, 710, 714, 715, 716, 717, 718, 719, 721, 802, 999:
 		return true
@@ -59,9 +59,9 @@ func loses(result int) bool {
 	return false
 }
 
-// translate turns a result of the driver into an error. card is what the user knows the card by.
+// translate turns a result of the driver into an error. card is the GPU's name in messages.
 func translate(result int, operation, card string) *Error {
-	if loses(result) {
+	if isFatal(result) {
 		return &Error{Lost, fmt.Sprintf("%s is lost: %s: CUDA error %d: look for Xid in the kernel's log (dmesg), reset the card or restart the machine, and start the worker again",
 			card, operation, result)}
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/metrixml/metrix/internal/engine/lower"
 )
 
-// Built says whether this program was built for cards, with the tag gpu.
+// Built says whether this program was built with the tag gpu, and so includes the engine.
 const Built = true
 
-// Engine opens replicas on one card. Find makes it.
+// Engine opens replicas on one GPU. Find creates it.
 type Engine struct {
 	device    *device
 	precision engine.Precision
@@ -24,8 +24,8 @@ type Engine struct {
 
 var _ engine.Engine = (*Engine)(nil)
 
-// Find returns the engine on a card, or a sentence that says what is missing and how to get it. The
-// card's context lasts until Close, or as long as the process. Cards are counted from 0 among those that
+// Find returns the engine on a GPU, or an error that says what is missing and how to get it. The
+// GPU's context lasts until Close, or as long as the process. GPUs are counted from 0 among those that
 // CUDA_VISIBLE_DEVICES leaves visible.
 func Find(precision engine.Precision, card int) (engine.Engine, error) {
 	if !slices.Contains([]engine.Precision{engine.F32, engine.TF32, engine.BF16}, precision) {
@@ -48,13 +48,13 @@ func Find(precision engine.Precision, card int) (engine.Engine, error) {
 // Name returns "cuda".
 func (e *Engine) Name() string { return "cuda" }
 
-// Description names what the bits depend on: the kind of card, the versions, the precision.
+// Description names what the bits of a result depend on: the GPU model, the versions and the precision.
 func (e *Engine) Description() string {
 	d := e.device
 	return fmt.Sprintf("cuda: %s, CUDA %s, cuDNN %d, %s", d.model, d.version, d.dnn.version, e.precision)
 }
 
-// Close lets go of the card. The engine's replicas must be closed by then.
+// Close releases the GPU. The engine's replicas must be closed first.
 func (e *Engine) Close() error {
 	e.device.close()
 	return nil

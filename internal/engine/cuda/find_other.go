@@ -4,7 +4,7 @@ package cuda
 
 import "github.com/metrixml/metrix/internal/engine"
 
-// Built says whether this program was built for cards, with the tag gpu.
+// Built says whether this program was built with the tag gpu, and so includes the engine.
 const Built = false
 
 // Find refuses with ErrNotBuilt.

@@ -10,15 +10,15 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// value is what flows between two ops: rows of one shape, in memory as rows of pixels of channels.
+// value is a tensor that flows between two ops. Its rows all have one shape, and its layout in memory is NHWC.
 type value struct {
 	shape    model.Shape
-	channels int  // in memory: shape.C, or more where an image is padded
-	bf16     bool // otherwise float32
-	image    bool // the backbone's input: it has no gradient
-	keep     bool // read by a backward
+	channels int  // channels in memory: shape.C, or more if an image is padded
+	bf16     bool // the elements are bfloat16 and not float32
+	image    bool // the value is the backbone's input, which has no gradient
+	keep     bool // the backward pass reads the value
 	buf      *buffer
-	gradient *buffer // while the backward is built
+	gradient *buffer // the gradient so far, while the backward pass is being built
 }
 
 func (v *value) area() int { return v.shape.H * v.shape.W }
@@ -26,7 +26,7 @@ func (v *value) area() int { return v.shape.H * v.shape.W }
 // size is the number of elements of n rows.
 func (v *value) size(n int) int64 { return int64(n) * int64(v.area()) * int64(v.channels) }
 
-// bytes is what n rows take.
+// bytes is the size of n rows in bytes.
 func (v *value) bytes(n int) int64 { return v.size(n) * elementSize(v.bf16) }
 
 func elementSize(bf16 bool) int64 {
@@ -36,8 +36,8 @@ func elementSize(bf16 bool) int64 {
 	return 4
 }
 
-// op is one step of a stage. Both methods emit commands; backward is called in reverse order of
-// forward.
+// op is one operation of a stage. Both methods emit commands. The ops' backward methods are called in the reverse order of
+// their forward methods.
 type op interface {
 	forward(b *builder)
 	backward(b *builder)
@@ -54,7 +54,7 @@ type graph struct {
 	in     *value
 }
 
-// newGraph lays a stage out. A head without convolutions, whose work is small, computes in single
+// newGraph builds the graph of a stage. A head without convolutions has little work, and so computes in single
 // precision throughout.
 func newGraph(l *layout, stage model.Stage, mode engine.Mode) (*graph, error) {
 	layers := l.model.Layers(stage)
@@ -73,6 +73,7 @@ func newGraph(l *layout, stage model.Stage, mode engine.Mode) (*graph, error) {
 	return g, nil
 }
 
+// convolves reports whether the layers include a convolution.
 func convolves(layers []model.Layer) bool {
 	return slices.ContainsFunc(layers, func(l model.Layer) bool {
 		switch l := l.(type) {
@@ -85,8 +86,8 @@ func convolves(layers []model.Layer) bool {
 	})
 }
 
-// paddedChannels is the number of channels that an image of few is padded to, so that a pixel is a
-// whole vector of 16 bytes: cuDNN's fast convolutions want that.
+// paddedChannels returns the number of channels to which an image with c channels is padded, so that a pixel fills
+// at least a vector of 16 bytes. cuDNN's fast convolutions need that.
 func paddedChannels(c int, bf16 bool) int {
 	vector := int(16 / elementSize(bf16))
 	if c < vector {
@@ -108,7 +109,7 @@ func (g *graph) value(s model.Shape, bf16 bool) *value {
 	return v
 }
 
-// layers adds a list of layers. Where a ReLU follows what can do it on the way, it is fused.
+// layers adds a list of layers. A ReLU that follows a norm or a residual block is fused with it.
 func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
 		_, relu := first(layers[i+1:]).(*model.ReLU)
@@ -132,13 +133,13 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	return x, nil
 }
 
-// layer adds a layer that takes nothing along.
+// layer adds a layer that is not fused with another.
 func (g *graph) layer(l model.Layer, x *value) (y *value) {
 	var o op
 	switch l := l.(type) {
 	case *model.Conv:
 		return g.conv(l, x)
-	case *model.Linear: // a convolution of one pixel, which has all values of a row
+	case *model.Linear: // a convolution of a single pixel, whose channels are all values of a row
 		return g.conv(l.Conv(), g.rows(x))
 	case *model.ReLU:
 		return g.relu(x)
@@ -167,7 +168,7 @@ func (g *graph) conv(l *model.Conv, x *value) *value {
 	return y
 }
 
-// rows returns x as plain rows in single precision.
+// rows returns x flattened to plain rows in single precision.
 func (g *graph) rows(x *value) *value {
 	if !x.bf16 && x.area() == 1 {
 		return x
@@ -177,7 +178,7 @@ func (g *graph) rows(x *value) *value {
 	return rows
 }
 
-// norm adds a norm with what is added to its output, if anything, and a ReLU.
+// norm adds a norm. The norm also adds other to its output, unless that is nil, and then applies a ReLU if relu is set.
 func (g *graph) norm(l model.Layer, x, other *value, relu bool) *value {
 	y := g.value(x.shape, x.bf16)
 	x.keep, y.keep = true, y.keep || relu
@@ -185,7 +186,7 @@ func (g *graph) norm(l model.Layer, x, other *value, relu bool) *value {
 	return y
 }
 
-// residual adds both branches. If the main one ends in a norm, sum and ReLU are done on its way out.
+// residual adds both branches of a block. If the main branch ends in a norm, the sum and the ReLU are fused with that norm.
 func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error) {
 	main := l.Main
 	var last model.Layer

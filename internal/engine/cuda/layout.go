@@ -8,18 +8,18 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// layout says where the copies of convolution weights lie that cuDNN computes with: in the type of the
-// activations, KRSC, input channels padded like the input.
+// layout says where the copies of the convolution weights lie that cuDNN computes with. A copy has the type of the
+// activations and the layout KRSC, and its input channels are padded like those of the convolution's input.
 type layout struct {
 	model     *model.Network
 	precision engine.Precision
 	weights   map[model.Ref]*weights
-	bytes     int64 // of all copies
+	bytes     int64 // total size of the copies
 }
 
 // weights is the copy of one convolution's weight.
 type weights struct {
-	of                 *value // a value of the copy's type
+	of                 *value // a value with the same element type as the copy
 	k, c, taps, padded int
 	copy               place
 }
@@ -30,7 +30,7 @@ func newLayout(m *model.Network, p engine.Precision) *layout {
 	return &layout{model: m, precision: p, weights: map[model.Ref]*weights{}}
 }
 
-// weightsOf returns the copy of a convolution that reads x.
+// weightsOf returns the copy of the weights of a convolution that reads x, and reserves its memory on the first call.
 func (l *layout) weightsOf(c *model.Conv, x *value) *weights {
 	w := l.weights[c.W]
 	if w == nil {
@@ -41,7 +41,7 @@ func (l *layout) weightsOf(c *model.Conv, x *value) *weights {
 	return w
 }
 
-// copyWeights makes all copies.
+// copyWeights emits the commands that make all copies from the parameters.
 func (b *builder) copyWeights() {
 	for ref, w := range b.g.layout.weights {
 		b.call(typed("weights", w.of), kernels.Each(w.elements()), w.copy, param(b, ref), int32(w.k), int32(w.c), int32(w.taps), int32(w.padded))

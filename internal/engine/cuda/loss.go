@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/host"
 )
 
-// Compare implements engine.Replica with the loss of the host, which needs the proxies as they are now.
+// Compare implements engine.Replica. The host computes the loss, so it first downloads the proxies if the GPU has newer ones.
 func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	b := r.blocks
 	c.Batch.Proxies = b.Proxies.Of(b.Weights)

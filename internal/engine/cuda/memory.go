@@ -9,15 +9,15 @@ type space uint8
 
 const (
 	nowhere      space = iota // a null pointer
-	onSlab                    // shared by all programs: what a call needs while it runs
-	onTape                    // of one tape: what a backward needs
+	onSlab                    // temporaries of a running call; shared by all programs
+	onTape                    // what one forward pass saves for its backward pass
 	ofParams                  // Blocks.Weights
-	ofGrads                   // gradients with respect to them
-	ofSums                    // the exact sums of these over shards, and a flag
+	ofGrads                   // gradients with respect to the weights
+	ofSums                    // exact sums of the gradients over shards, and an overflow flag
 	ofMoments                 // the optimizer's state
 	ofBuffers                 // running statistics
-	ofStatistics              // those of a forward
-	ofWeights                 // convolution weights as cuDNN reads them, by type
+	ofStatistics              // batch statistics of a forward pass
+	ofWeights                 // copies of the convolution weights, as cuDNN reads them
 	ofWork                    // the workspace of cuDNN
 	spaces
 )
@@ -42,7 +42,7 @@ type place struct {
 	at    int64
 }
 
-// alignment of everything that is placed, in bytes: what cuDNN's and the kernels' widest accesses want.
+// alignment is the alignment of every buffer in bytes, as the widest accesses of cuDNN and of the kernels require.
 const alignment = 256
 
 func aligned(bytes int64) int64 { return (bytes + alignment - 1) / alignment * alignment }

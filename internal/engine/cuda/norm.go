@@ -10,17 +10,17 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// norm is a batch or group norm, y = relu((x - mean) inverse weight + bias + other). A set is what is
-// normalised together: a channel over all rows, or a row's group of channels.
+// norm is a batch or group norm, y = relu((x - mean) * inverse * weight + bias + other). A set is the values that are
+// normalised together: a channel over all rows, or a group of channels of one row.
 type norm struct {
 	name          string
 	bn            *model.BatchNorm // nil for a group norm
-	running       bool             // with running statistics
-	groups        int              // the channels of a batch norm
+	running       bool             // the batch norm uses its running statistics
+	groups        int              // number of groups; for a batch norm, the number of channels
 	weight, bias  model.Ref
 	x, other, y   *value
 	relu          bool
-	mean, inverse *buffer // by set, kept for the backward
+	mean, inverse *buffer // mean and inverse standard deviation of each set, kept for the backward pass
 }
 
 func (g *graph) newNorm(l model.Layer, x, other, y *value, relu bool) *norm {
@@ -35,10 +35,10 @@ func (g *graph) newNorm(l model.Layer, x, other, y *value, relu bool) *norm {
 	return n
 }
 
-// live says whether the statistics are of all rows of a call.
+// live reports whether the norm is a batch norm that computes its statistics over all rows of a call.
 func (n *norm) live() bool { return n.bn != nil && !n.running }
 
-// images is how the kernels see the rows: a batch norm is one image of all pixels.
+// images returns the rows as the kernels see them. For a batch norm, they are a single image with the pixels of all rows.
 func (n *norm) images(b *builder) (images, area int) {
 	if n.bn != nil {
 		return 1, b.n * n.x.area()
@@ -51,7 +51,7 @@ func (n *norm) columns(b *builder) kernels.Geometry {
 	return columns(area, n.x, images)
 }
 
-// statistics emits mean and inverse deviation of every set.
+// statistics emits the commands that compute the mean and the inverse standard deviation of every set.
 func (n *norm) statistics(b *builder) {
 	images, area := n.images(b)
 	c, eps := int32(n.x.channels), float32(model.NormEps)
@@ -90,8 +90,8 @@ func (n *norm) forward(b *builder) {
 		param(b, n.weight), param(b, n.bias), int32(area), int32(n.x.channels), int32(n.groups), flag(n.relu))
 }
 
-// backward: two sums over the gradient, then the gradient itself; where something was added, its
-// gradient is what came through the ReLU.
+// backward emits two sums over the gradient with respect to y, and then the gradient with respect to x. The value other, if
+// there is one, gets the gradient that has come through the ReLU.
 func (n *norm) backward(b *builder) {
 	dy := b.take(n.y)
 	var mask *buffer
@@ -111,13 +111,13 @@ func (n *norm) backward(b *builder) {
 	b.call(typed("norm_backward_apply", n.x), n.columns(b), dx, residual, dy, mask, n.x.buf, n.mean, n.inverse,
 		param(b, n.weight), sums, int32(area), int32(n.x.channels), int32(n.groups))
 	if n.other != nil {
-		b.give(n.other, cmp.Or(residual, dy))
+		b.addGradient(n.other, cmp.Or(residual, dy))
 	}
-	b.give(n.x, dx)
+	b.addGradient(n.x, dx)
 }
 
-// sums emits the sums of the gradient, by channel into the gradients of weight and bias, and returns
-// those that the gradient by x needs.
+// sums emits the sums over dy. The sums by channel go into the gradients of weight and bias. The result is
+// the buffer with the sums that the gradient with respect to x needs.
 func (n *norm) sums(b *builder, dy, mask *buffer) *buffer {
 	images, area := n.images(b)
 	c := n.x.channels

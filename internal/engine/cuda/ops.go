@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// importOp brings the caller's rows into the stage's type and layout.
+// importOp converts the caller's rows to the stage's type and layout.
 type importOp struct{ x *value }
 
 func (o *importOp) forward(b *builder) {
@@ -20,7 +20,7 @@ func (o *importOp) forward(b *builder) {
 	b.pack(x, b.write(x), b.in)
 }
 
-// normalise brings images of bytes in. A channel's scale is rounded as engine.Input rounds it.
+// normalise imports images that are given as bytes. A channel's scale is rounded as engine.Input rounds it.
 func (o *importOp) normalise(b *builder) {
 	x, from := o.x, b.g.pixels
 	b.in, b.mirrored = b.temporary(int64(x.shape.Size())*int64(b.n)), b.temporary(int64(b.n))
@@ -43,7 +43,7 @@ func (o *importOp) backward(b *builder) {
 	b.unpack(x, b.out, d)
 }
 
-// exportOp hands the stage's output out as plain floats.
+// exportOp converts the stage's output to plain floats for the caller.
 type exportOp struct{ y *value }
 
 func (o *exportOp) forward(b *builder) {
@@ -57,10 +57,10 @@ func (o *exportOp) backward(b *builder) {
 	b.in = b.temporary(4 * int64(y.shape.Size()) * int64(b.n))
 	d := b.temporary(y.bytes(b.n))
 	b.pack(y, d, b.in)
-	b.give(y, d)
+	b.addGradient(y, d)
 }
 
-// pack and unpack change the layout of rows of a value from that of the caller and back.
+// pack converts the rows of a value from the caller's layout and type to the stage's. unpack converts them back.
 func (b *builder) pack(v *value, to, from *buffer) {
 	b.call(typed("pack", v), kernels.Tiles(v.area(), v.channels, b.n), to, from, int32(v.shape.C), int32(v.area()), int32(v.channels))
 }
@@ -84,10 +84,10 @@ func (o *flattenOp) backward(b *builder) {
 	}
 	dx := b.temporary(x.bytes(b.n))
 	b.pack(x, dx, dy)
-	b.give(x, dx)
+	b.addGradient(x, dx)
 }
 
-// reluOp is a ReLU that nothing before it could do on the way.
+// reluOp is a ReLU that could not be fused with the op before it.
 type reluOp struct{ x, y *value }
 
 func (o *reluOp) forward(b *builder) {
@@ -102,7 +102,7 @@ func (o *reluOp) backward(b *builder) {
 	}
 	dx := b.temporary(o.x.bytes(b.n))
 	b.call(typed("relu_backward", o.y), kernels.Each(n), dx, dy, o.y.buf, n)
-	b.give(o.x, dx)
+	b.addGradient(o.x, dx)
 }
 
 // joinOp adds two values.
@@ -115,8 +115,8 @@ func (o *joinOp) forward(b *builder) {
 
 func (o *joinOp) backward(b *builder) {
 	d := b.take(o.y)
-	b.give(o.a, d)
-	b.give(o.b, d)
+	b.addGradient(o.a, d)
+	b.addGradient(o.b, d)
 }
 
 func flag(set bool) int32 {
@@ -126,7 +126,7 @@ func flag(set bool) int32 {
 	return 0
 }
 
-// maxPoolOp remembers the place of each window's maximum.
+// maxPoolOp is max pooling. It saves the index of each window's maximum in from, for the backward pass.
 type maxPoolOp struct {
 	l    *model.MaxPool
 	x, y *value
@@ -154,10 +154,10 @@ func (o *maxPoolOp) backward(b *builder) {
 	}
 	dx := b.temporary(o.x.bytes(b.n))
 	b.call(typed("maxpool_backward", o.x), kernels.Each(o.x.size(b.n)), dx, dy, o.from, o.window(b))
-	b.give(o.x, dx)
+	b.addGradient(o.x, dx)
 }
 
-// avgMaxOp remembers the place of each channel's maximum.
+// avgMaxOp is global average plus max pooling. It saves the index of each channel's maximum in from, for the backward pass.
 type avgMaxOp struct {
 	x, y *value
 	from *buffer
@@ -176,10 +176,10 @@ func (o *avgMaxOp) backward(b *builder) {
 	}
 	dx := b.temporary(o.x.bytes(b.n))
 	b.call(typed("avgmax_backward", o.x), kernels.Each(o.x.size(b.n)), dx, dy, o.from, int32(b.n), int32(o.x.area()), int32(o.x.channels))
-	b.give(o.x, dx)
+	b.addGradient(o.x, dx)
 }
 
-// l2Op divides rows by their lengths, which it remembers.
+// l2Op divides rows by their L2 norms, which it saves for the backward pass.
 type l2Op struct {
 	x, y    *value
 	lengths *buffer
@@ -198,5 +198,5 @@ func (o *l2Op) backward(b *builder) {
 	}
 	dx := b.temporary(o.x.bytes(b.n))
 	b.call("l2norm_backward", kernels.Warps(b.n), dx, dy, o.y.buf, o.lengths, int32(b.n), int32(o.x.channels), float32(model.L2Eps))
-	b.give(o.x, dx)
+	b.addGradient(o.x, dx)
 }

@@ -14,17 +14,17 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// tape is one forward through one or both stages.
+// tape is the record of one forward pass through one or both stages. It implements engine.Tape.
 type tape struct {
 	*replica
 	n      int
 	mode   engine.Mode
-	stages [2]passed // by model.Stage
+	stages [2]stageTape // by model.Stage
 	out    [2][]float32
 }
 
-// passed is what a backward through a stage needs; program is nil where there is nothing.
-type passed struct {
+// stageTape is what the backward pass through a stage needs. Its program is nil if the tape holds nothing of that stage.
+type stageTape struct {
 	program *program
 	memory  lower.Piece
 }
@@ -44,7 +44,7 @@ func (t *tape) Release() {
 
 func (t *tape) release(s model.Stage) {
 	t.memory.Put(t.stages[s].memory)
-	t.stages[s] = passed{}
+	t.stages[s] = stageTape{}
 }
 
 var _ engine.ImageNormalizer = (*replica)(nil)
@@ -71,7 +71,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	t := &tape{replica: r, n: n, mode: opt.Mode}
 	if err := t.forward(x, stages, opt); err != nil {
 		t.Release()
-		_ = r.memory.Drain() // for a call with fewer rows; the first error is told
+		_ = r.memory.Drain() // frees memory for a retry with fewer rows; the first error is the one reported
 		return nil, fmt.Errorf("cuda: forward, %d rows: %w", n, err)
 	}
 	return t, nil
@@ -79,7 +79,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 
 var errClosed = errors.New("cuda: the replica is closed")
 
-// forward runs stages one after the other, each on what the one before gives.
+// forward runs the stages one after the other, each on the output of the stage before.
 func (t *tape) forward(x engine.Input, stages []model.Stage, opt engine.Forward) error {
 	if err := t.take(); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (t *tape) forward(x engine.Input, stages []model.Stage, opt engine.Forward)
 	return host.CountForward(t.blocks, t.training)
 }
 
-// ready makes the run of a program's forward, with its memory on the tape.
+// ready prepares a run of the forward pass of the program for k, and allocates the stage's memory on the tape.
 func (t *tape) ready(k key) (*run, error) {
 	p, err := t.programs.Get(k, func() (*program, error) { return newProgram(t.layout, k) })
 	if err != nil {
@@ -149,7 +149,7 @@ func (t *tape) ready(k key) (*run, error) {
 	return t.run(p.forward, t.stages[k.stage].memory)
 }
 
-// input gives the run the caller's rows.
+// input uploads the caller's rows as the input of the run.
 func (r *run) input(x engine.Input) error {
 	in := r.address(at(r.half.in))
 	if x.Floats != nil {
@@ -161,13 +161,13 @@ func (r *run) input(x engine.Input) error {
 	return r.device.send(r.address(at(r.half.mirrored)), bytesOf(x.Mirrored))
 }
 
-// follow gives the run what another has given out.
+// follow copies the output of the run before to the input of this run.
 func (r *run) follow(before *run) error {
 	to, from := cu.DevicePtr(r.address(at(r.half.in))), cu.DevicePtr(before.address(at(before.half.out)))
 	return r.device.check(cu.MemcpyDtoDAsync(to, from, r.half.in.Bytes, r.device.stream), "handing rows on")
 }
 
-// output brings the result home.
+// output downloads the result of the run.
 func (r *run) output(dst []float32) error {
 	return r.device.bring(bytesOf(dst), r.address(at(r.half.out)))
 }
@@ -205,7 +205,7 @@ func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) (
 	return dMaps, nil
 }
 
-// backward goes through stages, the last one first, and releases them.
+// backward runs the backward passes of the stages, the last stage first, and releases their memory.
 func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backward) ([]float32, error) {
 	var last *run
 	for i := len(stages) - 1; i >= 0; i-- {

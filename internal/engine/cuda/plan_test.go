@@ -92,7 +92,7 @@ func halves(p *program) map[string]*half {
 	return list
 }
 
-// operands are the places that a command reads and those that it writes.
+// operands returns the places that a command reads and the places that it writes.
 func operands(t *testing.T, known map[string][]parameter, c command) (read, written []place) {
 	switch {
 	case c.launch != nil:

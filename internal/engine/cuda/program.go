@@ -17,7 +17,7 @@ type key struct {
 	pixels pixels
 }
 
-// pixels says how images of bytes are normalised, see engine.Input; it is zero for floats.
+// pixels says how images that are given as bytes are normalised; see engine.Input. It is zero if the input is floats.
 type pixels struct{ mean, deviation [3]float32 }
 
 // program is one stage over n rows, forward and backward. It serves any number of tapes.
@@ -25,7 +25,7 @@ type program struct {
 	key
 	graph    *graph
 	forward  *half
-	backward *half // made when first asked for
+	backward *half // built on first use
 	tape     int64 // bytes of a tape
 }
 
@@ -47,8 +47,8 @@ func newProgram(l *layout, k key) (*program, error) {
 	return p, nil
 }
 
-// enoughRows refuses statistics of one value, whose unbiased variance does not exist, and more values
-// than cuDNN counts.
+// enoughRows checks the number of rows. It refuses batch statistics over a single value, whose unbiased variance does not
+// exist, and tensors with more elements than cuDNN can count.
 func (p *program) enoughRows() error {
 	const most = 1 << 31
 	for _, o := range p.graph.ops {
@@ -65,7 +65,7 @@ func (p *program) enoughRows() error {
 	return nil
 }
 
-// back returns the backward half.
+// back returns the backward pass, which it builds on first use.
 func (p *program) back() *half {
 	if p.backward == nil {
 		b := &builder{g: p.graph, n: p.n}

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// replica is a network on a card with its weights, statistics, gradients and optimizer.
+// replica is a network on a GPU, with its weights, statistics, gradients and optimizer.
 type replica struct {
 	device   *device
 	network  *model.Network
@@ -19,24 +19,24 @@ type replica struct {
 	training *engine.Training // nil for a replica that only embeds
 
 	layout   *layout
-	memory   *lower.Pool         // of the card
-	fixed    [spaces]lower.Piece // what there is once: parameters and so on
+	memory   *lower.Pool         // pool of GPU memory
+	fixed    [spaces]lower.Piece // memory that the replica has once, such as the parameters
 	programs *lower.Cache[key, *program]
-	moves    bool // the card updates the weights
+	moves    bool // the GPU, and not the host, updates the weights
 
-	seen    uint64 // Blocks.Version that the card has, if current is set
-	current bool
-	ahead   bool // the card has newer weights than Blocks
-	packed  bool // what convolutions read has been made of the weights as they are now
-	home    host.DeviceSums
-	dMaps   []float32
-	closed  bool
+	uploadedVersion uint64 // the Blocks.Version that the GPU has; valid if current is set
+	current         bool
+	ahead           bool // the GPU has newer weights than Blocks
+	packed          bool // the copies of the weights that convolutions read are up to date
+	deviceSums      host.DeviceSums
+	dMaps           []float32
+	closed          bool
 }
 
-// pieceUnit is what pieces of the card's memory are multiples of.
+// pieceUnit is the granularity of allocations of GPU memory, in bytes.
 const pieceUnit = 2 << 20
 
-// open makes a replica. The device has been entered.
+// open creates a replica. The caller must have entered the device.
 func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, err error) {
 	r := &replica{
 		device: d, network: c.Network, blocks: c.Blocks, training: c.Training, moves: host.Moves(c.Training),
@@ -46,18 +46,18 @@ func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, e
 	}
 	defer func() {
 		if err != nil {
-			_ = r.memory.Close() // the first error is told
+			_ = r.memory.Close() // the first error is the one reported
 		}
 	}()
 	for _, s := range []model.Stage{model.Backbone, model.Head} {
-		if _, err := newGraph(r.layout, s, engine.Frozen); err != nil { // makes every convolution known
+		if _, err := newGraph(r.layout, s, engine.Frozen); err != nil { // registers every convolution in the layout
 			return nil, err
 		}
 	}
 	return r, r.claim()
 }
 
-// claim takes the memory that lasts as long as the replica.
+// claim allocates the memory that lasts as long as the replica.
 func (r *replica) claim() (err error) {
 	b := r.blocks
 	sizes := map[space]int{ofParams: 4 * len(b.Weights), ofBuffers: 4 * len(b.Buffers), ofWeights: int(r.layout.bytes)}
@@ -75,13 +75,13 @@ func (r *replica) claim() (err error) {
 	return nil
 }
 
-// overflow is where the flag lies behind the sums that says that a summand was out of range.
+// overflow returns the offset in ofSums of the flag which says that a summand was out of range. The flag follows the sums.
 func (r *replica) overflow() int64 { return aligned(8 * int64(r.blocks.Head.Hi)) }
 
-// take brings what the caller has written to the card. The device has been entered.
+// take uploads what the caller has written to Blocks, unless the GPU has that version. The caller must have entered the device.
 func (r *replica) take() error {
 	b := r.blocks
-	if r.current && r.seen == b.Version {
+	if r.current && r.uploadedVersion == b.Version {
 		return nil
 	}
 	blocks := map[space][]float32{ofParams: b.Weights, ofBuffers: b.Buffers}
@@ -93,14 +93,14 @@ func (r *replica) take() error {
 			return err
 		}
 	}
-	r.seen, r.current, r.ahead, r.packed = b.Version, true, false, false
+	r.uploadedVersion, r.current, r.ahead, r.packed = b.Version, true, false, false
 	return nil
 }
 
 // Fetch implements engine.Replica.
 func (r *replica) Fetch() error {
 	b := r.blocks
-	if !r.ahead || r.seen != b.Version {
+	if !r.ahead || r.uploadedVersion != b.Version {
 		return nil
 	}
 	if err := r.device.enter(); err != nil {
@@ -117,7 +117,7 @@ func (r *replica) Fetch() error {
 	return nil
 }
 
-// pack makes what convolutions read of the weights, unless it is there.
+// pack makes the copies of the weights that convolutions read, unless they are up to date.
 func (r *replica) pack() error {
 	if r.packed {
 		return nil
@@ -136,7 +136,7 @@ func (r *replica) Close() error {
 	}
 	r.closed = true
 	if err := r.device.enter(); err != nil {
-		return ignoreLost(err) // a lost card's memory is gone with it
+		return ignoreLost(err) // the memory of a lost GPU is gone with it
 	}
 	defer r.device.leave()
 	if err := ignoreLost(r.device.check(cu.Synchronize(), "closing a replica")); err != nil {
@@ -145,7 +145,7 @@ func (r *replica) Close() error {
 	return ignoreLost(r.memory.Close())
 }
 
-// ignoreLost drops the error of a lost card.
+// ignoreLost returns nil for the error of a lost GPU, and any other error unchanged.
 func ignoreLost(err error) error {
 	if FailureOf(err) == Lost {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// settle makes gradients of exact sums.
-func (b *builder) settle(part engine.Part, clip float32) {
+// sumsToGradients emits the conversion of a part's exact sums to float gradients, clipped by value if clip is positive.
+func (b *builder) sumsToGradients(part engine.Part, clip float32) {
 	n, gradients := int64(part.Len()), place{space: ofGrads, at: 4 * int64(part.Lo)}
 	b.call("exact_float32", kernels.Each(n), gradients, place{space: ofSums, at: 8 * int64(part.Lo)}, n)
 	if clip > 0 {
@@ -18,7 +18,7 @@ func (b *builder) settle(part engine.Part, clip float32) {
 	}
 }
 
-// move updates the weights of a part.
+// move emits the optimizer's update of the active part of the weights.
 func (b *builder) move(t *engine.Training, blocks *engine.Blocks, lr float64, active engine.Part) error {
 	first, moves, err := host.NextMoves(blocks, t, lr, active)
 	if err != nil {

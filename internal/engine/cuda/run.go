@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/lower"
 )
 
-// run is one execution of commands.
+// run is one execution of a list of commands. base has the address of each space.
 type run struct {
 	*replica
 	half *half
@@ -18,7 +18,7 @@ type run struct {
 	base [spaces]uintptr
 }
 
-// run readies commands: every convolution has its algorithm, workspace and slab are large enough.
+// run prepares an execution of h: every convolution gets its algorithm, and the workspace and the slab are made large enough.
 func (r *replica) run(h *half, tape lower.Piece) (*run, error) {
 	if err := r.prepare(h); err != nil {
 		return nil, err
@@ -72,9 +72,10 @@ func (r *replica) chooseAlgorithms(h *half) error {
 	return nil
 }
 
+// end returns the run's slab to the pool.
 func (r *run) end() { r.memory.Put(r.slab) }
 
-// now runs commands that are no part of a program and need no buffers.
+// now immediately runs the commands of b, which belong to no program and need no buffers.
 func (r *replica) now(b *builder) error {
 	x, err := r.run(&half{commands: b.commands}, lower.Piece{})
 	if err != nil {
@@ -118,7 +119,7 @@ func (r *run) convolve(c *convolve) error {
 	return p.run(n, c, r.address(c.x), r.address(c.w), r.address(c.y), r.base[ofWork])
 }
 
-// scratch is where a kernel's arguments lie while it is launched; the driver copies them.
+// scratch holds a kernel's arguments during its launch. The driver copies them.
 type scratch struct {
 	words   [128]uint64
 	pointer [32]uintptr
@@ -153,14 +154,14 @@ func (r *run) launch(l *launch) error {
 	return nil
 }
 
-// bytesOf is a slice's memory.
+// bytesOf returns the memory of a slice as bytes, without copying it.
 func bytesOf[T float32 | int64 | int32 | bool](x []T) []byte {
 	var t T
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(t)))
 }
 
-// send copies x to an address of the card, in the order of the stream. The driver has read x when this returns,
-// since it is no pinned memory.
+// send copies x to an address on the GPU, in the order of the stream. The driver has read x when send returns,
+// since x is not pinned memory.
 func (d *device) send(to uintptr, x []byte) error {
 	if len(x) == 0 {
 		return nil
@@ -168,7 +169,7 @@ func (d *device) send(to uintptr, x []byte) error {
 	return d.check(cu.MemcpyHtoDAsync(cu.DevicePtr(to), unsafe.Pointer(&x[0]), int64(len(x)), d.stream), "sending to the card")
 }
 
-// bring copies from the card, once everything has been computed.
+// bring waits until the stream is idle, and then copies from an address on the GPU to x.
 func (d *device) bring(x []byte, from uintptr) error {
 	if len(x) == 0 {
 		return nil
@@ -182,7 +183,7 @@ func (d *device) bring(x []byte, from uintptr) error {
 // wait waits until everything has been computed.
 func (d *device) wait() error { return d.check(d.stream.Synchronize(), "computing") }
 
-// zero clears memory of the card in the order of the stream.
+// zero clears GPU memory, in the order of the stream.
 func (d *device) zero(address uintptr, bytes int64) error {
 	if bytes == 0 {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Computes reports whether the engine has all layers of a network: those of ResNets, but not those of vision transformers
-// or of poolings and heads made of the same.
+// Computes reports whether the engine implements all layers of a network. It has the layers of ResNets, but not the layers of
+// vision transformers, nor poolings and heads that are made of such layers.
 func Computes(n *model.Network) bool {
 	return !slices.ContainsFunc(slices.Concat(n.Backbone, n.Head), isUnknown)
 }

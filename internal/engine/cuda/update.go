@@ -18,7 +18,7 @@ func (r *replica) Begin(int) error {
 	if r.closed {
 		return errClosed
 	}
-	r.home.Begin(r.blocks)
+	r.deviceSums.Begin(r.blocks)
 	if err := r.device.enter(); err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (r *replica) Begin(int) error {
 	return nil
 }
 
-// sum adds the gradients of a stage to the sums and makes room for those of the next shard.
+// sum adds the gradients of a stage to the exact sums, and clears the gradients for the next shard.
 func (r *replica) sum(s model.Stage) error {
 	lo, hi := r.network.StageRange(s)
 	n, gradients, limit := int64(hi-lo), place{space: ofGrads, at: 4 * int64(lo)}, float32(exact.Max(r.training.Shards))
@@ -47,7 +47,7 @@ func (r *replica) sum(s model.Stage) error {
 	return r.device.zero(r.fixed[ofGrads].Address+uintptr(gradients.at), 4*n)
 }
 
-// checkRange asks the card whether a summand has been too large.
+// checkRange asks the GPU whether a summand has been too large for an exact sum.
 func (r *replica) checkRange() error {
 	flag := make([]int32, 1)
 	if err := r.device.bring(bytesOf(flag), r.fixed[ofSums].Address+uintptr(r.overflow())); err != nil {
@@ -61,9 +61,10 @@ func (r *replica) checkRange() error {
 
 // Reduce implements engine.Replica.
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
-	return r.home.Reduce(r.blocks, r.training, part, sum, r.bringSums)
+	return r.deviceSums.Reduce(r.blocks, r.training, part, sum, r.bringSums)
 }
 
+// bringSums downloads the exact sums of a stage's gradients.
 func (r *replica) bringSums(s model.Stage, dst []int64) error {
 	if err := r.device.enter(); err != nil {
 		return err
@@ -97,18 +98,18 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		return err
 	}
 	reduced := active // gradients that the host has
-	if r.home.Alone {
+	if r.deviceSums.Alone {
 		reduced.Lo = b.Proxies.Lo
 	}
 	if err := r.device.send(r.fixed[ofGrads].Address+4*uintptr(reduced.Lo), bytesOf(reduced.Of(b.Sums))); err != nil {
 		return err
 	}
 	c := &builder{}
-	if r.home.Alone {
+	if r.deviceSums.Alone {
 		if err := r.checkRange(); err != nil {
 			return err
 		}
-		c.settle(engine.Part{Lo: active.Lo, Hi: b.Head.Hi}, float32(t.ClipValue))
+		c.sumsToGradients(engine.Part{Lo: active.Lo, Hi: b.Head.Hi}, float32(t.ClipValue))
 	}
 	if err := c.move(t, b, lr, active); err != nil {
 		return err

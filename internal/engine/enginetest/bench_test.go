@@ -22,8 +22,8 @@ type bench struct {
 	*engine.Blocks
 	network *model.Network
 	mode    engine.Mode
-	rows    int                     // of a shard
-	reduce  func(engine.Part) error // at first alone
+	rows    int                     // rows of a shard
+	reduce  func(engine.Part) error // reduces a part; by default as a worker without peers
 }
 
 // open opens a network until the end of the test, after what edit changes of the configuration.
@@ -95,7 +95,7 @@ type shard struct {
 	out, maps    []float32
 }
 
-const mixes = 3 // of a shard
+const mixes = 3 // mixes of a shard
 
 func count(b bool) int {
 	if b {

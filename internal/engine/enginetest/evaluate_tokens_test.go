@@ -6,7 +6,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// tokens puts class token and registers before the pixels of a picture and adds positions.
+// tokens puts the class token and the registers before the pixels of a feature map, and adds the position embeddings.
 func (e *evaluation) tokens(l *model.Tokens, x rows) (rows, back) {
 	y := newRows(x.n, l.Output(x.shape))
 	area, count := x.shape.H*x.shape.W, y.shape.H

@@ -63,8 +63,8 @@ func testSameBits(t *testing.T, e engine.Engine, all, some *model.Network) {
 	}
 }
 
-// testStill checks a step that trains the head alone: the backbone gives the feature maps of the mode Frozen, and its
-// statistics stay frozen. If it is live, it gives those of the mode Train, and its statistics move. Its weights stay in both cases.
+// testStill checks a step that trains the head alone. The backbone gives the feature maps of the mode Frozen, and its statistics stay
+// frozen. With live, it gives the feature maps of the mode Train, and its statistics move. Its weights stay in both cases.
 func testStill(t *testing.T, e engine.Engine, m *model.Network, live bool) {
 	b := open(t, e, m)
 	b.StillLive = live

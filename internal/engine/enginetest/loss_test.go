@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// lossForms are all losses, those with options a second time with other values.
+// lossForms returns all losses. A loss that has options is listed a second time, with other values.
 func lossForms(t *testing.T) (forms []metrix.Form) {
 	add := func(name string, params map[string]float64, reduction string) {
 		f, err := metrix.NewFormReduced(name, params, reduction)

@@ -90,8 +90,8 @@ func oneHead(t testing.TB, height, width, channels int) *model.Network {
 	return m
 }
 
-// windows is a network of windows of 3 x 3 pixels, which engines have special ways for: with every
-// padding, over pictures and channels that fill no tile and no vector.
+// windows returns a network with 3 x 3 windows, for which engines have special paths. It has every
+// padding, and image sizes and channel counts that fill no whole tile or vector.
 func windows(t testing.TB) *model.Network {
 	backbone := []model.Layer{
 		&model.Conv{Name: "outside", In: 5, Out: 20, Kernel: 3, Stride: 1, Pad: 2, Bias: true},

@@ -2,5 +2,5 @@
 
 package enginetest
 
-// UnderRace says whether the race detector makes long loops in Go ten times slower.
+// UnderRace says whether the race detector is on, which makes long loops in Go ten times slower.
 const UnderRace = true

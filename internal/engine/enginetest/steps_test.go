@@ -25,11 +25,11 @@ type recorded struct {
 	Torch      string
 	Losses     []float64
 	Embeddings []float32
-	Gradients  [][2]float64 // by parameter: length, product with a fixed unit vector
-	Changes    [][2]float64 // of parameters over all steps
+	Gradients  [][2]float64 // for each parameter: the gradient's norm, and its dot product with a fixed unit vector
+	Changes    [][2]float64 // likewise for each parameter's change over all steps
 }
 
-// uniform is number i of those that the script's function of that name returns.
+// uniform returns element i of the sequence that the Python script's function uniform returns.
 func uniform(i int) float64 {
 	h := uint64(i) * 2654435761 & math.MaxUint32
 	h ^= h >> 15
@@ -90,7 +90,7 @@ func compare(m *model.Network, block []float32, want [][2]float64, salt int, wit
 	return worst, at, math.Sqrt(diff / size)
 }
 
-// stepsOfResNet holds three steps of a ResNet-50 on an engine of single precision to those of PyTorch in double precision:
+// stepsOfResNet compares three steps of a ResNet-50 on a single-precision engine with PyTorch's steps in double precision:
 // embeddings, losses, gradients of every layer, parameters. Adam divides by the size of a gradient, so where a
 // gradient is all but zero its rounding decides; hence the wider tolerance of the changes. Rounding also flips some ReLUs:
 // a change of the input in its last bit moves the error of the gradients between 1e-4 and 1.3e-3.

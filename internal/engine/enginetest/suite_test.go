@@ -19,10 +19,10 @@ import (
 )
 
 // tolerance says how far an engine may be from the reference. Distances are relative: the Euclidean
-// length of the difference over that of the reference.
+// norm of the difference, divided by the norm of the reference.
 type tolerance struct {
-	Output   float64 // of embeddings, feature maps and statistics
-	Gradient float64 // with respect to each parameter
+	Output   float64 // distance of embeddings, feature maps and statistics
+	Gradient float64 // distance of each parameter's gradient
 	// Deciding, if not 0, is Gradient for the networks of transformers' tests that have a backbone of ReLUs and maxima, whose
 	// decisions a coarse precision turns.
 	Deciding float64
@@ -33,7 +33,7 @@ type tolerance struct {
 	Compiles bool
 }
 
-// networks are those of a test, in which the last one has what engines keep of weights.
+// networks returns the networks to test. The last one has the layers for which engines cache data derived from the weights.
 func (x tolerance) networks(t testing.TB) []*model.Network {
 	if x.Compiles {
 		return []*model.Network{smooth(t), windows(t), pieces(t)}
@@ -139,8 +139,8 @@ func conformWithTokens(t *testing.T, e engine.Engine, tol tolerance) {
 	t.Run("rows", func(t *testing.T) { testRows(t, e, networks) })
 }
 
-// conformSmoothly holds an engine of a coarse precision to the reference on a network in which nothing decides, no
-// ReLU and no maximum, so that its errors are those of rounding alone.
+// conformSmoothly compares a low-precision engine with the reference on a smooth network, without
+// ReLU or maximum, so that all errors come from rounding alone.
 func conformSmoothly(t *testing.T, e engine.Engine, most float64) {
 	if testing.Short() {
 		return
@@ -207,7 +207,7 @@ func testReference(t *testing.T, e engine.Engine, m *model.Network, tol toleranc
 // limits hold at any tolerance. In bfloat16 on XLA, the test networks reach 0.35 and 0.69.
 const (
 	mostOfWholeGradient = 0.7  // distance over all parameters
-	leastGradientNorm   = 0.25 // of each parameter's gradient, relative to the reference's
+	leastGradientNorm   = 0.25 // lowest norm of each parameter's gradient, relative to the reference's
 )
 
 // wrongGradients describes the gradients that are too far from the reference's.
@@ -308,8 +308,8 @@ func conformInShort(t *testing.T, e engine.Engine) {
 	assert.Equal(t, sums, b.Sums[:len(sums)])
 }
 
-// testUpdates holds weights and optimizer state to package optim, to the bit, and so those of a replica that
-// may leave the sums where they are.
+// testUpdates checks that weights and optimizer state are bit-identical to package optim's, also for a replica that
+// may leave the sums where it computed them.
 func testUpdates(t *testing.T, e engine.Engine, m *model.Network) {
 	for name, edit := range map[string]func(x *engine.Training){
 		"adamw": func(*engine.Training) {},

@@ -18,11 +18,11 @@ import (
 type Trainer struct {
 	engine.Replica
 	*engine.Blocks
-	// Labels are of the rows of a batch; at first there are four rows of each class.
+	// Labels has the class of each row of a batch. By default there are four rows of each class.
 	Labels []int32
-	// Calls is the number of forwards that a batch is cut into.
+	// Calls is the number of forward passes that a batch is split into.
 	Calls int
-	// Alone is set for a worker without others that leaves gradients where they are, instead of in Sums.
+	// Alone simulates a worker without peers, whose replica may leave the gradients where it computed them, instead of in Sums.
 	Alone bool
 	// Rows are the embeddings of the last step.
 	Rows []float32
@@ -31,7 +31,7 @@ type Trainer struct {
 	mix     metrix.Mix
 }
 
-// NewTrainer opens m until the end of the test, for batches of that many rows.
+// NewTrainer opens m until the end of the test. batch is the number of rows of a batch.
 func NewTrainer(t testing.TB, e engine.Engine, m *model.Network, batch, threads int, mix metrix.Mix) *Trainer {
 	form, err := metrix.NewForm("multi_similarity", nil)
 	require.NoError(t, err)

@@ -36,12 +36,12 @@ func (h head) weights(dst []float32) {
 	}
 }
 
-// attention adds a self-attention. Its weights are computed again in the backward, so no area x area is kept.
+// attention adds a self-attention. The backward pass recomputes the attention weights, so no area x area matrix is kept.
 func (p assembler) attention(l *model.Attention, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	out := l.Output(in)
 	area, size := in.H*in.W, out.C/l.Heads
 	product := p.net.blas.Sgemm
-	// heads calls do for every head of every row; at is where its part of the output begins.
+	// heads calls do for every head of every row. at is the head's offset in the output, and q is the offset of its queries in x.
 	heads := func(x []float32, do func(worker int, h head, at, q int)) {
 		parallel.For(p.net.threads, p.n*l.Heads, func(worker, i int) {
 			q, part := i/l.Heads*in.Size()+i%l.Heads*size*area, out.C*area

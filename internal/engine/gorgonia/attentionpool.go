@@ -8,13 +8,13 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// query is what a model.AttentionPool asks with.
+// query is the learned query of a model.AttentionPool, after its projection.
 type query struct {
 	channels, heads, area int
 	q                     []float64
 }
 
-// weights are the shares that the pixels have of a head's answer, from keys of channels x area.
+// weights returns one head's attention weight for each pixel, given the head's keys as channels x area.
 func (q query) weights(head int, keys []float32) []float64 {
 	size := q.channels / q.heads
 	p := make([]float64, q.area)
@@ -58,7 +58,8 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 	c, area := out.C, in.H*in.W
 	size := c / l.Heads
 	ask := query{c, l.Heads, area, make([]float64, c)}
-	// heads calls do for every head of every row, with its keys, its values and where both begin.
+	// heads calls do for every head of every row, with the head's keys and values. at is its offset in the output, and from is the
+	// offset of its keys in x.
 	heads := func(x []float32, do func(head, at int, keys, values []float32, from int)) {
 		parallel.For(p.net.threads, p.n*l.Heads, func(_, i int) {
 			head, from := i%l.Heads, (i/l.Heads*2*c+i%l.Heads*size)*area
@@ -85,7 +86,7 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 		})
 	}
 	return p.unary(l.Name, x, out, forward, func(dx, x, dy []float32) {
-		// The gradient with respect to the query of each row, from which those of the parameters follow.
+		// dq is the gradient with respect to each row's query. The gradients of the parameters follow from it.
 		dq := make([]float32, p.n*c)
 		heads(x, func(head, at int, keys, values []float32, _ int) {
 			ds := ask.back(ask.weights(head, keys), values, dy[at:][:size])
@@ -101,17 +102,17 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 		for i, d := range dq {
 			sums[i%c] += float64(d)
 		}
-		p.learn(l.Latent, func(dst []float32) {
+		p.addGradient(l.Latent, func(dst []float32) {
 			for i := range weight {
 				dst[i%c] += float32(sums[i/c] * float64(weight[i]))
 			}
 		})
-		p.learn(l.Q, func(dst []float32) {
+		p.addGradient(l.Q, func(dst []float32) {
 			for i := range dst {
 				dst[i] += float32(sums[i/c] * float64(latent[i%c]))
 			}
 		})
-		p.learn(l.B, func(dst []float32) {
+		p.addGradient(l.B, func(dst []float32) {
 			for i, sum := range sums {
 				dst[i] += float32(sum)
 			}

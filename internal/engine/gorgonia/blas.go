@@ -24,7 +24,7 @@ type BLAS struct {
 
 // native holds the functions of a loaded library; cblas passes matrices by row.
 type native struct {
-	name string // with its version, and the processor whose loops it uses
+	name string // the library's name and version, and the processor whose kernels it uses
 
 	sgemm func(order, ta, tb, m, n, k int32, alpha float32, a unsafe.Pointer, lda int32, b unsafe.Pointer, ldb int32, beta float32, c unsafe.Pointer, ldc int32)
 }

@@ -7,7 +7,7 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// weighted is a layer that multiplies by a weight and perhaps adds a bias to each channel, by its kernels.
+// weighted holds the kernels of a layer that multiplies by a weight, and may add a bias to each channel.
 type weighted struct {
 	name       string
 	w, b       model.Ref
@@ -17,7 +17,7 @@ type weighted struct {
 	inputGrad  func(dx, weight, dy []float32)
 }
 
-// weighted adds such a layer.
+// weighted adds the layer l to the graph.
 func (p assembler) weighted(l weighted, x *gg.Node) (*gg.Node, error) {
 	weight := p.net.param(l.w)
 	return p.unary(l.name, x, l.out, func(y, x []float32) {
@@ -26,8 +26,8 @@ func (p assembler) weighted(l weighted, x *gg.Node) (*gg.Node, error) {
 			addChannels(p.net.threads, y, p.net.param(l.b), l.out.H*l.out.W)
 		}
 	}, func(dx, x, dy []float32) {
-		p.learn(l.w, func(dw []float32) { l.weightGrad(dw, x, dy) })
-		p.learnChannels(l.b, l.out, dy)
+		p.addGradient(l.w, func(dw []float32) { l.weightGrad(dw, x, dy) })
+		p.addBiasGradient(l.b, l.out, dy)
 		if dx != nil {
 			l.inputGrad(dx, weight, dy)
 		}
@@ -78,7 +78,7 @@ func (p assembler) conv(l *model.Conv, x *gg.Node, in model.Shape) (*gg.Node, er
 					1, dy[i*sizeY:][:sizeY], w.area(), columns(worker, x[i*sizeX:][:sizeX]), w.area(), beta, dw, w.depth())
 			})
 		},
-		inputGrad: func(dx, weight, dy []float32) { // weight^T dy, put back from columns to images
+		inputGrad: func(dx, weight, dy []float32) { // weight^T dy, folded back from columns to images (col2im)
 			parallel.For(p.net.threads, p.n, func(worker, i int) {
 				image := dx[i*sizeX:][:sizeX]
 				cols := image
@@ -97,8 +97,8 @@ func (p assembler) conv(l *model.Conv, x *gg.Node, in model.Shape) (*gg.Node, er
 
 // sumImages adds a sum over the images of the call to dst, with the same bits for any number of
 // threads: images are cut into groups that depend on the call's size alone, each group is summed in
-// order into a buffer of its own, and the buffers are added in order. Of small images several go into
-// a group, lest adding the buffers cost as much as the products. add must do
+// order into a buffer of its own, and the buffers are added in order. A group has several images if they are
+// small, because adding the buffers would otherwise cost as much as the products. add must compute
 // dst = term(i) + beta dst.
 func (p assembler) sumImages(dst []float32, area int, add func(worker, i int, beta float32, dst []float32)) {
 	const maxGroups, maxFloats, minPixels = 8, 1 << 24, 64
@@ -121,10 +121,10 @@ func (p assembler) sumImages(dst []float32, area int, add func(worker, i int, be
 	})
 }
 
-// learnChannels adds to the gradient with respect to a bias per channel the sum of dy over rows and pixels.
-func (p assembler) learnChannels(ref model.Ref, shape model.Shape, dy []float32) {
+// addBiasGradient adds the sum of dy over rows and pixels to the gradient of a per-channel bias.
+func (p assembler) addBiasGradient(ref model.Ref, shape model.Shape, dy []float32) {
 	area := shape.H * shape.W
-	p.learn(ref, func(dst []float32) {
+	p.addGradient(ref, func(dst []float32) {
 		parallel.For(p.net.threads, shape.C, func(_, c int) {
 			var sum float64
 			for i := range p.n {

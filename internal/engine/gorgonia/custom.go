@@ -65,12 +65,12 @@ func (p assembler) tapParam(ref model.Ref) (*gg.Node, error) {
 		return nil
 	}
 	o.diff = func(_ gg.Nodes, _, grad *gg.Node) (gg.Nodes, error) {
-		d := &op{name: v.Name + "'", out: tensor.Shape{1}} // nobody else asks for it
+		d := &op{name: v.Name + "'", out: tensor.Shape{1}} // nothing reads this op's output
 		d.run = func(_ []float32, in [][]float32) error {
 			if len(in[0]) != v.Size {
 				return fmt.Errorf("the gradient with respect to %s has %d values, not %d", v.Name, len(in[0]), v.Size)
 			}
-			p.learn(ref, func(dst []float32) { addTo(dst, in[0]) })
+			p.addGradient(ref, func(dst []float32) { addTo(dst, in[0]) })
 			return nil
 		}
 		node, err := p.apply(d, grad)
@@ -78,7 +78,7 @@ func (p assembler) tapParam(ref model.Ref) (*gg.Node, error) {
 	}
 	value := tensor.New(tensor.WithShape(v.Shape...), tensor.WithBacking(p.net.param(ref)))
 	n := gg.NewTensor(p.graph, gg.Float32, len(v.Shape), gg.WithShape(v.Shape...), gg.WithName(v.Name), gg.WithValue(value))
-	p.tapped, p.still[n] = append(p.tapped, n), v.Frozen
+	p.tapped, p.frozen[n] = append(p.tapped, n), v.Frozen
 	return p.apply(o, n)
 }
 

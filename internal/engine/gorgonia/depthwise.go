@@ -10,7 +10,7 @@ import (
 func (p assembler) depthwise(l *model.Depthwise, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	w := window{in: in, out: in, kernel: l.Kernel, stride: 1, pad: l.Kernel / 2}
 	area, taps := in.H*in.W, l.Kernel*l.Kernel
-	// lines calls do for the parts of lines that a tap connects: from, of what the window sees, and to, of what it makes.
+	// lines calls do for each run of n pixels that a kernel tap connects. from is the run's offset in the input, and to in the output.
 	lines := func(tap int, do func(from, to, n int)) {
 		ky, kx := tap/l.Kernel, tap%l.Kernel
 		y0, y1 := w.inside(ky, in.H, in.H)
@@ -19,7 +19,7 @@ func (p assembler) depthwise(l *model.Depthwise, x *gg.Node, in model.Shape) (*g
 			do((y+ky-w.pad)*in.W+x0+kx-w.pad, y*in.W+x0, x1-x0)
 		}
 	}
-	// sum adds up what the taps of each channel see, or gives it back to where they saw it.
+	// sum convolves each channel. With back it applies the transpose, which gives the gradient with respect to the input.
 	sum := func(dst, src, weight []float32, back bool) {
 		clear(dst)
 		parallel.For(p.net.threads, p.n*in.C, func(_, i int) {

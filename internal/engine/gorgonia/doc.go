@@ -7,10 +7,10 @@
 // number of threads does not change a bit of the result. Compiled graphs are cached by stage, mode and
 // batch size. The machine would keep a buffer for every node, so outputs come from an arena (countUses).
 //
-// Parameters are no part of the graph: kernels read them where they lie in the caller's flat block, and the way back
-// through a layer adds straight to the caller's gradients, so nothing is copied between the graph and the
-// optimizer. It does so before it computes the gradient with respect to its input, hence those of parameters are
-// complete, and reported, in reverse layer order while the backward goes on.
+// Parameters are not part of the graph. Kernels read them in place in the caller's flat block, and a layer's backward pass
+// adds straight to the caller's gradients, so nothing is copied between the graph and the optimizer. A layer does that before it
+// computes the gradient with respect to its input. So the gradients of parameters are
+// complete, and reported, in reverse layer order while the backward pass goes on.
 //
 // Matrix products run in OpenBLAS if it is installed (Debian: libopenblas0-pthread), which is found
 // at run time, and otherwise in gonum's Go code, at about a third of the speed over all.

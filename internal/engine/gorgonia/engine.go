@@ -18,7 +18,7 @@ type gemm interface {
 	Sgemm(ta, tb blas.Transpose, m, n, k int, alpha float32, a []float32, lda int, b []float32, ldb int, beta float32, c []float32, ldc int)
 }
 
-// library opens networks on Gorgonia.
+// library is the engine.Engine of this package. It opens networks on Gorgonia.
 type library struct {
 	blas   BLAS
 	custom map[string]Builder
@@ -58,7 +58,7 @@ func (l *library) Description() string {
 func (l *library) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, l.open) }
 
 func (l *library) open(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
-	if err := errors.Join(l.known(m.Backbone), l.known(m.Head)); err != nil {
+	if err := errors.Join(l.checkRegistered(m.Backbone), l.checkRegistered(m.Head)); err != nil {
 		return nil, fmt.Errorf("gorgonia: opening %s: %w", m.Name, err)
 	}
 	threads = max(1, threads)
@@ -68,12 +68,12 @@ func (l *library) open(m *model.Network, mem *host.Memory, threads int) (host.Ne
 	}, nil
 }
 
-// known refuses external layers whose computation nobody has registered.
-func (l *library) known(layers []model.Layer) error {
+// checkRegistered refuses external layers that have no registered Builder.
+func (l *library) checkRegistered(layers []model.Layer) error {
 	for _, layer := range layers {
 		switch layer := layer.(type) {
 		case *model.Residual:
-			if err := errors.Join(l.known(layer.Main), l.known(layer.Shortcut)); err != nil {
+			if err := errors.Join(l.checkRegistered(layer.Main), l.checkRegistered(layer.Shortcut)); err != nil {
 				return err
 			}
 		case *model.External:
@@ -94,15 +94,15 @@ type network struct {
 	custom  map[string]Builder
 
 	arena     arena
-	scratches [][]float32 // one for each worker of parallel
+	scratches [][]float32 // a buffer for each worker of parallel.For
 	idle      map[key][]*program
 }
 
-// maxKeys bounds the programs kept: a run needs two stages in two modes, with two numbers of rows
-// each because the last rows of an evaluation are fewer. Whoever needs more has them built again.
+// maxKeys bounds the number of keys whose programs are cached. A run needs two stages in two modes, each with two numbers of rows,
+// because the last batch of an evaluation is smaller. With more keys, programs are built again.
 const maxKeys = 12
 
-// scratch returns n floats of a worker's own; only one kernel runs at a time.
+// scratch returns n floats that are private to a worker of parallel.For. Only one kernel runs at a time, so kernels share them.
 func (net *network) scratch(worker, n int) []float32 {
 	if cap(net.scratches[worker]) < n {
 		net.scratches[worker] = make([]float32, n)
@@ -110,7 +110,7 @@ func (net *network) scratch(worker, n int) []float32 {
 	return net.scratches[worker][:n]
 }
 
-// param is a parameter's view of the flat block. Kernels read it where it lies.
+// param returns a parameter's slice of the flat block, which kernels read in place.
 func (net *network) param(ref model.Ref) []float32 {
 	return net.model.Params[ref].Slice(net.mem.Params)
 }
@@ -131,7 +131,7 @@ func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n 
 	}
 	t := &tape{p: p}
 	p.keep = slices.Clone(net.mem.Keep)
-	if mode != engine.Eval { // x is the caller's again after this call
+	if mode != engine.Eval { // the caller may reuse x after this call
 		t.x = net.arena.get(len(x))
 		copy(t.x, x)
 		x = t.x
@@ -153,7 +153,7 @@ func (net *network) acquire(k key) (*program, error) {
 	return net.newProgram(k)
 }
 
-// giveBack keeps a program for the next forward of its key.
+// giveBack caches a program for the next forward pass with the same key.
 func (net *network) giveBack(p *program) {
 	p.reset()
 	if net.idle[p.key] == nil && len(net.idle) == maxKeys {
@@ -176,7 +176,7 @@ func (net *network) Backward(t host.Tape, dOut []float32, ready func(lo, hi int)
 // Close implements host.Net: all memory is Go's.
 func (net *network) Close() error { return nil }
 
-// tape is a program that stands between forward and backward.
+// tape is a program that is paused between its forward and its backward pass.
 type tape struct {
 	p *program
 	x []float32 // copy of the input, from the arena

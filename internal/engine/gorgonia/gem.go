@@ -13,7 +13,7 @@ import (
 //	dx = dy y/m v^(p-1) / pixels where x > eps,  dp = dy y/m (mean(v^p ln v) - m ln(m)/p) / p
 func (p assembler) gem(l *model.GeM, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, planes := in.H*in.W, p.n*in.C
-	means, logs := make([]float64, planes), make([]float64, planes) // of v^p and v^p ln v
+	means, logs := make([]float64, planes), make([]float64, planes) // means of v^p and of v^p ln v
 	slope := func(dy []float32, i int, e float64) float64 { return float64(dy[i]) * math.Pow(means[i], 1/e-1) }
 	exponent := p.net.param(l.P)
 	forward := func(y, x []float32) {
@@ -31,7 +31,7 @@ func (p assembler) gem(l *model.GeM, x *gg.Node, in model.Shape) (*gg.Node, erro
 	}
 	return p.unary("gem", x, l.Output(in), forward, func(dx, x, dy []float32) {
 		e := float64(exponent[0])
-		p.learn(l.P, func(dp []float32) {
+		p.addGradient(l.P, func(dp []float32) {
 			var sum float64
 			for i := range planes {
 				sum += slope(dy, i, e) * (logs[i] - means[i]*math.Log(means[i])/e) / e

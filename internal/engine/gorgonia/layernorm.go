@@ -42,7 +42,7 @@ func (p assembler) layerNorm(l *model.LayerNorm, x *gg.Node, in model.Shape) (*g
 		})
 	}
 	return p.unary(l.Name, x, in, forward, func(dx, x, dy []float32) {
-		p.learn(l.W, func(dw []float32) {
+		p.addGradient(l.W, func(dw []float32) {
 			parallel.For(p.net.threads, in.C, func(_, c int) {
 				var sum float64
 				for k := range p.n * area {
@@ -52,7 +52,7 @@ func (p assembler) layerNorm(l *model.LayerNorm, x *gg.Node, in model.Shape) (*g
 				dw[c] += float32(sum)
 			})
 		})
-		p.learnChannels(l.B, in, dy)
+		p.addBiasGradient(l.B, in, dy)
 		if dx == nil {
 			return
 		}

@@ -11,7 +11,7 @@ import (
 // assembler adds layers to the graph of a program. It has a method for each kind of layer, and hence many.
 type assembler struct{ *program }
 
-// layers adds a list of layers. A ReLU behind a norm or a residual is computed in the same pass.
+// layers adds a list of layers. A ReLU that follows a norm or a residual is fused with it.
 func (p assembler) layers(layers []model.Layer, x *gg.Node, in model.Shape) (*gg.Node, model.Shape, error) {
 	for i := 0; i < len(layers); i++ {
 		relu := fuses(layers, i)
@@ -112,8 +112,8 @@ func (p assembler) residual(l *model.Residual, x *gg.Node, in model.Shape, relu 
 	return p.add(l.Name, main, short, out, relu)
 }
 
-// learn has add add to the gradient with respect to a parameter, if that is trained, and reports that it is complete.
-func (p assembler) learn(ref model.Ref, add func(gradient []float32)) {
+// addGradient calls add with the gradient of a parameter, and then reports that gradient as complete. It skips frozen parameters.
+func (p assembler) addGradient(ref model.Ref, add func(gradient []float32)) {
 	if !p.net.model.Trains(ref) {
 		return
 	}
@@ -124,12 +124,12 @@ func (p assembler) learn(ref model.Ref, add func(gradient []float32)) {
 	}
 }
 
-// back adds the op that goes back to x, on which run works with the values of from. It adds to the gradients with respect to
-// parameters first, so that these are ready in reverse layer order. dx is nil where x has no gradient.
+// back adds the op that computes the gradient with respect to x. The op calls run with the values of the nodes from. run must add to
+// the gradients of parameters first, so that these are ready in reverse layer order. dx is nil if x needs no gradient.
 func (p assembler) back(name string, x *gg.Node, run func(dx []float32, from [][]float32), from ...*gg.Node) (gg.Nodes, error) {
-	o, still := &op{name: name + "'", out: x.Shape()}, p.still[x]
+	o, frozen := &op{name: name + "'", out: x.Shape()}, p.frozen[x]
 	o.run = func(dx []float32, values [][]float32) error {
-		if still {
+		if frozen {
 			dx = nil
 		}
 		run(dx, values)
@@ -139,8 +139,8 @@ func (p assembler) back(name string, x *gg.Node, run func(dx []float32, from [][
 	return gg.Nodes{dx}, err
 }
 
-// unary adds an op of one input with its way back, see back. backward computes dx from x and dy, and may use what forward left in
-// variables of its own. learned are the parameters that both read where they lie.
+// unary adds an op with one input, and its backward pass (see back). backward computes dx from x and dy, and may use what forward left
+// in captured variables. learned lists the parameters that both functions read in place.
 func (p assembler) unary(name string, x *gg.Node, out model.Shape, forward func(y, x []float32), backward func(dx, x, dy []float32), learned ...model.Ref) (*gg.Node, error) {
 	o := &op{name: name, out: p.rows(out), learned: learned}
 	o.run = func(y []float32, in [][]float32) error {

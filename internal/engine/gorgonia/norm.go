@@ -27,13 +27,13 @@ type norm struct {
 	shape    model.Shape
 	area     int
 	kind     normKind
-	groups   int // group
+	groups   int // number of groups, for groupKind
 	mean     model.Ref
-	variance model.Ref // of the buffers; batch and fixed
+	variance model.Ref // mean and variance refer to buffers, for batchKind and fixedKind
 	relu     bool
 
 	mu, inv []float32    // per plane, set by forward
-	sums    [][2]float32 // likewise, set by backward
+	sums    [][2]float32 // per plane, the sums of dy and of dy xhat, set by backward
 }
 
 type normKind uint8
@@ -180,7 +180,7 @@ func (n *norm) backward(dx []float32, from [][]float32) {
 		n.sums[i] = [2]float32{float32(s[0]), float32((s[1] - s[0]*float64(n.mu[i])) * float64(n.inv[i]))}
 	})
 	for which, ref := range []model.Ref{n.b, n.w} {
-		n.p.learn(ref, func(dst []float32) {
+		n.p.addGradient(ref, func(dst []float32) {
 			for c := range dst {
 				var sum float64
 				for i := range n.p.n {
@@ -253,6 +253,7 @@ func (n *norm) inputGrad(dx, x, y, dy []float32) {
 	})
 }
 
+// coefficients returns a, b and c of inputGrad for each plane.
 func (n *norm) coefficients(w []float32) [][3]float32 {
 	C := n.shape.C
 	coef := make([][3]float32, n.p.n*C)

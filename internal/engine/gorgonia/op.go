@@ -13,8 +13,8 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// op is a Gorgonia operation on float32 tensors made of two closures: what it computes, and how
-// Gorgonia continues its derivative. All kernels of this package are ops.
+// op is a Gorgonia operation on float32 tensors, made of two closures: run computes the output, and diff
+// builds the gradient. All kernels of this package are ops.
 //
 // An op borrows its output from the network's arena when it runs and gives it back when its last
 // consumer has run. The number of consumers is known once the graph is complete, so a buffer is
@@ -25,16 +25,16 @@ type op struct {
 	name string
 	out  tensor.Shape
 
-	// run computes out, whose content is arbitrary before, from in.
+	// run computes out from in. The previous content of out is arbitrary.
 	run func(out []float32, in [][]float32) error
 	// diff builds the gradients with respect to the inputs. Without it the op is not differentiable.
 	diff    func(in gg.Nodes, out, grad *gg.Node) (gg.Nodes, error)
 	learned []model.Ref // parameters on which the output depends beside the inputs
-	idle    bool        // nobody asks for the output
+	idle    bool        // nothing needs the output, so run is skipped
 
-	inputs []*op // what computes each input; nil if not an op
+	inputs []*op // the op that computes each input; nil if the input is not an op
 	types  []hm.Type
-	uses   int // number of consumers; negative: never give back before the tape is released
+	uses   int // number of consumers; if negative, the output is kept until the tape is released
 	left   int // consumers that have not run
 	buf    []float32
 	views  [][]float32
@@ -55,7 +55,7 @@ func (p assembler) apply(o *op, children ...*gg.Node) (*gg.Node, error) {
 	}
 	p.ops = append(p.ops, o)
 	o.idle = p.idle
-	p.still[node] = !p.net.model.Trains(o.learned...) && !slices.ContainsFunc(children, func(c *gg.Node) bool { return !p.still[c] })
+	p.frozen[node] = !p.net.model.Trains(o.learned...) && !slices.ContainsFunc(children, func(c *gg.Node) bool { return !p.frozen[c] })
 	return node, nil
 }
 
@@ -159,7 +159,7 @@ func (o *op) SymDiff(in gg.Nodes, out, grad *gg.Node) (gg.Nodes, error) {
 	if o.diff == nil {
 		return nil, fmt.Errorf("%s cannot be differentiated", o.name)
 	}
-	o.p.idle = o.p.still[out]
+	o.p.idle = o.p.frozen[out]
 	defer func() { o.p.idle = false }()
 	return o.diff(in, out, grad)
 }

@@ -8,7 +8,7 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// maxPool adds a max pooling; the position of each maximum is kept for the backward.
+// maxPool adds a max pooling. The position of each maximum is kept for the backward pass.
 func (p assembler) maxPool(l *model.MaxPool, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	return p.maxOfWindows(l.Name, window{in: in, out: l.Output(in), kernel: l.Kernel, stride: l.Stride, pad: l.Pad}, x)
 }

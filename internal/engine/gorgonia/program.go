@@ -21,10 +21,10 @@ type key struct {
 // program is one stage over n rows as a Gorgonia graph, differentiated by Gorgonia, with the machine
 // that runs it. One program serves one tape at a time.
 //
-// Forward and backward are one run of the machine in two parts. Between output and gradients lies
-// the pause op: reached first, it keeps the output and stops the machine with an error; when the
+// The forward and the backward pass are one run of the machine in two parts. Between the output and the gradients lies
+// the pause op. The first time it is reached, it keeps the output and stops the machine with an error. When the
 // machine is run again it goes on from the same instruction, and pause now yields the gradient that
-// the caller brought.
+// the caller passed.
 type program struct {
 	key
 	salt  uint32
@@ -33,17 +33,17 @@ type program struct {
 	x     *gg.Node
 
 	tapped gg.Nodes          // parameters that a user's graph works on
-	still  map[*gg.Node]bool // values that nothing trained has changed: nobody asks for their gradients
-	idle   bool              // what is added now is the way back through such a value, and computes nothing
+	frozen map[*gg.Node]bool // nodes that depend on nothing trained, and so need no gradient
+	idle   bool              // the ops being added belong to the backward pass of a frozen node, and compute nothing
 	ops    []*op
 	vm     gg.VM
-	dx     *op // computes the gradient with respect to the input, if a backward exists
+	dx     *op // computes the gradient with respect to the input, if there is a backward pass
 
 	out    []float32
 	paused bool
 	dOut   []float32
 	ready  func(lo, hi int)
-	keep   []float32 // see engine.Forward
+	keep   []float32 // factors of stochastic depth, see engine.Forward.Keep
 }
 
 var errPause = errors.New("paused between forward and backward")
@@ -51,7 +51,7 @@ var errPause = errors.New("paused between forward and backward")
 var errCollision = errors.New("two operations have the same hash")
 
 // newProgram builds the program of k. Gorgonia merges nodes whose 32-bit hashes are equal without
-// looking at them, so a graph in which two hashes meet by chance is built again with other ones.
+// comparing them, so a graph with a hash collision is built again with another salt.
 func (net *network) newProgram(k key) (*program, error) {
 	for salt := uint32(0); ; salt++ {
 		p, err := net.buildProgram(k, salt<<20)
@@ -68,10 +68,10 @@ func (net *network) buildProgram(k key, salt uint32) (p *program, err error) {
 			err = fmt.Errorf("gorgonia: building the %v: %v", k.stage, r)
 		}
 	}()
-	p = &program{key: k, salt: salt, net: net, graph: gg.NewGraph(), still: map[*gg.Node]bool{}}
+	p = &program{key: k, salt: salt, net: net, graph: gg.NewGraph(), frozen: map[*gg.Node]bool{}}
 	in := net.model.StageInput(k.stage)
 	p.x = gg.NewTensor(p.graph, gg.Float32, 4, gg.WithShape(p.rows(in)...), gg.WithName("x"))
-	p.still[p.x] = !p.wantsInput()
+	p.frozen[p.x] = !p.wantsInput()
 	y, _, err := assembler{p}.layers(net.model.Layers(k.stage), p.x, in)
 	if err != nil {
 		return nil, fmt.Errorf("gorgonia: %w", err)
@@ -93,8 +93,8 @@ func (net *network) buildProgram(k key, salt uint32) (p *program, err error) {
 // rows is the shape of the program's n rows of s.
 func (p *program) rows(s model.Shape) tensor.Shape { return tensor.Shape{p.n, s.C, s.H, s.W} }
 
-// differentiate puts the pause behind the output and has Gorgonia derive the gradients with respect to the input and to
-// all parameters that a user's graph works on. The ops on the way there add those with respect to their own.
+// differentiate puts the pause after the output, and has Gorgonia derive the gradients with respect to the input and to
+// all parameters of a user's graph. This package's ops add the gradients of their own parameters as they run.
 func (p *program) differentiate(y *gg.Node) error {
 	o := &op{name: "pause", out: y.Shape(), run: p.pause}
 	dy, err := assembler{p}.apply(o, y)
@@ -138,7 +138,7 @@ func (p *program) pause(dst []float32, in [][]float32) error {
 	return nil
 }
 
-// checkHashes looks for an op that Gorgonia would take for another node.
+// checkHashes returns errCollision if an op has the same hash as another node, with which Gorgonia would merge it.
 func (p *program) checkHashes() error {
 	seen := map[uint32]*gg.Node{}
 	for _, n := range p.graph.AllNodes() {

@@ -20,7 +20,7 @@ func gate(d, y float32) float32 {
 	return math.Float32frombits(math.Float32bits(d) & mask)
 }
 
-// relu adds max(x, 0). The backward reads the sign off the output.
+// relu adds max(x, 0). The backward pass takes the sign from the output.
 func (p assembler) relu(name string, x *gg.Node, shape model.Shape) (*gg.Node, error) {
 	o := &op{name: name, out: p.rows(shape)}
 	o.run = func(y []float32, in [][]float32) error {

@@ -8,7 +8,8 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// rotary turns queries and keys by the places of their patches. The way back turns the other way.
+// rotary adds a rotary position embedding: it rotates queries and keys by the positions of their patches. The backward pass
+// applies the inverse rotation.
 func (p assembler) rotary(l *model.Rotary, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, size := in.H*in.W, in.C/3/l.Heads
 	angles := l.Angles(area, size)

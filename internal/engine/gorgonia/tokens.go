@@ -9,12 +9,12 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// tokens adds class token, registers and positions to a picture of patches.
+// tokens adds the class token, the registers and the position embeddings to a grid of patches.
 func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, count, skip := in.H*in.W, l.Output(in).H, l.Before()
 	class := skip - l.Registers
 	refs := slices.DeleteFunc([]model.Ref{l.Class, l.Position, l.Register}, func(r model.Ref) bool { return r == model.None })
-	// each calls do for the tokens that a parameter is added to, with the first of its vectors.
+	// each calls do for each run of tokens that a parameter is added to, with the index of the parameter's first vector for that run.
 	each := func(ref model.Ref, do func(token, vector, count int)) {
 		switch ref {
 		case l.Class:
@@ -46,7 +46,7 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 	backward := func(dx []float32, from [][]float32) {
 		dy := from[0]
 		for _, ref := range refs {
-			p.learn(ref, func(dst []float32) {
+			p.addGradient(ref, func(dst []float32) {
 				each(ref, func(token, vector, number int) {
 					parallel.For(p.net.threads, in.C, func(_, c int) {
 						for t := range number {
@@ -98,7 +98,7 @@ func (p assembler) scale(l *model.Scale, x *gg.Node, in model.Shape) (*gg.Node, 
 
 // gelu adds x times the normal distribution function of x, or times an approximation of it.
 func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, error) {
-	// factor is what v is multiplied by, and v times its derivative.
+	// factor returns f, by which v is multiplied, and rest, which is v times the derivative of f.
 	factor := func(v float64) (f, rest float64) {
 		if l.Slope == 0 {
 			return 0.5 * math.Erfc(-v/math.Sqrt2), v * math.Exp(-v*v/2) / math.Sqrt(2*math.Pi)
@@ -128,7 +128,7 @@ func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, er
 func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, out := in.H*in.W, l.Output(in)
 	share := 1 / float64(area-l.Skip)
-	// mean is where the mean of a channel of row i is.
+	// mean returns the index in the output of the mean of channel c of row i.
 	mean := func(i, c int) int { return i*out.C + out.C - in.C + c }
 	forward := func(y, x []float32) {
 		for k := range p.n * in.C {
@@ -175,7 +175,7 @@ func (p assembler) pad(l *model.Pad, x *gg.Node, in model.Shape) (*gg.Node, erro
 	})
 }
 
-// drop multiplies each row by its factor, see engine.Forward.
+// drop adds stochastic depth: it multiplies each row by its factor, see engine.Forward.Keep.
 func (p assembler) drop(at int, x *gg.Node, shape model.Shape) (*gg.Node, error) {
 	size := shape.Size()
 	multiply := func(dst, src []float32) {

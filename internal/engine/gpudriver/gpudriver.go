@@ -11,7 +11,7 @@ import (
 
 const driverName = "libcuda.so.1"
 
-// bind makes Go functions call those of a library, and reports whether it has all. The library stays loaded.
+// bind binds Go function variables to a library's functions, and reports whether the library has them all. It stays loaded.
 func bind(library string, functions map[string]any) bool {
 	handle, err := purego.Dlopen(library, purego.RTLD_NOW|purego.RTLD_GLOBAL)
 	if err != nil {
@@ -27,7 +27,7 @@ func bind(library string, functions map[string]any) bool {
 	return true
 }
 
-// start starts the driver. It returns the number of its GPUs, or its error code. The handle of a GPU is its number.
+// start initialises the driver. It returns the number of GPUs, or the driver's error code. The handle of a GPU is its number.
 func start() (gpus int, code int32) {
 	var initialize func(flags uint32) int32
 	var count func(n *int32) int32
@@ -51,19 +51,19 @@ func Count() int {
 	return gpus
 }
 
-// GPU identifies a card or a MIG instance.
+// GPU identifies a physical GPU or a MIG instance.
 type GPU struct {
 	Name string `json:"name"`
 	UUID string `json:"uuid,omitempty"` // as nvidia-smi -L prints it, without the prefix; empty if the driver has none
 }
 
-// GPUs lists them. A UUID of zeros is none, and so is one that two GPUs have.
+// GPUs lists the GPUs. A UUID is left empty if it is all zeros, or if two GPUs have it.
 func GPUs() []GPU {
 	gpus := make([]GPU, Count())
 	var name func(text *byte, length, device int32) int32
 	var uuid func(id *[16]byte, device int32) int32
 	hasNames := bind(driverName, map[string]any{"cuDeviceGetName": &name})
-	hasUUIDs := bind(driverName, map[string]any{"cuDeviceGetUuid_v2": &uuid}) // the first version gives a MIG instance its card's
+	hasUUIDs := bind(driverName, map[string]any{"cuDeviceGetUuid_v2": &uuid}) // v1 gives a MIG instance the UUID of its physical GPU
 	for i := range gpus {
 		device := int32(i)
 		var text [128]byte
@@ -104,14 +104,14 @@ const (
 	hasVMM          = 102
 )
 
-// attributeOf returns an attribute of a GPU, and whether the driver has told it.
+// attributeOf returns an attribute of a GPU, and whether the driver has reported it.
 func attributeOf(gpu int, attribute int32) (value int32, known bool) {
 	var ask func(value *int32, attribute, device int32) int32
 	known = 0 <= gpu && gpu < Count() && bind(driverName, map[string]any{"cuDeviceGetAttribute": &ask}) && ask(&value, attribute, int32(gpu)) == 0
 	return value, known
 }
 
-// anyGPU reports whether an attribute of some GPU has a value.
+// anyGPU reports whether an attribute has the given value on at least one GPU.
 func anyGPU(attribute, value int32) bool {
 	for gpu := range Count() {
 		if answer, known := attributeOf(gpu, attribute); known && answer == value {
@@ -121,8 +121,8 @@ func anyGPU(attribute, value int32) bool {
 	return false
 }
 
-// VMMFails reports whether XLA cannot allocate with virtual memory management here. Virtual GPUs lack it. Under WSL 2, workstation cards
-// cannot map what XLA creates with it, and allocations fail from 4 GiB on.
+// VMMFails reports whether XLA cannot allocate with virtual memory management (VMM) here. Virtual GPUs lack VMM. Under WSL 2,
+// workstation GPUs cannot map the memory that XLA creates with VMM, and allocations fail from 4 GiB on.
 func VMMFails() bool { return anyGPU(hasVMM, 0) || underWSL() && Count() > 0 }
 
 // SharesHostMemory reports whether a GPU uses the memory of the host. The page cache then does not count as free, although it is.

@@ -6,7 +6,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpumemory"
 )
 
-// Memory returns that of a GPU, or zeros if it does not answer. Asking creates a context for a moment, which counts as taken.
+// Memory returns the free and total memory of a GPU, or zeros if the GPU does not answer. The query creates a context for a
+// moment, whose memory counts as used.
 func Memory(gpu int) gpumemory.Occupancy {
 	m, _ := memory(gpu)
 	return m

@@ -12,13 +12,13 @@ import (
 
 // Survey is what the driver says of itself and of its GPUs.
 type Survey struct {
-	Version   string  `json:"version,omitempty"` // such as 570.86.15
-	Error     string  `json:"error,omitempty"`   // the name of the first, such as CUDA_ERROR_NO_DEVICE
+	Version   string  `json:"version,omitempty"` // the driver's version, such as 570.86.15
+	Error     string  `json:"error,omitempty"`   // name of the first error, such as CUDA_ERROR_NO_DEVICE
 	GPUs      []GPU   `json:"gpus"`
-	FreeBytes []int64 `json:"free_bytes"` // of each GPU; 0 if it does not answer
+	FreeBytes []int64 `json:"free_bytes"` // free memory of each GPU; 0 if the GPU does not answer
 }
 
-// Ask makes a Survey. It creates a context on every GPU, so a broken one can make it hang.
+// Ask returns a Survey. It creates a context on every GPU, so a broken GPU can make it hang.
 func Ask() Survey {
 	s := Survey{GPUs: GPUs(), Version: version()}
 	_, failure := start()
@@ -33,7 +33,7 @@ func Ask() Survey {
 	return s
 }
 
-// errorName is the driver's name for one of its codes, and the code.
+// errorName returns the driver's name for an error code, followed by the code.
 func errorName(code int32) string {
 	var ask func(code int32, name **byte) int32
 	var name *byte
@@ -46,7 +46,8 @@ func errorName(code int32) string {
 // versions match the driver's version in the first line of the kernel module's description, and in the name of the library's file.
 var versions = regexp.MustCompile(`(?:NVRM version:.*? |/libcuda\.so\.)(\d{3,}(?:\.\d+)+)`)
 
-// version asks the management library, which also answers under WSL 2. A container may lack that library.
+// version returns the driver's version, or "". It first asks NVIDIA's management library, which also answers under WSL 2.
+// A container may lack that library, so files in /proc are the fallback.
 func version() string {
 	var initialize, shutdown func() int32
 	var ask func(text *byte, length uint32) int32
@@ -60,7 +61,7 @@ func version() string {
 		}
 	}
 	for _, file := range []string{"/proc/driver/nvidia/version", "/proc/self/maps"} {
-		text, _ := os.ReadFile(file) // the next may tell
+		text, _ := os.ReadFile(file) // if this file cannot be read, the next may have the version
 		if m := versions.FindSubmatch(text); m != nil {
 			return string(m[1])
 		}
@@ -68,14 +69,14 @@ func version() string {
 	return ""
 }
 
-// Kernel is the release of Linux; empty on other systems.
+// Kernel returns the release of the Linux kernel, or "" on other systems.
 func Kernel() string {
 	text, _ := os.ReadFile("/proc/sys/kernel/osrelease") // only Linux has it
 	return strings.TrimSpace(string(text))
 }
 
-// underWSL reports whether this is the Windows Subsystem for Linux. A container there has only its kernel, and a kernel that the user has
-// built may have any name.
+// underWSL reports whether this is the Windows Subsystem for Linux. It looks for several signs, because a container there shares only
+// the kernel, and a kernel that the user has built may have any name.
 func underWSL() bool {
 	_, missing := os.Stat("/dev/dxg")
 	return missing == nil || strings.Contains(strings.ToLower(Kernel()), "microsoft") || os.Getenv("WSL_INTEROP") != ""

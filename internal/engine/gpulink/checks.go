@@ -2,23 +2,24 @@ package gpulink
 
 import "time"
 
-// These figures are shared by the check of a link and by that among the devices of one worker.
+// Two checks share these figures: the check of a link between workers, and the check among the devices of one worker.
 
 const (
-	// ShortSum is the length of the first sum.
+	// ShortSum is the number of elements of the first trial sum.
 	ShortSum = 512
-	// HangLimit is how long a sum may last once all devices have computed their summands. With the longest abort, it stays below two minutes.
+	// HangLimit is how long a sum may take once all devices have computed their summands. Even with the time that an abort
+	// may take at most, the wait stays below two minutes.
 	HangLimit = 75 * time.Second
-	// Odd is a number whose multiples have no pattern.
+	// Odd is an odd 64-bit constant whose multiples have no pattern.
 	Odd = 0x9e3779b97f4a7c15
 )
 
-// LongSums returns the lengths of sums of about 1 and 32 MiB, for which NCCL chooses other algorithms than for a short one. Being odd, they
-// leave a last partial chunk.
+// LongSums returns the lengths of trial sums of about 1 and 32 MiB, for which NCCL chooses other algorithms than for a short sum.
+// The lengths are odd, so that the last chunk is partial.
 func LongSums() []int { return []int{1<<17 + 3, 1<<22 + 5} }
 
-// Factors returns different positive numbers, whose sum is below 2^32. Unlike multiples of a number, they also show a sum that
-// has one device twice in the place of two others.
+// Factors returns a different positive number for each device. Their sum is below 2^32. Unlike the multiples of one number, they also
+// expose a sum that counts one device twice in place of two others.
 func Factors(devices int) []int64 {
 	n := uint64(devices)
 	all := make([]int64, devices)

@@ -1,4 +1,6 @@
-// Package gpulink is what an engine provides for a fabric. It is apart from the package fabric, so that engines do not link NATS.
+// Package gpulink is the interface that an engine provides for a fabric. In a fabric, the GPUs of all workers sum (all-reduce) among
+// themselves, without their hosts. A link is one worker's part of it. This package is separate from package fabric, so that engines
+// do not depend on NATS.
 package gpulink
 
 import (
@@ -9,30 +11,30 @@ import (
 
 // Accelerator is an engine.Accelerator that can join a fabric.
 type Accelerator interface {
-	// NewLink returns a link for all devices of a worker, of which the receiver is the first. The error says why they can have none.
+	// NewLink returns a link for all devices of a worker. The receiver is the first of them. An error says why they cannot be linked.
 	NewLink(devices []engine.Accelerator) (Link, error)
 }
 
-// Link joins the devices of a worker to those of the others. Any goroutine may call Tally, Abort and Err.
+// Link joins the devices of a worker to the devices of the other workers. Any goroutine may call Tally, Abort and Err.
 type Link interface {
-	// NewID names a fabric. One worker calls it.
+	// NewID creates the ID of a new fabric. Only one worker calls it.
 	NewID() (ID, error)
-	// Connect waits for the devices of all workers, and makes the first sums.
+	// Connect waits for the devices of all workers, and runs the trial sums.
 	Connect(Member) (Trial, error)
 
-	// Begin follows engine.Replica.Begin, and makes that step use the link. The step must be fused.
+	// Begin is called after engine.Replica.Begin, and makes that step use the link. The step must be fused.
 	Begin()
-	// Start queues the sums of all gradients from a weight on, whose backward passes have been launched.
+	// Start queues the sums of the gradients of all weights from the index from on. Their backward passes must have been launched.
 	Start(from int) error
-	// Wait waits for the sums, after which the replica has them as that of a single worker would. It calls computed when the devices are
-	// through the backward pass. The error is exact.ErrRange if own summands were out of range.
+	// Wait waits for the sums. The replica then has them as if its worker were the only one. Wait calls computed when the devices have
+	// finished the backward pass. The error is exact.ErrRange if this worker's summands were out of range.
 	Wait(computed func()) error
-	// Total is Tally after a step that has succeeded, with all of its sums.
+	// Total is Tally for use after a successful step. It includes all sums of that step.
 	Total() Tally
 
 	// Tally returns what the link has summed so far. It does not block, and may lag a moment behind the devices.
 	Tally() Tally
-	// Abort ends all sums, and with them every wait for one. It does not block.
+	// Abort ends all sums, and so ends every wait for a sum. It does not block.
 	Abort(cause error)
 	// Err returns why the link has failed, or nil.
 	Err() error
@@ -43,38 +45,41 @@ type Link interface {
 // ID names a fabric.
 type ID = [128]byte
 
-// Member is the place of a worker in a fabric.
+// Member describes a worker's position in a fabric, and its part in the trial sums.
 type Member struct {
 	ID       ID
-	First    int       // the number of its first device
-	Devices  int       // of all workers
-	Summands [][]int64 // of the first sum, by own device
-	Measures bool      // the bandwidth is measured; all workers give the same
+	First    int       // rank of the worker's first device
+	Devices  int       // number of devices of all workers
+	Summands [][]int64 // summands of the first trial sum, for each of the worker's devices
+	Measures bool      // Connect measures the bandwidth; all workers must agree on this
 
-	// LongSums are the lengths of further sums. Each device adds one pattern of 32-bit integers, times its factor. The result must be that
-	// pattern times the sum of the factors.
+	// LongSums are the lengths of further trial sums. Each device adds the same pattern of 32-bit integers, times its own factor.
+	// The result must be that pattern times the sum of the factors.
 	LongSums []int
-	Factors  []int64 // by device of all workers
+	Factors  []int64 // the factor of each device of all workers
 }
 
 // Trial is what Link.Connect has found.
 type Trial struct {
-	Sums      [][]int64 // by own device
-	Library   string    // with its version
-	Network   string    // as the library calls it; may be empty
+	Sums      [][]int64 // result of the first trial sum on each of the worker's devices
+	Library   string    // name and version of the collective library
+	Network   string    // the library's name for the network; may be empty
 	Bandwidth float64   // bytes that a device sends in a second; 0 if it was not measured
 
-	Right       []int // for each long sum, its length if all own devices have all elements right, and otherwise the count of one that has not
-	NoGPUDirect bool  // the library's log says that GPUDirect RDMA is off
+	// Right has a number for each long sum. It is the sum's length if all elements are right on all of the worker's devices.
+	// Otherwise it is the number of right elements on a device that has wrong ones.
+	Right       []int
+	NoGPUDirect bool // the library's log says that GPUDirect RDMA is off
 }
 
-// Tally counts the sums of a link, which are in the same order on all workers.
+// Tally counts the sums of a link. All workers run the sums in the same order.
 type Tally struct {
-	Queued  int64 // that the host has begun
-	Offered int64 // of these, those whose summands all own devices have computed
-	Ended   int64 // on all own devices
+	Queued  int64 // sums that the host has queued
+	Offered int64 // queued sums whose summands all of the worker's devices have computed
+	Ended   int64 // sums that have ended on all of the worker's devices
 
-	Bytes   int64         // that the ended ones have sent to other workers, in one ring of all devices
-	Busy    time.Duration // that they took, each from its summands or the end of the sum before
-	Blocked time.Duration // the part of Busy for sums beside which the devices cannot compute
+	Bytes int64 // bytes that the ended sums have sent to other workers, assuming one ring of all devices
+	// Busy is the time that the ended sums took. Each counts from when its summands were ready and the sum before it had ended.
+	Busy    time.Duration
+	Blocked time.Duration // the part of Busy in sums during which the devices cannot compute
 }

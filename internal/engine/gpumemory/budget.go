@@ -3,11 +3,12 @@ package gpumemory
 // Occupancy is the memory of a GPU, in bytes.
 type Occupancy struct{ Free, Total int64 }
 
-// Demand is what a worker knows of its run when it opens its GPUs.
+// Demand is what a worker knows about its run's memory needs when it opens its GPUs.
 type Demand struct {
-	// Alone returns the run of a worker with so many GPUs that has all shards, as it does when the others have failed.
+	// Alone returns the run of a worker that has the given number of GPUs and all shards, as it does when the other workers have failed.
 	Alone func(gpus int) Run
-	// UsesFabric reports whether a worker with one GPU would sum with NCCL under a limit. It is nil without --transport nccl.
+	// UsesFabric reports whether a worker with one GPU would sum with NCCL, given the allocator's limit in bytes.
+	// It is nil without --transport nccl.
 	UsesFabric func(limit int64) bool
 }
 
@@ -16,24 +17,24 @@ type Demand struct {
 // Only the speed depends on the free memory: it decides whether activations are recomputed. Refusals depend on the total alone, so
 // a worker on another GPU does not get another answer.
 type Budget struct {
-	Share float64 // of each GPU's total memory: the limit of XLA's pool
-	Empty int64   // the limit that the run would plan with on empty GPUs
-	Limit int64   // the one that it plans with, which includes NCCL's room
-	NCCL  bool    // that room is outside the pool
+	Share float64 // the limit of XLA's pool, as a fraction of each GPU's total memory
+	Empty int64   // the limit in bytes that the run would plan with on empty GPUs
+	Limit int64   // the limit in bytes that the run plans with, including the room for NCCL
+	NCCL  bool    // the room for NCCL is kept outside the pool
 	Held  int64   // bytes by which other processes have lowered the pool; 0 if they hold no more than a context takes
 }
 
 // mostContextBytes bounds what the CUDA context of this process takes.
 const mostContextBytes = 1 << 30
 
-// NewBudget plans for some GPUs. The result is the zero value if one of them has not answered.
+// NewBudget plans the memory of a worker's GPUs. The result is the zero value if one of the GPUs has not answered.
 func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
 	share, err := Fraction()
 	if err != nil {
 		return Budget{}, err
 	}
 	total := gpus[0].Total
-	free := 1.0 // share of the fullest GPU
+	free := 1.0 // free fraction of the fullest GPU
 	for _, gpu := range gpus {
 		if gpu.Total <= 0 {
 			return Budget{}, nil

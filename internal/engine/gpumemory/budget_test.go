@@ -10,7 +10,7 @@ import (
 
 const gib = 1 << 30
 
-// demandOf returns that of a run whose single shard needs about so many GiB.
+// demandOf returns the Demand of a run whose single shard needs about the given number of GiB.
 func demandOf(t *testing.T, needed float64) Demand {
 	n, err := model.Build(model.Spec{Arch: "conv4", Side: 64, Dim: 16})
 	require.NoError(t, err)

@@ -7,10 +7,10 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// envFraction is JAX's variable for the part of a GPU's memory that a process may take.
+// envFraction is JAX's environment variable for the fraction of a GPU's memory that a process may take.
 const envFraction = "XLA_PYTHON_CLIENT_MEM_FRACTION"
 
-// Fraction returns that part.
+// Fraction returns the fraction of a GPU's memory that XLA may take: the user's setting, or else all but the driver's share.
 func Fraction() (float64, error) {
 	text := os.Getenv(envFraction)
 	if text == "" {
@@ -23,13 +23,14 @@ func Fraction() (float64, error) {
 	return share, nil
 }
 
-// statesFraction reports whether the user has set that part.
+// statesFraction reports whether the user has set the fraction in envFraction.
 func statesFraction() bool { return os.Getenv(envFraction) != "" }
 
-// EnvRecompute names the variable that keeps xla from skipping a recipe's gradient cache, although the GPUs have the room.
+// EnvRecompute names the environment variable that makes the engine xla use a recipe's gradient cache even if the GPUs have
+// enough memory to do without it.
 const EnvRecompute = "METRIX_XLA_RECOMPUTE"
 
-// ForcesRecomputing reports whether it is set.
+// ForcesRecomputing reports whether EnvRecompute is set to 1.
 func ForcesRecomputing() bool { return os.Getenv(EnvRecompute) == "1" }
 
 // ForcesFusedAttention reports whether the environment selects cuDNN's attention, whatever engine.attention says.
@@ -38,10 +39,10 @@ func ForcesFusedAttention() bool { return os.Getenv("METRIX_XLA_ATTENTION") == "
 // Card is a kind of GPU.
 type Card struct {
 	Name  string
-	Limit int64 // of XLA's allocator, in bytes
+	Limit int64 // the limit of XLA's allocator, in bytes
 }
 
-// CommonCards are an L4, an A100 and an H100, from the smallest to the largest.
+// CommonCards returns an L4, an A100 and an H100, from the smallest to the largest.
 func CommonCards() []Card {
 	limit := func(mib float64) int64 { return int64(mib*(1-driverShare)) << 20 }
 	return []Card{{"24 GB", limit(22563)}, {"40 GB", limit(40326)}, {"80 GB", limit(81008)}}

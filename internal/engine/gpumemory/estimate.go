@@ -9,25 +9,26 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Bytes of a number.
+// The sizes of numbers, in bytes.
 const (
 	bf16Bytes  = 2
 	floatBytes = 4
-	exactBytes = 8 // of an exact sum
+	exactBytes = 8 // an element of an exact sum
 )
 
 const (
 	// libraryBytes is an allowance for the workspaces of cuBLAS and cuDNN.
 	libraryBytes = 32 << 20
-	// splitBytes is a constant of the allocator, see padding.
+	// splitBytes is the remainder at which XLA's allocator always splits a free chunk; see padding.
 	splitBytes = 128 << 20
 	// pairBytes is what the loss holds for an anchor and a candidate: similarity, label, mask and gradient.
 	pairBytes = 4 * floatBytes
-	// groupBytes is what it holds for an anchor and a group of its negatives: the sums of both parts, with their derivatives.
+	// groupBytes is what the loss holds for an anchor and a group of its negatives: the sums of both parts, with their derivatives.
 	groupBytes = 8 * exactBytes
-	// candidateBytes is what it holds for a number of an embedding or a proxy: normalised, and its gradient as a float and as an exact sum.
+	// candidateBytes is what the loss holds for one element of an embedding or a proxy: the normalised value, and its gradient
+	// as a float and as an exact sum.
 	candidateBytes = 2*floatBytes + exactBytes
-	// EvaluatedRows is how many images a forward pass without a backward pass has, or a multiple.
+	// EvaluatedRows is the number of images in a forward pass without a backward pass. Such a pass may also have a multiple of it.
 	EvaluatedRows = 32
 )
 
@@ -36,31 +37,32 @@ type Run struct {
 	Network        *model.Network // with its frozen weights marked
 	BF16           bool
 	FusedAttention bool
-	Proxies        int // their weights in a step
-	Moments        int // of the optimizer, for each trained weight
+	Proxies        int // number of the proxies' weights in a step
+	Moments        int // number of the optimizer's moments for each trained weight
 	EMA, ClipNorm  bool
 
-	GPUs        int  // of the worker
-	ThroughHost bool // gradients are summed on the host: there are other workers, or the wire is not exact
-	ByteWire    bool
-	NCCL        bool // needs its room even beside a single GPU
+	GPUs        int  // number of the worker's GPUs
+	ThroughHost bool // gradients are summed on the host, because there are other workers or train.wire is not exact
+	// ByteWire says that gradients travel as one byte each (train.wire is byte).
+	ByteWire bool
+	NCCL     bool // NCCL needs its room even if the worker has a single GPU
 
 	Batch
 }
 
-// Batch is the images of a step.
+// Batch describes the images of a step.
 type Batch struct {
-	Rows, Shards                   int // of a shard, and of this GPU
-	Classes, ClassRows, Unlabelled int // of the global batch
+	Rows, Shards                   int // rows of a shard, and shards of this GPU
+	Classes, ClassRows, Unlabelled int // classes, rows of each class and unlabelled rows in the global batch
 	Remembered                     int // embeddings in the cross-batch memory
 	GroupClasses                   int // see metrix.Form
 
-	MixedImages, MixedMaps int  // for each image, with its hardest negatives
+	MixedImages, MixedMaps int  // mixes of each image with its hardest negatives, as images and as feature maps
 	MixesAll               bool // the GPU mixes feature maps with all negatives
-	WithinShards           bool // and takes these from the same shard
+	WithinShards           bool // these negatives come from the same shard
 
 	Recompute    bool // the GPU holds the activations of one shard at a time
-	ImagesOnHost bool // and also the images of only one
+	ImagesOnHost bool // the GPU also holds the images of only one shard at a time
 }
 
 func (b Batch) size() int { return b.Classes*b.ClassRows + b.Unlabelled }
@@ -102,22 +104,22 @@ func (r Run) Terms() []Term {
 	return append(terms, slices.MaxFunc(phases, func(a, b []Term) int { return cmp.Compare(total(a), total(b)) })...)
 }
 
-// padding is what the allocator adds to a long vector on average. It splits a free chunk only if the rest is as long as the vector,
-// or has splitBytes.
+// padding is what the allocator adds to a long vector on average. The allocator splits a free chunk only if the remainder is as
+// long as the vector, or has at least splitBytes.
 func padding(bytes int64) int64 { return min(bytes, splitBytes) / 2 }
 
-// BatchBytes is the part of the passes that depends on mixup and loss.
+// BatchBytes returns the part of the passes' memory that depends on mixup and loss.
 func (r Run) BatchBytes() int64 { return r.rowBytes() + r.lossBytes() }
 
-// passes is the peak of the forward and backward passes. The first backward pass frees activations while its gradients grow.
+// passes returns the peak of the forward and backward passes. The first backward pass frees activations while its gradients grow.
 func (r Run) passes(p *pass) []Term {
 	rows := int64(r.Rows)
-	kept := rows * int64(r.Shards*(1+r.MixedImages)) // images whose activations are there at the same time
+	kept := rows * int64(r.Shards*(1+r.MixedImages)) // images whose activations are held at the same time
 	if r.Recompute {
 		kept = rows * int64(max(1, r.MixedImages))
 	}
 	activations, gradients := kept*p.saved, int64(0)
-	if r.Recompute && r.Shards+r.MixedImages > 1 { // a later forward pass finds all gradients of the first
+	if r.Recompute && r.Shards+r.MixedImages > 1 { // a later forward pass runs while all gradients of the first backward pass are held
 		gradients = r.gradientBytes(p.tally)
 	}
 	for _, left := range p.after {
@@ -130,13 +132,13 @@ func (r Run) passes(p *pass) []Term {
 	return []Term{{"activations", activations}, {"gradients", gradients}, {"workspace", r.workspace(p, rows)}, {"mixup and loss", r.lossBytes()}}
 }
 
-// gradientBytes is what backward passes leave for some layers. The gradients of a single shard stay floats, and so do those of mixed
-// images until the shard is complete.
+// gradientBytes returns the size of the gradients that backward passes leave for the layers that t has counted. The gradients of a
+// single shard stay floats. So do the gradients of mixed images, until their shard is complete.
 func (r Run) gradientBytes(t tally) int64 {
 	return when(r.Shards > 1, exactBytes*t.trained) + when(r.Shards == 1 || r.MixedImages > 0, floatBytes*t.reached)
 }
 
-// updateBytes is the gradients between the backward pass and the end of the update.
+// updateBytes returns the size of the gradients between the backward pass and the end of the update.
 func (r Run) updateBytes(p *pass) int64 {
 	trained, gpus := p.trained+int64(r.Proxies), int64(r.GPUs)
 	own := r.gradientBytes(p.tally) + exactBytes*int64(r.Proxies)
@@ -145,7 +147,7 @@ func (r Run) updateBytes(p *pass) int64 {
 		reduced := when(gpus > 1 && r.Shards == 1, exactBytes*trained) // exact sums are reduced in place, but not floats
 		return own + max(reduced, when(r.ClipNorm, floats))
 	}
-	if gpus > 1 { // each keeps its share of the sums, and gets its share of the result
+	if gpus > 1 { // each GPU keeps its share of the sums, and gets its share of the result
 		own = (exactBytes*trained + floats) / gpus
 	} else if r.Shards == 1 {
 		own = 0
@@ -153,17 +155,18 @@ func (r Run) updateBytes(p *pass) int64 {
 	return own + floats + when(r.ByteWire, floats)
 }
 
-// workspace is the temporary memory of a program for so many images: the weights in bf16, the input as floats, and the largest layer.
+// workspace returns the temporary memory of a program over rows images: the weights in bf16, the input as floats, and the
+// largest layer.
 func (r Run) workspace(p *pass, rows int64) int64 {
 	return when(r.BF16, bf16Bytes*int64(r.Network.NumParams())) + rows*(floatBytes*int64(r.Network.Input.Size())+p.scratch)
 }
 
-// rowBytes is the images and feature maps that stay on the GPU.
+// rowBytes returns the size of the images and feature maps that stay on the GPU.
 func (r Run) rowBytes() int64 {
 	const (
-		batches      = 2 // this one and the next
+		batches      = 2 // the current batch and the next
 		ofMixedImage = 3 // both partners and the mix
-		ofMap        = 2 // with its gradient
+		ofMap        = 2 // a feature map and its gradient
 		ofMixedMap   = ofMap * ofMixedImage
 	)
 	rows, maps := r.Rows*r.Shards, r.MixedMaps
@@ -177,7 +180,7 @@ func (r Run) rowBytes() int64 {
 	return floatBytes * int64(rows) * int64(n.Input.Size()*(batches+ofMixedImage*r.MixedImages)+n.Features.Size()*(ofMap+ofMixedMap*maps))
 }
 
-// lossBytes is the loss of one shard, with its mixup of all negatives.
+// lossBytes returns the memory for the loss of one shard, including its mixup of all negatives.
 func (r Run) lossBytes() int64 {
 	dim := r.Network.Dim
 	candidates := int64(r.size() + r.Remembered + r.Proxies/dim)

@@ -1,21 +1,23 @@
 package gpumemory
 
-// What a run cannot use of a card. These are allowances, which no real card has confirmed.
+// The parts of a GPU's memory that a run cannot use. These are allowances, which have not been confirmed on a real GPU.
 const (
-	// driverShare of a card stays outside of XLA's allocator by default, for the driver and the libraries' kernels.
+	// driverShare is the fraction of a GPU's memory that stays outside XLA's allocator by default, for the driver and the
+	// libraries' kernels.
 	driverShare = 0.05
-	// fragmentationShare of the allocator's limit is left for gaps between buffers.
+	// fragmentationShare is the fraction of the allocator's limit that is left for gaps between buffers.
 	fragmentationShare = 0.1
 	// ncclBytes are left for NCCL's buffers if a worker has several GPUs, or sums with other workers.
 	ncclBytes = 1 << 30
 )
 
-// Usable is the bytes that the run may need if XLA's allocator has a limit.
+// Usable returns the bytes that the run may use, given the limit of XLA's allocator.
 func (r Run) Usable(limit int64) int64 {
 	return max(0, limit-int64(fragmentationShare*float64(limit))-when(r.GPUs > 1 || r.NCCL, ncclBytes))
 }
 
-// Within returns the fastest variant of the run that fits an allocator's limit, or else the smallest. All give the same result.
+// Within returns the fastest variant of the run that fits an allocator's limit, or else the smallest variant. All variants
+// compute the same result.
 func (r Run) Within(limit int64) (_ Run, fits bool) {
 	usable := r.Usable(limit)
 	if r.Bytes() > usable && r.Shards+r.MixedImages > 1 {
@@ -35,10 +37,10 @@ func (r Run) FitsWithFabric(limit int64) bool {
 	return r.Bytes() <= r.Usable(limit)
 }
 
-// NoRoomForFabric says that it does not, as a clause.
+// NoRoomForFabric is the clause with which a message says that FitsWithFabric is false.
 const NoRoomForFabric = "the GPUs lack the memory for eight bytes of every gradient"
 
-// LastResort is the advice for a run that no batch.micro makes fit.
+// LastResort is the advice for a run that fits with no value of batch.micro.
 const LastResort = "use a smaller model or data.size, or train fewer weights with model.frozen"
 
 // Micro returns the largest batch.micro below the present shard size with which the run fits, or 0 if there is none.

@@ -2,15 +2,15 @@ package gpumemory
 
 import "github.com/metrixml/metrix/model"
 
-// TokenMultiple is what attention pads the number of tokens to. XLA would otherwise pad the operands of each matrix
-// product for the tensor cores, in kernels of their own.
+// TokenMultiple is the multiple to which attention pads the number of tokens. XLA would otherwise pad the operands of each matrix
+// product for the tensor cores, in separate kernels.
 const TokenMultiple = 8
 
 // fusedWorkspace is cuDNN's workspace for the deterministic backward pass of attention, in multiples of queries, keys and values.
 // cuDNN 9.24 asks for 3.7 with 577 tokens on an H100.
 const fusedWorkspace = 4
 
-// CanFuseHeads reports whether cuDNN has a kernel for heads of so many channels on all GPUs that have bf16.
+// CanFuseHeads reports whether cuDNN has a kernel for attention heads with size channels on all GPUs that have bf16.
 func CanFuseHeads(size int) bool { return size%8 == 0 && size <= 128 }
 
 // value is an activation of one image.
@@ -20,24 +20,24 @@ type value struct {
 	saved   bool
 }
 
-// tally counts what a pass of one image has met so far.
+// tally has the totals of the layers that one image has passed so far.
 type tally struct {
-	saved   int64 // bytes for the backward pass
-	outputs int64 // bytes that the layers which it reaches give out, unless they are fused with the next one
-	reached int64 // weights from the first trained layer on, for each of which the backward pass returns a float
-	trained int64 // of these
+	saved   int64 // bytes saved for the backward pass
+	outputs int64 // output bytes of the layers that the backward pass reaches, unless they are fused with the next layer
+	reached int64 // weights from the first trained layer on; the backward pass returns a float for each
+	trained int64 // the trained weights among the reached ones
 }
 
-// pass follows an image through a network, and saves what the engine xla saves.
+// pass follows an image through a network, and counts the activations that the engine xla saves for the backward pass.
 type pass struct {
 	network        *model.Network
 	fusedAttention bool
 	width          int64 // bytes of a number between layers
 
 	tally
-	after   []tally // each outermost layer
+	after   []tally // the tally after each top-level layer
 	scratch int64   // the most bytes that one layer reads and writes
-	frozen  int64   // the same of the layers that the backward pass does not reach
+	frozen  int64   // like scratch, but only of the layers that the backward pass does not reach
 }
 
 func (r Run) pass() *pass {
@@ -56,11 +56,11 @@ func (r Run) pass() *pass {
 	return p
 }
 
-// Saved is the bytes that the forward pass of a shard saves for the backward pass.
+// Saved returns the bytes that the forward pass of a shard saves for the backward pass.
 func (r Run) Saved() int64 { return int64(r.Rows) * r.pass().saved }
 
 // SavedOnCPU is Saved for the engine onednn, which keeps the output of every layer that the backward pass reaches. The frozen layers
-// before these share their memory.
+// before those share their memory.
 func (r Run) SavedOnCPU() int64 {
 	p := r.pass()
 	return int64(r.Rows) * (p.outputs + 2*p.frozen)
@@ -78,7 +78,7 @@ func (p *pass) layers(layers []model.Layer, x *value) *value {
 func (p *pass) layer(l model.Layer, x *value) *value {
 	weights := weightsOf(l)
 	y := &value{Shape: l.Output(x.Shape), trained: x.trained || p.network.Trains(weights...)}
-	var needed []*value // by the backward pass
+	var needed []*value // values that the backward pass needs
 	var further, scratch, fused int64
 	switch l := l.(type) {
 	case *model.Residual:
@@ -112,7 +112,8 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 	return y
 }
 
-// attention returns the bytes of queries, keys, values and attention matrices, and of the scores, which are floats.
+// attention returns the memory of an attention layer. saved has the queries, keys, values and attention matrices, and scratch has
+// the scores, which are floats.
 func (p *pass) attention(l *model.Attention, x *value) (saved, scratch int64) {
 	if p.fusedAttention && CanFuseHeads(x.C/3/l.Heads) {
 		return p.bytes(x), fusedWorkspace * p.bytes(x)

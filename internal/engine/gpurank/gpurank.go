@@ -1,4 +1,7 @@
-// Package gpurank is the GPU's part of a search: which searches it gets, and what it computes. Package ranking has the host's part.
+// Package gpurank is the GPU's part of a search: which searches a GPU gets, and what it computes. Package ranking has the host's part.
+//
+// A query's matches are the gallery rows of its class. For each match, the host gives a window, a range of similarities. The GPU counts
+// the rows of other classes whose similarity to the query lies above the window, and those whose similarity lies in it.
 package gpurank
 
 import (
@@ -19,18 +22,19 @@ type Device interface {
 // ErrNoRoom is the error of Device.Hold.
 var ErrNoRoom = errors.New("the GPU has no room for the gallery")
 
-// Gallery is on a device, which computes inner products in float32, and adds in any order. A row with the query's label or ID has the
-// similarity -Inf. Both searches run the same program, and wait for it. One goroutine may use a Gallery at a time.
+// Gallery is a gallery on a device, which computes inner products in float32 and may add in any order. A row with the query's label,
+// ID or group has the similarity -Inf. Count and Similarities run the same program, and wait for it. Only one goroutine at a time may
+// use a Gallery.
 type Gallery interface {
 	// Count writes a Tally for each window of a block.
 	Count(dst []Tally, b Block) error
-	// Similarities writes those of the first Shown queries of a block with all rows.
+	// Similarities writes the similarities of the first Shown queries of a block to all gallery rows.
 	Similarities(dst []float32, b Block) error
 	// Release frees the rows.
 	Release()
 }
 
-// Rows are embeddings, each with a label, an ID and a group. A query is not compared with a row that shares one of the three.
+// Rows are embeddings, each with a label, an ID and a group. A query is not compared with a row that has the same label, ID or group.
 type Rows struct {
 	X      []float32
 	Labels []int32
@@ -38,32 +42,33 @@ type Rows struct {
 	Groups []int64
 }
 
-// Block has Shape.Queries rows, each with Shape.Matches windows of similarities. A window includes its ends.
+// Block is a block of Shape.Queries queries, each with Shape.Matches windows of similarities. The windows run from Lower to Upper,
+// and include both ends.
 type Block struct {
 	Rows
 	Lower, Upper []float32
 }
 
-// Tally has the numbers of gallery rows above a window and in it, and the first and the last of those in it.
+// Tally has the number of gallery rows above a window (Above) and in it (Near), and the indices of the first and the last row in it.
 type Tally struct{ Above, Near, First, Last int32 }
 
-// Shown is the number of queries whose similarities a device gives out at a time.
+// Shown is the number of queries whose similarities a device returns at a time.
 const Shown = 32
 
 // Shape is all that the program of a search depends on.
 type Shape struct {
 	Gallery, Dim int
-	Matches      int // the rows of the gallery's largest class
+	Matches      int // number of rows in the gallery's largest class
 }
 
-// Queries is the size of a block. Its similarities take 64 MiB, unless the gallery is small or very large.
+// Queries returns the number of queries in a block. A block's similarities take 64 MiB, unless the gallery is small or very large.
 func (s Shape) Queries() int {
 	const similarities, most = 1 << 24, 256
 	return min(most, max(Shown, similarities/s.Gallery/Shown*Shown))
 }
 
-// Bytes is the device's memory for a search: the rows with their labels and IDs, a block's similarities before and after they are
-// masked, those that it gives out, a byte for each window and row, and an allowance for partial counts and cuBLAS.
+// Bytes returns the device memory that a search needs: the rows with their labels and IDs, a block's similarities before and after
+// masking, the similarities that are returned, a byte for each window and row, and an allowance for partial counts and cuBLAS.
 func (s Shape) Bytes() int64 {
 	const allowance = 64 << 20
 	rows := int64(s.Gallery+s.Queries()) * int64(4*s.Dim+4+8+8)
@@ -72,11 +77,12 @@ func (s Shape) Bytes() int64 {
 }
 
 const (
-	// mostMatches bounds a class, since a device compares each similarity with each match.
+	// mostMatches bounds the size of a class, since a device compares each similarity with each match.
 	mostMatches = 32
-	// leastPairs take the host a fraction of a second, and so less than compiling the program.
+	// leastPairs is the smallest search for a device, in pairs of a query and a gallery row. The host ranks that many in a fraction
+	// of a second, which is less than compiling the program takes.
 	leastPairs = 1 << 24
-	// mostDim keeps the bound on the rounding linear in the dimension.
+	// mostDim bounds the dimension, so that the bound on the rounding error stays linear in it.
 	mostDim = 1 << 16
 )
 
@@ -84,24 +90,24 @@ const (
 type Search struct {
 	Shape
 	Queries  int
-	Episodes bool // of few-shot classification
+	Episodes bool // the evaluation has episodes of few-shot classification
 	OnGPU    bool // see Device.IsGPU
 }
 
-// EnvPlace names the variable that overrides where an engine with accelerators ranks.
+// EnvPlace names the environment variable that overrides whether an engine with accelerators ranks on the host or on a device.
 const EnvPlace = "METRIX_XLA_RANKING"
 
-// Place is a value of that variable.
+// Place is a value of EnvPlace.
 type Place string
 
 // The places. Results do not depend on them.
 const (
 	Fastest  Place = ""
 	OnHost   Place = "host"
-	OnDevice Place = "device" // also on a CPU, and for a small search
+	OnDevice Place = "device" // even if the device is a CPU, or the search is small
 )
 
-// Wanted reads the variable.
+// Wanted returns the Place that EnvPlace asks for.
 func Wanted() (Place, error) {
 	switch p := Place(os.Getenv(EnvPlace)); p {
 	case Fastest, OnHost, OnDevice:

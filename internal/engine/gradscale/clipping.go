@@ -6,21 +6,21 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// The second moment is of gradients that were clipped by their norm, but it scales gradients that are not clipped yet. Without a
-// correction, these would take more than a byte. So engine.Blocks.Clipping keeps a moving average of the clipping's strength. It averages
-// exponents, so that one outlier does not make the steps so coarse that the next gradients round to zero.
+// The second moment comes from gradients that were clipped by their norm, but it scales gradients that are not clipped yet. Without a
+// correction, the scaled gradients would take more than a byte. So engine.Blocks.Clipping keeps a moving average of the clipping's
+// strength. It averages exponents, so that one outlier does not make the quantisation so coarse that the next gradients round to zero.
 
-// The places in engine.Blocks.Clipping.
+// The indices of the values in engine.Blocks.Clipping.
 const (
 	clippedBy      = iota // the average of log2(unclipped norm / clipped norm), doubled as for a second moment
-	clippedUpdates        // how many updates it averages, up to clippingWindow
+	clippedUpdates        // the number of updates in that average, up to clippingWindow
 	// ClippingLen is the length of engine.Blocks.Clipping.
 	ClippingLen
 )
 
 const (
-	clippingWindow = 8  // updates
-	mostClipping   = 60 // of clippedBy; Adam's epsilon hides gradients that are clipped more
+	clippingWindow = 8  // updates that the moving average covers
+	mostClipping   = 60 // upper bound of clippedBy; Adam's epsilon hides gradients that are clipped more
 )
 
 // Clipped records that an update has multiplied its gradients by a factor, from 0 to 1.
@@ -35,7 +35,7 @@ func Clipped(b *engine.Blocks, factor float32) {
 	c[clippedBy] += (exponent - c[clippedBy]) / c[clippedUpdates]
 }
 
-// unclipped is the exponent of the factor that turns the second moment into that of unclipped gradients.
+// unclipped returns the exponent of the factor that turns the second moment into the second moment of unclipped gradients.
 func unclipped(b *engine.Blocks) int {
 	if len(b.Clipping) == 0 {
 		return 0

@@ -23,32 +23,32 @@ import (
 )
 
 const (
-	// UnitExponent is that of the scaled value of one step: the smallest number of FP8 E4M3.
+	// UnitExponent is the binary exponent of one quantisation step after scaling, which is the smallest positive number of FP8 E4M3.
 	UnitExponent = -9
 	// largest is the largest number of FP8 E4M3.
 	largest = 448
-	// resolution is the step as a share of a shard's gradient.
+	// resolution is the quantisation step, as a fraction of the size of a shard's gradient.
 	resolution = 1. / 8
-	// warmUpdates is how many gradients make the second moment a usable scale.
+	// warmUpdates is the number of updates after which the second moment is a usable scale.
 	warmUpdates = 3
-	// belowEps is the smallest step as a share of Adam's epsilon, which hides smaller gradients.
+	// belowEps is the smallest quantisation step, as a fraction of Adam's epsilon, which hides smaller gradients.
 	belowEps = 1. / 64
 
-	bias = 127 // of the exponent of a float32
+	bias = 127 // exponent bias of a float32
 )
 
-// Scale describes the steps of one stage of the network in one training step. The zero value scales nothing. The biased exponent of a
-// weight's step is max((e + Shift) >> 1, Least), where e is that of its second moment.
+// Scale describes the quantisation steps of one stage of the network in one training step. The zero value scales nothing. The biased
+// exponent of a weight's step is max((e + Shift) >> 1, Least), where e is the biased exponent of its second moment.
 type Scale struct {
 	Shift, Least int32
-	Limit        float32 // the most steps of a shard's gradient
+	Limit        float32 // largest magnitude of a shard's gradient, in quantisation steps
 	Range        float32 // larger gradients stay as they are, so that summing them reports exact.ErrRange
 }
 
 // On reports whether gradients are scaled.
 func (s Scale) On() bool { return s.Limit > 0 }
 
-// Of returns the scale of a part of the weights, until the next update. Only a part within the backbone or within the head has one.
+// Of returns the scale of a part of the weights, valid until the next update. Only a part within the backbone or the head is scaled.
 func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	stage := b.Head
 	if part.Lo < b.Backbone.Hi {
@@ -86,7 +86,7 @@ func (s Scale) Apply(gradients, squares []float32, threads int) {
 	inPieces(gradients, squares, threads, s.apply)
 }
 
-// Undo turns scaled sums into gradients, and clamps those to a magnitude of clip unless that is 0.
+// Undo turns scaled sums into gradients, and clamps them to [-clip, clip] unless clip is 0.
 func (s Scale) Undo(sums, squares []float32, clip float32, threads int) {
 	clip = cmp.Or(clip, math.MaxFloat32)
 	inPieces(sums, squares, threads, func(x, squares []float32) { s.undo(x, squares, clip) })
@@ -100,7 +100,7 @@ func inPieces(x, squares []float32, threads int, do func(x, squares []float32)) 
 	})
 }
 
-// exponent is the biased one of a weight's step.
+// exponent returns the biased exponent of a weight's quantisation step, given its second moment.
 func (s Scale) exponent(square float32) int32 {
 	return max((int32(math.Float32bits(square)>>23)+s.Shift)>>1, s.Least)
 }

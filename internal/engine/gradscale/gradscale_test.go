@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-const weights = 1003 // of the backbone
+const weights = 1003 // weights of the backbone
 
 // after returns a backbone, a head and proxies that have had so many updates, and how they train.
 func after(t *testing.T, shards int, backbone, head float32) (*engine.Blocks, *engine.Training) {

@@ -2,7 +2,7 @@ package gradscale
 
 import "golang.org/x/sys/cpu"
 
-// The vector loops take a multiple of 8 numbers, above 0, and compute what the plain ones do.
+// The AVX2 loops need n to be a positive multiple of 8. They compute the same as applyPlain and undoPlain.
 
 //go:noescape
 func applyAVX2(x, squares *float32, n int, s *Scale)
@@ -10,8 +10,8 @@ func applyAVX2(x, squares *float32, n int, s *Scale)
 //go:noescape
 func undoAVX2(x, squares *float32, n int, s *Scale, clip float32)
 
-// whole is how many of n numbers the vector loops do.
-func whole(n int) int {
+// vectorLen returns how many of n numbers the AVX2 loops handle.
+func vectorLen(n int) int {
 	if !cpu.X86.HasAVX2 {
 		return 0
 	}
@@ -19,7 +19,7 @@ func whole(n int) int {
 }
 
 func (s Scale) apply(x, squares []float32) {
-	n := whole(len(x))
+	n := vectorLen(len(x))
 	if n > 0 {
 		applyAVX2(&x[0], &squares[:n][0], n, &s)
 	}
@@ -27,7 +27,7 @@ func (s Scale) apply(x, squares []float32) {
 }
 
 func (s Scale) undo(x, squares []float32, clip float32) {
-	n := whole(len(x))
+	n := vectorLen(len(x))
 	if n > 0 {
 		undoAVX2(&x[0], &squares[:n][0], n, &s, clip)
 	}

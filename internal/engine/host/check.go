@@ -22,7 +22,7 @@ func checkOpen(c engine.Config, open func(*model.Network, *Memory, int) (Net, er
 	return c.Blocks.CheckStep(c.Training)
 }
 
-// checkPart does the same for Reduce.
+// checkPart refuses the arguments with which Reduce would panic.
 func checkPart(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32) error {
 	if err := b.CheckStep(t); err != nil {
 		return err

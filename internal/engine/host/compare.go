@@ -12,10 +12,10 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// Share is the share of a shard in the loss. It adds to gradients, which are 0 before.
+// Share computes one shard's share of the loss, and adds its gradient to grad, which is zero on entry.
 type Share func(grad metrix.Gradient, shard int) (engine.Value, error)
 
-// Compare does what engine.Replica says, with share or, if that is nil, with the loss of the host.
+// Compare implements engine.Replica.Compare on the host. It evaluates each shard with share or, if share is nil, with t.Loss.
 func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Share) ([]engine.Value, error) {
 	if err := b.CheckStep(t); err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ type comparison struct {
 	ctx      context.Context
 	share    Share
 	sum      *engine.LossSum                                              // nil unless the loss is supervised
-	prepared func(grad metrix.Gradient, lo, hi int) (metrix.Value, error) // once for all shards
+	prepared func(grad metrix.Gradient, lo, hi int) (metrix.Value, error) // made once, for all shards
 }
 
 // evaluate adds the gradient of a shard to grad. Outside of the part that it returns, grad.Proxies is unchanged.
@@ -84,7 +84,7 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 	}
 	anchors := metrix.NumAnchors(loss.Form(), x.Batch)
 	lo, hi := anchors*shard/shards, anchors*(shard+1)/shards
-	if loss.Form().Anchors == metrix.Proxy { // in whole blocks, which are rounded together
+	if loss.Form().Anchors == metrix.Proxy { // the range is widened to whole blocks, which are rounded together
 		proxies.Lo = lo * x.Batch.Dim / exact.Block * exact.Block
 		proxies.Hi = min(proxies.Hi, (hi*x.Batch.Dim+exact.Block-1)/exact.Block*exact.Block)
 	}
@@ -97,7 +97,7 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 	return v, proxies, err
 }
 
-// move adds a shard's gradient to the exact sums and sets it to 0, piece by piece while that is in the cache.
+// move adds a shard's gradient to the exact sums and then zeroes it, piece by piece while the piece is in the cache.
 func (x *comparison) move(sums []int64, grad []float32, short bool) error {
 	const piece = 128 * exact.Block
 	return parallel.Each(x.ctx, x.training.Threads, (len(grad)+piece-1)/piece, func(i int) error {

@@ -6,24 +6,25 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// DeviceSums are the sums of a step where a device has those of the network's gradients, and Blocks the others.
+// DeviceSums manages the sums of a step for a replica on a device. The device has the sums of the network's gradients, and Blocks
+// has all others.
 type DeviceSums struct {
-	// Alone says that the gradients of a worker without others stay on the device, because the host does not need them.
+	// Alone says that the worker has no peers, and that its gradients stay on the device because the host does not need them.
 	Alone bool
 
 	backbone []int64
-	home     [2]bool // by model.Stage: the host has the sums
+	onHost   [2]bool // for each model.Stage, whether its sums have been copied to the host
 }
 
 // Begin sets the sums of the host to zero.
 func (d *DeviceSums) Begin(b *engine.Blocks) {
 	bulk.Clear(b.Exact)
-	d.home = [2]bool{}
+	d.onHost = [2]bool{}
 }
 
-// Reduce does what engine.Replica says. bring copies the sums of a stage to the host, once in a step.
+// Reduce implements engine.Replica.Reduce. bring copies the sums of a stage to the host, and is called at most once per stage and step.
 func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, sum func(engine.Summands) error, bring func(s model.Stage, dst []int64) error) error {
-	if part.Lo < b.Proxies.Hi { // not figures alone
+	if part.Lo < b.Proxies.Hi { // the part has gradients, not only statistics and the caller's sums
 		d.Alone = sum == nil && Moves(t) && t.ClipNorm == 0
 	}
 	if d.Alone {
@@ -50,9 +51,9 @@ func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Pa
 }
 
 func (d *DeviceSums) bring(s model.Stage, dst []int64, bring func(model.Stage, []int64) error) error {
-	if d.home[s] {
+	if d.onHost[s] {
 		return nil
 	}
-	d.home[s] = true
+	d.onHost[s] = true
 	return bring(s, dst)
 }

@@ -12,14 +12,16 @@ import (
 // Memory is the storage that a network works on. Params and Grads have model.Network.NumParams floats in
 // canonical order; Buffers and BufferSums have NumBuffers.
 //
-// BufferSums collects, for each batch norm, the batch mean and the unbiased batch variance of every Train
-// forward. Grads and BufferSums are nil where the mode is Eval alone.
+// BufferSums collects, for each batch norm, the batch mean and the unbiased batch variance of every forward pass in the mode
+// Train. Grads and BufferSums are nil for a replica that only embeds.
 type Memory struct {
 	Params, Grads       []float32
 	Buffers, BufferSums []float32
-	Keep                []float32 // of the Forward in progress, see engine.Forward
-	Maps                bool      // the Forward in progress takes or gives feature maps; if not, stages may agree on less
-	Version             *uint64   // has another value if Params or Buffers have been written to since the last call
+	Keep                []float32 // engine.Forward.Keep of the Forward in progress
+	// Maps says that the Forward in progress takes or returns feature maps. If it does not, the backbone may pass less than the whole
+	// feature maps to the head.
+	Maps    bool
+	Version *uint64 // changes whenever Params or Buffers are written
 }
 
 // Net is an opened network. It is used from one goroutine at a time.
@@ -31,22 +33,22 @@ type Net interface {
 	Forward(stage model.Stage, mode engine.Mode, x []float32, n int) (Tape, error)
 	// Backward propagates dOut, the gradient with respect to the tape's output, and adds the gradients with
 	// respect to parameters to Memory.Grads. It consumes the tape, which is then released. Params must be as
-	// they were at the forward.
+	// they were in the forward pass.
 	//
-	// Of a head's tape it returns the gradient with respect to the feature maps, valid until the next call on
-	// the Net; images have none, so of a backbone's it returns nil.
+	// For the head's tape it returns the gradient with respect to the feature maps, valid until the next call on
+	// the Net. For the backbone's tape it returns nil, because images need no gradient.
 	//
-	// ready, if not nil, is called as soon as the range [lo, hi) of Grads has received this backward's whole
-	// contribution, each parameter of the stage exactly once. Frozen ones may be left out. It must not block.
+	// ready, if not nil, is called as soon as the range [lo, hi) of Grads has received this pass's whole contribution,
+	// exactly once for each parameter of the stage. Frozen parameters may be left out. ready must not block.
 	Backward(tape Tape, dOut []float32, ready func(lo, hi int)) (dMaps []float32, err error)
 	// Close frees what the network holds. Tapes must not be used afterwards.
 	Close() error
 }
 
-// Tape is one forward's output together with what its backward needs. Several may be alive at once.
+// Tape is the output of one forward pass, with what its backward pass needs. Several tapes may be alive at once.
 type Tape interface {
 	// Out is the stage's output, n rows. It stays valid until Release or Backward.
 	Out() []float32
-	// Release gives the tape's memory back without a backward. Releasing twice is harmless.
+	// Release frees the tape's memory without a backward pass. Releasing twice is harmless.
 	Release()
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// taskValues is the size of one task of an elementwise pass. It is a multiple of blockInts and of exact.Block, so no bit depends on it.
+// taskValues is the number of values in one task of an elementwise pass. It is a multiple of blockInts and of exact.Block, so
+// results do not depend on it.
 const taskValues = 1 << 17
 
 // clearAll is the built-in clear on several threads.
@@ -17,7 +18,7 @@ func clearAll[T any](x []T, threads int) {
 	})
 }
 
-// convert is engine.Input.Write of images in bytes, on several threads.
+// convert is engine.Input.Write for images given as bytes, on several threads.
 func convert(dst []float32, x engine.Input, image model.Shape, threads int) {
 	size := image.Size()
 	_ = parallel.Ranges(threads, len(x.Mirrored), max(taskValues/size, 1), func(lo, hi int) error { // No task fails.

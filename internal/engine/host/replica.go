@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Open makes a replica of the network that open prepares on a memory, with up to threads cores.
+// Open makes a replica of a Net. It calls open to prepare the Net on a Memory, with up to threads cores.
 func Open(c engine.Config, open func(network *model.Network, mem *Memory, threads int) (Net, error)) (engine.Replica, error) {
 	if err := checkOpen(c, open); err != nil {
 		return nil, err
@@ -28,9 +28,9 @@ func Open(c engine.Config, open func(network *model.Network, mem *Memory, thread
 	return r, err
 }
 
-// replica is a network on the host with its loss, sums and optimizer. Blocks.Sums holds the gradients of
-// one shard until they are a whole summand; the latest shard's of the backbone stay there until the workers'
-// sums take their place, so that a worker with one shard needs no integers of the backbone.
+// replica is a network on the host with its loss, sums and optimizer. Blocks.Sums accumulates the gradients of
+// one shard until the shard is complete, and they are then added to the exact integer sums. The last shard's gradients of the backbone
+// stay in Blocks.Sums until the sums over all workers replace them. So a worker with one shard needs no integer sums of the backbone.
 type replica struct {
 	net      Net
 	mem      *Memory
@@ -43,9 +43,9 @@ type replica struct {
 	pooling *mixpool.Pooling
 	rest    Net // the head after its pooling; opened on first use
 
-	own      int     // shards of this worker
+	own      int     // number of this worker's shards
 	backbone []int64 // exact sums of the backbone's gradients; empty if own is 1
-	whole    [2]bool // by stage: the gradients in Blocks.Sums have been summed
+	whole    [2]bool // for each stage, whether its gradients in Blocks.Sums are a complete shard's, which the next shard may overwrite
 	pixels   []float32
 }
 
@@ -65,7 +65,7 @@ func (r *replica) Begin(own int) error {
 	return nil
 }
 
-// tape is a forward through one or both stages. A stage that has gone backward, or was left out, is nil.
+// tape is a forward pass through one or both stages. A stage's tape is nil after its backward pass, or if the stage was left out.
 type tape struct {
 	of             *replica
 	net            Net
@@ -138,7 +138,7 @@ func (r *replica) entrance(opt engine.Forward) (_ Net, row model.Shape, err erro
 	return r.rest, r.pooling.Rest.Features, err
 }
 
-// floats are the rows of x as a network takes them.
+// floats returns the rows of x as floats, converting images if necessary.
 func (r *replica) floats(x engine.Input, n int) []float32 {
 	if x.Floats != nil {
 		return x.Floats
@@ -176,7 +176,7 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	return nil, r.endShard(model.Backbone, opt)
 }
 
-// backward takes a tape through its stage and consumes it.
+// backward runs the backward pass of one stage, and consumes its tape.
 func (r *replica) backward(net Net, s model.Stage, t *Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
 	if *t == nil {
 		return nil, fmt.Errorf("backward: the tape of the %v has been consumed", s)
@@ -190,7 +190,7 @@ func (r *replica) backward(net Net, s model.Stage, t *Tape, dOut []float32, read
 	return net.Backward(own, dOut, ready)
 }
 
-// beginShard makes room for the gradients of another shard once those of the one before are summed.
+// beginShard zeroes a stage's gradients for the next shard, if the previous shard is complete.
 func (r *replica) beginShard(s model.Stage) {
 	if r.whole[s] {
 		lo, hi := r.network.StageRange(s)
@@ -199,8 +199,8 @@ func (r *replica) beginShard(s model.Stage) {
 	}
 }
 
-// endShard adds the gradients of a whole shard to the sums, but for those of the backbone that Reduce takes
-// from where they are.
+// endShard adds the gradients of a complete shard to the exact sums. The exception is the last shard's gradients of the backbone,
+// which Reduce reads in place.
 func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
 	if !opt.Whole {
 		return nil
@@ -249,7 +249,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	return Update(r.blocks, r.training, lr, headOnly)
 }
 
-// Fetch implements engine.Replica: the host has everything.
+// Fetch implements engine.Replica. It has nothing to do, because Blocks is always up to date.
 func (r *replica) Fetch() error { return nil }
 
 // Close implements engine.Replica.

@@ -7,26 +7,26 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// Moves reports whether a device that knows the optimizers of package optim can update the weights. Those that a
-// program has added, and weights that are changed after every update, are for the host.
+// Moves reports whether a device that implements the optimizers of package optim can update the weights. The host must do
+// the update if a program has added its own optimizer, or if Training.Constrain changes the weights after every update.
 func Moves(t *engine.Training) bool {
 	return t != nil && t.Constrain == nil && slices.Contains([]string{"sgd", "adam", "adamw"}, t.Optimizer.Name)
 }
 
-// Moments is the part of the optimizer's state that belongs to single weights: vectors as long as Blocks.Weights.
+// Moments returns the per-weight part of the optimizer's state: vectors as long as Blocks.Weights.
 func Moments(b *engine.Blocks) []float32 {
 	all := b.Optimizer.Block()
 	return all[:len(all)-len(steps(b))]
 }
 
-// steps counts the updates of each group.
+// steps returns the optimizer's count of updates for each group.
 func steps(b *engine.Blocks) []float32 {
 	state := b.Optimizer.State()
 	return state[len(state)-1].Data
 }
 
-// NextMoves counts an update of a part of the weights. It returns how its groups move, which are those of
-// Training.Groups from the one numbered first on. A group that does not move has the zero Move.
+// NextMoves counts an update of the weights in active, and returns the learning rate, weight decay and update count of each of its
+// groups. moves[i] belongs to Training.Groups[first+i]. A frozen group has the zero Move.
 func NextMoves(b *engine.Blocks, t *engine.Training, lr float64, active engine.Part) (first int, moves []optim.Move, err error) {
 	if err := b.CheckUpdate(t); err != nil {
 		return 0, nil, err

@@ -18,7 +18,7 @@ func scaleShard(b *engine.Blocks, t *engine.Training, part engine.Part) bool {
 	return true
 }
 
-// unscale turns the scaled sums of an update into gradients, and clips them by value as Reduce has clipped the others.
+// unscale turns the scaled sums of an update into gradients, and clips them by value, which Reduce does only for unscaled sums.
 func unscale(b *engine.Blocks, t *engine.Training, active engine.Part) {
 	for _, stage := range []engine.Part{b.Backbone, b.Head} {
 		s := gradscale.Of(b, t, stage)

@@ -12,9 +12,9 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// What follows is a step on the host over Blocks. A replica on a device leaves to it what it does not do itself.
+// This file has the parts of a step on the host, on Blocks. A replica on a device calls them for whatever it does not do itself.
 
-// CountForward adds the statistics of a Train forward, which Blocks.Sums holds, to the exact sums.
+// CountForward adds the batch statistics of a forward pass in the mode Train, which Blocks.Sums holds, to the exact sums.
 func CountForward(b *engine.Blocks, t *engine.Training) error {
 	if err := b.CheckStep(t); err != nil {
 		return err
@@ -24,8 +24,8 @@ func CountForward(b *engine.Blocks, t *engine.Training) error {
 	return errors.Join(err, exact.Add(b.ExactOf(b.Statistics), b.Statistics.Of(b.Sums), t.Shards))
 }
 
-// Reduce does what engine.Replica says for sums acc and the latest shard's summands, which are not among them;
-// either may be nil.
+// Reduce implements engine.Replica.Reduce on the host. acc has the exact sums of this worker's shards, and latest has the gradients
+// of one more shard, which are not in acc. Either may be nil.
 func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32, sum func(engine.Summands) error) error {
 	if err := checkPart(b, t, part, acc, latest); err != nil {
 		return err
@@ -42,7 +42,7 @@ func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64,
 	return sum(s)
 }
 
-// Active is the part of the weights that an update moves.
+// Active returns the part of the weights that an update changes.
 func Active(b *engine.Blocks, headOnly bool) engine.Part {
 	if headOnly {
 		return engine.Part{Lo: b.Head.Lo, Hi: b.Proxies.Hi}
@@ -50,7 +50,7 @@ func Active(b *engine.Blocks, headOnly bool) engine.Part {
 	return engine.Part{Hi: b.Proxies.Hi}
 }
 
-// ClipNorm scales the gradients of what is trained of a part down to the norm that a run allows. The others do not count.
+// ClipNorm scales the gradients of the trained weights in active down to the norm t.ClipNorm. Frozen weights do not count.
 func ClipNorm(b *engine.Blocks, t *engine.Training, active engine.Part) error {
 	if err := b.CheckStep(t); err != nil {
 		return err
@@ -70,7 +70,7 @@ func ClipNorm(b *engine.Blocks, t *engine.Training, active engine.Part) error {
 	return nil
 }
 
-// Update does what engine.Replica says with the weights in Blocks.
+// Update implements engine.Replica.Update for the weights in Blocks.
 func Update(b *engine.Blocks, t *engine.Training, lr float64, headOnly bool) error {
 	if err := b.CheckUpdate(t); err != nil {
 		return err
@@ -96,10 +96,10 @@ func Update(b *engine.Blocks, t *engine.Training, lr float64, headOnly bool) err
 // momentum is the weight of a step's statistics in the running statistics of batch norm.
 const momentum = 0.1
 
-// TakeStatistics takes the statistics of a step into the running ones.
+// TakeStatistics updates batch norm's running statistics with the statistics of a step.
 func TakeStatistics(b *engine.Blocks) { TakeTrained(b, false) }
 
-// TakeTrained is TakeStatistics of a step that may have trained the head alone: those of the backbone stay frozen then,
+// TakeTrained is TakeStatistics for a step that may have trained only the head. The backbone's statistics then stay frozen,
 // unless Blocks.StillLive is set.
 func TakeTrained(b *engine.Blocks, headOnly bool) {
 	forwards, sums := b.Sums[b.Forwards.Lo], b.Statistics.Of(b.Sums)

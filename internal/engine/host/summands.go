@@ -5,19 +5,19 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// summands are what this worker adds to the sums over all workers of a part of Blocks.Sums. Its integers
-// (package exact) need not lie anywhere: the ring asks for them where it sends them, and gives the sums
-// of this worker's piece where it has received those of the others.
+// summands is this worker's contribution to the all-reduce of a part of Blocks.Sums. Its integers (package exact)
+// need not be stored anywhere. The ring has them written into the buffer that it sends, and has the sums
+// of this worker's piece finished in the buffer in which it received the other workers' sums.
 type summands struct {
-	acc    []int64   // sums of shards; nil if there are none
+	acc    []int64   // exact sums of shards; nil if there are none
 	latest []float32 // one more shard's summands, which are not in acc; nil if there are none
-	sums   []float32 // where the sums go; may be latest
+	sums   []float32 // destination of the sums; may be the same slice as latest
 
-	shards    int     // summands of the global batch
-	short     bool    // latest is rounded first, so what is asked for begins where a block of exact.AddRounded does
-	scaled    bool    // all are scaled (package gradscale), and so small integers
-	gradients int     // how many of sums, from the first on, are gradients, which are clipped
-	clip      float64 // to this magnitude, if it is above 0
+	shards    int     // shards of the global batch
+	short     bool    // latest is rounded first, so a requested range must begin at a block of exact.AddRounded
+	scaled    bool    // all summands are scaled (package gradscale), and so are small integers
+	gradients int     // number of leading sums that are gradients; only those are clipped
+	clip      float64 // magnitude to which gradients are clipped, if it is above 0
 }
 
 // Load implements engine.Summands.
@@ -74,7 +74,7 @@ func (c *summands) addLatest(dst []int64, lo int) error {
 	return add(dst, c.latest[lo:lo+len(dst)], c.shards, c.short)
 }
 
-// add adds one of so many summands to sums, as a run sends them.
+// add adds one shard's values x to the exact sums, rounded first if short is set. shards is the number of shards of the batch.
 func add(sums []int64, x []float32, shards int, short bool) error {
 	if short {
 		return exact.AddRounded(sums, x, shards)
@@ -82,7 +82,7 @@ func add(sums []int64, x []float32, shards int, short bool) error {
 	return exact.Add(sums, x, shards)
 }
 
-// blockInts is how many sums are finished at a time, so few that they stay in the first cache.
+// blockInts is the number of sums that are finished at a time. It is small enough for the L1 cache.
 const blockInts = 1 << 11
 
 // Finish implements engine.Summands.
@@ -100,7 +100,7 @@ func (c *summands) Finish(others []int64, lo int) error {
 	return nil
 }
 
-// alone finishes the sums [from, to) of a worker without others.
+// alone finishes the sums [from, to) of a worker without peers.
 func (c *summands) alone(from, to int) error {
 	var others [blockInts]int64
 	for lo := from; lo < to; lo += blockInts {

@@ -2,19 +2,19 @@ package lower
 
 import "slices"
 
-// mostPrograms bounds the programs kept: a run needs two stages in two modes with a few numbers of rows each.
+// mostPrograms bounds the size of a Cache. A run needs two stages in two modes, each with a few numbers of rows.
 const mostPrograms = 24
 
-// Cache keeps the programs that were asked for last.
+// Cache is an LRU cache of compiled programs.
 type Cache[K comparable, V any] struct {
 	known  map[K]V
-	recent []K // the least recently used first
+	recent []K // keys, the least recently used first
 }
 
 // NewCache returns an empty cache.
 func NewCache[K comparable, V any]() *Cache[K, V] { return &Cache[K, V]{known: map[K]V{}} }
 
-// Get returns the program of a key, which is made if it is not there.
+// Get returns the program of a key, and calls create if it is not cached.
 func (c *Cache[K, V]) Get(k K, create func() (V, error)) (V, error) {
 	if v, ok := c.known[k]; ok {
 		i := slices.Index(c.recent, k)

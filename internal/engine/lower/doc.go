@@ -1,3 +1,3 @@
-// Package lower holds what engines that plan their work ahead have in common: memory whose buffers get
-// their places once, pieces of memory that go round, and programs that are kept.
+// Package lower has the parts that engines share if they compile a network into a fixed plan of work: a memory planner that assigns
+// each buffer its offset in one allocation, the slab (Plan); a pool of reusable allocations (Pool); and a cache of programs (Cache).
 package lower

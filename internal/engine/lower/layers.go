@@ -7,10 +7,10 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// largestWindow keeps a place in a pooling window in a byte.
+// largestWindow is the largest side of a pooling window, so that an index within the window fits into a byte.
 const largestWindow = 15
 
-// Check refuses a network with layers that planning engines do not compute.
+// Check refuses a network with layers that the engines built on this package cannot compute.
 func Check(m *model.Network) error {
 	if m == nil {
 		return errors.New("the network is nil; make one with model.Build")

@@ -2,23 +2,23 @@ package lower
 
 import "slices"
 
-// Pool keeps pieces of memory that come back and lends them again to anybody whom they are large enough
-// for, so after a few steps the same pieces go round, whatever the numbers of rows.
+// Pool keeps pieces of memory that are returned, and lends them again for any request that they are large enough
+// for. After a few steps the same pieces are reused, whatever the numbers of rows.
 type Pool struct {
 	take func(bytes int64) (uintptr, error)
 	give func(Piece) error
-	unit int64 // sizes are multiples of it
+	unit int64 // sizes are multiples of this number of bytes
 	all  map[uintptr]int64
-	idle []Piece // by size
+	idle []Piece // pieces that are not lent, sorted by size
 }
 
-// Piece is memory that the collector knows nothing of.
+// Piece is memory outside Go's heap.
 type Piece struct {
 	Address uintptr
 	Bytes   int64
 }
 
-// NewPool returns a pool that takes pieces, multiples of unit bytes, and gives them back.
+// NewPool returns a pool that allocates pieces with take, in multiples of unit bytes, and frees them with give.
 func NewPool(unit int64, take func(int64) (uintptr, error), give func(Piece) error) *Pool {
 	return &Pool{take: take, give: give, unit: unit, all: map[uintptr]int64{}}
 }
@@ -32,7 +32,7 @@ func (p *Pool) search(bytes int64) int {
 // backbone's backward pass, which would then be taken a second time.
 const mostOversize = 64
 
-// Get lends a piece of at least that many bytes, with any content.
+// Get lends a piece of at least the given size. Its content is arbitrary.
 func (p *Pool) Get(bytes int64) (Piece, error) {
 	bytes = max((bytes+p.unit-1)/p.unit*p.unit, p.unit)
 	i := p.search(bytes)
@@ -47,7 +47,7 @@ func (p *Pool) Get(bytes int64) (Piece, error) {
 		}
 	}
 	address, err := p.take(bytes)
-	if err != nil && len(p.idle) > 0 { // what lies idle may make room
+	if err != nil && len(p.idle) > 0 { // freeing the idle pieces may make room
 		if err := p.Drain(); err != nil {
 			return Piece{}, err
 		}
@@ -60,7 +60,7 @@ func (p *Pool) Get(bytes int64) (Piece, error) {
 	return Piece{address, bytes}, nil
 }
 
-// Put takes a piece back. The empty piece is none, nor is one that comes after Close.
+// Put returns a piece to the pool. It ignores the zero Piece, and any piece after Close.
 func (p *Pool) Put(x Piece) {
 	if x.Address != 0 && p.all[x.Address] == x.Bytes {
 		p.idle = slices.Insert(p.idle, p.search(x.Bytes), x)
@@ -74,7 +74,7 @@ func (p *Pool) free(i int) error {
 	return p.give(x)
 }
 
-// Drain gives back what is not lent, so that pieces of other sizes find room.
+// Drain frees all idle pieces, so that there is room for pieces of other sizes.
 func (p *Pool) Drain() (err error) {
 	for len(p.idle) > 0 && err == nil {
 		err = p.free(len(p.idle) - 1)
@@ -82,7 +82,7 @@ func (p *Pool) Drain() (err error) {
 	return err
 }
 
-// Close gives everything back, lent or not.
+// Close frees all pieces, lent or not.
 func (p *Pool) Close() (first error) {
 	for address, bytes := range p.all {
 		if err := p.give(Piece{address, bytes}); err != nil && first == nil {

@@ -8,17 +8,17 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// Term is a further term of a sum of losses.
+// Term is a term of a sum of losses, other than the first.
 type Term struct {
 	Form      metrix.Form
-	BatchOnly bool // it ignores the memory
+	BatchOnly bool // the term ignores the cross-batch memory
 }
 
-// TooManyTerms is the reason for the host if a loss has a program, and no room for it.
+// TooManyTerms is the reason why the host computes a loss that has a program, but does not fit a GPU.
 const TooManyTerms = "a shard of the loss compares too many embeddings for a GPU; more shards, or a smaller batch or memory.size, keep it there"
 
-// HasProgram reports whether accelerators can compute a loss. They take any sum over pairs, and know listwise losses by their names.
-// A program may have registered another loss under the name of a later one.
+// HasProgram reports whether accelerators can compute a loss. They compute any sum over pairs, and know listwise losses by name.
+// sup_ap counts only if it is the built-in loss, since a user's program may have registered another loss under that newer name.
 func HasProgram(f metrix.Form) bool {
 	if _, isSum := f.PairLoss(); isSum {
 		return true
@@ -33,7 +33,7 @@ func MinesFirst(f metrix.Form) bool {
 	return f.Name == "triplet" && f.Constants["hard"] != 0
 }
 
-// WhyNoProgram names what keeps a sum of losses on the host for any batch, or is empty.
+// WhyNoProgram returns the reason why a sum of losses stays on the host for any batch, or "" if there is none.
 func WhyNoProgram(semi bool, terms ...metrix.Form) string {
 	if semi {
 		return "the loss is semi-supervised"
@@ -58,8 +58,9 @@ func (s Setup) whyLossOnHost() string {
 	return WhyNoProgram(s.Semi, terms...)
 }
 
-// LossOnHost says why the host computes the loss of a run on accelerators once its memory is full, or is empty. It takes the classes of
-// the memory for equally large, so a run with very unequal ones may still fall back. The engine then says so.
+// LossOnHost returns why the host computes the loss of a run on accelerators once the cross-batch memory is full, or "" if it does not.
+// It assumes that the classes in the memory are equally large, so a run with very unequal classes may still fall back to the host.
+// The engine then says so.
 func (s Setup) LossOnHost() string {
 	if reason := s.whyLossOnHost(); reason != "" {
 		return reason
@@ -82,7 +83,7 @@ func (s Setup) memoryOfFirst() int {
 	return s.Memory
 }
 
-// furtherFit reports whether a Device has room for each further term if the loss has so many shards.
+// furtherFit reports whether a Device has room for each further term, given the number of shards of the loss.
 func (s Setup) furtherFit(shards int) bool {
 	return !slices.ContainsFunc(s.Further, func(t Term) bool {
 		memory := s.Memory
@@ -93,7 +94,7 @@ func (s Setup) furtherFit(shards int) bool {
 	})
 }
 
-// cleanTerms are those of a loss without mixup, with so many rows of the memory.
+// cleanTerms returns the Terms of a loss without mixup. memory is the number of rows in the cross-batch memory.
 func (s Setup) cleanTerms(f metrix.Form, memory int) Terms {
 	t := Terms{Anchors: s.Rows, Candidates: s.Rows, Memory: PaddedMemory(memory)}
 	switch {
@@ -101,7 +102,7 @@ func (s Setup) cleanTerms(f metrix.Form, memory int) Terms {
 		t.Anchors = s.Proxies
 	case f.Candidates == metrix.Proxy:
 		t.Candidates = s.Proxies
-	case f.Listwise == nil || f.Listwise.Soft || MinesFirst(f): // it lists no positives
+	case f.Listwise == nil || f.Listwise.Soft || MinesFirst(f): // the program of such a loss lists no positives
 	case memory == 0:
 		t.Firsts = s.ClassRows
 	case s.Classes == 0:
@@ -112,5 +113,6 @@ func (s Setup) cleanTerms(f metrix.Form, memory int) Terms {
 	return t
 }
 
-// PaddedFirsts rounds the rows of the largest class up, if some are of the memory, so that few programs are needed.
+// PaddedFirsts rounds the size of the largest class up to a power of two, so that few programs are needed. It is used if some rows
+// of the class come from the cross-batch memory.
 func PaddedFirsts(rows int) int { return 1 << bits.Len(uint(rows)) }

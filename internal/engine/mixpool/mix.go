@@ -13,10 +13,10 @@ type Mixes struct {
 	Pooled []float32 // pairs x channels
 
 	pairs metrix.Operator
-	slots [][lanes]int32 // of the maxima, by block and pair
+	slots [][lanes]int32 // the slot of each channel's maximum, by block and pair
 }
 
-// Mix pools the mixes of pairs of packed feature maps. It keeps pairs until the next call.
+// Mix pools the mixes of pairs of packed feature maps. dst refers to pairs until the next call.
 func (p *Pooling) Mix(dst *Mixes, packed []float32, pairs metrix.Operator, threads int) {
 	channels, width, size := p.Channels(), p.Width(), p.slots*lanes
 	if cap(dst.Pooled) < len(pairs)*channels {
@@ -51,8 +51,8 @@ func mixBlockPlain(dst *[lanes]float32, slots *[lanes]int32, a, b []float32, lam
 	}
 }
 
-// MixBackward adds the gradient with respect to the packed feature maps to their exact sums, given that with respect to m.Pooled.
-// A feature map is in at most so many mixes of the whole batch. The error is exact.ErrRange.
+// MixBackward adds the gradient with respect to the packed feature maps to their exact sums. dPooled is the gradient with respect
+// to m.Pooled, and mixes is the most mixes of the whole batch that one feature map is in. The only error is exact.ErrRange.
 func (p *Pooling) MixBackward(sums []int64, m *Mixes, dPooled []float32, mixes, threads int) error {
 	limit := exact.Max(mixes)
 	for _, d := range dPooled {

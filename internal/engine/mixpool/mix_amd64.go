@@ -2,12 +2,12 @@ package mixpool
 
 import "golang.org/x/sys/cpu"
 
-// mixBlockAVX2 needs n >= 2 slots.
+// mixBlockAVX2 is mixBlockPlain in AVX2, for blocks of n >= 2 slots. first and second are the weights of a and b.
 //
 //go:noescape
 func mixBlockAVX2(dst *[lanes]float32, slots *[lanes]int32, a, b *float32, n int, first, second float32)
 
-// mixBlock has the bits of mixBlockPlain.
+// mixBlock computes the same bits as mixBlockPlain, with AVX2 if it can.
 func mixBlock(dst *[lanes]float32, slots *[lanes]int32, a, b []float32, lambda float32) {
 	if len(a) == lanes || !cpu.X86.HasAVX2 {
 		mixBlockPlain(dst, slots, a, b, lambda)

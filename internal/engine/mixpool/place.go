@@ -7,20 +7,21 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Setup is all that decides where a step on accelerators mixes. It has no workers and no devices, because the place decides the rounding.
+// Setup is all that decides whether a step on accelerators mixes there or on the host. That choice changes the rounding, so it must
+// not depend on the numbers of workers and devices, and Setup does not have them.
 type Setup struct {
 	Network      *model.Network
 	Loss         metrix.Form
-	Further      []Term // of a sum of losses
+	Further      []Term // the further terms of a sum of losses
 	Mix          metrix.MixConfig
-	WithinShards bool // partners are of the same shard
+	WithinShards bool // an image's partners come from its own shard
 	Spread       bool // the rows of a class lie in several shards
 
-	Rows, ClassRows    int // of the global batch, and of each of its classes
+	Rows, ClassRows    int // rows of the global batch, and of each of its classes
 	Shards, LossShards int // both at least 1
 	Memory             int // rows of the cross-batch memory
-	Proxies            int // that take part in a step
-	Classes            int // of the training split; 0 if that is unknown
+	Proxies            int // number of proxies that take part in a step
+	Classes            int // number of classes in the training split; 0 if unknown
 
 	Semi bool // the batch has unlabelled rows
 }
@@ -101,7 +102,7 @@ func (s Setup) placeAllNegatives() Placement {
 	return p
 }
 
-// whyNeverFused names what rules out Device.Fuse with all negatives for any batch, or is empty.
+// whyNeverFused returns what rules out Device.Fuse with all negatives for any batch, or "" if nothing does.
 func (s Setup) whyNeverFused() string {
 	switch f := s.Loss; {
 	case f.Virtual, f.Listwise != nil && !f.Listwise.Soft, f.Anchors == metrix.Proxy && f.Centers > 1:
@@ -118,7 +119,7 @@ func (s Setup) whyNeverFused() string {
 	return s.whyLossOnHost()
 }
 
-// placeEmbeddings follows the loss, of which embedding mixup is a part.
+// placeEmbeddings places embedding mixup, which is a part of the loss and so runs where the loss runs.
 func (s Setup) placeEmbeddings() Placement {
 	if reason := s.whyLossOnHost(); reason != "" {
 		return Placement{Reason: reason}
@@ -132,7 +133,8 @@ func (s Setup) placeEmbeddings() Placement {
 	return Placement{Reason: "a shard has too many mixed embeddings for a GPU", TooLarge: true}
 }
 
-// largestTerms are those of embedding mixup with a full memory, and with the costlier pair type if that is drawn.
+// largestTerms returns the Terms of embedding mixup with a full cross-batch memory. If the pair type is drawn at random, it
+// assumes the costlier type.
 func (s Setup) largestTerms() Terms {
 	t := Terms{Anchors: s.Rows, Firsts: s.ClassRows - 1, Candidates: s.Rows, Memory: PaddedMemory(s.memoryOfFirst())}
 	switch {

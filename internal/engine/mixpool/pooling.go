@@ -90,8 +90,8 @@ func (p *Pooling) Channels() int { return p.Rest.Features.C }
 // Width is the number of values of a packed feature map.
 func (p *Pooling) Width() int { return p.blocks() * p.slots * lanes }
 
-// source returns the place of a pooled channel's slot 0 in a packed feature map, and the values [lo, hi) of the feature map
-// that it averages.
+// source returns the index of a pooled channel's slot 0 in a packed feature map, and the range [lo, hi) of the feature map
+// that the slot averages.
 func (p *Pooling) source(channel int) (at, lo, hi int) {
 	at, lo = channel/lanes*p.slots*lanes+channel%lanes, channel%p.in.C*p.positions()
 	if p.linear.Class && channel < p.in.C {
@@ -118,7 +118,8 @@ func (p *Pooling) Pack(dst, features []float32) {
 	}
 }
 
-// PackBackward adds the gradient with respect to one feature map to dst, given the exact sums of that with respect to its packed form.
+// PackBackward adds the gradient with respect to one feature map to dst. sums are the exact sums of the gradient with respect
+// to the packed feature map.
 func (p *Pooling) PackBackward(dst []float32, sums []int64) {
 	for channel := range p.Channels() {
 		at, lo, hi := p.source(channel)

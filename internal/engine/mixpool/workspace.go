@@ -6,27 +6,28 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// mostPooled is how many pooled features the mixes of a shard have at most, and pooledBytes what each takes with its gradient.
+// mostPooled is the most pooled features that the mixes of a shard may have. pooledBytes is the size of each, with its gradient.
 const mostPooled, pooledBytes = 1 << 26, 24
 
-// Workspace returns the bytes that a Device needs to mix the rows of a shard with so many partners, and whether it fuses that many.
+// Workspace returns the bytes that a Device needs to mix each row of a shard with the given number of partners, and whether a Device
+// can fuse that many mixes.
 func Workspace(n *model.Network, rows, partners int) (bytes int64, fits bool) {
 	pooled := rows * partners * max(Of(n).Channels(), n.Dim, rows)
 	return int64(pooled) * pooledBytes, pooled <= mostPooled
 }
 
-// mostTerms is how many similarities a program of the loss holds at a time, 1 GiB of them. The host needs less memory.
+// mostTerms is the most similarities that a program of the loss may hold at a time, which take 1 GiB. The host needs less memory.
 const mostTerms = 1 << 28
 
 // Terms are the dimensions of the similarities of a batch.
 type Terms struct {
 	Anchors            int
-	Firsts             int // rows with which the mixed pairs of an anchor begin
+	Firsts             int // number of rows that can be the first partner in an anchor's mixed pairs
 	Candidates, Memory int
-	Operator           int // values of the matrix that mixes rows of the same class
+	Operator           int // size of the matrix that mixes rows of the same class
 }
 
-// Fit reports whether a Device has room for them if the loss has so many shards.
+// Fit reports whether a Device has room for the similarities, given the number of shards of the loss.
 func (t Terms) Fit(shards int) bool {
 	return max(t.Anchors/shards*max(1, t.Firsts)*(t.Candidates+t.Memory), t.Operator) <= mostTerms
 }

@@ -6,22 +6,23 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// member is a device with its copy of what is trained. The first one works on the caller's.
+// member is one device with its copy of what is trained. The first member works on the caller's blocks.
 type member struct {
 	engine.Replica
 	blocks  *engine.Blocks
-	own     int  // shards of the step
-	left    int  // of them that have not gone backward
+	own     int  // this device's shards in the current step
+	left    int  // how many of these shards still await their backward pass
 	follows bool // see Follower
 }
 
 // Follower is a replica that updates the weights on its device, if host.Moves says so, and then needs no copy of them on the host.
 type Follower interface {
-	// Follow makes it upload the moments of other blocks, when its own get a new version. Its own optimizer then only counts updates.
+	// Follow makes the replica upload the moments from leader whenever its own blocks get a new version. Its own optimizer then only
+	// counts updates.
 	Follow(leader *engine.Blocks)
 }
 
-// newMember makes the blocks of the next device.
+// newMember returns the member for the next device, with its blocks.
 func (r *replica) newMember(c engine.Config) (*member, error) {
 	if len(r.members) == 0 {
 		return &member{blocks: r.blocks}, nil

@@ -1,12 +1,12 @@
 // Package multidevice makes one replica of several devices, for a worker that owns more than one.
 //
-// Shards are dealt over the devices, which compute at the same time. Each device has the whole network and sums the
+// Shards are assigned to the devices in turn, and the devices compute at the same time. Each device has the whole network and sums the
 // gradients of its own shards; since these sums are exact, it does not matter how many devices they come from. The devices
 // add them up among themselves, if they can, or the host does, while the backward pass through the first layers goes on. All
 // devices then make the same update.
 //
-// A call belongs to the device whose turn engine.Forward.Shard is. The loss and everything outside of steps is the first
-// device's, which may share the loss with those that it sums with.
+// engine.Forward.Shard decides which device a call goes to. The first device computes the loss and everything outside of
+// steps. It may share the work of the loss with the devices that it sums with.
 package multidevice
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 )
 
-// Of returns an engine whose replicas compute on all the devices of engines of one kind.
+// Of combines engines of one kind, one for each device, into an engine whose replicas compute on all of these devices.
 func Of(devices ...engine.Engine) engine.Engine { return several{devices[0], devices} }
 
 type several struct {
@@ -33,7 +33,7 @@ type several struct {
 // EarlierDescriptions implements engine.Redescribed.
 func (e several) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
 
-// Devices returns an engine for each device of one that Of has made, and any other engine by itself.
+// Devices returns the engines that Of has combined into e. For any other engine it returns just e.
 func Devices(e engine.Engine) []engine.Engine {
 	if all, ok := e.(several); ok {
 		return all.devices
@@ -41,7 +41,7 @@ func Devices(e engine.Engine) []engine.Engine {
 	return []engine.Engine{e}
 }
 
-// Close gives the devices back, if their engines are closed: the first one for all.
+// Close releases the devices, if their engines need closing. Closing the first engine closes all.
 func (e several) Close() error {
 	if c, ok := e.Engine.(io.Closer); ok {
 		return c.Close()
@@ -81,7 +81,8 @@ func (e several) Open(c engine.Config) (engine.Replica, error) {
 // ErrUnusable is the error of Joint.Join if a device fails by itself, so that summing on the host would not help.
 var ErrUnusable = errors.New("a device runs no program")
 
-// ErrHung is the error of Joint.Join if it has left a call of the devices behind. They can then not even be closed, so the process must end.
+// ErrHung is the error of Joint.Join if it gave up on a call that is still running on the devices. They can then not even be closed,
+// so the process must end.
 var ErrHung = errors.New("the devices hang")
 
 // join lets the devices sum among themselves, if they can.
@@ -119,17 +120,17 @@ type replica struct {
 
 	mu    sync.Mutex
 	seen  uint64              // Version of blocks that all members have
-	busy  int                 // devices that have shards of the step
-	ready map[engine.Part]int // how many of them have completed gradients of the backbone
+	busy  int                 // number of devices that have shards in this step
+	ready map[engine.Part]int // for each part of the backbone, how many devices have completed its gradients
 
 	launched map[engine.Part]chan struct{} // closed when the sum of a part is launched
-	apart    bool                          // a device has stopped waiting for that in this step
+	timedOut bool                          // a device's wait in awaitLaunch has timed out in this step
 
-	joint   Joint // the first device, if they sum among themselves
-	counted bool  // the first one has the figures of all in this step
+	joint   Joint // the first device, if the devices sum among themselves
+	counted bool  // mergeStatistics has run in this step
 }
 
-// tape remembers its device.
+// tape is an engine.Tape that remembers its device.
 type tape struct {
 	engine.Tape
 	of *member
@@ -157,8 +158,8 @@ func (r *replica) each(do func(m *member) error) error {
 	return errors.Join(errs...)
 }
 
-// take gives all members what the caller has written.
-func (r *replica) take() {
+// syncMembers copies the caller's blocks to all members, if the caller has written to them.
+func (r *replica) syncMembers() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.seen == r.blocks.Version {
@@ -180,7 +181,7 @@ func (r *replica) take() {
 // Begin implements engine.Replica.
 func (r *replica) Begin(own int) error {
 	r.ready, r.counted = map[engine.Part]int{}, false
-	r.launched, r.apart = map[engine.Part]chan struct{}{}, false
+	r.launched, r.timedOut = map[engine.Part]chan struct{}{}, false
 	r.busy = min(own, len(r.members))
 	for i, m := range r.members {
 		m.own = (own - i + len(r.members) - 1) / len(r.members)
@@ -194,7 +195,7 @@ func (r *replica) Begin(own int) error {
 
 // Forward implements engine.Replica.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
-	r.take()
+	r.syncMembers()
 	m := r.members[opt.Shard%len(r.members)]
 	t, err := m.Forward(x, n, opt)
 	if err != nil {
@@ -205,7 +206,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 
 // Compare implements engine.Replica.
 func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
-	r.take()
+	r.syncMembers()
 	return r.members[0].Compare(c)
 }
 
@@ -224,7 +225,7 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 				part := engine.Part{Lo: lo, Hi: hi}
 				shares := r.joint != nil && r.joint.Shares()
 				failed = errors.Join(failed, r.complete(part, ready))
-				if ready != nil && shares { // the other devices are in their last pass, or through it
+				if ready != nil && shares { // the other devices are in their last backward pass, or have finished it
 					r.awaitLaunch(part)
 				}
 			}
@@ -234,7 +235,7 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	return dMaps, errors.Join(err, failed)
 }
 
-// complete hears that a device has completed a part of the backbone's gradients. They are ready when all devices have.
+// complete records that a device has completed a part of the backbone's gradients. When all devices have, it calls ready.
 func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -264,37 +265,39 @@ func (r *replica) launchOf(part engine.Part) chan struct{} {
 	return r.launched[part]
 }
 
-// launchPatience bounds the wait for a device that compiles its programs, or has failed.
-const launchPatience = time.Second
+// launchTimeout bounds the wait for a device that is compiling its programs, or has failed.
+const launchTimeout = time.Second
 
-// awaitLaunch holds a device's thread until the sum of a part is in the queues of all devices. A device runs its programs in order, so
-// the others would otherwise wait in that sum for whatever this one has queued meanwhile. The result does not depend on it.
+// awaitLaunch blocks a device's goroutine until the sum of a part is in the queues of all devices. A device runs its programs in
+// order, so the other devices would otherwise wait in that sum for whatever this device has queued meanwhile. Results do not depend
+// on the wait.
 func (r *replica) awaitLaunch(part engine.Part) {
 	r.mu.Lock()
-	launched, apart := r.launchOf(part), r.apart
+	launched, timedOut := r.launchOf(part), r.timedOut
 	r.mu.Unlock()
-	if apart {
+	if timedOut {
 		return
 	}
 	select {
 	case <-launched:
-	case <-time.After(launchPatience):
+	case <-time.After(launchTimeout):
 		r.mu.Lock()
-		r.apart = true
+		r.timedOut = true
 		r.mu.Unlock()
 	}
 }
 
-// Joint is a replica of a device that sums gradients with others of its kind.
+// Joint is the replica of a device that can sum gradients directly with other devices of its kind.
 type Joint interface {
-	// Join makes the receiver the first of all, or says why they cannot sum among themselves. An error with an event.Code is shown
-	// to the user.
+	// Join makes the receiver the leader of all, or returns why these replicas cannot sum among themselves. An error with an event.Code
+	// is shown to the user.
 	Join(all []engine.Replica) error
-	// Shares reports whether the host has wanted gradients in this step or the one before. If not, they are summed after the backward pass.
+	// Shares reports whether the host has asked for gradients in this step or the previous one. If not, the gradients are summed after
+	// the backward pass.
 	Shares() bool
-	// Total adds up the gradients that are complete on all. Reduce of the first one then takes these sums.
+	// Total adds up the gradients that are complete on all devices. The first device's Reduce then uses these sums.
 	Total() error
-	// Spread gives the gradients of the step to all, before they update.
+	// Spread gives the step's gradients to all devices, before they update.
 	Spread(headOnly bool) error
 }
 
@@ -302,7 +305,7 @@ type Joint interface {
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	if r.joint != nil {
 		if part.Hi > r.blocks.Statistics.Lo {
-			r.count()
+			r.mergeStatistics()
 		}
 		return r.members[0].Reduce(part, sum)
 	}
@@ -312,10 +315,10 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 	return gather(r.members, nil, part, sum)
 }
 
-// Receiver is a replica that takes the sums over all workers before its update. engine.Replica does not ask for that.
+// Receiver is a replica that can take the sums over all workers early, before its update. engine.Replica does not require this.
 type Receiver interface {
-	// Deliver says that Blocks.Sums is final from a weight of the backbone on, in a step that trains the backbone. It is called after the last
-	// Backward has returned, for lower and lower weights, while Reduce goes on for the others.
+	// Deliver says that Blocks.Sums is final from the backbone's weight with the index from on, in a step that trains the backbone.
+	// It is called after the last Backward has returned, with decreasing indices, while Reduce goes on for the lower weights.
 	Deliver(from int) error
 }
 
@@ -330,8 +333,8 @@ func (r *replica) Deliver(from int) error {
 // Extensions implements engine.Extended. All members have the same.
 func (r *replica) Extensions() engine.Capability { return engine.ExtensionsOf(r.members[0].Replica) }
 
-// count gives the first device what others have on the host, once in a step.
-func (r *replica) count() {
+// mergeStatistics adds the other devices' batch statistics and counts of forward passes to the first device's, once in a step.
+func (r *replica) mergeStatistics() {
 	if r.counted {
 		return
 	}
@@ -344,7 +347,7 @@ func (r *replica) count() {
 	}
 }
 
-// gather asks one member after the other for its summands, and sums them all when it has them.
+// gather collects the summands of all members by nested calls of Reduce, and then calls sum with all of them.
 func gather(from []*member, have summands, part engine.Part, sum func(engine.Summands) error) error {
 	for len(from) > 0 && len(have) > 0 && from[0].own == 0 {
 		from = from[1:]
@@ -357,7 +360,7 @@ func gather(from []*member, have summands, part engine.Part, sum func(engine.Sum
 	})
 }
 
-// summands are those of several devices. The first device's leave the result in the caller's block.
+// summands combines the summands of several devices. The first device's Finish leaves the result in the caller's block.
 type summands []engine.Summands
 
 // Load implements engine.Summands.
@@ -378,9 +381,9 @@ func (s summands) Finish(others []int64, lo int) error {
 	return errors.Join(s[1:].Add(others, lo), s[0].Finish(others, lo))
 }
 
-// Update implements engine.Replica: all members make the same.
+// Update implements engine.Replica: all members make the same update.
 func (r *replica) Update(lr float64, headOnly bool) error {
-	r.take()
+	r.syncMembers()
 	from := 0
 	if r.joint != nil {
 		if err := r.joint.Spread(headOnly); err != nil {
@@ -389,7 +392,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		from = r.blocks.Proxies.Hi
 	}
 	figures := r.blocks.Proxies.Hi
-	for _, m := range r.members[1:] { // before the first one clips its own on the host
+	for _, m := range r.members[1:] { // copy before the first member clips its gradients on the host
 		copy(m.blocks.Sums[from:figures], r.blocks.Sums[from:figures])
 	}
 	err := r.each(func(m *member) error {

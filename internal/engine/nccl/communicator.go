@@ -12,17 +12,17 @@ import (
 	"unsafe"
 )
 
-// Kind is a type of ncclDataType_t.
+// Kind is an element type, a value of ncclDataType_t.
 type Kind int32
 
-// The kinds that are summed. Their sums do not depend on the order.
+// The element types that are summed. Being integers, their sums do not depend on the order.
 const (
 	Int32 Kind = 2
 	Int64 Kind = 4
 )
 
 const (
-	// watchEvery is the time between two looks for errors of the network.
+	// watchEvery is the interval at which the network is polled for errors.
 	watchEvery = 50 * time.Millisecond
 	// spinning is how long a call is polled without a pause. Go's timers are too coarse for the usual launch.
 	spinning = 500 * time.Microsecond
@@ -49,24 +49,24 @@ func nonBlocking() *config {
 
 // Options describe the ranks of one process.
 type Options struct {
-	Streams  []uintptr // on which each rank's kernels run
-	Contexts *Contexts // of these ranks; the communicator releases them
+	Streams  []uintptr // the CUDA stream on which each rank's kernels run
+	Contexts *Contexts // the CUDA contexts of the ranks; the communicator releases them
 
 	// AbortLimit is how long an abort may take. After that, Stuck is called from another goroutine.
 	AbortLimit time.Duration
 	Stuck      func(error)
 }
 
-// Communicator is the ranks that one process has in a communicator. One goroutine at a time may call Connect and AllReduce, and any
-// the other methods.
+// Communicator holds the ranks that one process has in an NCCL communicator. Only one goroutine at a time may call Connect and
+// AllReduce. Any goroutine may call the other methods.
 //
-// A kernel waits for ever for a rank that is lost, and so does all that waits for its result. A goroutine therefore looks for errors, and
-// aborts the kernels. Their results are then arbitrary, and so may be those of other processes that see no error.
+// A kernel waits for ever for a rank that is lost, and so does all that waits for the kernel's result. A goroutine therefore polls for
+// errors, and aborts the kernels. Their results are then arbitrary, and so may be the results in other processes that see no error.
 type Communicator struct {
 	library *Library
 	options Options
 
-	failed context.Context // ends with the first error
+	failed context.Context // cancelled with the first error as its cause
 	fail   context.CancelCauseFunc
 	over   chan struct{} // closed when the abort has returned, or is stuck
 	stuck  error
@@ -89,15 +89,15 @@ func (l *Library) Open(o Options) *Communicator {
 	return c
 }
 
-// Connect gives the own ranks their numbers, from first on, and waits for all others.
+// Connect numbers this process's ranks from first on, and waits for all other ranks. ranks is the total number.
 func (c *Communicator) Connect(id ID, first, ranks int) error {
 	return c.group("ncclCommInitRankScalable", func(d int) int32 {
 		return c.library.initRank(&c.ranks[d], int32(ranks), int32(first+d), 1, &id, nonBlocking())
 	})
 }
 
-// AllReduce queues the sum of n integers over all ranks, in place of each own rank's summands. It returns when the kernels are in
-// their streams. All processes must make the same calls.
+// AllReduce queues the sum of n integers over all ranks. The sum overwrites the summands at the address of each local rank.
+// AllReduce returns when the kernels are in their streams. All processes must make the same calls.
 func (c *Communicator) AllReduce(addresses []uintptr, n int, kind Kind) error {
 	const sum = 0
 	return c.group("ncclAllReduce", func(d int) int32 {
@@ -105,7 +105,7 @@ func (c *Communicator) AllReduce(addresses []uintptr, n int, kind Kind) error {
 	})
 }
 
-// group makes a call for each own rank, and waits until NCCL has carried them out.
+// group makes a call for each local rank, as one NCCL group, and waits until NCCL has carried the calls out.
 func (c *Communicator) group(name string, call func(d int) int32) error {
 	c.issue(name, call)
 	for began := time.Now(); c.poll(); {
@@ -118,7 +118,7 @@ func (c *Communicator) group(name string, call func(d int) int32) error {
 	return context.Cause(c.failed)
 }
 
-// issue makes the calls of a group, which belongs to a thread.
+// issue makes the calls of a group. It stays on one thread, because a group belongs to a thread.
 func (c *Communicator) issue(name string, call func(d int) int32) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -145,9 +145,9 @@ func (c *Communicator) issue(name string, call func(d int) int32) {
 	}
 }
 
-// poll notes any error of the own ranks, and reports whether a call is still in progress without one.
+// poll records any error of the local ranks. It reports whether a call is still in progress and nothing has failed.
 func (c *Communicator) poll() (busy bool) {
-	if c.failed.Err() != nil { // the lock may be with an abort that is stuck
+	if c.failed.Err() != nil { // a stuck abort may be holding the lock
 		return false
 	}
 	c.mu.Lock()
@@ -166,13 +166,13 @@ func (c *Communicator) poll() (busy bool) {
 	return busy && c.failed.Err() == nil
 }
 
-// Err returns the first error so far. Without one, no kernel that has ended was aborted in this process.
+// Err returns the first error so far. If it returns nil, none of the kernels that have ended was aborted in this process.
 func (c *Communicator) Err() error {
 	c.poll()
 	return context.Cause(c.failed)
 }
 
-// Abort begins to end all kernels, and makes cause the error unless there is one. It does not wait.
+// Abort begins to end all kernels, and makes cause the communicator's error unless it already has one. It does not wait.
 func (c *Communicator) Abort(cause error) { c.fail(cause) }
 
 // Close aborts the communicator. It fails if that takes too long; kernels may then still be running.
@@ -196,7 +196,7 @@ func (c *Communicator) watch() {
 	}
 }
 
-// abort frees all own ranks, one after the other: they share the thread that carries out their last group.
+// abort frees all local ranks. It frees them one after the other, because they share the thread that carries out their last group.
 func (c *Communicator) abort() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -207,7 +207,7 @@ func (c *Communicator) abort() {
 			continue
 		}
 		_ = c.options.Contexts.enter(d) // the abort is all that can be tried, even on a GPU that has failed
-		c.library.abort(rank)           // and the rank is gone, whatever it returns
+		c.library.abort(rank)           // the rank is gone, whatever this call returns
 		c.ranks[d] = 0
 	}
 	c.options.Contexts.close()

@@ -11,7 +11,7 @@ type Contexts struct {
 	contexts []uintptr
 }
 
-// RetainContexts returns the contexts of GPUs by their numbers. They are the ones in which XLA computes.
+// RetainContexts retains the primary contexts of the GPUs with the given ordinals. XLA computes in the same contexts.
 func RetainContexts(ordinals []int) (*Contexts, error) {
 	c := new(Contexts)
 	var find func(device *int32, ordinal int32) int32
@@ -39,7 +39,7 @@ func RetainContexts(ordinals []int) (*Contexts, error) {
 	return c, nil
 }
 
-// enter makes the context of one of the GPUs current. Devices that are no GPUs have nil for their contexts.
+// enter makes the context of device d current. The receiver is nil if the devices are not GPUs, and enter then does nothing.
 func (c *Contexts) enter(d int) error {
 	if c == nil {
 		return nil

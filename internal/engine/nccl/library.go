@@ -1,5 +1,5 @@
-// Package nccl calls NVIDIA's collective library, which is loaded at run time, without cgo. It has all-reduces of integers on
-// non-blocking communicators, and aborts these when anything fails.
+// Package nccl calls NVIDIA's collective library, which is loaded at run time, without cgo. It offers all-reduces of integers on
+// non-blocking communicators, and aborts a communicator when anything fails.
 package nccl
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/ebitengine/purego"
 )
 
-// The results of nccl.h that are no errors.
+// The result codes of nccl.h that are not errors.
 const (
 	success    = 0
 	inProgress = 7
@@ -32,7 +32,7 @@ type Library struct {
 	lastError  func(comm uintptr) string
 }
 
-// Load finds NCCL by its name. That is the one which XLA's plugin uses, if it has been loaded before.
+// Load loads NCCL by its file name. If XLA's plugin has already loaded an NCCL, Load gets that same library.
 func Load() (*Library, error) {
 	l := new(Library)
 	err := bind("libnccl.so.2", map[string]any{
@@ -46,7 +46,7 @@ func Load() (*Library, error) {
 	return l, nil
 }
 
-// bind makes variables call the functions of a library.
+// bind binds Go function variables to the functions of a library.
 func bind(file string, functions map[string]any) error {
 	library, err := purego.Dlopen(file, purego.RTLD_NOW|purego.RTLD_LOCAL)
 	if err != nil {
@@ -55,7 +55,7 @@ func bind(file string, functions map[string]any) error {
 	for name, function := range functions {
 		address, err := purego.Dlsym(library, name)
 		if err != nil {
-			return fmt.Errorf("%s lacks a function", file) // which one depends on the order of the map
+			return fmt.Errorf("%s lacks a function", file) // no name is given, since the order of the map decides which is found first
 		}
 		purego.RegisterFunc(function, address)
 	}
@@ -65,17 +65,17 @@ func bind(file string, functions map[string]any) error {
 // String returns the name and the version, such as "NCCL 2.29.7".
 func (l *Library) String() string {
 	var v int32
-	l.version(&v) // which fails only without an argument
+	l.version(&v) // the call fails only for a null pointer
 	return fmt.Sprintf("NCCL %d.%d.%d", v/10000, v/100%100, v%100)
 }
 
-// NewID begins to listen for the ranks of a communicator.
+// NewID creates the ID of a new communicator. NCCL then begins to listen for the communicator's ranks.
 func (l *Library) NewID() (id ID, err error) {
 	err = l.check("ncclGetUniqueId", l.uniqueID(&id))
 	return id, err
 }
 
-// check returns the error of a call, with NCCL's last warning. A call that is still in progress has none.
+// check returns the error of a call, with NCCL's last warning. A call that is still in progress has no error.
 func (l *Library) check(call string, code int32) error {
 	if code == success || code == inProgress {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"syscall"
 )
 
-// NCCL has no function that names the network which it has chosen, or gives more than its last warning. Only its log does.
+// NCCL has no function that names the network which it has chosen, or that returns more than its last warning. Only its log has these.
 
 const (
 	envLevel  = "NCCL_DEBUG"
@@ -24,14 +24,14 @@ const (
 // Sockets is what NCCL calls the network that takes gradients through the hosts.
 const Sockets = "Socket"
 
-// KeepLog sends NCCL's log of its connections to a file without a name, unless the user has asked for that log. NCCL reads the
-// variables for it once, so this comes before any engine is opened.
+// KeepLog sends NCCL's log of its connections to an unlinked temporary file, unless the user has asked for that log. NCCL reads the
+// log's environment variables only once, so KeepLog must be called before any engine is opened.
 func KeepLog() error {
 	level := strings.ToUpper(os.Getenv(envLevel))
 	if os.Getenv(envFile) != "" || !slices.Contains([]string{"", "VERSION", "WARN"}, level) {
 		return nil
 	}
-	process, err := os.Readlink("/proc/self") // a child that inherits the variable must not take a descriptor of its own
+	process, err := os.Readlink("/proc/self") // with /proc/self in the variable, a child process would open one of its own descriptors
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func KeepLog() error {
 	if err := os.Remove(file.Name()); err != nil {
 		return err
 	}
-	kept, err := syscall.Dup(int(file.Fd())) // for the life of the process
+	kept, err := syscall.Dup(int(file.Fd())) // this descriptor stays open for the life of the process
 	if err != nil {
 		return err
 	}
@@ -56,16 +56,17 @@ func KeepLog() error {
 	return nil
 }
 
-// Network returns NCCL's name for the network of its latest communicator, such as "IB". It is empty if the log is in no file.
+// Network returns NCCL's name for the network of its latest communicator, such as "IB". It returns "" if the log is not in a file.
 func Network() string {
 	log, _ := readLog(0)
 	return lastNetwork(log)
 }
 
-// readLog returns NCCL's log from an offset on, or the tail of that, and the offset of its end. A log that is in no file is empty.
+// readLog returns NCCL's log from an offset on, but at most its last 16 MiB, and the offset of its end. If the log is not in a
+// file, it is empty.
 func readLog(from int64) (log []byte, end int64) {
 	const longestTail = 16 << 20
-	host, _ := os.Hostname() // without it, only a name with %h is not found
+	host, _ := os.Hostname() // without the host name, only a path with %h is not found
 	host, _, _ = strings.Cut(host, ".")
 	path := strings.NewReplacer("%%", "%", "%h", host, "%p", strconv.Itoa(os.Getpid())).Replace(os.Getenv(envFile))
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe would wait for a writer
@@ -78,7 +79,7 @@ func readLog(from int64) (log []byte, end int64) {
 		return nil, from
 	}
 	from = max(from, info.Size()-longestTail)
-	log, _ = io.ReadAll(io.NewSectionReader(file, from, longestTail)) // a part may have the lines
+	log, _ = io.ReadAll(io.NewSectionReader(file, from, longestTail)) // even a partial read may have the lines that are wanted
 	return log, from + int64(len(log))
 }
 
@@ -101,8 +102,8 @@ func LacksGPUDirect() bool {
 	return lacksGPUDirect(log)
 }
 
-// lacksGPUDirect takes NCCL's verdict on its rings. If it has connected none, GPUDirect RDMA is off if no adapter supports it. The
-// lines about single pairs say nothing, since every node has GPUs and adapters that are far apart.
+// lacksGPUDirect returns NCCL's own verdict on its rings. If NCCL has connected no rings, GPUDirect RDMA is off if no adapter
+// supports it. The lines about single pairs say nothing, since every node has GPUs and adapters that are far apart.
 func lacksGPUDirect(log []byte) bool {
 	log = log[max(0, bytes.LastIndex(log, []byte(networkWords))):]
 	if _, verdict, found := bytes.Cut(log, []byte(" NCCL INFO Connected all rings, ")); found {
@@ -112,15 +113,15 @@ func lacksGPUDirect(log []byte) bool {
 	return bytes.Contains(log, []byte("GPU Direct RDMA Disabled for HCA")) && !bytes.Contains(log, []byte("GPU Direct RDMA Enabled for HCA"))
 }
 
-// Warnings copies NCCL's warnings to the log of a worker. The zero value begins with the first one.
+// Warnings copies NCCL's warnings to the log of a worker. The zero value starts at the first warning.
 type Warnings struct {
 	mu     sync.Mutex
-	copied int64 // bytes of NCCL's log
+	copied int64 // bytes of NCCL's log that have been read
 }
 
 // CopyTo logs the warnings since its last call. Any goroutine may call it.
 func (w *Warnings) CopyTo(to *slog.Logger) {
-	const most = 50 // of which the first ones name the cause
+	const most = 50 // the first warnings name the cause
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var log []byte

@@ -8,32 +8,32 @@ import (
 )
 
 const (
-	// EnvInterface names the interfaces over which NCCL connects.
+	// EnvInterface is NCCL's variable for the network interfaces over which it connects.
 	EnvInterface = "NCCL_SOCKET_IFNAME"
-	// EnvP2P turns off peer-to-peer transfers between GPUs, which then go through the host's memory.
+	// EnvP2P is NCCL's variable that turns off peer-to-peer transfers between GPUs. They then go through the host's memory.
 	EnvP2P = "NCCL_P2P_DISABLE"
-	// WithoutP2P is the entry of an environment that does so.
+	// WithoutP2P is the environment entry that turns off peer-to-peer transfers: EnvP2P set to 1.
 	WithoutP2P = EnvP2P + "=1"
 
 	envConfigFile = "NCCL_CONF_FILE"
 )
 
-// OnlyInterface returns the value of EnvInterface that allows exactly one interface. It is empty if the name is, or if the user's
-// environment or configuration has that variable.
+// OnlyInterface returns the value of EnvInterface that allows exactly one interface. It returns "" if name is empty, or if the user's
+// environment or NCCL configuration sets that variable.
 func OnlyInterface(name string) string {
 	if name == "" || IsSet(EnvInterface) {
 		return ""
 	}
-	return "=" + name // without the sign, NCCL takes it for a prefix
+	return "=" + name // without the "=", NCCL takes the name for a prefix
 }
 
-// IsSet reports whether the user's environment or configuration has one of NCCL's variables.
+// IsSet reports whether the user's environment or NCCL configuration sets one of NCCL's variables.
 func IsSet(variable string) bool {
 	_, set := setting(variable)
 	return set
 }
 
-// P2PDisabled reports whether they turn off peer-to-peer transfers.
+// P2PDisabled reports whether the user's environment or NCCL configuration turns off peer-to-peer transfers.
 func P2PDisabled() bool {
 	value, _ := setting(EnvP2P)
 	return strings.TrimSpace(value) == "1"
@@ -45,7 +45,7 @@ func setting(variable string) (value string, set bool) {
 		return value, true
 	}
 	for _, file := range configFiles() {
-		text, _ := os.ReadFile(file) // NCCL also passes over a file that it cannot read
+		text, _ := os.ReadFile(file) // NCCL also skips a file that it cannot read
 		if value, set := settingIn(string(text), variable); set {
 			return value, true
 		}
@@ -53,7 +53,8 @@ func setting(variable string) (value string, set bool) {
 	return "", false
 }
 
-// configFiles are those that NCCL reads, in the order of their precedence. Its versions differ in how they find the home folder.
+// configFiles returns the configuration files that NCCL reads, in the order of their precedence. NCCL's versions differ in how they
+// find the home folder.
 func configFiles() []string {
 	const system = "/etc/nccl.conf"
 	if own := os.Getenv(envConfigFile); own != "" {

@@ -8,7 +8,7 @@ type attentionPoolOp struct {
 	x, y    *value
 	scratch int64
 	query   []float32
-	dQuery  []float32 // of each row
+	dQuery  []float32 // each row's gradient with respect to the query
 }
 
 func (g *graph) attentionPool(l *model.AttentionPool, x *value) *value {
@@ -34,6 +34,7 @@ func dot(a, b []float32) float32 {
 	return float32(sum)
 }
 
+// numbers returns the integer arguments of the kernels.
 func (o *attentionPoolOp) numbers(rows int64) [8]int64 {
 	return [8]int64{rows, int64(o.y.shape.C), pixels(o.x), int64(o.l.Heads)}
 }

@@ -6,19 +6,19 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// batchedOp is a convolution or a linear layer by the kernels of shim/batched.h or shim/matmul.h. It takes a section of its own, whose tasks
-// are ranges of channels and of rows. No bit depends on these ranges, so they may follow the number of workers.
+// batchedOp is a convolution or a linear layer computed by the kernels of shim/batched.h or shim/matmul.h. It takes a section of its
+// own, whose tasks are ranges of channels and of rows. Results do not depend on these ranges, so they may follow the number of workers.
 type batchedOp struct {
 	c    *convolution
 	x, y *value
 }
 
 const (
-	taskChannels = 64  // that a task writes
+	taskChannels = 64  // channels that a task writes
 	slabChannels = 128 // SLAB of the shim: input channels of a task of the weight gradient
-	taskPixels   = 512 // whose slab of channels stays in the second cache
-	taskTiles    = 128 // the same for Winograd's tiles
-	points       = 36  // of a tile
+	taskPixels   = 512 // pixels of a task, so that their slab of channels stays in the L2 cache
+	taskTiles    = 128 // Winograd tiles of a task, for the same reason
+	points       = 36  // points of a Winograd tile, 6 x 6
 )
 
 // Transforms of the kernel batched_transform.
@@ -28,8 +28,8 @@ const (
 	pointsToOutput
 )
 
-// suitsBatched says whether a convolution is faster by these kernels: if it has channels for several tasks, and its weights are at least
-// eight times as large as the activations of a row. It does not depend on the number of rows.
+// suitsBatched says whether the kernels of shim/batched.h are faster for a convolution. They are if it has channels for several tasks,
+// and its weights are at least eight times as large as the activations of a row. The answer does not depend on the number of rows.
 func suitsBatched(g geometry) bool {
 	taps := g.kernelHeight * g.kernelWidth
 	if g.bf16 != g.paired || g.plainInput != 0 || taps > 9 || g.in%taskChannels != 0 || g.out%taskChannels != 0 {
@@ -39,7 +39,7 @@ func suitsBatched(g geometry) bool {
 	return g.in*g.out >= 128*256 && g.in*g.out*taps >= 8*activations
 }
 
-// tiles is the number of Winograd's tiles of a row, or 0 if they save less than a quarter of the products.
+// tiles returns the number of Winograd tiles of a row, or 0 if Winograd's method saves less than a quarter of the multiplications.
 func (o *batchedOp) tiles() int64 {
 	g := o.c.base
 	if g.kernelHeight != 3 || g.kernelWidth != 3 || g.stride != 1 || g.pad != 1 {
@@ -55,7 +55,7 @@ func (o *batchedOp) tiles() int64 {
 // derivesWeights reports whether the forward pass reads a copy of the weights: with a batch norm folded in, or packed.
 func (c *convolution) derivesWeights() bool { return c.fold != nil || c.base.packed != 0 }
 
-// refreshBatched brings that copy up to date. All other weights are read where they are.
+// refreshBatched updates the copy of the weights that derivesWeights describes. Without such a copy, weights are read in place.
 func (c *convolution) refreshBatched(w *worker, net *network) {
 	if !c.derivesWeights() || c.fresh[forward] && c.version[forward] == *net.mem.Version {
 		return
@@ -98,7 +98,7 @@ func (o *batchedOp) backward(b *builder) {
 	c, g := o.c, b.takeOne(o.y)
 	var forData, x, forWeights *buffer
 	var ofRows []float32
-	if !o.x.still {
+	if !o.x.frozen {
 		forData = o.toPoints(b, inputToPoints, o.y, g)
 	}
 	trains := b.g.net.model.Trains(c.w, c.b)
@@ -112,14 +112,15 @@ func (o *batchedOp) backward(b *builder) {
 		o.weightTasks(b, x, forWeights)
 		o.sumBias(b, ofRows)
 	}
-	if o.x.still {
+	if o.x.frozen {
 		b.cutIntoPieces()
 		return
 	}
 	b.give(o.x, o.convolve(b, backwardData, forData, o.x, func() *buffer { return b.temporary(b.rowBytes(o.x)) }))
 }
 
-// input returns x for the weight gradient. An op that would recompute it in its own backward pass, as GELU does, would be too late.
+// input returns x for the weight gradient. If the op that produced x would recompute it only in its own backward pass, as GELU does,
+// input recomputes it now.
 func (o *batchedOp) input(b *builder) *buffer {
 	producer, late := o.x.again.(*notingOp)
 	if o.x.keep || !late {
@@ -130,7 +131,7 @@ func (o *batchedOp) input(b *builder) *buffer {
 	return x
 }
 
-// beginTasks begins the section of the tasks, which read some buffers.
+// beginTasks begins the section of the tasks, and keeps the buffers that they read alive in it.
 func (o *batchedOp) beginTasks(b *builder, reads ...*buffer) {
 	b.inPieces()
 	b.cut()
@@ -142,7 +143,7 @@ func (o *batchedOp) beginTasks(b *builder, reads ...*buffer) {
 	b.scratch = max(b.scratch, b.lib.scratchOf(o.kernel(), [8]int64{o.c.base.out}))
 }
 
-// kernel is the name of the kernel of the forward pass, with which those of its weight gradient and its scratch begin.
+// kernel returns the name of the forward kernel. The names of the kernels for the weight gradient and the scratch size begin with it.
 func (o *batchedOp) kernel() string {
 	if o.c.matmul {
 		return "matmul"
@@ -150,7 +151,8 @@ func (o *batchedOp) kernel() string {
 	return "batched"
 }
 
-// convolve emits the tasks that compute the value to, or its gradient, and ends their section. It returns the buffer that result makes.
+// convolve emits the tasks that compute the value to, or its gradient, and ends their section. It calls result to allocate the output
+// buffer, and returns that buffer.
 func (o *batchedOp) convolve(b *builder, direction int, from *buffer, to *value, result func() *buffer) *buffer {
 	if o.tiles() == 0 {
 		y := result()
@@ -169,7 +171,7 @@ func (o *batchedOp) convolve(b *builder, direction int, from *buffer, to *value,
 
 func (o *batchedOp) pointBytes(v *value) int64 { return points * o.tiles() * int64(v.shape.C) * 4 }
 
-// toPoints returns what the tasks read of a value or its gradient: the buffer x itself, or its Winograd's points.
+// toPoints returns the buffer that the tasks read for a value or its gradient: x itself, or its Winograd transform.
 func (o *batchedOp) toPoints(b *builder, transform int64, v *value, x *buffer) *buffer {
 	if o.tiles() == 0 {
 		return x
@@ -179,7 +181,7 @@ func (o *batchedOp) toPoints(b *builder, transform int64, v *value, x *buffer) *
 	return transformed
 }
 
-// transform emits a step between activations x and their points. With finish, it also applies the bias and the ReLU.
+// transform emits a Winograd transform between activations x and their points. With finish, it also applies the bias and the ReLU.
 func (o *batchedOp) transform(b *builder, transform int64, v *value, x, transformed *buffer, finish bool) {
 	c, kernel := o.c, b.kernel("batched_transform")
 	b.step(func(r *execution, w *worker, s span) {
@@ -267,7 +269,8 @@ func (o *batchedOp) weightRanges(b *builder) (ins, outs []span) {
 	return ins, channelSpans(out, taskChannels)
 }
 
-// biasOfRows emits the bias gradient of each row, while its gradient g is in the cache. It returns where these go, or nil without a bias.
+// biasOfRows emits the bias gradient of each row, while the row's gradient g is in the cache. It returns the slice that receives
+// these gradients, or nil if the layer has no bias.
 func (o *batchedOp) biasOfRows(b *builder, g *buffer) []float32 {
 	if o.c.b == model.None {
 		return nil
@@ -295,5 +298,5 @@ func (o *batchedOp) sumBias(b *builder, ofRows []float32) {
 	})
 }
 
-// geometryAddress is that of the geometry, which lies on the heap as the convolution does.
+// geometryAddress returns the address of c.base for C kernels. It is stable, because the convolution is on the heap.
 func (c *convolution) geometryAddress() uintptr { return uintptr(unsafe.Pointer(&c.base)) }

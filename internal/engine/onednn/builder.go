@@ -10,40 +10,41 @@ import (
 // span is a range of rows.
 type span struct{ lo, hi int }
 
-// section is work between two points where all workers wait for each other. Its spans go through the
-// steps one after the other, each on one worker, so a step finds in the cache what the step before
-// has left there. Extra work may go on beside them. What is summed over spans is summed afterwards,
-// in order.
+// section is the work between two barriers, at which all workers wait for each other. Each span goes through all the
+// steps in order, on one worker, so a step finds in the cache what the previous step
+// wrote. Extra tasks may run beside the spans. Sums over spans are computed afterwards,
+// in order, by the functions in after.
 //
 // Where spans decide the rounding, they depend on the number of rows alone (spanRows). Every span is
 // computed by one thread, so the bits of a result do not depend on the number of workers.
 type section struct {
-	want      int       // rows of a span, at most
-	partition partition // of a row, see parts.go
-	parts     int       // of a row; 1 without a partition
+	want      int       // most rows of a span
+	partition partition // how a row is divided, see parts.go
+	parts     int       // parts of a row; 1 without a partition
 	spans     []span
 	steps     []func(r *execution, w *worker, s span)
 	extra     []func(r *execution, w *worker)
 	after     []func(r *execution)
 
-	convs     []*convolution // used by steps, in this direction
+	convs     []*convolution // convolutions that the steps use, in the direction below
 	direction int
 	hasConv   bool
 }
 
-// builder turns a graph into sections.
+// builder turns a graph into sections. To emit work is to add a closure to a section; it runs later, when the program is executed.
+// A buffer lies on the tape if the backward pass needs it, and otherwise in the slab, the scratch memory that programs share.
 type builder struct {
 	g        *graph
 	n        int
 	workers  int
-	parts    int // that a row may be divided into
+	parts    int // number of parts that a row may be divided into
 	lib      *library
-	bf16     int   // 1 where activations are bfloat16
-	size     int64 // bytes of a value
+	bf16     int   // 1 if activations are bfloat16, otherwise 0
+	size     int64 // bytes of one number of an activation
 	sections []*section
 	slab     []*buffer
-	extras   map[int][]func(r *execution, w *worker) // extra work of sections to come
-	afters   map[int][]func(r *execution)            // what follows them
+	extras   map[int][]func(r *execution, w *worker) // extra tasks of future sections, by section index
+	afters   map[int][]func(r *execution)            // section.after of future sections, by section index
 	tape     int64                                   // bytes of the tape so far
 	scratch  int64
 	err      error
@@ -60,6 +61,7 @@ func (b *builder) kernel(name string) uintptr {
 	return address
 }
 
+// now returns the index of the current section.
 func (b *builder) now() int { return len(b.sections) - 1 }
 
 func (b *builder) section() *section { return b.sections[b.now()] }
@@ -72,7 +74,7 @@ func (b *builder) cut() {
 	delete(b.afters, i)
 }
 
-// later adds extra work to this section or one to come.
+// later adds an extra task to the current section or to a future one.
 func (b *builder) later(section int, do func(r *execution, w *worker)) {
 	if section == b.now() {
 		b.task(do)
@@ -81,13 +83,13 @@ func (b *builder) later(section int, do func(r *execution, w *worker)) {
 	b.extras[section] = append(b.extras[section], do)
 }
 
-// task adds extra work to this section.
+// task adds an extra task to the current section.
 func (b *builder) task(do func(r *execution, w *worker)) {
 	s := b.section()
 	s.extra = append(s.extra, do)
 }
 
-// inPieces makes workers share the steps of this section, also if no convolution asks for that.
+// inPieces splits the current section's rows into several spans, so that workers share its steps even if it has no convolution.
 func (b *builder) inPieces() {
 	s := b.section()
 	s.want = min(s.want, max(b.n/pieces, 1))
@@ -99,24 +101,26 @@ func (b *builder) cutIntoPieces() {
 	b.inPieces()
 }
 
+// step adds a step to the current section. It runs once for each span.
 func (b *builder) step(do func(r *execution, w *worker, s span)) {
 	s := b.section()
 	s.steps = append(s.steps, do)
 }
 
+// after adds a function that runs when all spans and tasks of the current section are done.
 func (b *builder) after(do func(r *execution)) {
 	s := b.section()
 	s.after = append(s.after, do)
 }
 
-// temporary makes a buffer of the slab.
+// temporary makes a buffer in the slab. row is the size of one row in bytes.
 func (b *builder) temporary(row int64) *buffer {
 	t := &buffer{row: row, Span: lower.Span{Bytes: row * int64(b.n), First: b.now(), Last: b.now()}}
 	b.slab = append(b.slab, t)
 	return t
 }
 
-// keep makes a buffer of the tape, or of the slab where nothing will go backward.
+// keep makes a buffer on the tape, or in the slab if there will be no backward pass.
 func (b *builder) keep(row int64) *buffer {
 	if b.g.mode == engine.Eval {
 		return b.temporary(row)
@@ -126,9 +130,9 @@ func (b *builder) keep(row int64) *buffer {
 	return t
 }
 
-// keepFor does it for what the backward of an op with the output y needs, if there is one.
+// keepFor is keep for data that the backward pass of the op with the output y needs. If y is frozen, the buffer is temporary.
 func (b *builder) keepFor(y *value, row int64) *buffer {
-	if y.still {
+	if y.frozen {
 		return b.temporary(row)
 	}
 	return b.keep(row)
@@ -165,9 +169,9 @@ func (b *builder) rowBytes(v *value) int64 {
 	return b.blocks(v) * int64(b.lib.block) * pixels(v) * b.size
 }
 
-// give adds a contribution to the gradient with respect to a value, if it has one.
+// give adds a contribution to the gradient with respect to a value, unless the value is frozen.
 func (b *builder) give(v *value, d *buffer) {
-	if v.still {
+	if v.frozen {
 		return
 	}
 	v.gradient = append(v.gradient, d)
@@ -194,7 +198,7 @@ func (b *builder) take(v *value) (g0, g1 *buffer) {
 	return g0, g1
 }
 
-// target is where the sum of two gradients, or one changed, may be written.
+// target returns a buffer for the sum of two gradients, or for one modified gradient: one of the two if it is writable, or a new one.
 func (b *builder) target(g0, g1 *buffer) *buffer {
 	switch {
 	case b.writable(g0):
@@ -216,7 +220,7 @@ func (b *builder) takeOne(v *value) *buffer {
 	return d
 }
 
-// join emits dst = a + c, where mask > 0 if it is given.
+// join emits dst = a + c. If mask is not nil, dst is zero wherever mask is not above 0.
 func (b *builder) join(dst, a, c *buffer, mask *buffer, v *value) {
 	values, join := b.rowBytes(v)/b.size, b.kernel("join")
 	for _, x := range []*buffer{dst, a, c, mask} {
@@ -242,10 +246,10 @@ func spans(n, want int) []span {
 	return list
 }
 
-// convolve notes that the section uses a convolution and how many rows suit it. Where that differs
-// much from what suits the section so far, a new section begins.
+// convolve records that the current section uses a convolution, and limits its spans to the rows that suit the convolution. If that
+// number differs much from the section's limit so far, a new section begins.
 func (b *builder) convolve(c *convolution, direction int, x, y *value) {
-	want := suits(c, direction, b.n, b.rowBytes(x)+b.rowBytes(y))
+	want := rowsPerCall(c, direction, b.n, b.rowBytes(x)+b.rowBytes(y))
 	s := b.section()
 	if s.hasConv && (direction == backwardData || want >= 2*s.want || s.want >= 2*want) {
 		b.cut()
@@ -258,9 +262,9 @@ func (b *builder) convolve(c *convolution, direction int, x, y *value) {
 // pieces is the least number of pieces that rows are cut into, if there are as many rows.
 const pieces = 8
 
-// suits is the number of rows that a convolution takes at a time: as few as keep the activations in
-// the cache, unless reading the weights again for each would cost more.
-func suits(c *convolution, direction, n int, row int64) int {
+// rowsPerCall returns the number of rows that a convolution should take at a time: few enough to keep the activations in
+// the cache, unless reading the weights again for each call would cost more.
+func rowsPerCall(c *convolution, direction, n int, row int64) int {
 	least := int64(1)
 	if c.base.last != 0 {
 		least = max(enoughPixels/(c.base.outHeight*c.base.outWidth), 1)
@@ -268,15 +272,15 @@ func suits(c *convolution, direction, n int, row int64) int {
 	return int(min(max(c.lib.convWeights(c.like[direction])/row, least), max(int64(n)/pieces, 1)))
 }
 
-// half is one direction of a program.
+// half is the forward or the backward pass of a program.
 type half struct {
 	sections []*section
-	slab     int64 // bytes that the sections share
-	local    int64 // bytes of each worker
+	slab     int64 // bytes of the slab that the sections share
+	local    int64 // bytes of each worker's local buffers
 	scratch  int64 // bytes that oneDNN needs in each worker
 }
 
-// finish makes the primitives that the sections need and places the buffers.
+// finish makes the primitives that the sections need, and assigns the buffers their offsets.
 func (b *builder) finish() (*half, error) {
 	b.emitPostponed(b.now() + 1)
 	for len(b.extras) > 0 || len(b.afters) > 0 {
@@ -320,7 +324,7 @@ func (b *builder) divide(s *section) error {
 func (b *builder) prepare(c *convolution, direction int, s span) error {
 	err := c.prepare(direction, s.hi-s.lo)
 	b.scratch = max(b.scratch, c.scratch[direction])
-	if err == nil && b.g.mode != engine.Eval { // which takes one row at a time
+	if err == nil && b.g.mode != engine.Eval { // Eval mode takes one row at a time
 		c.prepareVectors(direction, s.hi-s.lo)
 	}
 	return err

@@ -13,13 +13,14 @@ func (e *opener) ChannelsLast() engine.Engine {
 	return &last
 }
 
-// takesLast says whether the convolutions of a graph try channels last. With oneDNN 2, weight gradients in bfloat16 are many times slower so.
+// takesLast says whether the convolutions of a graph try channels last. With oneDNN 2, weight gradients in bfloat16 are many times
+// slower in that layout.
 func (net *network) takesLast(stage model.Stage, mode engine.Mode) bool {
 	return net.last && stage == model.Backbone && (mode == engine.Eval || !net.bf16 || net.lib.major() >= 3)
 }
 
 // lastConvolution returns a convolution with channels last, or nil if oneDNN has no fast kernel for a direction that the graph needs.
-// It does not depend on the number of rows.
+// The choice does not depend on the number of rows.
 func (g *graph) lastConvolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x *value) *convolution {
 	block := int64(g.net.lib.block)
 	if !g.net.takesLast(g.stage, g.mode) || base.out%block != 0 || base.in%block != 0 && x != g.image {
@@ -42,7 +43,7 @@ func (g *graph) lastConvolution(name string, w, bias model.Ref, fold model.Layer
 	return c
 }
 
-// acceptsLast says whether a layer takes its input in either layout. All others need blocks.
+// acceptsLast says whether a layer takes its input in either layout. All other layers need the blocked layout.
 func (g *graph) acceptsLast(l model.Layer, x *value) bool {
 	switch l := l.(type) {
 	case *model.Conv, *model.Linear, *model.Residual, *model.BatchNorm, *model.GroupNorm, *model.Scale, *model.LayerNorm, *model.ReLU, *model.GELU:
@@ -53,12 +54,12 @@ func (g *graph) acceptsLast(l model.Layer, x *value) bool {
 	return false
 }
 
-// inLayout returns a value with channels last, or in blocks.
+// inLayout returns x with channels last if last is set, and otherwise in the blocked layout. It adds a reorderOp if necessary.
 func (g *graph) inLayout(x *value, last bool) *value {
 	switch {
 	case x.last == last:
 		return x
-	case x == g.image: // which is imported in the layout of its only reader
+	case x == g.image: // the image is imported in the layout of its only reader
 		x.last = true
 		x.plain = false
 		return x
@@ -108,12 +109,12 @@ func (b *builder) reorder(dst, from *buffer, v *value) {
 	})
 }
 
-// enoughPixels is how many pixels a convolution with channels last is given at a time, if the rows allow it. They are the rows of
-// oneDNN's matrix products, and AMX's tiles take 32 at once.
+// enoughPixels is how many pixels a convolution with channels last is given at a time, if the rows allow it. The pixels are the rows
+// of oneDNN's matrix products, and AMX's tiles take 32 of them at once.
 const enoughPixels = 512
 
-// suitsRows says whether a primitive for several rows can take the place of one call for each. It must have the same kernel, which the
-// fixed layout of the weights can prevent, and in the forward pass the same bits.
+// suitsRows says whether a primitive for several rows can replace one call for each row. It must use the same kernel, which the
+// fixed layout of the weights can prevent. In the forward pass it must also give the same bits.
 func (c *convolution) suitsRows(primitive uintptr, direction, rows int) bool {
 	if !c.lib.sameKernel(primitive, c.like[direction]) {
 		return false

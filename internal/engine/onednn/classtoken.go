@@ -6,8 +6,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// shorten returns the layers of both stages for calls that give no feature maps out, or nil if they are the network's. Where
-// the head takes the class token alone, the last attention is the last to need the others: what follows has one token.
+// shorten returns cheaper layers of both stages for calls that return no feature maps, or nil if there is nothing to save. If
+// the head takes only the class token, the other tokens are not needed after the last attention, so later layers compute one token.
 func shorten(m *model.Network) [][]model.Layer {
 	pool, ok := first(m.Head).(*model.PoolTokens)
 	if !ok || pool.Mean {

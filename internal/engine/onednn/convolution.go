@@ -8,6 +8,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// The directions in which a convolution is computed.
 const (
 	forward = iota
 	backwardData
@@ -26,38 +27,38 @@ func (g geometry) isProduct() bool {
 	return g.kernelHeight == 1 && g.kernelWidth == 1 && g.stride == 1 && g.pad == 0
 }
 
-// convolution is one convolution or linear layer of an opened network: its primitives by number of
-// rows, and its weights in the library's layouts.
+// convolution is one convolution or linear layer of an opened network. It has oneDNN's primitives (prepared kernels) for each
+// direction and number of rows, and its weights packed in the library's layouts. Its arrays are indexed by direction.
 type convolution struct {
 	lib   *library
 	name  string
 	w, b  model.Ref
 	base  geometry
-	fold  model.Layer        // in Eval mode: the batch norm or layer scale that is part of the weights
-	byRow [3]map[int]uintptr // 0 where each row takes a call of its own
-	like  [3]uintptr         // fixes the layout of the weights
-	// bytes that the primitives need to run
+	fold  model.Layer        // in Eval mode: the batch norm or layer scale that is folded into the weights
+	byRow [3]map[int]uintptr // primitives by number of rows; 0 if each row takes a call of its own
+	like  [3]uintptr         // the first primitive, which fixes the layout of the weights
+	// scratch is the number of bytes that the primitives need to run.
 	scratch [3]int64
-	batched bool // it has no primitives, see batchedOp
-	matmul  bool // it is batched, by the kernels of shim/matmul.h
+	batched bool // the layer has no primitives, see batchedOp
+	matmul  bool // the layer is batched, with the kernels of shim/matmul.h
 
 	byVectors [3]map[int]bool // the numbers of rows for which the kernels of shim/vectors.h replace byRow
 
 	parts  map[geometry]uintptr // primitives for parts of a row; 0 where there is none
-	probed map[probeKey]bool    // shared by the network
+	probed map[probeKey]bool    // results of probes, shared by the network's convolutions
 
-	packed  [2]lower.Piece // by direction
-	fresh   [2]bool        // packed holds the parameters of that version
-	version [2]uint64      // see host.Memory
-	factor  []float32      // of fold, by output channel
-	offset  []float32      // bias of fold
+	packed  [2]lower.Piece // the packed weights
+	fresh   [2]bool        // packed is valid for the parameters of version
+	version [2]uint64      // see host.Memory.Version
+	factor  []float32      // fold's factor for each output channel
+	offset  []float32      // the bias after folding
 	scaled  []float32      // weights times factor
-	weights int64          // floats
+	weights int64          // number of weights
 }
 
 func (c *convolution) taps() int64 { return c.base.kernelHeight * c.base.kernelWidth }
 
-// prepare makes the primitive for a number of rows at the first call.
+// prepare makes the primitive for a direction and a number of rows, unless it exists.
 func (c *convolution) prepare(direction, rows int) error {
 	if _, known := c.byRow[direction][rows]; known {
 		return nil
@@ -153,7 +154,7 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 	c.fresh[d], c.version[d] = true, *net.mem.Version
 }
 
-// reserve takes the memory of the packed weights of direction d at the first call.
+// reserve allocates the memory of the packed weights of direction d, unless that has been done.
 func (c *convolution) reserve(d int, bytes int64) error {
 	if c.packed[d].Address != 0 {
 		return nil
@@ -165,8 +166,8 @@ func (c *convolution) reserve(d int, bytes int64) error {
 	return err
 }
 
-// refold computes what a batch norm with running statistics or a layer scale makes of a convolution: factor times its
-// weights, and a bias.
+// refold folds c.fold, a batch norm with running statistics or a layer scale, into the convolution. It computes the scaled
+// weights and the new bias.
 func (c *convolution) refold(w *worker, net *network) {
 	if c.factor == nil {
 		c.factor = make([]float32, c.base.out)
@@ -185,7 +186,7 @@ func (c *convolution) refold(w *worker, net *network) {
 	w.run(c.lib.find("scale", 0), [10]uintptr{floats(c.scaled), floats(net.param(c.w)), floats(c.factor)}, [8]int64{c.base.out, c.weights / c.base.out})
 }
 
-// bias is the address of the bias of a forward, or 0.
+// bias returns the address of the bias for the forward pass, or 0 if there is none.
 func (c *convolution) bias(net *network) uintptr {
 	switch {
 	case c.fold != nil:

@@ -10,12 +10,12 @@ import (
 type convOp struct {
 	c     *convolution
 	x, y  *value
-	other *value     // what is added to the output, see fuse
-	parts []convPart // in a divided section
+	other *value     // the value that is added to the output, see fuse
+	parts []convPart // the parts of a row, in a divided section
 }
 
-// conv adds a convolution. In Eval mode a batch norm behind it becomes part of its weights, and a
-// ReLU behind that part of its kernel; n is the number of layers that were taken along.
+// conv adds a convolution. In Eval mode a batch norm that follows it is folded into its weights, and a
+// ReLU after that is fused into its kernel. n is the number of layers of rest that were absorbed.
 func (g *graph) conv(l *model.Conv, rest []model.Layer, x *value) (y *value, n int, err error) {
 	var fold model.Layer
 	relu := false
@@ -87,8 +87,8 @@ func (o *convOp) forward(b *builder) {
 	c := o.c
 	b.convolve(c, forward, o.x, o.y)
 	x, y := b.read(o.x), o.output(b)
-	// oneDNN may choose its order of summation by the number of rows, and an image is to have one embedding in any batch. With channels
-	// last, suitsRows has seen to that.
+	// oneDNN may choose its order of summation by the number of rows, but an image must have the same embedding in any batch. So Eval mode
+	// calls it for one row at a time. With channels last, suitsRows has already checked the bits.
 	singly := b.g.mode == engine.Eval && c.base.last == 0 && c.base.pointwise == 0 && b.lib.kernelOf(c.like[forward]) != "winograd"
 	b.step(func(r *execution, w *worker, s span) {
 		calls, each := int64(1), s
@@ -102,11 +102,11 @@ func (o *convOp) forward(b *builder) {
 }
 
 func (o *convOp) backward(b *builder) {
-	if !o.x.still {
+	if !o.x.frozen {
 		b.convolve(o.c, backwardData, o.x, o.y)
 	}
 	g := b.takeOne(o.y)
-	if !o.x.still {
+	if !o.x.frozen {
 		o.backwardData(b, g)
 	}
 	if b.g.net.model.Trains(o.c.w, o.c.b) {
@@ -122,13 +122,13 @@ func (o *convOp) backwardData(b *builder, g *buffer) {
 	b.give(o.x, dx)
 }
 
-// weightRows is the number of rows of a piece of a weight gradient. Each piece is summed by
-// itself, and they are added in order: eight pieces for many rows, but none of a single row if there are
-// two, since every piece costs a pass over the weights.
+// weightRows returns the number of rows in one piece of a weight gradient. Each piece is summed by
+// itself, and the pieces are added in order. Many rows make eight pieces. A piece may always take two rows,
+// since every piece costs a pass over the weights.
 func weightRows(n int) int { return max((n+7)/8, 2) }
 
-// backwardWeights emits extra work for a later section, when the gradient g by the output is
-// complete, and for the one after, which adds up.
+// backwardWeights emits the weight gradient as extra tasks of a later section, in which g, the gradient with respect to the output,
+// is complete. The section after that adds up the pieces.
 func (o *convOp) backwardWeights(b *builder, g *buffer) {
 	c, x, list := o.c, b.again(o.x), spans(b.n, weightRows(b.n))
 	if suitsMatmulWeights(c.base) {
@@ -150,7 +150,7 @@ func (o *convOp) backwardWeights(b *builder, g *buffer) {
 	})
 }
 
-// weightsByPieces emits a gradient for each piece of rows in a section, and their sum in the next.
+// weightsByPieces emits a weight gradient for each piece of rows in the section at, and their sum in the next section.
 func (o *convOp) weightsByPieces(b *builder, at int, x, g *buffer, list []span) {
 	c := o.c
 	for _, s := range list {
@@ -183,7 +183,7 @@ func (o *convOp) weightsByPieces(b *builder, at int, x, g *buffer, list []span) 
 	}
 }
 
-// addUp emits the sum of the parts of a weight gradient, in a section, into the caller's gradient.
+// addUp emits tasks, in the given section, that add the parts of a weight gradient to the caller's gradient.
 func (o *convOp) addUp(b *builder, section int, parts *buffer, apart int64, count int) {
 	c := o.c
 	if c.lib.convBlocked(c.like[backwardWeights]) == 0 {
@@ -200,7 +200,7 @@ func (o *convOp) addUp(b *builder, section int, parts *buffer, apart int64, coun
 	}
 }
 
-// addUpUnknown does it for a layout that only oneDNN knows.
+// addUpUnknown is addUp for a layout of the weights that only oneDNN knows.
 func (o *convOp) addUpUnknown(b *builder, section int, parts *buffer, apart int64, count int) {
 	c := o.c
 	plain := &buffer{Span: lower.Span{Bytes: c.weights * 4, First: section, Last: section}}

@@ -1,6 +1,6 @@
 package onednn
 
-// convPart computes a part of a convolution for one row. The addresses are those of the whole.
+// convPart computes a part of a convolution for one row. It takes the same addresses as the whole convolution.
 type convPart func(w *worker, x, weights, bias, y uintptr)
 
 func (o *convOp) division(b *builder) division {
@@ -20,7 +20,7 @@ func (o *convOp) division(b *builder) division {
 	return d
 }
 
-// pointwiseParts are ranges of the output channels of our own kernel, whose bits do not depend on them.
+// pointwiseParts divides a convolution by our own pointwise kernel into ranges of output channels. The ranges do not affect the bits.
 func (o *convOp) pointwiseParts(b *builder, by partition) (parts []convPart) {
 	g, kernel := o.c.base, b.kernel("pointwise_part")
 	for i := range b.parts {
@@ -32,7 +32,8 @@ func (o *convOp) pointwiseParts(b *builder, by partition) (parts []convPart) {
 	return parts
 }
 
-// libraryParts are smaller convolutions, of some output channels or some pixels. They are nil unless they have the bits of the whole.
+// libraryParts divides a convolution into smaller oneDNN convolutions, each of some output channels or some pixels. It returns nil
+// unless they give the same bits as the whole convolution.
 func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 	c := o.c
 	bytes := c.lib.convWeights(c.like[forward])
@@ -64,7 +65,7 @@ func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 	return parts
 }
 
-// part returns the primitive for a portion of the output, or 0 if it would not read the packed weights of the whole.
+// part returns the primitive for a portion of the output, or 0 if that primitive could not use the whole convolution's packed weights.
 func (c *convolution) part(p portion) uintptr {
 	g, whole, like := c.base, c.like[forward], uintptr(0)
 	g.rows = 1

@@ -7,10 +7,10 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Corrections names what the engine computes with other bits than the first versions with the same Description did, for
-// a network. They left windows over maps of one or two pixels to oneDNN's reference where there is no AVX-512, and most
-// gradients where there is no AVX2. They computed all tokens where one is needed: with AVX2 that has the same bits. In
-// emulated bf16, they took a wrong kernel of oneDNN for five tokens.
+// Corrections names the changes through which this engine gives a network other bits than the first versions with the same Description
+// did. Those versions differed in three ways. Without AVX-512 they left windows over maps of one or two pixels to oneDNN's reference
+// kernels, and without AVX2 also most gradients. They computed all tokens where only one is needed, which with AVX2 gives the same
+// bits. In emulated bf16, they used a faulty oneDNN kernel for five tokens.
 func (e *opener) Corrections(m *model.Network) (names []string) {
 	if e.lib.block != 16 && (e.lib.isa != "avx2" || anyLayer(m.Backbone, m.Input, small) || anyLayer(m.Head, m.Features, small)) {
 		names = append(names, "small maps without oneDNN's reference")
@@ -30,7 +30,7 @@ func small(l model.Layer, in model.Shape) bool {
 	return ok && c.Kernel > 1 && c.Pad > 0 && in.W <= 2
 }
 
-// fivePixels reports whether a layer has the shape that miscomputed in the shim describes, forward or backward.
+// fivePixels reports whether a layer has the shape that the shim's function miscomputed describes, forward or backward.
 func fivePixels(l model.Layer, in model.Shape) bool {
 	conv, _ := l.(*model.Conv)
 	linear, _ := l.(*model.Linear)
@@ -38,7 +38,7 @@ func fivePixels(l model.Layer, in model.Shape) bool {
 	return (conv != nil && conv.Kernel == 1 || linear != nil && linear.Each) && out.H*out.W == 5 && max(in.C, out.C) > 64
 }
 
-// anyLayer reports whether a layer, also in a residual block, satisfies is with the shape of its input.
+// anyLayer reports whether is returns true for any layer and the shape of its input. It also looks inside residual blocks.
 func anyLayer(layers []model.Layer, in model.Shape, is func(model.Layer, model.Shape) bool) bool {
 	return slices.ContainsFunc(layers, func(l model.Layer) bool {
 		x := in

@@ -4,16 +4,16 @@ import "github.com/metrixml/metrix/model"
 
 // depthwiseOp convolves each channel by itself. Its weights are tables, see shim/depthwise_typed.h.
 type depthwiseOp struct {
-	l                   *model.Depthwise
-	x, y                *value
-	forth, back, gained []float32 // the weights, those for the way back, and the gradient with respect to them
+	l                      *model.Depthwise
+	x, y                   *value
+	forth, back, tableGrad []float32 // tables of the weights, of the flipped weights for the backward pass, and of the weight gradient
 }
 
 func (g *graph) depthwise(l *model.Depthwise, x *value) *value {
 	o := &depthwiseOp{l: l, x: x, y: g.value(x.shape)}
 	block := g.net.lib.block
 	size := (l.Channels + block - 1) / block * block * (1 + l.Kernel*l.Kernel)
-	o.forth, o.back, o.gained = make([]float32, size), make([]float32, size), make([]float32, size)
+	o.forth, o.back, o.tableGrad = make([]float32, size), make([]float32, size), make([]float32, size)
 	g.before = append(g.before, func(net *network) {
 		taps, bias := net.param(l.W), net.param(l.B)
 		n := l.Kernel * l.Kernel
@@ -30,7 +30,7 @@ func (g *graph) depthwise(l *model.Depthwise, x *value) *value {
 	return g.add(o, o.y, []model.Ref{l.W, l.B}, x)
 }
 
-// at is the place of a channel's bias, or of a tap behind it, in a table.
+// at returns an index in a table: of channel c's bias for i = 0, and of its tap i-1 otherwise.
 func (o *depthwiseOp) at(block, c, i int) int {
 	return (c/block*(1+o.l.Kernel*o.l.Kernel)+i)*block + c%block
 }
@@ -39,7 +39,7 @@ func (o *depthwiseOp) numbers(b *builder, rows, block int64) [8]int64 {
 	return [8]int64{rows, b.blocks(o.x), int64(o.x.shape.H), int64(o.x.shape.W), int64(o.l.Kernel), block}
 }
 
-// convolve emits to = from with the taps of a table.
+// convolve emits the convolution of from with the taps of a table, into to.
 func (o *depthwiseOp) convolve(b *builder, to, from *buffer, table []float32) {
 	frame := int64(o.x.shape.H+o.l.Kernel) * int64(o.x.shape.W+o.l.Kernel) * int64(b.lib.block) * 4
 	b.scratch = max(b.scratch, frame)
@@ -63,7 +63,7 @@ func (o *depthwiseOp) forward(b *builder) {
 
 func (o *depthwiseOp) backward(b *builder) {
 	g := b.takeOne(o.y)
-	if !o.x.still {
+	if !o.x.frozen {
 		dx := b.temporary(b.rowBytes(o.x))
 		o.convolve(b, dx, g, o.back)
 		b.give(o.x, dx)
@@ -77,15 +77,15 @@ func (o *depthwiseOp) backward(b *builder) {
 	x.Use(at)
 	for i := range b.blocks(o.x) {
 		b.later(at, func(r *execution, w *worker) {
-			w.run(sum, [10]uintptr{floats(o.gained), r.at(w, g, span{}), r.at(w, x, span{}), w.scratch.Address}, o.numbers(b, int64(b.n), i))
+			w.run(sum, [10]uintptr{floats(o.tableGrad), r.at(w, g, span{}), r.at(w, x, span{}), w.scratch.Address}, o.numbers(b, int64(b.n), i))
 		})
 	}
 	b.afters[at] = append(b.afters[at], func(r *execution) {
 		dw, db, n := r.net.grad(o.l.W), r.net.grad(o.l.B), o.l.Kernel*o.l.Kernel
 		for c := range db {
-			db[c] += o.gained[o.at(b.lib.block, c, 0)]
+			db[c] += o.tableGrad[o.at(b.lib.block, c, 0)]
 			for i := range n {
-				dw[c*n+i] += o.gained[o.at(b.lib.block, c, 1+i)]
+				dw[c*n+i] += o.tableGrad[o.at(b.lib.block, c, 1+i)]
 			}
 		}
 		r.report(o.l.W, o.l.B)

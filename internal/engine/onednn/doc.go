@@ -1,11 +1,14 @@
-// Package onednn is the fast CPU engine: convolutions by oneDNN, those of 3 x 3 windows with stride 1 and
-// everything between them by small C kernels, all called from Go without cgo.
+// Package onednn is the fast CPU engine. oneDNN computes the convolutions. Small C kernels compute the 3 x 3 convolutions with stride 1
+// and all layers between convolutions. Both are called from Go without cgo, through a C library of our own, the shim.
+//
+// A row is one image of a call, a span is a range of rows, and a worker is one thread. A primitive is a kernel that oneDNN has
+// prepared for one shape. "The same bits" means bit-identical results.
 //
 // The kernels for 3 x 3 windows are Winograd's (shim/winograd.h): a quarter of the multiplications, at
 // twice the rounding error, in single precision for activations of either precision. The shim chooses
 // them by the shape of a layer alone (suits_winograd).
 //
-// With AVX2, linear layers and convolutions of one pixel are kernels of ours, too (shim/pointwise.h), with the bits of oneDNN's.
+// With AVX2, linear layers and 1 x 1 convolutions are kernels of ours, too (shim/pointwise.h), which give the same bits as oneDNN's.
 // With AVX-512, so are linear layers that train on vectors, as in a head (shim/vectors.h).
 //
 // Layers whose weights are much larger than the activations of an image take many images together, and threads share their channels
@@ -29,11 +32,11 @@
 // that decide the rounding are cut by the number of rows alone (manycores.go), oneDNN computes each on one thread, and what is summed over
 // spans is summed in their order. (oneDNN's own threads would split weight gradients by their number.)
 //
-// Activations keep one layout from the first convolution to the pooling, [row][channel block][pixel]
-// [16 channels] (8 without AVX-512), in single precision or bfloat16. They lie outside Go's heap: what
-// a backward needs in a tape, everything else in a slab that all programs share, placed by the sections
-// in which it lives. The backward writes gradients over activations that nobody reads any more. The
-// output of a norm that only convolutions read is not in the tape: the backward computes it again.
+// Activations keep one layout from the first convolution to the pooling, the blocked layout: [row][channel block][pixel]
+// [16 channels] (8 without AVX-512), in single precision or bfloat16. They lie outside Go's heap. What
+// the backward pass needs lies on a tape. Everything else lies in a slab that all programs share, at an offset planned from the sections
+// in which it is used. The backward pass writes gradients over activations that are no longer read. The
+// output of a norm that only convolutions read is not on the tape: the backward pass recomputes it.
 //
 // With engine.layout: channels_last, a backbone keeps its activations as [row][pixel][channel] instead, which oneDNN's kernels for AMX
 // need, and oneDNN computes all its convolutions (channelslast.go). Layers without a kernel for that layout get a copy in blocks. In Eval

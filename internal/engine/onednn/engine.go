@@ -11,13 +11,13 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// opener opens networks in one precision.
+// opener is the engine.Engine of this package. It opens networks in one precision.
 type opener struct {
 	lib       *library
 	precision engine.Precision
 	last      bool // see ChannelsLast
 	paired    bool // see Paired
-	shared    int  // threads, see Sharing
+	shared    int  // threads of all replicas together, see Sharing
 	busy      *atomic.Int32
 }
 
@@ -39,8 +39,8 @@ var (
 	_ engine.KernelReporter = (*opener)(nil)
 )
 
-// Sharing returns the engine for replicas that have so many threads together. While one computes alone, a forward pass of few images
-// takes them all.
+// Sharing returns an engine whose replicas share the given number of threads. While only one replica computes, a forward pass of
+// few images uses all of them.
 func (e *opener) Sharing(threads int) engine.Engine {
 	sharing := *e
 	sharing.shared = threads

@@ -23,7 +23,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// The shim's source travels in the binary, so that it can be compiled where oneDNN is.
+// The shim's source is embedded in the binary, so that it can be compiled on a machine that has oneDNN.
 //
 //go:embed shim/*.c shim/*.h shim/build.sh
 var source embed.FS
@@ -39,12 +39,13 @@ const howTo = `install it with: apt-get install libdnnl-dev gcc; without root, r
 
 var found = sync.OnceValues(find)
 
-// Find returns the engine in a precision, or a sentence that says what is missing and how to get it. It
-// refuses bfloat16 where the processor does not even have what is needed to emulate it at a fair speed,
-// AVX-512. The shim, a small library that speaks to oneDNN, is looked for where METRIX_ONEDNN_SHIM
-// points, beside the executable, in the user's cache, and beside the metrix in PATH;
-// if it is nowhere, it is compiled into the cache (about a minute, once), which needs gcc and the headers of
-// oneDNN 2.6 or newer. The first answer holds for the life of the process.
+// Find returns the engine in a precision, or an error that says what is missing and how to get it. It
+// refuses bfloat16 on a processor without AVX-512, which cannot even emulate it at a fair speed.
+//
+// Find looks for the shim, a small library that calls oneDNN, where METRIX_ONEDNN_SHIM
+// points, beside the executable, in the user's cache, and beside the metrix in PATH.
+// If there is none, Find compiles it into the cache (about a minute, once), which needs gcc and the headers of
+// oneDNN 2.6 or newer. The result of the first search is kept for the life of the process.
 func Find(p engine.Precision) (engine.Engine, error) {
 	if !slices.Contains([]engine.Precision{"", engine.F32, engine.TF32, engine.BF16}, p) {
 		return nil, fmt.Errorf("onednn: there is no precision %q: use f32 or bf16", p)
@@ -91,7 +92,7 @@ func find() (*library, error) {
 	return load(cached)
 }
 
-// candidates are the places of a shim that was built before. The installed one comes last, since it may be of another version.
+// candidates returns the paths at which a built shim may be. The installed shim comes last, since it may be of another version.
 func candidates(cached string) []string {
 	return slices.Concat(installed.BesideProgram(shimName), []string{cached}, installed.BesideMetrix(shimName))
 }
@@ -101,20 +102,20 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// cachePath is the shim's place in the user's cache. It has a hash of the source, so that another version of the program makes its own.
+// cachePath returns the shim's path in the user's cache. The path has a hash of the source, so that each version gets its own shim.
 func cachePath() (string, error) {
 	hash, err := sourceHash()
 	return scratch.Cached(hash, shimName), err
 }
 
 const (
-	// compileTime bounds the compiler, which takes minutes on a busy machine.
+	// compileTime is the timeout of the compiler, which takes minutes on a busy machine.
 	compileTime = 15 * time.Minute
 	// lockTime bounds the wait for another process's compiler, which may have been stopped.
 	lockTime = 5 * time.Minute
 )
 
-// compile builds the shim at a path, unless it is there.
+// compile builds the shim at path, unless that file exists.
 func compile(path string) error {
 	if exists(path) {
 		return nil

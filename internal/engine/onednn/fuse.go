@@ -6,15 +6,15 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// fuse lets convolutions with channels last do the work of the ops that alone read their output: a layer scale, a residual sum, and a
-// ReLU or a GELU. It is for Eval mode, since a backward pass needs the values between them.
+// fuse merges into each channels-last convolution the ops that are the only readers of its output: a layer scale, a residual sum, and
+// a ReLU or a GELU. It is only for Eval mode, since a backward pass needs the values between these ops.
 func (g *graph) fuse() {
 	for i := 0; i < len(g.ops); i++ {
 		conv, ok := g.ops[i].op.(*convOp)
 		if !ok || conv.c.base.last == 0 || conv.y.readers != 1 {
 			continue
 		}
-		at := slices.IndexFunc(g.ops, func(o placed) bool { return slices.Contains(o.from, conv.y) })
+		at := slices.IndexFunc(g.ops, func(o node) bool { return slices.Contains(o.from, conv.y) })
 		fused := g.absorb(conv, g.ops[at])
 		if fused == nil {
 			continue
@@ -23,15 +23,15 @@ func (g *graph) fuse() {
 		if fused.other != nil {
 			from = append(from, fused.other)
 		}
-		g.ops[at] = placed{fused, fused.y, from, g.ops[i].learned} // where all that it reads is known
+		g.ops[at] = node{fused, fused.y, from, g.ops[i].learned} // at the later op's position, where all inputs have been computed
 		g.convs[slices.Index(g.convs, conv.c)] = fused.c
 		g.ops = slices.Delete(g.ops, i, i+1)
 		i--
 	}
 }
 
-// absorb returns a convolution that also does the next op, or nil if there is none.
-func (g *graph) absorb(conv *convOp, next placed) *convOp {
+// absorb returns a convolution that also computes the op next, or nil if the two cannot be fused.
+func (g *graph) absorb(conv *convOp, next node) *convOp {
 	c, fused := conv.c, &convOp{x: conv.x, y: next.y, other: conv.other}
 	base, fold := c.base, c.fold
 	if base.relu != 0 || base.gelu != 0 {
@@ -69,8 +69,8 @@ func (g *graph) absorb(conv *convOp, next placed) *convOp {
 	return fused
 }
 
-// output returns the buffer that the convolution writes. For a residual sum, oneDNN adds to what is there: that is the buffer of the
-// other branch if nothing else reads it afterwards, or a copy.
+// output returns the buffer that the convolution writes. For a residual sum, oneDNN adds to the buffer's content. The buffer is then
+// the other branch's own, if nothing reads that afterwards, or else a copy of it.
 func (o *convOp) output(b *builder) *buffer {
 	if o.other == nil {
 		return b.write(o.y)

@@ -8,7 +8,7 @@ type gemOp struct {
 	x, y       *value
 	means      *buffer
 	least      []float32
-	byExponent []float32 // gradients of each row
+	byExponent []float32 // each row's gradient with respect to the exponent
 }
 
 func (g *graph) gem(l *model.GeM, x *value) *value {

@@ -7,22 +7,22 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// value is what flows between two ops: rows of one shape.
+// value is an activation that flows between ops: rows of one shape.
 type value struct {
 	shape     model.Shape
 	buf       *buffer
-	plain     bool   // C x H x W as the caller has it, for a first convolution of few channels
-	last      bool   // channels last instead of in blocks
-	reordered *value // the same in the other layout, once that is needed
-	still     bool   // images, and what no trained layer has changed: it has no gradient
-	keep      bool   // read by a backward
-	again     again  // what a backward computes it with once more where it is not kept
-	mask      bool   // its op reads it in its own backward
+	plain     bool   // the layout is the caller's C x H x W, for a first convolution of few channels
+	last      bool   // the layout is channels last instead of blocked
+	reordered *value // a copy in the other layout, once one is needed
+	frozen    bool   // the value needs no gradient: it is the images, or depends on no trained layer
+	keep      bool   // the backward pass reads the value, so it stays on the tape
+	again     again  // recomputes the value in the backward pass, if it is not kept
+	mask      bool   // the op that produced the value reads it in its own backward pass
 	readers   int
-	gradient  []*buffer // contributions, while the backward is built
+	gradient  []*buffer // contributions to the gradient, while the backward pass is being built
 }
 
-// again computes a value once more, from one that is kept.
+// again is an op that can recompute its output from a value that is kept.
 type again interface{ again(b *builder, y *buffer) }
 
 // op is one step of a stage. Both methods emit steps to the builder; backward is called in reverse
@@ -32,9 +32,9 @@ type op interface {
 	backward(b *builder)
 }
 
-// placed is an op in a graph: what it computes, of what and with which parameters. One at the border of a stage, and one that
-// only measures, computes nothing.
-type placed struct {
+// node is an op in a graph, with its output y, its inputs from, and its parameters learned. y is nil for an op at the border of a
+// stage, and for one that only collects statistics.
+type node struct {
 	op
 	y       *value
 	from    []*value
@@ -46,13 +46,13 @@ type graph struct {
 	net     *network
 	stage   model.Stage
 	mode    engine.Mode
-	ops     []placed
+	ops     []node
 	values  []*value
 	norms   []*norm
 	convs   []*convolution
-	before  []func(net *network) // what a forward does with weights first
+	before  []func(net *network) // run at the start of each forward pass, to prepare weights
 	in, out *value
-	image   *value // in, if a first convolution of few channels alone reads it
+	image   *value // equals in if its only reader is a first convolution of few channels; otherwise nil
 }
 
 func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*graph, error) {
@@ -66,9 +66,9 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*
 		}
 	}
 	g.in = g.value(in)
-	g.in.still = stage == model.Backbone
+	g.in.frozen = stage == model.Backbone
 	load := &importOp{x: g.in, from: in}
-	if c, ok := first(layers).(*model.Conv); ok && g.in.still && c.In <= fewChannels {
+	if c, ok := first(layers).(*model.Conv); ok && g.in.frozen && c.In <= fewChannels {
 		g.image = g.in
 		if c.Kernel == c.Stride && c.Pad == 0 {
 			layers, load.patch = g.patches(c, layers[1:]), c.Kernel
@@ -86,35 +86,35 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*
 	if mode == engine.Eval {
 		g.fuse()
 	}
-	g.settle()
+	g.markFrozen()
 	return g, nil
 }
 
-// settle finds the values without a gradient, which come before all that is trained. The tape keeps only those of them
-// that an op with a gradient reads, and these whole, since nothing before them goes backward.
-func (g *graph) settle() {
+// markFrozen marks the values that need no gradient, because they come before everything that is trained. The tape keeps a frozen
+// value only if an op with a gradient reads it. Such a value is never recomputed, since the ops before it have no backward pass.
+func (g *graph) markFrozen() {
 	read := map[*value]bool{}
 	for _, o := range g.ops {
 		if o.y == nil {
 			continue
 		}
-		o.y.still = !g.net.model.Trains(o.learned...)
+		o.y.frozen = !g.net.model.Trains(o.learned...)
 		for _, x := range o.from {
-			o.y.still = o.y.still && x.still
+			o.y.frozen = o.y.frozen && x.frozen
 		}
 		for _, x := range o.from {
-			read[x] = read[x] || !o.y.still
+			read[x] = read[x] || !o.y.frozen
 		}
 	}
 	for _, v := range g.values {
-		if v.still {
+		if v.frozen {
 			v.keep, v.again = read[v], nil
 		}
 	}
 }
 
-// patches changes a first convolution whose windows are patches side by side to one of one pixel, whose channels
-// are the values of a patch: oneDNN has nothing fast for such windows.
+// patches rewrites a first convolution over non-overlapping patches as a 1 x 1 convolution, whose input channels
+// are the values of a patch. oneDNN has no fast kernel for such windows.
 func (g *graph) patches(c *model.Conv, rest []model.Layer) []model.Layer {
 	g.in.shape = c.Output(g.in.shape)
 	g.in.shape.C = c.In * c.Kernel * c.Kernel
@@ -123,7 +123,7 @@ func (g *graph) patches(c *model.Conv, rest []model.Layer) []model.Layer {
 	return append([]model.Layer{&pixel}, rest...)
 }
 
-// fewChannels is the number up to which a first convolution reads plain images.
+// fewChannels is the most input channels with which a first convolution reads images in the plain layout.
 const fewChannels = 3
 
 func first(layers []model.Layer) model.Layer {
@@ -139,16 +139,16 @@ func (g *graph) value(s model.Shape) *value {
 	return v
 }
 
-// add adds an op that computes y, if anything.
+// add adds an op that computes y from the values from. y may be nil.
 func (g *graph) add(o op, y *value, learned []model.Ref, from ...*value) *value {
 	for _, x := range from {
 		x.readers++
 	}
-	g.ops = append(g.ops, placed{o, y, from, learned})
+	g.ops = append(g.ops, node{o, y, from, learned})
 	return y
 }
 
-// layers adds a list of layers. Where a ReLU follows what can do it on the way, it is fused.
+// layers adds a list of layers. A ReLU is fused into the layer before it where that layer supports it.
 func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
 		_, relu := first(layers[i+1:]).(*model.ReLU)
@@ -218,6 +218,7 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	return x, nil
 }
 
+// count returns 1 for true and 0 for false.
 func count(b bool) int {
 	if b {
 		return 1
@@ -225,9 +226,9 @@ func count(b bool) int {
 	return 0
 }
 
-// residual adds both branches. If the main one ends in a norm, sum and ReLU are done on its way out.
+// residual adds both branches. If the main branch ends in a norm, the sum and the ReLU are fused into that norm.
 func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error) {
-	dropped := l.Drop > 0 && g.mode != engine.Eval // rows can go around the main branch
+	dropped := l.Drop > 0 && g.mode != engine.Eval // stochastic depth: rows can skip the main branch
 	main := l.Main
 	var last model.Layer
 	if len(main) > 0 && !dropped && !g.folds(main) {
@@ -256,7 +257,7 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 		return g.normalise(n, short, relu), nil
 	}
 	sum := g.like(y)
-	rectifies := relu && g.mode == engine.Eval && !y.last // With channels last, fuse gives both to a convolution.
+	rectifies := relu && g.mode == engine.Eval && !y.last // With channels last, fuse merges the sum and the ReLU into a convolution.
 	var add op = &joinOp{a: y, b: short, y: sum, relu: rectifies}
 	if dropped {
 		add = &dropOp{at: l.DropAt, x: y, other: short, y: sum}
@@ -268,7 +269,7 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	return sum, nil
 }
 
-// folds says whether the last norm of a branch will be part of a convolution.
+// folds says whether the last norm of a branch will be folded into a convolution.
 func (g *graph) folds(layers []model.Layer) bool {
 	if g.mode != engine.Eval || len(layers) < 2 {
 		return false

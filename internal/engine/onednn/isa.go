@@ -5,7 +5,7 @@ import (
 	"runtime"
 )
 
-// ISA returns the level of instructions with which oneDNN computes in this process, or "" without oneDNN. It starts the library.
+// ISA returns the instruction set with which oneDNN computes in this process, or "" without oneDNN. It starts the library.
 func ISA() string {
 	lib, err := found()
 	if err != nil {
@@ -14,8 +14,8 @@ func ISA() string {
 	return lib.isa
 }
 
-// isaName is what oneDNN calls a level of processor instructions in ONEDNN_MAX_CPU_ISA, in small letters. Other
-// architectures use the same numbers for their own levels.
+// isaName returns oneDNN's name for an instruction set, as in ONEDNN_MAX_CPU_ISA but in lower case. Architectures other than
+// x86-64 use the same numbers for their own instruction sets.
 func isaName(level int32) string {
 	if runtime.GOARCH != "amd64" {
 		return fmt.Sprintf("%s instructions %#x", runtime.GOARCH, level)

@@ -24,7 +24,7 @@ func kernelGroups() (groups [][]string) {
 	return groups
 }
 
-// checkKernels refuses the shim of an earlier release that has this interface, but not all the kernels of this program.
+// checkKernels refuses the shim of an earlier release that has the same ABI, but lacks some of this program's kernels.
 func (l *library) checkKernels() error {
 	for i, names := range kernelGroups() {
 		if i > 0 && l.find(names[0], 0) == 0 {

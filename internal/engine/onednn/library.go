@@ -14,12 +14,12 @@ type library struct {
 	version string
 	isa     string // processor instructions in use
 	block   int    // channels side by side in a vector: 16 with AVX-512, otherwise 8
-	bf16    int    // 2 in hardware, 1 emulated, 0 not worth having
+	bf16    int    // support for bfloat16: 2 in hardware, 1 emulated, 0 too slow to use
 
-	pointwise bool // the kernels of shim/pointwise.h are there
-	matmul    bool // those of shim/matmul.h
+	pointwise bool // the shim has the kernels of shim/pointwise.h
+	matmul    bool // the shim has the kernels of shim/matmul.h
 
-	vectors uintptr // the kernel of that name, or 0 if those of shim/vectors.h are not there
+	vectors uintptr // address of the kernel vectors, or 0 if the shim lacks the kernels of shim/vectors.h
 
 	alloc func(bytes int64) uintptr
 	free  func(p uintptr, bytes int64)
@@ -29,14 +29,14 @@ type library struct {
 	freeConv    func(conv uintptr)
 	errorOf     func(conv uintptr) string
 	kernelOf    func(conv uintptr) string
-	convWeights func(conv uintptr) int64 // bytes of its weights
-	convScratch func(conv uintptr) int64 // bytes that it needs to run
-	convBlocked func(conv uintptr) int64 // 1 if the kernel unpack knows the layout of its weight gradient
-	run, pack   uintptr                  // kernels
+	convWeights func(conv uintptr) int64 // bytes of a primitive's weights
+	convScratch func(conv uintptr) int64 // bytes that a primitive needs to run
+	convBlocked func(conv uintptr) int64 // 1 if the kernel unpack knows the layout of a primitive's weight gradient
+	run, pack   uintptr                  // kernels that run a primitive and pack its weights
 	flushing    uintptr                  // calls a kernel with denormal numbers flushed to zero
 }
 
-// sameKernel reports whether a new primitive works, and by the same implementation as another.
+// sameKernel reports whether a new primitive is valid, and uses the same implementation as other.
 func (l *library) sameKernel(primitive, other uintptr) bool {
 	return l.errorOf(primitive) == "" && l.kernelOf(primitive) == l.kernelOf(other)
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// The rows of a call are cut into eight pieces wherever the cut decides the rounding. This file keeps more workers than that busy, in
-// ways that change no bit: by smaller spans where rows do not meet, and by computing the weight gradients of several layers at once.
+// The rows of a call are cut into eight pieces wherever the cut decides the rounding. This file keeps more than eight workers busy
+// without changing a bit: by smaller spans where rows are independent, and by computing the weight gradients of several layers at once.
 
 const (
-	leastSpanPixels = 64 * 64 // of the images of a span that is cut only to keep a worker busy
-	waitingBytes    = 8 << 20 // for each worker: the most that postponed weight gradients keep of the slab
+	leastSpanPixels = 64 * 64 // fewest image pixels in a span that is cut only to keep a worker busy
+	waitingBytes    = 8 << 20 // most bytes of the slab, per worker, that postponed weight gradients may hold
 )
 
-// spanRows is the most rows in a span of a section.
+// spanRows returns the most rows that a span of a section may have.
 func (b *builder) spanRows(s *section) int {
 	roundsByRows := func(c *convolution) bool { return !b.treatsRowsApart(c, s.direction) }
 	if b.workers <= 2 || b.g.stage != model.Backbone || slices.ContainsFunc(s.convs, roundsByRows) {
@@ -32,7 +32,7 @@ func (b *builder) treatsRowsApart(c *convolution, direction int) bool {
 	return b.g.mode == engine.Eval || c.base.pointwise != 0 || b.lib.kernelOf(c.like[direction]) == "winograd"
 }
 
-// postponed are weight gradients that have no section yet.
+// postponed holds the weight gradients that have no section yet.
 type postponed struct {
 	emit  []func(section int)
 	reads []*buffer
@@ -40,8 +40,9 @@ type postponed struct {
 	bytes int64
 }
 
-// weightGradient has emit put tasks, which read x and the gradient g, into a section from earliest on. They keep so many workers busy,
-// and wait for those of the next layers until all are.
+// weightGradient schedules the tasks of a weight gradient, which read x and the gradient g. It calls emit with a section from earliest
+// on. busy is the number of workers that the tasks keep busy. With many workers, the tasks are postponed until, together with those
+// of the next layers, they keep all workers busy.
 func (b *builder) weightGradient(earliest, busy int, x, g *buffer, emit func(section int)) {
 	p := &b.postponed
 	p.emit = append(p.emit, emit)

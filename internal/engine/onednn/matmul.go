@@ -1,12 +1,12 @@
 package onednn
 
 const (
-	matmulChannels = 384  // MOST_WRITTEN of the shim: channels whose packed panels stay in the second cache
-	matmulPixels   = 2048 // of a task: enough to pay for packing the weights
+	matmulChannels = 384  // MOST_WRITTEN of the shim: channels whose packed panels stay in the L2 cache
+	matmulPixels   = 2048 // pixels of a task: enough to pay for packing the weights
 )
 
-// suitsMatmul says whether the kernels of shim/matmul.h compute a layer: if it is a matrix product with channels for several tasks.
-// It does not depend on the number of rows.
+// suitsMatmul says whether the kernels of shim/matmul.h compute a layer. They do if it is a matrix product with channels for several
+// tasks. The answer does not depend on the number of rows.
 func (l *library) suitsMatmul(g geometry) bool {
 	return l.matmul && g.isProduct() && g.bf16 == g.paired && g.plainInput == 0 &&
 		g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out >= 128*256
@@ -31,7 +31,7 @@ func (o *convOp) weightsByMatmul(b *builder, x, g *buffer) {
 }
 
 // matmulDataRanges cuts a forward pass or an input gradient into large tasks, of which all workers get equally many if the rows allow it.
-// A row has at least so many parts, if the channels allow it.
+// The channels are cut into at least parts ranges, if there are enough channels.
 func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, channels []span) {
 	channels = channelSpans(written, evenChannels(written, parts))
 	if workers > pieces && rows*area*len(channels) < workers*matmulPixels { // Narrower tasks keep more pixels for each packed weight.
@@ -46,7 +46,7 @@ func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, chann
 	if workers > 1 {
 		rowRanges = halveLast(rowRanges, lastRound, area, matmulPixels/4)
 	}
-	if workers > pieces { // Each has few tasks, so the last ones weigh more.
+	if workers > pieces { // Each worker has few tasks, so the last ones matter more.
 		rowRanges = halveLast(rowRanges, lastRound, area, matmulPixels/16)
 	}
 	return rowRanges, channels
@@ -62,7 +62,8 @@ func evenChannels(written, parts int) int {
 	return min(matmulChannels, written/parts)
 }
 
-// halveLast halves the last n ranges of rows if a half has the least pixels, so that workers of unequal speed end at about the same time.
+// halveLast halves each of the last n ranges of rows, so that workers of unequal speed end at about the same time. It leaves a range
+// whole if a half would have fewer than least pixels.
 func halveLast(ranges []span, n, area, least int) (cut []span) {
 	for i, s := range ranges {
 		half := (s.hi - s.lo) / 2
@@ -76,7 +77,7 @@ func halveLast(ranges []span, n, area, least int) (cut []span) {
 }
 
 // matmulWeightRanges cuts a weight gradient into large blocks, for more than half of the workers if the channels allow it.
-// The others begin with the input gradient, which is as much work.
+// The other workers begin with the input gradient, which is as much work.
 // Each range of outputs packs the inputs again, so these ranges are the longer ones.
 func matmulWeightRanges(in, out, workers int) (ins, outs []span) {
 	for side := 2 * matmulChannels; ; side -= taskChannels {

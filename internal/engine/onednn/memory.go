@@ -6,7 +6,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/lower"
 )
 
-// take gets memory outside Go's heap, aligned to pages.
+// take allocates memory outside Go's heap, aligned to pages.
 func (l *library) take(bytes int64) (uintptr, error) {
 	if address := l.alloc(bytes); address != 0 {
 		return address, nil
@@ -14,7 +14,7 @@ func (l *library) take(bytes int64) (uintptr, error) {
 	return 0, fmt.Errorf("the system has no %d MiB: use fewer rows in one call, or fewer threads", bytes>>20)
 }
 
-// give gives it back.
+// give frees memory that take has allocated.
 func (l *library) give(x lower.Piece) error {
 	if x.Address != 0 {
 		l.free(x.Address, x.Bytes)
@@ -32,15 +32,15 @@ func inPages(bytes int64) int64 {
 	return (bytes + hugePage - 1) / hugePage * hugePage
 }
 
-// buffer is a piece of a tape or of the slab, for all rows of a call, or of a worker's own memory for
-// the span that it has in hand. Steps of its span are sections.
+// buffer is a piece of a tape or of the slab, for all rows of a call, or a piece of a worker's local memory, for
+// the span that the worker is computing. First and Last of its lower.Span are indices of sections.
 type buffer struct {
 	lower.Span
 	row    int64 // bytes from row to row
 	onTape bool
 	local  bool // used within one section: each worker has its own, for one span
-	shared bool // holds the gradient of several values: not to be written again
-	pinned int  // not to be written again up to this section
+	shared bool // holds the gradient of several values, so it must not be overwritten
+	pinned int  // the last section in which it must not be overwritten
 }
 
 const alignment = 64

@@ -21,8 +21,8 @@ type network struct {
 	last    bool // see ChannelsLast
 	paired  bool // see Paired
 	workers []*worker
-	spare   []*worker     // for calls with few rows, see Sharing
-	busy    *atomic.Int32 // forward passes in progress, of the networks that share the spare threads
+	spare   []*worker     // extra workers for calls with few rows, see Sharing
+	busy    *atomic.Int32 // number of forward passes in progress in the networks that share the spare threads
 	memory  *lower.Pool   // tapes and slabs
 	l2Eps   []float64
 
@@ -32,7 +32,7 @@ type network struct {
 	dMaps    []float32
 }
 
-// convKey tells the convolutions of a network apart: the same layer has other weights in Eval mode.
+// convKey identifies a convolution of a network. One layer can have several, since Eval mode folds norms into its weights.
 type convKey struct {
 	w    model.Ref
 	fold bool
@@ -55,11 +55,11 @@ func (net *network) bufferSum(ref model.Ref) []float32 {
 	return net.model.Buffers[ref].Slice(net.mem.BufferSums)
 }
 
-// precision indexes library.kernels: 1 where activations of a stage are bfloat16. The head, whose
+// precision returns 1 if the activations of a stage are bfloat16, and otherwise 0; library.find takes this number. The head, whose
 // work is small, always computes in single precision.
 func (net *network) precision(s model.Stage) int { return count(net.bf16 && s == model.Backbone) }
 
-// layer returns the convolution of a layer, made without primitives at the first call.
+// layer returns the convolution of a layer. The first call creates it, without primitives.
 func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base geometry) *convolution {
 	k := convKey{w, fold != nil, base}
 	if c := net.convs[k]; c != nil {
@@ -88,7 +88,7 @@ func (net *network) convolution(name string, w, bias model.Ref, fold model.Layer
 		directions = 1 // Eval mode
 	}
 	if c.batched {
-		directions = 0 // it needs no primitives
+		directions = 0 // a batched layer needs no primitives
 	}
 	for d := range directions {
 		if d == backwardData && base.plainInput != 0 {
@@ -159,7 +159,7 @@ func (net *network) refresh(p *program) error {
 	return err
 }
 
-// enoughRows refuses statistics of one value, whose unbiased variance does not exist.
+// enoughRows refuses batch statistics over a single value, whose unbiased variance does not exist.
 func (p *program) enoughRows() error {
 	for _, n := range p.graph.norms {
 		if n.kind == ofBatch && int64(p.n)*n.area < 2 {
@@ -209,13 +209,13 @@ func (net *network) Close() error {
 	return net.memory.Close()
 }
 
-// tape is one forward's memory.
+// tape is the memory of one forward pass.
 type tape struct {
 	p      *program
 	memory lower.Piece
 	norms  []affine
 	out    []float32
-	keep   []float32 // factors of rows, see dropOp
+	keep   []float32 // each row's factors of stochastic depth, see dropOp
 }
 
 func (net *network) newTape(p *program) (*tape, error) {

@@ -7,14 +7,15 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Ways of a norm to its statistics.
+// The kinds of norm, by the source of their statistics.
 const (
-	ofRunning = iota // given
-	ofBatch          // of all rows of the call
-	ofGroups         // of each row's groups of channels
+	ofRunning = iota // running statistics
+	ofBatch          // statistics of all rows of the call
+	ofGroups         // statistics of each row's groups of channels
 )
 
-// What stops a gradient behind a norm: see reduce in typed.h.
+// How the backward pass finds the mask of a ReLU after a norm: there is none, or it follows from the norm's input, or from its
+// output. See reduce in typed.h.
 const (
 	open = iota
 	byInput
@@ -30,7 +31,7 @@ type norm struct {
 	kind     int
 	w, b     model.Ref
 	x, y     *value
-	other    *value // nil, or what is added
+	other    *value // the value that is added to the output, or nil
 	relu     bool
 	index    int
 	measured int // section that collects the statistics
@@ -39,14 +40,14 @@ type norm struct {
 	blocks   int64
 }
 
-// affine is what a forward leaves for the backward: floats by (row and) channel.
+// affine is what a norm's forward pass saves for the backward pass: floats for each channel, or for each row and channel.
 type affine struct {
 	a, b, mean []float32
 	inverse    []float64 // 1 / standard deviation
 }
 
-// sums is the workspace of a norm in a program, by row and channel; a and c are the coefficients of
-// the gradient, see slope in typed.h.
+// sums is the workspace of a norm in a program, by row and channel. b and c are the coefficients of
+// the input gradient, see slope in typed.h.
 type sums struct{ s1, s2, b, c []float32 }
 
 func (g *graph) newNorm(l model.Layer, x *value) *norm {
@@ -65,7 +66,7 @@ func (g *graph) newNorm(l model.Layer, x *value) *norm {
 	return n
 }
 
-// measure adds the statistics of a norm, right where its input is made.
+// measure adds the op that collects a norm's statistics, directly after the op that computes its input.
 func (g *graph) measure(l model.Layer, x *value) *norm {
 	n := g.newNorm(l, x)
 	g.norms = append(g.norms, n)
@@ -74,7 +75,7 @@ func (g *graph) measure(l model.Layer, x *value) *norm {
 	return n
 }
 
-// normalise adds the rest of a norm, with what is added to its output, if anything, and a ReLU.
+// normalise adds the second half of a norm. It also adds other to the output, unless other is nil, and applies a ReLU if relu is set.
 func (g *graph) normalise(n *norm, other *value, relu bool) *value {
 	n.other, n.relu = other, relu
 	n.y = g.like(n.x)
@@ -96,7 +97,7 @@ func (n *norm) stride() int64 {
 	return 0
 }
 
-// floatsFor is the number of coefficients for so many rows.
+// floatsFor returns the number of coefficients for the given number of rows.
 func (n *norm) floatsFor(rows int) int {
 	if n.kind == ofGroups {
 		return rows * n.channels
@@ -116,7 +117,7 @@ func (net *network) running(l *model.BatchNorm) (a, b []float64) {
 	return a, b
 }
 
-// begin sets what does not depend on the rows.
+// begin sets the coefficients that do not depend on the rows: those of a norm with running statistics, or of a layer scale.
 func (n *norm) begin(r *execution) {
 	if n.kind != ofRunning {
 		return
@@ -161,13 +162,13 @@ func (o measureOp) forward(b *builder) {
 	}
 }
 
-// division overrides that of the norm: statistics need whole rows.
+// division overrides norm.division, because statistics need whole rows.
 func (o measureOp) division(*builder) division { return division{} }
 
 func (o measureOp) backward(*builder) {}
 
-// combine makes the mean of what is normalised together, and the sum of squared distances from it, from those of its
-// planes: a variance is the mean of the variances plus the variance of the means.
+// combine merges the statistics of the planes that are normalised together. It returns their mean, and the sum of squared distances
+// from it: a variance is the mean of the variances plus the variance of the means.
 func (n *norm) combine(t *sums, first, step, count int) (mean, m2 float64) {
 	for k := range count {
 		mean += float64(t.s1[first+k*step])
@@ -180,7 +181,7 @@ func (n *norm) combine(t *sums, first, step, count int) (mean, m2 float64) {
 	return mean, m2
 }
 
-// combineBatch does it for the channels of all rows.
+// combineBatch computes the statistics and the coefficients of each channel over all rows.
 func (n *norm) combineBatch(r *execution) {
 	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w, shift := r.net.param(n.w), r.net.param(n.b)
@@ -200,7 +201,7 @@ func (s *affine) set(i int, mean, variance float64, w, shift float32) {
 	s.a[i], s.b[i], s.mean[i] = float32(a), float32(float64(shift)-mean*a), float32(mean)
 }
 
-// combineGroups does it for the groups of each row.
+// combineGroups computes the statistics and the coefficients of each group of each row.
 func (n *norm) combineGroups(r *execution, rows span) {
 	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w, shift := r.net.param(n.w), r.net.param(n.b)
@@ -241,9 +242,9 @@ func (n *norm) apply(b *builder, y, x, other *buffer) {
 	})
 }
 
-// again returns a value that a forward computed, for the steps of a backward. The output of a norm is
-// not kept for that: it comes from the norm's input, which is, at the cost of one pass that the
-// norm's own backward, soon after, finds in the cache.
+// again returns the buffer of a forward value for the steps of a backward pass, and recomputes the value if it was not kept. The
+// output of a norm is recomputed from the norm's input, which is kept. That costs one pass over the input, which the
+// norm's own backward pass, soon after, finds in the cache.
 func (b *builder) again(v *value) *buffer {
 	if v.keep {
 		return v.buf
@@ -276,7 +277,7 @@ func (n *norm) backward(b *builder) {
 	if n.other != nil {
 		b.give(n.other, g)
 	}
-	if n.x.still {
+	if n.x.frozen {
 		return
 	}
 	dx := n.place(b, g)
@@ -296,7 +297,7 @@ func (n *norm) backward(b *builder) {
 	b.give(n.x, dx)
 }
 
-// reduce emits the sums over pixels of the gradient with respect to y, where the ReLU was open, and returns that
+// reduce emits the gradient with respect to y, masked by the ReLU, and its sums over pixels. It returns the masked
 // gradient.
 func (n *norm) reduce(b *builder) *buffer {
 	g0, g1 := b.take(n.y)
@@ -324,7 +325,7 @@ func (n *norm) reduce(b *builder) *buffer {
 	return g
 }
 
-// place says where the gradient with respect to x goes: over x itself if nobody reads it any more.
+// place returns the buffer for the gradient with respect to x. It reuses g, or x's own buffer if nothing reads that any more.
 func (n *norm) place(b *builder, g *buffer) *buffer {
 	switch {
 	case n.kind == ofRunning && n.other == nil && b.writable(g):
@@ -335,7 +336,7 @@ func (n *norm) place(b *builder, g *buffer) *buffer {
 	return b.temporary(b.rowBytes(n.x))
 }
 
-// total adds up what the rows left for a channel.
+// total returns the sums of channel c over all rows.
 func (n *norm) total(t *sums, rows, c int) (s1, s2 float64) {
 	for i := c; i < rows*n.channels; i += n.channels {
 		s1 += float64(t.s1[i])

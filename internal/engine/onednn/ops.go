@@ -34,7 +34,7 @@ func (o *importOp) forward(b *builder) {
 }
 
 func (o *importOp) backward(b *builder) {
-	if o.x.still {
+	if o.x.frozen {
 		return
 	}
 	d, unblock := b.takeOne(o.x), b.kernel("unblock")
@@ -64,7 +64,7 @@ func (o *exportOp) backward(b *builder) {
 	b.give(o.y, d)
 }
 
-// reluOp is a ReLU that nothing before it could do on the way.
+// reluOp is a ReLU that could not be fused into the op before it.
 type reluOp struct{ x, y *value }
 
 func (g *graph) relu(x *value) *value {
@@ -92,7 +92,7 @@ func (o *reluOp) backward(b *builder) {
 // joinOp adds two values.
 type joinOp struct {
 	a, b, y *value
-	relu    bool // A ReLU follows on the way. It has no backward pass.
+	relu    bool // A ReLU is fused into the sum. Such an op has no backward pass.
 }
 
 func (o *joinOp) division(b *builder) division { return b.elementwise(o.y) }
@@ -111,13 +111,14 @@ func (o *joinOp) backward(b *builder) {
 	b.give(o.b, d)
 }
 
-// dropOp multiplies the rows of a branch by the factors of engine.Forward and adds another branch.
+// dropOp is stochastic depth: it multiplies the rows of a branch by the factors of engine.Forward.Keep, and adds another branch.
 type dropOp struct {
-	at          int // of the branch in model.Network.Drops
+	at          int // index of the branch in model.Network.Drops
 	x, other, y *value
 }
 
-// keep is a vector of each row's factor for each branch, and behind them as many zeros.
+// keep returns the factors of stochastic depth: for each branch and row, one channel block filled with the factor. A block of zeros
+// for each row follows.
 func (net *network) keep(p *program) []float32 {
 	drops, block := len(net.model.Drops), net.lib.block
 	if drops == 0 || p.mode == engine.Eval {
@@ -133,7 +134,7 @@ func (net *network) keep(p *program) []float32 {
 	return all
 }
 
-// numbers and factors make one channel block of a row, whose values all have the same factor.
+// numbers returns the kernels' integer arguments. They treat a row as one channel block, since all its values have the same factor.
 func (o *dropOp) numbers(b *builder, s span) [8]int64 {
 	return [8]int64{s.rows(), 1, b.blocks(o.x) * pixels(o.x), int64(b.lib.block)}
 }
@@ -162,20 +163,20 @@ func (o *dropOp) backward(b *builder) {
 	b.give(o.other, g)
 }
 
-// notingOp is a pooling or a normalisation of rows: its backward needs what the forward has noted, the places of
-// maxima or the lengths of rows, or its input once more.
+// notingOp is an op without parameters, such as a pooling or an L2 normalisation. Its backward pass needs either its input again,
+// or the notes that the forward pass has saved, such as the indices of maxima or the lengths of rows.
 type notingOp struct {
 	x, y      *value
-	reads     bool  // the backward reads x
-	anyLayout bool  // one kernel serves both
+	reads     bool  // the backward pass reads x
+	anyLayout bool  // one kernel serves both layouts
 	scratch   int64 // bytes that a worker needs
 	table     []float32
 	notes     *buffer
-	redoes    bool                                  // the backward can compute y on its way, with the same bits
-	redone    *buffer                               // where the backward writes y once more
-	bytes     func(b *builder) int64                // of the notes of a row
-	kernel    string                                // of the forward; that of the backward has the suffix _back
-	numbers   func(b *builder, rows int64) [8]int64 // that both kernels take
+	redoes    bool                                  // the backward kernel can also recompute y, with the same bits
+	redone    *buffer                               // the buffer into which the backward kernel recomputes y
+	bytes     func(b *builder) int64                // size of a row's notes
+	kernel    string                                // name of the forward kernel; the backward kernel's has the suffix _back
+	numbers   func(b *builder, rows int64) [8]int64 // integer arguments of both kernels
 }
 
 func (g *graph) maxPool(l *model.MaxPool, x *value) *value {
@@ -184,7 +185,7 @@ func (g *graph) maxPool(l *model.MaxPool, x *value) *value {
 
 // globalMax takes the maxima of tiles until one pixel is left.
 func (g *graph) globalMax(x *value) *value {
-	const largestTile = 15 // a place in a tile is noted in a byte
+	const largestTile = 15 // an index within a tile must fit into a byte
 	for x.shape.H*x.shape.W > 1 {
 		in := x.shape
 		side := min(largestTile, max(in.H, in.W))
@@ -194,7 +195,7 @@ func (g *graph) globalMax(x *value) *value {
 	return x
 }
 
-// maxOfWindows gives a result of the shape out, whose last windows may reach beyond the input.
+// maxOfWindows adds a max pooling with the output shape out. The last windows may reach beyond the input.
 func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value {
 	in, y := x.shape, g.value(out)
 	return g.add(&maxPoolOp{&notingOp{
@@ -267,7 +268,7 @@ func (b *builder) kernelOf(o *notingOp, suffix string) uintptr {
 	return b.kernelFor(o.kernel+suffix, o.x)
 }
 
-// again leaves the work to the backward if that can do it and comes next.
+// again recomputes y. It leaves that to the op's backward kernel if the kernel can do it and runs next.
 func (o *notingOp) again(b *builder, y *buffer) {
 	if o.redoes && o.y.readers == 1 {
 		o.redone = y

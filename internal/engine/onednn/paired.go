@@ -2,7 +2,8 @@ package onednn
 
 import "github.com/metrixml/metrix/internal/engine"
 
-// pairedISA is the instruction set whose products in bfloat16 are faster by our own kernels. With AMX, oneDNN's are (channelslast.go).
+// pairedISA is the instruction set at which our own kernels multiply faster in bfloat16 than oneDNN's. With AMX, oneDNN's kernels are
+// faster (channelslast.go).
 const pairedISA = "avx512_core_bf16"
 
 // Paired returns an engine whose backbones multiply in bfloat16 by the batched kernels, also in attention (shim/pairs.h). In single
@@ -22,8 +23,9 @@ func (g *graph) paired() int64 { return int64(count(g.net.paired) * g.net.precis
 // leastInferredPixels is the size of the smallest map whose pixels alone pay for reading the weights of a convolution.
 const leastInferredPixels = 7 * 7
 
-// forInference adapts a paired layer to Eval mode, in which a call often has one row and the weights do not change. Arranging them anew
-// would then take longer than the products. So a matrix product keeps its weights packed, and so does oneDNN for the other layers.
+// forInference adapts a paired layer to Eval mode, in which a call often has one row and the weights do not change. Packing the weights
+// for each call would then take longer than the products. So a matrix product keeps its weights packed, and other layers with large
+// maps go to oneDNN, which does the same.
 func (g *graph) forInference(base geometry) geometry {
 	switch {
 	case g.mode != engine.Eval || base.paired == 0:

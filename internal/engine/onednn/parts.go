@@ -3,16 +3,16 @@ package onednn
 // A forward pass in Eval mode with fewer rows than workers divides each row into parts: by channels, or with channels last by pixels.
 // Every output is still computed by one thread in the order of a batch, so an image has the same embedding either way.
 
-// A part of less work than this costs more in waiting than it saves.
+// The least work of a part. A smaller part costs more in waiting than it saves.
 const (
-	leastProducts = 1 << 20 // of a convolution or an attention
-	leastValues   = 1 << 15 // of an op that passes once over its input
+	leastProducts = 1 << 20 // multiplications of a convolution or an attention
+	leastValues   = 1 << 15 // values of an op that passes once over its input
 )
 
 // partition says how the steps of a section divide a row. The zero value leaves it whole.
 type partition struct {
 	by    int
-	count int64 // of the channels, pixels or heads
+	count int64 // number of channels, pixels or heads
 }
 
 const (
@@ -24,16 +24,16 @@ const (
 // division is how an op can be computed in parts.
 type division struct {
 	partition
-	own   bool // a part reads only the same part of its inputs, so it can follow what has written them without waiting
-	worth bool // it has so much work that a divided section should begin for it
+	own   bool // a part reads only the same part of its inputs, so it can follow the op that wrote them without a barrier
+	worth bool // the op has enough work to begin a divided section for it
 }
 
-// divisible is an op that can be computed in parts. Any other takes whole rows.
+// divisible is an op that can be computed in parts. All other ops take whole rows.
 type divisible interface{ division(b *builder) division }
 
-// admit makes the current section one in which an op can emit its forward steps.
+// admit prepares for an op's forward steps: it begins a new section if the current one divides rows in a way that does not suit the op.
 func (b *builder) admit(o op) {
-	if m, ok := o.(measureOp); b.parts == 1 || ok && m.kind == ofRunning { // which has no steps
+	if m, ok := o.(measureOp); b.parts == 1 || ok && m.kind == ofRunning { // such a measureOp has no steps
 		return
 	}
 	var d division
@@ -64,7 +64,7 @@ func partitionOf(v *value) partition {
 	return partition{}
 }
 
-// elementwise is the division of an op that computes each value of y from those at the same place.
+// elementwise returns the division of an op that computes each element of y from the inputs' elements at the same index.
 func (b *builder) elementwise(y *value) division {
 	return division{partition: partitionOf(y), own: true, worth: y.shape.Size() >= b.parts*leastValues}
 }
@@ -72,7 +72,7 @@ func (b *builder) elementwise(y *value) division {
 // partChannels is what the channels of a part are a multiple of: whole blocks, and pairs of them for the kernel pointwise.
 const partChannels = 16
 
-// bounds returns the channels, pixels or heads of one of so many parts. They may be none.
+// bounds returns the range of channels, pixels or heads of the part with the index part, out of parts. The range may be empty.
 func (p partition) bounds(part, parts int) (lo, hi int64) {
 	unit := int64(1)
 	if p.by == byChannels {
@@ -85,12 +85,12 @@ func (p partition) bounds(part, parts int) (lo, hi int64) {
 	return units * int64(part) / int64(parts) * unit, units * int64(part+1) / int64(parts) * unit
 }
 
-// portion is what a part has of a row of a value. It lies in one piece.
+// portion is one part's share of a row of a value. It is contiguous in memory.
 type portion struct {
-	channel, pixel int64 // its first ones
+	channel, pixel int64 // first channel and first pixel
 	blocks, area   int64
 	values         int64
-	offset         uintptr // in bytes
+	offset         uintptr // bytes from the start of the row
 }
 
 // portions divides a row of a value by a partition.
@@ -129,7 +129,7 @@ func (b *builder) stepOver(v *value, do func(r *execution, w *worker, s span, p 
 	})
 }
 
-// in is the address of a portion of a buffer, or 0 without one.
+// in returns the address of a portion of a buffer, or 0 if the buffer is nil.
 func (r *execution) in(w *worker, b *buffer, s span, p portion) uintptr {
 	if b == nil {
 		return 0

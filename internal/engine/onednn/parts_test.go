@@ -91,7 +91,7 @@ func TestConvolutionsInBF16AreDivided(t *testing.T) {
 		t.Skip("the processor does not multiply pairs")
 	}
 	net := opened(t, e.Paired(), beginning(t, model.Spec{Arch: "resnet18", Side: 64}, 5), 2)
-	require.True(t, slices.ContainsFunc(evalProgram(t, net, 1).graph.ops, func(o placed) bool {
+	require.True(t, slices.ContainsFunc(evalProgram(t, net, 1).graph.ops, func(o node) bool {
 		conv, ok := o.op.(*convOp)
 		return ok && len(conv.parts) == 2
 	}))
@@ -135,7 +135,7 @@ func TestPartsCoverARow(t *testing.T) {
 	}
 }
 
-// The spare threads are those of other replicas, so they are left alone while one of these computes.
+// The spare threads belong to other replicas, so they are not used while another replica computes.
 func TestSpareThreadsAreForAReplicaThatComputesAlone(t *testing.T) {
 	e := available(t, engine.F32).(*opener).Sharing(4)
 	m := beginning(t, model.Spec{Arch: "conv4", Side: 16}, 1)

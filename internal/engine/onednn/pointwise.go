@@ -2,17 +2,17 @@ package onednn
 
 import "github.com/metrixml/metrix/model"
 
-// Output channels whose gradient by the weights is one task of the kernel pointwise_weights: at most as many as stay in the
-// cache, and at least so many that reading all of the input again is worth it.
+// The bounds of the number of output channels in one task of the kernel pointwise_weights: at most as many as stay in the
+// cache, and at least enough to pay for reading all of the input again.
 const mostOutputs, fewestOutputs = 192, 32
 
-// suitsPointwise says whether the kernels of shim/pointwise.h compute a convolution. It does not depend on the number of rows.
+// suitsPointwise says whether the kernels of shim/pointwise.h compute a convolution. The answer does not depend on the number of rows.
 func (l *library) suitsPointwise(g geometry) bool {
 	return l.pointwise && g.bf16 == 0 && g.plainInput == 0 && g.in%16 == 0 && g.out%16 == 0 && g.isProduct()
 }
 
-// kernelByOutputs names the kernel with which the workers share the gradient by the weights by its output channels, instead of by
-// pieces of rows. Pieces then need no gradients of their own. It is empty if there is none.
+// kernelByOutputs names the kernel with which the workers split the weight gradient by output channels, instead of by
+// pieces of rows. The pieces then need no gradient buffers of their own. It returns "" if there is no such kernel.
 func (o *convOp) kernelByOutputs(b *builder, rowPieces []span) string {
 	switch {
 	case o.c.base.out < pieces*fewestOutputs: // too few channels for as many workers as there would be pieces
@@ -30,7 +30,7 @@ func (o *convOp) outputsOfTask(b *builder) int {
 	return min(max(int(o.c.base.out)/b.workers, fewestOutputs), mostOutputs)
 }
 
-// weightsByOutputs emits the gradient by the weights in a section. The number of workers says who computes a channel, not how.
+// weightsByOutputs emits the weight gradient in a section. The number of workers decides which task computes a channel, but not its bits.
 func (o *convOp) weightsByOutputs(b *builder, name string, section int, x, g *buffer, rowPieces int) {
 	c, block, kernel := o.c, b.lib.block, b.kernel(name)
 	outputs := o.outputsOfTask(b)

@@ -14,8 +14,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Runs that were begun with oneDNN's products go on with ours, on any number of threads. Rows have 1 to 1600 pixels, and layers 16
-// to 1088 channels, so that chains, panels and tiles are whole and cut short.
+// Runs that were begun with oneDNN's kernels can continue with ours, on any number of threads. Rows have 1 to 1600 pixels, and layers 16
+// to 1088 channels, so that both whole and partial chains, panels and tiles occur.
 func TestPointwiseHasTheBitsOfOneDNN(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow")

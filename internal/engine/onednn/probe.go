@@ -7,17 +7,17 @@ import (
 	"unsafe"
 )
 
-// oneDNN chooses its order of summation by the shape of a call, and says nothing about it. That order never depends on the values. So
-// one comparison on made-up values shows whether another division of a convolution has the bits of calls for single rows.
+// oneDNN chooses its order of summation by the shape of a call, and does not report it. That order never depends on the values. So one
+// comparison on made-up values, a probe, shows whether another division of a convolution gives the same bits as one call for each row.
 
-// probeKey is a division of a convolution: into calls for so many rows, or into so many parts of a row.
+// probeKey identifies a division of a convolution: into calls for a number of rows, or into a number of parts of a row.
 type probeKey struct {
 	base        geometry
 	rows, parts int
 	vectors     bool // the kernels of shim/vectors.h take these rows
 }
 
-// hasBitsOfSingleRows reports whether compute gives the forward pass of so many rows the bits that one call for each row gives it.
+// hasBitsOfSingleRows reports whether compute, a forward pass over the given number of rows, gives the same bits as one call for each row.
 func (c *convolution) hasBitsOfSingleRows(compute convPart, rows, parts int) bool {
 	k := probeKey{base: c.base, rows: rows, parts: parts}
 	same, known := c.probed[k]
@@ -65,7 +65,7 @@ func (c *convolution) cancel(x, weights []uint16) {
 	for i := range weights {
 		weights[i] = one
 	}
-	halves := 2 >> c.base.bf16 // of a value; the last has its sign and exponent
+	halves := 2 >> c.base.bf16 // 16-bit words of a value; the last has its sign and exponent
 	top, in, area := halves-1, int(c.base.in), int(c.base.height*c.base.width)
 	block := c.inputBlock()
 	rowBytes, _ := c.rowBytes()
@@ -93,7 +93,7 @@ func (c *convolution) inputBlock() int {
 	return c.lib.block
 }
 
-// probeValues returns aligned memory with noise of a size from 0.5 to 2, read as bfloat16 or as float32.
+// probeValues returns aligned memory with noise of a magnitude from 0.5 to 2, whether it is read as bfloat16 or as float32.
 func probeValues(bytes int64, seed uint64) []uint16 {
 	all := make([]uint16, (bytes+alignment)/2)
 	values := all[-addressOf(all)%alignment/2:][:bytes/2]
@@ -106,7 +106,7 @@ func probeValues(bytes int64, seed uint64) []uint16 {
 
 func addressOf(x []uint16) uintptr { return uintptr(unsafe.Pointer(&x[0])) }
 
-// rowBytes are the sizes of a row of the input and of the output.
+// rowBytes returns the sizes of a row of the input and of the output.
 func (c *convolution) rowBytes() (x, y int64) {
 	g, block := c.base, int64(c.lib.block)
 	in, out, size := g.in, (g.out+block-1)/block*block, int64(4>>g.bf16)

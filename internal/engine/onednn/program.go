@@ -21,12 +21,12 @@ type program struct {
 	key
 	net       *network
 	graph     *graph
-	workers   []*worker // those of the network, and for few rows its spare ones
+	workers   []*worker // the network's workers, and with few rows also its spare workers
 	divided   bool      // it has fewer rows than workers, see parts.go
 	forward   *half
-	backward  *half // made when first asked for
+	backward  *half // built on first use
 	tapeBytes int64
-	sums      []sums // by norm
+	sums      []sums // workspace of each norm
 }
 
 func (net *network) newProgram(k key) (*program, error) {
@@ -57,7 +57,7 @@ func (net *network) newProgram(k key) (*program, error) {
 	return p, nil
 }
 
-// free returns the workers that the program can use now. The spare ones are the threads of other replicas.
+// free returns the workers that the program can use now. Spare workers are left out while another replica computes.
 func (p *program) free() []*worker {
 	if p.net.busy != nil && p.net.busy.Load() > 1 {
 		return p.net.workers
@@ -76,7 +76,7 @@ func (p *program) back() (*half, error) {
 		v.buf.pinned = -1
 	}
 	for _, o := range slices.Backward(p.graph.ops) {
-		if o.y == nil || !o.y.still {
+		if o.y == nil || !o.y.frozen {
 			o.backward(b)
 		}
 	}
@@ -171,7 +171,7 @@ func (r *execution) conclude(s *section) {
 	}
 }
 
-// report tells that the gradients with respect to parameters are complete.
+// report tells the caller, through ready, that the gradients of some parameters are complete.
 func (r *execution) report(refs ...model.Ref) {
 	for _, ref := range refs {
 		if ref != model.None && r.ready != nil {

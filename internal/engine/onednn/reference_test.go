@@ -93,7 +93,7 @@ func plan(t *testing.T, lib *library, m *model.Network, bf16 bool) {
 	require.NoError(t, net.Close())
 }
 
-// Runs whose bits a kernel of our own has changed are known: those of a ResNet at 64 pixels, but not at 66.
+// Corrections knows which runs have had their bits changed by a kernel of our own: a ResNet at 64 pixels, but not at 66.
 func TestCorrections(t *testing.T) {
 	e := *available(t, engine.F32).(*opener)
 	lib := *e.lib

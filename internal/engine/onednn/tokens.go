@@ -8,12 +8,13 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// none is notingOp.bytes for an op that saves no notes.
 func none(*builder) int64 { return 0 }
 
-// geluOp is a notingOp whose forward can be divided or fused.
+// geluOp is a notingOp whose forward pass can be divided or fused.
 type geluOp struct {
 	*notingOp
-	exact bool // it is no approximation
+	exact bool // the exact GELU, not an approximation
 }
 
 func (o *geluOp) division(b *builder) division { return b.elementwise(o.y) }
@@ -25,12 +26,12 @@ func (o *geluOp) forward(b *builder) {
 	})
 }
 
-// gelu is computed again in the backward instead of being kept.
+// gelu adds a GELU. Its output is not kept: the backward pass recomputes it.
 func (g *graph) gelu(l *model.GELU, x *value) *value {
 	slope, cube := int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))
 	o := &notingOp{
 		x: x, y: g.like(x), reads: true, anyLayout: true,
-		redoes:  l.Slope == 0, // beside its derivative, the approximation is rounded otherwise
+		redoes:  l.Slope == 0, // the backward kernel would round the approximation differently
 		kernel:  "gelu",
 		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.rowBytes(x) / b.size, slope, cube} },
 	}
@@ -38,7 +39,7 @@ func (g *graph) gelu(l *model.GELU, x *value) *value {
 	return g.add(&geluOp{o, l.Slope == 0}, o.y, nil, x)
 }
 
-// attentionOp is a notingOp whose forward can be divided.
+// attentionOp is a notingOp whose forward pass can be divided by heads.
 type attentionOp struct {
 	*notingOp
 	heads int64
@@ -62,8 +63,8 @@ func (o *attentionOp) forward(b *builder) {
 	})
 }
 
-// attention keeps its input and its output, but not the weights between tokens. If the next layer takes the class token alone,
-// no other token asks.
+// attention adds a self-attention, which keeps its input and its output, but not the attention weights. If the next layer takes only
+// the class token, only that token's query is computed.
 func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value {
 	out, queries := l.Output(x.shape), pixels(x)
 	if pool, ok := next.(*model.PoolTokens); ok && !pool.Mean {
@@ -83,7 +84,7 @@ func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value
 	return g.add(&attentionOp{o, int64(l.Heads)}, o.y, nil, x)
 }
 
-// rotary turns queries and keys, by a table of cosines and sines.
+// rotary adds a rotary position embedding, which rotates queries and keys by a table of cosines and sines.
 func (g *graph) rotary(l *model.Rotary, x *value) *value {
 	block, size := g.net.lib.block, x.shape.C/3/l.Heads
 	angles := l.Angles(int(pixels(x)), size)
@@ -114,11 +115,12 @@ func (g *graph) poolTokens(l *model.PoolTokens, x *value) *value {
 	})
 }
 
-// tokensOp puts further tokens before those of a picture and adds positions: all that is learned is one table.
+// tokensOp puts the class token and the registers before an image's patch tokens, and adds position embeddings. All its parameters
+// are merged into one table.
 type tokensOp struct {
 	l     *model.Tokens
 	x, y  *value
-	table []float32 // [channel block][token][channel], also of gradients
+	table []float32 // [channel block][token][channel]; the backward pass reuses it for gradients
 }
 
 func (g *graph) tokens(l *model.Tokens, x *value) *value {
@@ -126,11 +128,11 @@ func (g *graph) tokens(l *model.Tokens, x *value) *value {
 	return g.add(o, o.y, []model.Ref{l.Class, l.Register, l.Position}, x)
 }
 
-// each calls do for every learned value with its place in the table.
+// each calls do for every learned value, together with its entry in the table.
 func (o *tokensOp) each(b int, view func(model.Ref) []float32, do func(learned, table *float32)) {
 	channels, tokens, skip := o.l.Channels, o.y.shape.H, o.l.Before()
 	class := skip - o.l.Registers
-	add := func(ref model.Ref, from, to, token int) { // vectors of a parameter
+	add := func(ref model.Ref, from, to, token int) { // visits the vectors [from, to) of a parameter
 		if ref == model.None {
 			return
 		}
@@ -176,7 +178,7 @@ func (o *tokensOp) forward(b *builder) {
 
 func (o *tokensOp) backward(b *builder) {
 	g, sum := b.takeOne(o.y), b.kernel("tokens_sum")
-	if !o.x.still {
+	if !o.x.frozen {
 		dx, back := b.temporary(b.rowBytes(o.x)), b.kernel("tokens_back")
 		b.step(func(r *execution, w *worker, s span) {
 			w.run(back, [10]uintptr{r.at(w, dx, s), r.at(w, g, s)}, o.numbers(b, s.rows()))
@@ -203,7 +205,7 @@ type layerNormOp struct {
 	x, y   *value
 	notes  *buffer
 	eps    []float32
-	dw, db []float32 // of each row, in whole blocks
+	dw, db []float32 // each row's gradients of scale and shift, padded to whole blocks
 
 	ones, zeros []float32 // scale and shift of a plain norm
 }
@@ -255,7 +257,7 @@ func (o *layerNormOp) again(b *builder, y *buffer) {
 	})
 }
 
-// backward adds what has come to x on another way, around a residual, in the same pass.
+// backward also adds, in the same pass, the gradient that has reached x through a residual connection.
 func (o *layerNormOp) backward(b *builder) {
 	g, back := b.takeOne(o.y), b.kernelFor("layernorm_back", o.x)
 	var other *buffer
@@ -283,7 +285,7 @@ func (o *layerNormOp) backward(b *builder) {
 	b.give(o.x, dx)
 }
 
-// addRows adds the sum of rows, apart from each other, to dst.
+// addRows adds the sum of rows to dst. apart is the stride from row to row.
 func addRows(dst, rows []float32, apart int) {
 	for c := range dst {
 		var sum float64

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// leastVectors is the number of rows from which the kernel vectors, whose tiles have eight, is faster than oneDNN.
+// leastVectors is the number of rows from which the kernel vectors, whose tiles have eight rows, is faster than oneDNN.
 const leastVectors = 4
 
 // suitsVectors says whether the kernels of shim/vectors.h can compute a convolution.
@@ -14,8 +14,8 @@ func (l *library) suitsVectors(g geometry) bool {
 	return l.vectors != 0 && plain && g.isProduct() && g.height*g.width == 1 && g.in%16 == 0 && g.out%16 == 0
 }
 
-// prepareVectors decides whether these kernels replace the prepared primitive for a direction and a number of rows. They do if they
-// have its bits.
+// prepareVectors decides whether the kernels of shim/vectors.h replace the prepared primitive for a direction and a number of rows.
+// They do if they give the same bits.
 func (c *convolution) prepareVectors(direction, rows int) {
 	if !c.lib.suitsVectors(c.base) || direction != backwardWeights && rows < leastVectors {
 		return
@@ -34,7 +34,7 @@ func (c *convolution) prepareVectors(direction, rows int) {
 	c.byVectors[direction][rows] = same
 }
 
-// probeVectors compares the kernels with a primitive, on noise.
+// probeVectors reports whether the kernels of shim/vectors.h give the same bits as the primitive, on noise.
 func (c *convolution) probeVectors(direction, rows int) bool {
 	w := &worker{}
 	defer w.release(c.lib)
@@ -67,7 +67,7 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 	return w.err == nil && slices.Equal(results[0], results[1])
 }
 
-// addPrimitiveGradient adds oneDNN's gradient of so many rows to plain weights, and overwrites db with that by the bias.
+// addPrimitiveGradient adds oneDNN's weight gradient over some rows to dw, in the plain layout, and overwrites db with the bias gradient.
 func (w *worker) addPrimitiveGradient(c *convolution, rows int, x, dw uintptr, db []uint16, dy uintptr) {
 	g := c.base
 	blocked := probeValues(4*c.weights, 5)
@@ -81,7 +81,7 @@ func (w *worker) addPrimitiveGradient(c *convolution, rows int, x, dw uintptr, d
 	runtime.KeepAlive(blocked)
 }
 
-// runVectors is runPrimitive for the forward pass, or for the gradient by the input.
+// runVectors is runPrimitive with the kernel vectors, for the forward pass or for the input gradient.
 func (w *worker) runVectors(c *convolution, direction, rows int, src, weights, bias, dst uintptr) {
 	reads, writes := c.base.in, c.base.out
 	if direction == backwardData {
@@ -91,7 +91,7 @@ func (w *worker) runVectors(c *convolution, direction, rows int, src, weights, b
 	w.run(c.lib.vectors, [10]uintptr{src, weights, bias, dst}, [8]int64{int64(rows), reads, writes})
 }
 
-// weightsByVectors says whether the kernel vectors_weights computes the gradient by the weights, given the pieces of its rows.
+// weightsByVectors says whether the kernel vectors_weights computes the weight gradient, given the pieces of its rows.
 func (o *convOp) weightsByVectors(b *builder, list []span) bool {
 	c := o.c
 	if !c.lib.suitsVectors(c.base) {

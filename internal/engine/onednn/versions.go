@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// sameBits are the versions of oneDNN for x86-64 with which the engine computes the same bits, so that each continues the runs of the
-// others: those of today's releases, of earlier wheels and archives, and of Debian 12. scripts/onednn-check.sh compares them.
+// sameBits lists the versions of oneDNN for x86-64 with which the engine computes the same bits, so that each can continue the runs of
+// the others. They are the versions of the current releases, of earlier wheels and archives, and of Debian 12.
+// scripts/onednn-check.sh compares them.
 var sameBits = [...]string{"3.2.0", "2.6.0", "2.6.3"}
 
-// EarlierDescriptions is for engine.Descriptions. It has the other versions of oneDNN with the same bits, and the number by which earlier
-// releases knew an instruction set of oneDNN 3.
+// EarlierDescriptions is for engine.Descriptions. It returns the descriptions with the other versions of oneDNN that give the same bits,
+// and the description of earlier releases, which knew one instruction set of oneDNN 3 only by its number.
 func (e *opener) EarlierDescriptions() (all []string) {
-	if e.last { // whose kernels differ from version to version
+	if e.last { // the kernels for channels last differ from version to version
 		return nil
 	}
 	if e.lib.isa == "avx512_core_amx" && e.lib.major() >= 3 {

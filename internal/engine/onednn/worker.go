@@ -11,7 +11,7 @@ import (
 	pool "github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
-// worker calls the shim from one goroutine at a time. The arrays are those of the kernels' ABI.
+// worker calls the shim from one goroutine at a time. Every kernel takes the two arrays p, of pointers, and n, of integers.
 type worker struct {
 	p       [10]uintptr
 	n       [8]int64
@@ -19,7 +19,7 @@ type worker struct {
 	local   lower.Piece
 	scaled  []float32 // lent to each convolution in turn while weights are packed
 	err     error
-	part    int     // of a row, in a divided section
+	part    int     // index of the part of a row that the worker computes, in a divided section
 	wrapper uintptr // if set, the shim's function through which kernels are called
 }
 
@@ -42,7 +42,7 @@ func (l *library) scratchOf(kernel string, numbers [8]int64) int64 {
 	return w.scratch.Bytes
 }
 
-// floats is the address of a slice that the network or a tape owns, hence on the heap.
+// floats returns the address of a slice, or 0 if it is empty. The network or a tape must own the slice, so that it is on the heap.
 func floats[T float32 | float64 | int32](x []T) uintptr {
 	if len(x) == 0 {
 		return 0
@@ -71,7 +71,7 @@ func takeError(workers []*worker) (first error) {
 	return first
 }
 
-// convolve runs a convolution over a span; where it is a backward pass, src or weights are written.
+// convolve runs a convolution over a span. The direction backwardData writes to src, and backwardWeights writes to weights.
 func (w *worker) convolve(c *convolution, direction int, s span, src, weights, bias, dst uintptr) {
 	if c.byVectors[direction][s.hi-s.lo] && direction != backwardWeights {
 		w.runVectors(c, direction, s.hi-s.lo, src, weights, bias, dst)
@@ -98,13 +98,13 @@ func (w *worker) fail(layer string, status uintptr) {
 	w.err = fmt.Errorf("layer %s: oneDNN fails with status %d", layer, status)
 }
 
-// release frees what equip has given.
+// release frees the memory that equip has allocated.
 func (w *worker) release(lib *library) {
 	_, _ = lib.give(w.scratch), lib.give(w.local) // cannot fail
 	w.scratch, w.local = lower.Piece{}, lower.Piece{}
 }
 
-// equip gives the worker memory of its own.
+// equip grows the worker's scratch and local memory to at least the given numbers of bytes.
 func (w *worker) equip(lib *library, scratch, local int64) error {
 	for x, bytes := range map[*lower.Piece]int64{&w.scratch: scratch, &w.local: local} {
 		if x.Bytes >= bytes {

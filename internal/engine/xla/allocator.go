@@ -14,12 +14,12 @@ import (
 const (
 	// vmmOption makes XLA allocate without CUDA's virtual memory management.
 	vmmOption = "xla_gpu_experimental_vmm_disabled"
-	// withoutVMM is what chooseAllocator adds to the user's flags. It changes no result.
+	// withoutVMM is the flag that chooseAllocator adds to the user's XLA flags. It changes no result.
 	withoutVMM = "--" + vmmOption + "=true"
 )
 
-// chooseAllocator turns off virtual memory management where it does not work, unless the user has said something about that option. It comes
-// before the plugin is loaded. restore puts the user's value of the variable back, and may be called again.
+// chooseAllocator turns off virtual memory management where it does not work, unless the user's flags mention that option. It must be
+// called before the plugin is loaded. restore puts the user's value of XLA_FLAGS back, and may be called more than once.
 func (p *Plugin) chooseAllocator() (restore func(), err error) {
 	if !p.gpu() || !gpudriver.VMMFails() {
 		return func() {}, nil
@@ -32,11 +32,11 @@ func (p *Plugin) chooseAllocator() (restore func(), err error) {
 		return func() {}, nil
 	}
 	own := os.Getenv(xlaflags.Env)
-	restore = func() { _ = os.Setenv(xlaflags.Env, own) } // a value that it has had cannot be refused
+	restore = func() { _ = os.Setenv(xlaflags.Env, own) } // a value that the variable has had before cannot be refused
 	return restore, os.Setenv(xlaflags.Env, xlaflags.With(flags, withoutVMM))
 }
 
-// hasOption reports whether the plugin has the name of an option among its constants. XLA ends the process for an unknown one.
+// hasOption reports whether the name of an option is among the plugin's constants. XLA ends the process if it gets an unknown option.
 func (p *Plugin) hasOption(name string) bool {
 	file, err := elf.Open(p.Path)
 	if err != nil {
@@ -51,5 +51,5 @@ func (p *Plugin) hasOption(name string) bool {
 	return err == nil && bytes.Contains(constants, []byte(name))
 }
 
-// userFlags is the value of XLA's variable without a final withoutVMM, which the user may have set in place of chooseAllocator.
+// userFlags returns XLA_FLAGS without a trailing withoutVMM, which the user may have set in place of chooseAllocator.
 func userFlags() string { return strings.TrimSuffix(os.Getenv(xlaflags.Env), " "+withoutVMM) }

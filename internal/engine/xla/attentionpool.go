@@ -17,7 +17,7 @@ func (l *lowering) attentionPool(layer *model.AttentionPool, x tensor) (tensor, 
 	latent, weight, bias := l.reshape(l.param(layer.Latent), 1, c), l.param(layer.Q), l.param(layer.B)
 	query := l.reshape(l.do("add", l.reshape(l.dot("f32", 0, weight, latent, 1, 1), c), bias), layer.Heads, size)
 	k, v := take(0), take(1)
-	// over sums the products with a vector for each head, or for each head of a row, over its channels.
+	// over multiplies x by a vector for each head, or for each head of each row, and sums over the head's channels.
 	over := func(x, by tensor, at ...int) tensor { return l.sum(l.do("multiply", x, l.spread(by, x, at...)), 2) }
 	weights := func() tensor { // [rows][heads][pixels]
 		s := l.scale(over(k, query, 1, 2), scale)

@@ -10,32 +10,34 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// leg is a program of the backward pass through a stage. That through a backbone is cut into several, so that gradients can leave
-// the device while it computes the next ones. Where it is cut depends on the network alone, because the bits do.
+// leg is one program of the backward pass through a stage. The backward pass through a backbone is cut into several legs, so that
+// gradients can leave the device while it computes the next ones. The cuts change the rounding, so they depend only on the network.
 type leg struct {
 	program
-	// part is the parameters with respect to which it returns the gradients, as one vector; there may be none. A head
-	// returns the gradient with respect to its input after them.
+	// part is the range of parameters whose gradients the leg returns, as one vector. It may be empty. After that vector, the leg of
+	// a head returns the gradient with respect to its input.
 	part engine.Part
-	// takes are values that earlier programs have left. It leaves some itself, after its results, and ends those that
-	// nobody takes after it.
+	// takes names the values of earlier programs that the leg reads. leaves names the values that it returns for later legs, after
+	// its own results. ends names the values that no later leg reads, which can then be freed.
 	takes, leaves, ends []string
 }
 
-// leastLeg is how many gradients a leg has at least, but for the last: as many as workers sum at a time.
+// leastLeg is the least number of gradients of a leg, except for the last leg. It is as many as workers sum at a time.
 const leastLeg = 2 << 20
 
-// lastLeg is the most gradients of a leg of the first layers alone: only those are summed when nothing else goes on.
+// lastLeg bounds the gradients of the last leg, which has the first layers. It is small because its gradients alone are summed
+// while nothing else is computed.
 const lastLeg = 1 << 19
 
-// section is some layers with their parameters.
+// section is a range of consecutive layers, with their parameters and their backward pass.
 type section struct {
-	part  engine.Part
-	back  back
-	still bool // nothing is trained up to its end
+	part      engine.Part
+	back      back
+	allFrozen bool // nothing is trained from the input to the end of the section
 }
 
-// sections writes the way through the layers of a stage, and cuts it for the backward pass, the last section first.
+// sections writes the forward pass through the layers of a stage. It also cuts the layers into the sections of the backward pass,
+// and returns the last section first.
 func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) {
 	lo, hi := l.network.StageRange(s)
 	l.reached = lo
@@ -46,9 +48,9 @@ func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) 
 		if err != nil {
 			return x, nil, err
 		}
-		x, all = y, append(all, section{engine.Part{Lo: from, Hi: l.reached}, b, l.still})
+		x, all = y, append(all, section{engine.Part{Lo: from, Hi: l.reached}, b, l.allFrozen})
 	}
-	cut := []section{{part: engine.Part{Lo: hi, Hi: hi}, back: func(dy tensor) tensor { return dy }, still: l.still}}
+	cut := []section{{part: engine.Part{Lo: hi, Hi: hi}, back: func(dy tensor) tensor { return dy }, allFrozen: l.allFrozen}}
 	for _, earlier := range slices.Backward(all) {
 		last := &cut[len(cut)-1]
 		first := earlier.part.Hi <= lastLeg && last.part.Hi > lastLeg
@@ -68,13 +70,13 @@ func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) 
 	return x, cut, nil
 }
 
-// wayBack writes the legs from the gradient with respect to y to the first layer that is trained.
-func (l *lowering) wayBack(s model.Stage, y tensor, sections []section) (legs []leg) {
+// backwardLegs writes the legs of the backward pass, from the gradient with respect to y down to the first trained layer.
+func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) (legs []leg) {
 	var functions []*function
 	var results [][]tensor
 	var dy tensor
 	for i, section := range sections {
-		if section.still {
+		if section.allFrozen {
 			break
 		}
 		l.begin()
@@ -101,7 +103,7 @@ func (l *lowering) wayBack(s model.Stage, y tensor, sections []section) (legs []
 		x.program, x.takes, x.leaves = f.program(append(results[i], f.left...)...), names(f.saved), names(f.left)
 		x.text = unique.Make(renumbered(x.text.Value()))
 		x.copy = uses[x.text]
-		x.steady = true
+		x.stableAddresses = true
 		uses[x.text]++
 		for _, name := range x.takes {
 			if !later[name] {

@@ -131,7 +131,7 @@ func (x *idleRun) next() *step.Batch {
 	return x.coming
 }
 
-// cost is that of the programs that the first device has run since the last reset, as far as they are wanted.
+// cost returns the total cost of the wanted programs that the first device has run since the last reset.
 func (x *idleRun) cost(t testing.TB, card *target, wanted func(text string) bool) (total cost) {
 	var texts []string
 	var runs []int
@@ -341,7 +341,7 @@ func (t *target) costsOf(tb testing.TB, texts []string) []cost {
 	return costs
 }
 
-// costOfStage is that of a forward and a backward pass.
+// costOfStage returns the cost of a forward and a backward pass through a stage.
 func (t *target) costOfStage(tb testing.TB, s *stage) cost {
 	var texts []string
 	for _, p := range s.programs() {

@@ -27,7 +27,7 @@ func BenchmarkDeterminism(b *testing.B) {
 		b.Run(way, func(b *testing.B) {
 			d := available(b, engine.BF16).(*device)
 			spec, batch := model.Spec{Arch: "resnet50", Side: 224, Dim: 512, Norm: "batch"}, 128
-			if strings.Contains(d.path, "cpu") { // to see that it runs
+			if strings.Contains(d.path, "cpu") { // a small network on a CPU, only to see that the benchmark runs
 				spec, batch = model.Spec{Arch: "conv4", Side: 16, Dim: 8, Norm: "batch"}, 8
 			}
 			m, err := model.Build(spec)

@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// client is a device in use. Several goroutines may use it.
+// client is a device that this process has opened. Several goroutines may use it.
 type client struct {
 	*plugin
 	*compiled
@@ -22,28 +22,28 @@ type client struct {
 	platform       string // what the plugin calls its devices
 	kind           string // the device's name
 	card           string // the number and name of a GPU, for errors; empty for other devices
-	ordinal        int    // that number
+	ordinal        int    // the number of the GPU
 	version        string // see Plugin.version
-	pluginVersion  string // the plugin's own part of that
-	options        []byte // with which programs are compiled
-	devices        int    // of the plugin that are in use, for which the same programs run
-	joint          []byte // of the first one: options of programs that run on all of them together
+	pluginVersion  string // the part of version that the plugin itself reports
+	options        []byte // options with which programs are compiled
+	devices        int    // number of the plugin's devices that are in use; all run the same programs
+	joint          []byte // first client only: options of programs that run on all devices together
 }
 
 func (c *client) several() bool { return c.devices > 1 }
 
-// compiled is the programs of a plugin's devices.
+// compiled is the state that the clients of a plugin's devices share, above all their compiled programs.
 type compiled struct {
 	mu        sync.Mutex
 	programs  map[program]*executable
-	written   sync.Map // see once
-	constants sync.Map // see client.resident
+	written   sync.Map // programs by purpose; see once
+	constants sync.Map // numbers that stay on a device; see client.resident
 	launched  sync.Map // the launches that have run before; see execute
 	firstRuns firstRuns
 	locks     locks
 	leases    leases
 	packs     sync.Mutex // see uploadPacked
-	cards     []*client  // all, if they are GPUs
+	cards     []*client  // all clients, if their devices are GPUs
 	exchanged exchanged
 	handlers  handlers
 	budget    gpumemory.Budget
@@ -51,19 +51,20 @@ type compiled struct {
 	patience    patience
 	verdict     verdict
 	peersIntact bool        // see checkPeers
-	abandoned   atomic.Bool // the check hangs in the plugin, and so would Close
+	abandoned   atomic.Bool // the check of the devices hangs in the plugin, and so would Close
 
 	fusedAttention bool // see FuseAttention
 }
 
-// purpose is all that the text of a program depends on.
+// purpose is a cache key with all that the text of a program depends on.
 type purpose struct {
 	name  string
 	sizes [4]int
-	more  any // comparable
+	more  any // any further comparable value
 }
 
-// once writes the program for a purpose once. Writing the small programs of each step anew would take longer than starting them.
+// once returns the program for a purpose, and calls write only the first time. Writing the small programs anew in each step would
+// take longer than launching them.
 func (c *compiled) once(key purpose, write func() program) program {
 	p, known := c.written.Load(key)
 	if !known {
@@ -78,7 +79,7 @@ type option struct {
 	name   *byte
 	length uintptr
 	kind   int32
-	value  handle // of a flag: nil for false
+	value  handle // for a flag, nil means false
 	count  uintptr
 }
 
@@ -96,15 +97,14 @@ func newOption(name string, kind int32, value handle) option {
 	return o
 }
 
-// usualDevices is how many devices a CPU counts as by itself. With fewer, convolutions are cut for fewer threads and have
-// other bits.
+// usualDevices is the number of devices that the CPU plugin offers by default. With fewer, convolutions are split for fewer threads,
+// and round differently.
 const usualDevices = 4
 
-// openClients takes devices of a plugin into use. Of several GPUs these are the ones with the given numbers, whose
-// memory is then taken as it is needed, not three quarters of it at once. A CPU counts as so many devices. The first
-// client is closed for all.
+// openClients opens devices of a plugin. For GPUs, ordinals are their numbers, and their memory is allocated on demand, not three
+// quarters of it at once. A CPU poses as one device for each ordinal. Closing the first client closes all.
 func openClients(from *Plugin, ordinals []int) ([]*client, error) {
-	ordinals = slices.Sorted(slices.Values(ordinals)) // as the plugin lists them
+	ordinals = slices.Sorted(slices.Values(ordinals)) // the order in which the plugin lists devices
 	restoreFlags, err := from.chooseAllocator()
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 		client    handle
 		_         room
 	}{}
-	if from.gpu() { // others refuse these options
+	if from.gpu() { // other plugins refuse these options
 		devices := make([]int64, len(ordinals))
 		for i, o := range ordinals {
 			devices[i] = int64(o)
@@ -143,7 +143,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	if err := call(p, clientCreate, &args); err != nil {
 		return nil, errprefix.XLA.Errorf("the plugin %s finds no device that it can use: %w", p.path, err)
 	}
-	restoreFlags() // XLA has read them, and the version has the user's
+	restoreFlags() // XLA has read the flags, and the version must have the user's own
 	first := client{plugin: p, client: args.client, compiled: &compiled{programs: map[program]*executable{}, budget: from.budget}, devices: len(ordinals)}
 	first.patience.timeout = usualTimeout
 	clients, ids := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
@@ -161,7 +161,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	return clients, nil
 }
 
-// describe asks for a device, its number for programs, and versions.
+// describe fills in the client's device, names, versions and compile options. It returns the ID by which programs name the device.
 func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err error) {
 	ask := func(f entry, object handle) *question {
 		q := &question{object: object}
@@ -200,7 +200,7 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 	return uint64(id), err
 }
 
-// Close gives the device back.
+// Close releases the device, with the programs and constants on it.
 func (c *client) Close() error {
 	if c.abandoned.Load() {
 		return c.verdict.err
@@ -220,12 +220,12 @@ func (c *client) Close() error {
 	return err
 }
 
-// element is the type of a buffer's elements, of those that this package uses.
+// element lists the element types of buffers that this package uses.
 type element interface {
 	float32 | float64 | byte | int32 | int64
 }
 
-// kindOf is what programs call a type, and the plugin's number for it.
+// kindOf returns the name of an element type in programs, and the plugin's number for that type.
 func kindOf[E element]() (name string, number int32) {
 	switch any(*new(E)).(type) {
 	case byte:
@@ -248,12 +248,13 @@ func upload[E element](c *client, x []E) (handle, error) {
 	return sent, err
 }
 
-// lend copies a vector to the device while the host goes on. It must be left as it is until the event.
+// lend starts to copy a vector to the device, and does not wait. x must not change until the event done.
 func lend[E element](c *client, x []E) (sent, done handle, err error) {
 	const untilDone = 1
 	return transfer(c, x, untilDone)
 }
 
+// transfer copies x to the device. semantics is PJRT's number for how long the plugin may read x.
 func transfer[E element](c *client, x []E, semantics int32) (sent, done handle, err error) {
 	length := int64(len(x))
 	_, kind := kindOf[E]()
@@ -265,7 +266,7 @@ func transfer[E element](c *client, x []E, semantics int32) (sent, done handle, 
 		dims      *int64
 		dimCount  uintptr
 		strides   [2]uintptr
-		semantics int32 // until when the plugin reads data
+		semantics int32 // how long the plugin may read data
 		device    handle
 		memory    [2]handle
 		done      handle
@@ -276,7 +277,7 @@ func transfer[E element](c *client, x []E, semantics int32) (sent, done handle, 
 	return args.buffer, args.done, c.blame(err)
 }
 
-// download copies a buffer from the device, once it has been computed. It must be as long as dst.
+// download waits until a buffer has been computed, and copies it to dst. The buffer must be as long as dst.
 func download[E element](c *client, dst []E, buffer handle) error {
 	c = c.owner(buffer)
 	event, err := begin(c, dst, buffer)
@@ -286,7 +287,7 @@ func download[E element](c *client, dst []E, buffer handle) error {
 	return c.await(event)
 }
 
-// begin begins a download, which ends with an event. Until then dst must be kept.
+// begin starts a download, and returns the event of its end. dst must stay alive until then.
 func begin[E element](c *client, dst []E, buffer handle) (event handle, err error) {
 	args := struct {
 		header
@@ -300,7 +301,7 @@ func begin[E element](c *client, dst []E, buffer handle) (event handle, err erro
 	return args.event, c.blame(err)
 }
 
-// await waits for an event, which is then gone; nil is none.
+// await waits for an event, and destroys it. It does nothing for a nil event.
 func (c *client) await(event handle) error {
 	if event == nil {
 		return nil
@@ -319,12 +320,12 @@ func (c *client) wait(buffer handle) error {
 	return c.owner(buffer).await(q.first)
 }
 
-// free gives buffers back; those in use by a program live until it has ended.
+// free frees buffers. A buffer that a program is using lives until that program has ended.
 func (c *client) free(buffers ...handle) {
-	var q question // one for all, since a step frees thousands
+	var q question // reused for all buffers, since a step frees thousands
 	for _, q.object = range buffers {
 		if q.object != nil {
-			_ = call(c.plugin, bufferDestroy, &q) // whatever it says, the buffer is not used any more
+			_ = call(c.plugin, bufferDestroy, &q) // even if the call fails, the buffer is not used any more
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/exact"
 )
 
-// clipFactor returns what clipping by norm multiplies the active gradients by, as optim.ClipNormOf does. The norm is one program of
-// the gradients as floats, wherever they were summed, so that its rounding does not depend on the number of workers.
+// clipFactor returns the factor by which clipping by norm multiplies the active gradients, as optim.ClipNormOf does. One program
+// computes the norm from the gradients as floats, wherever they were summed, so its rounding does not depend on the number of workers.
 func (r *replica) clipFactor(active engine.Part) (float32, error) {
 	limit := r.training.ClipNorm
 	if limit == 0 {

@@ -6,17 +6,17 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// XLA records the kernels of a program in CUDA graphs, with the addresses of its buffers. If a launch has other addresses than the one
-// before, it updates the graphs, which takes longer than launching each kernel. The shards that a GPU holds at the same time have different
-// addresses, so each runs its own copy of the compiled program.
+// XLA records the kernels of a program in CUDA graphs, with the addresses of its buffers. If a launch has other addresses than the launch
+// before, XLA updates the graphs, which takes longer than launching each kernel. The shards that a GPU holds at the same time have
+// different addresses, so each shard runs its own copy of the compiled program.
 //
 // A shard gets the addresses that it had in the step before if both steps begin with the same buffers. Images are uploaded in the middle
-// of a step, wherever there is room, so the next step first moves them to buffers that stay. Only the speed depends on any of this.
+// of a step, wherever there is room, so the next step first moves them to permanent buffers. Only the speed depends on any of this.
 
-// mostCopies bounds the memory and the time to load that copies take. Further shards share the last one.
+// mostCopies bounds the copies for shards, which take memory and time to load. Further shards share the last copy.
 const mostCopies = 8
 
-// mostUses is how many layers of a stage may have a copy each of the same program. With more, it is program.shared.
+// mostUses is how many layers of a stage may each have their own copy of one program. A program with more uses is program.shared.
 const mostUses = 2
 
 // forShard returns the copy of a program for a device's shard i.
@@ -27,10 +27,10 @@ func (p program) forShard(i int) program {
 	return p
 }
 
-// slots says which copies of a stage's programs belong to a tape.
+// slots says which copies of a stage's programs a tape is using.
 type slots []bool
 
-// take returns the first free slot.
+// take marks the first free slot as used, and returns its index.
 func (s *slots) take() int {
 	i := slices.Index(*s, false)
 	if i < 0 {
@@ -56,7 +56,7 @@ type imageSlot struct {
 	floats       bool
 }
 
-// MoveToSlot moves uploaded images to the buffers of a slot. The first images of a slot give it theirs.
+// MoveToSlot moves uploaded images to the buffers of a slot. If the slot has no buffers yet, it adopts the buffers of the images.
 func (a accelerator) MoveToSlot(images engine.DeviceRows, number int) error {
 	x := images.(*rows)
 	slot := imageSlot{number, x.n, x.mirrored == nil}
@@ -84,7 +84,7 @@ func (a accelerator) MoveToSlot(images engine.DeviceRows, number int) error {
 	return nil
 }
 
-// move is the program that overwrites the buffers of a slot with images of a size.
+// move returns the program that overwrites the buffers of a slot with images of size values each.
 func move(slot imageSlot, size int) program {
 	b := &builder{function: &function{}}
 	images := func() []tensor {

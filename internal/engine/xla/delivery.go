@@ -7,40 +7,42 @@ import (
 	"github.com/metrixml/metrix/internal/engine/host"
 )
 
-// The sums over all workers return to the devices in pieces, while the ring still sums those of the first layers. Each device gets its share
-// of a piece from the host, and the other shares from its peers. Only the last piece waits for the end of the all-reduce.
+// The gradients that were summed over all workers return to the devices in pieces, while the ring still sums the gradients of the first
+// layers. Each device gets its share of a piece from the host, and the other shares from its peers. Only the last piece waits for the
+// end of the all-reduce.
 
-// delivery is the gradients of an update, as far as a device has them.
+// delivery holds the gradients of an update, as far as they have reached a device.
 type delivery struct {
-	given handle    // packed
+	given handle    // the gradients on the device, as a packed vector
 	tail  []float32 // the beginning of given, if the device has yet to fetch it by itself
 
-	// The first device keeps these for all.
+	// Only the first device keeps the following fields, for all devices.
 
 	delivered int    // how many sums at the end of given have been uploaded
-	held      *piece // uploaded, but not yet part of given
-	cramped   bool   // there is no room for pieces in this step
+	held      *piece // a piece that has been uploaded, but is not yet part of given
+	noRoom    bool   // the device has no room for pieces in this step
 }
 
-// piece is n of all packed sums, from a position on.
+// piece is a range of the packed sums: n sums from the index at on, in a vector of length all.
 type piece struct {
 	at, n, all int
 	shares     [][]handle // by device
 }
 
 const (
-	// pieceRatio is how many times the missing sums a piece must have. Each piece costs a collective, so they are few and shrink quickly.
+	// pieceRatio is the least ratio of a piece's size to the number of sums that are still missing. Each piece costs a collective,
+	// so pieces are few and shrink quickly.
 	pieceRatio = 3
-	// fullPiece is the number of sums that make a piece in any case. A device holds them twice for a moment.
+	// fullPiece is the number of sums that make a piece, however many are missing. A device holds a piece twice for a moment.
 	fullPiece = 1 << 25
-	// longestTail is the most sums that each device fetches whole, because that is faster than the launch of a collective.
+	// longestTail is the most sums that each device fetches whole from the host. For so few, that is faster than launching a collective.
 	longestTail = 1 << 20
 )
 
 // Deliver implements multidevice.Receiver.
 func (g *gradients) Deliver(from int) (err error) {
 	defer nameStage(&err, "sending gradients")
-	if !host.Moves(g.training) || g.cramped {
+	if !host.Moves(g.training) || g.noRoom {
 		return nil
 	}
 	active := host.Active(g.blocks, false)
@@ -52,20 +54,21 @@ func (g *gradients) Deliver(from int) (err error) {
 		return nil
 	}
 	if g.delivered == 0 && !g.hasRoom(4*int64(all+n)) {
-		g.cramped = true
+		g.noRoom = true
 		return nil
 	}
 	if err := g.hold(active, n); err != nil {
 		return err
 	}
-	// A copy waits for the programs that were launched before it. The next one should overlap with a long collective.
+	// A copy waits for the programs that were launched before it. So a long piece stays held, and the next copy overlaps with its
+	// collective.
 	if n >= fullPiece-len(g.receivers()) {
 		return nil
 	}
 	return g.insertHeld()
 }
 
-// deliverRest completes the gradients of the active weights on the devices, but for a tail.
+// deliverRest completes the gradients of the active weights on the devices, except for a tail, which fetchTail then uploads.
 func (g *gradients) deliverRest(active engine.Part) error {
 	trained := trainedIn(g.training, active)
 	n := trained.size() - g.delivered
@@ -96,8 +99,8 @@ func (g *gradients) fetchTail(active engine.Part) error {
 	return g.insertOn([]*gradients{g}, &piece{n: len(g.tail), all: trainedIn(g.training, active).size(), shares: [][]handle{{sent}}})
 }
 
-// hold uploads the n packed sums before those that the devices have, and then inserts the piece that was held before. The sums must be
-// left as they are until the next step.
+// hold uploads the n packed sums that precede the sums on the devices, and then inserts the piece that was held before. The sums on
+// the host must not change until the next step.
 func (g *gradients) hold(active engine.Part, n int) (err error) {
 	trained := trainedIn(g.training, active)
 	p := &piece{at: trained.size() - g.delivered - n, n: n, all: trained.size()}
@@ -111,7 +114,7 @@ func (g *gradients) hold(active engine.Part, n int) (err error) {
 	return err
 }
 
-// insertHeld makes the held piece part of given on all receivers, if there is one.
+// insertHeld inserts the held piece, if there is one, into given on all receivers.
 func (g *gradients) insertHeld() error {
 	p := g.held
 	g.held = nil
@@ -121,7 +124,7 @@ func (g *gradients) insertHeld() error {
 	return g.insertOn(g.receivers(), p)
 }
 
-// insertOn makes a piece part of given on the devices that have its shares, and frees these.
+// insertOn inserts a piece into given on the devices that have its shares, and frees the shares.
 func (g *gradients) insertOn(devices []*gradients, p *piece) error {
 	if p.n == p.all && len(devices) == 1 {
 		g.given = p.shares[0][0]
@@ -152,7 +155,7 @@ func (g *gradients) insertOn(devices []*gradients, p *piece) error {
 	return nil
 }
 
-// forgetDelivery frees what the device has of the gradients of an update.
+// forgetDelivery frees the gradients of an update that have reached the device.
 func (g *gradients) forgetDelivery() {
 	g.free(g.given)
 	if g.held != nil {
@@ -161,7 +164,8 @@ func (g *gradients) forgetDelivery() {
 	g.delivery = delivery{}
 }
 
-// insertPiece is the program that gathers n floats, and writes them into a vector of all. The first piece creates that vector.
+// insertPiece returns the program that gathers n floats, and writes them into a vector of length all. For the first piece, the
+// program creates that vector.
 func insertPiece(devices, n, all int, first bool) program {
 	b := &builder{function: &function{}}
 	piece := b.gathered("f32", n, devices)
@@ -174,7 +178,7 @@ func insertPiece(devices, n, all int, first bool) program {
 	return b.program(b.insert(given, at, piece))
 }
 
-// insert is overwrite from a position on that is known only when the program runs.
+// insert is like overwrite, for a position that is known only when the program runs.
 func (b *builder) insert(x, at, values tensor) tensor {
 	if values.size() == x.size() {
 		return values
@@ -188,7 +192,7 @@ func (b *builder) amongZeros(n int, at, values tensor) tensor {
 	return b.insert(b.spread(zero, tensor{dims: []int{n}}), at, values)
 }
 
-// receivers are the devices that the first one sends to: those that sum with it, or only itself.
+// receivers returns the devices to which the first device sends: all devices that sum together, or else only itself.
 func (g *gradients) receivers() []*gradients {
 	if !g.joined {
 		return []*gradients{g}
@@ -200,7 +204,7 @@ func (g *gradients) receivers() []*gradients {
 	return all
 }
 
-// lendShares starts to copy x to the receivers: to each its share, and the rest to all. x must be left as it is until the next step.
+// lendShares starts to copy x to the receivers. Each gets its share, and all get the remainder. x must not change until the next step.
 func (g *gradients) lendShares(x []float32) ([][]handle, error) {
 	devices := g.receivers()
 	n := len(x) / len(devices)
@@ -221,7 +225,7 @@ func (g *gradients) lendShares(x []float32) ([][]handle, error) {
 	return shares, nil
 }
 
-// send brings all of x to all devices that sum with this one, as lendShares does.
+// send gives all of x to every device that sums with this one. It uploads shares with lendShares, and the devices then gather them.
 func (g *gradients) send(x []float32) (all [][]handle, err error) {
 	shares, err := g.lendShares(x)
 	if err != nil {
@@ -232,7 +236,7 @@ func (g *gradients) send(x []float32) (all [][]handle, err error) {
 	return g.together(g.once(key, func() program { return gather("f32", len(g.all), len(x)) }), shares)
 }
 
-// runOnAll runs a program on the devices that have arguments: together, or on this one alone.
+// runOnAll runs a program on the devices that have arguments: on all of them together, or else on this device alone.
 func (g *gradients) runOnAll(p program, arguments [][]handle) ([][]handle, error) {
 	if len(arguments) > 1 {
 		return g.together(p, arguments)

@@ -29,7 +29,8 @@ func TestEqualBlocksShareTheirPrograms(t *testing.T) {
 	}
 }
 
-// With few rows, nearly all traffic is that of the weights. It would grow with the square of the depth if each backward program read all.
+// With few rows, the weights cause nearly all memory traffic. It would grow with the square of the depth if each backward program read
+// all weights.
 func TestNVIDIATrafficGrowsLinearlyWithDepth(t *testing.T) {
 	const width = 1024 // two layers make a leg
 	card := newTarget(t)

@@ -11,10 +11,12 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// The devices of a worker add gradients up among themselves. Each of D devices keeps its share of a sum of n gradients: n/D
-// of them, and all have the rest of less than D. They bring these home, or take them from there, each over its own way, and
-// give them to each other for the update. A worker without others sums all gradients in one all-reduce after the backward pass
-// instead: a device runs its programs in order, so a collective overlaps with nothing, and each costs a launch.
+// The devices of a worker sum their gradients among themselves. Of a sum of n gradients, each of the D devices keeps a share of n/D, and
+// all keep the rest, which has fewer than D. Each device downloads its share to the host, or uploads it from there, over its own
+// connection. For the update, the devices then gather each other's shares.
+//
+// If a run has a single worker, its devices instead sum all gradients in one all-reduce after the backward pass. A device runs its
+// programs in order, so a collective overlaps with nothing, and each collective costs a launch.
 
 // Join implements multidevice.Joint.
 func (g *gradients) Join(all []engine.Replica) error {
@@ -57,7 +59,7 @@ func (g *gradients) Shares() bool {
 	return g.link == nil && (g.asked || g.wanted)
 }
 
-// Total implements several.Joint: it adds up what is complete on all devices. Sums of integers have no order.
+// Total implements multidevice.Joint. It adds up the sums that are complete on all devices. The order does not matter for integers.
 func (g *gradients) Total() (err error) {
 	defer nameStage(&err, "summing gradients")
 	g.mu.Lock()
@@ -68,7 +70,7 @@ func (g *gradients) Total() (err error) {
 			err = errors.Join(err, g.add(g.ofAll(i), g.rounds(x.part)))
 		}
 		if x.total && g.asked {
-			err = errors.Join(err, g.leave(x))
+			err = errors.Join(err, g.downloadSum(x))
 		}
 	}
 	return err
@@ -83,7 +85,7 @@ func (g *gradients) ofAll(i int) []*sum {
 	return all
 }
 
-// complete reports whether all devices have what they add to a sum.
+// complete reports whether all devices have finished their shards' contributions to sum i.
 func (g *gradients) complete(i int) bool {
 	for _, one := range g.all {
 		if one.gradients != g {
@@ -100,7 +102,8 @@ func (g *gradients) complete(i int) bool {
 	return true
 }
 
-// add makes what each device has of a sum its share of that over all devices. Gradients that are still floats are rounded if short is set.
+// add reduce-scatters a sum: each device's own sum is replaced by its share of the sum over all devices. Gradients that are still
+// floats are rounded if short is set.
 func (g *gradients) add(all []*sum, short bool) error {
 	own, s, err := g.summands(all, short)
 	if err != nil {
@@ -120,7 +123,8 @@ func (g *gradients) add(all []*sum, short bool) error {
 	return nil
 }
 
-// summands returns what each device adds to a sum, as builder.summand takes it: floats, if each has a single shard that is not converted yet.
+// summands returns what each device adds to a sum, in the form that builder.summand takes. The summands are floats if each device
+// has a single shard that has not been converted yet.
 func (g *gradients) summands(all []*sum, short bool) (own [][]handle, s summand, err error) {
 	floats := !slices.ContainsFunc(all, func(x *sum) bool { return x.shard == nil || x.whole != nil })
 	for d, x := range all {
@@ -130,9 +134,9 @@ func (g *gradients) summands(all []*sum, short bool) (own [][]handle, s summand,
 			own = append(own, []handle{x.shard})
 			continue
 		case x.shard != nil:
-			err = g.all[d].settle(x, short)
-		case x.whole == nil: // it had no shard
-			if none, err = g.all[d].run(nothing(x.size())); err == nil {
+			err = g.all[d].accumulate(x, short)
+		case x.whole == nil: // the device had no shard
+			if none, err = g.all[d].run(zeroSummand(x.size())); err == nil {
 				x.whole, x.largest = none[0], none[1]
 			}
 		}
@@ -144,14 +148,14 @@ func (g *gradients) summands(all []*sum, short bool) (own [][]handle, s summand,
 	return own, all[0].summand(floats, short), nil
 }
 
-// nothing is what a device without a shard adds to a sum of n gradients.
-func nothing(n int) program {
+// zeroSummand returns the program that makes what a device without a shard adds to a sum of n gradients.
+func zeroSummand(n int) program {
 	b := &builder{function: &function{}}
 	return b.program(b.fill(tensor{kind: "i64", dims: []int{n}}, "0"), b.fill(tensor{kind: "i32"}, "0"))
 }
 
-// scatter is the program that adds up the summands of all devices and returns a device's share, the largest magnitude of all,
-// and the rest if there is one.
+// scatter returns the program that adds up the summands of all devices. Its results are the device's share, the largest magnitude
+// among all summands, and the rest if there is one.
 func scatter(s summand, devices int) program {
 	b := &builder{function: &function{}}
 	x, largest := b.summand(s)
@@ -167,7 +171,8 @@ func scatter(s summand, devices int) program {
 	return b.program(results...)
 }
 
-// allReduce is the program that gives every device some sums over all, and then the largest magnitude among their summands.
+// allReduce returns the program that gives every device the given sums over all devices, and then the largest magnitude among
+// their summands.
 func allReduce(devices int, summands ...summand) program {
 	b := &builder{function: &function{}}
 	var results []tensor
@@ -185,7 +190,7 @@ func allReduce(devices int, summands ...summand) program {
 	return b.program(append(results, b.allReduce("maximum", largest, devices))...)
 }
 
-// sumEverywhere gives every device the complete sums that have not been added up yet, in one collective.
+// sumEverywhere all-reduces, in one collective, the sums that are complete and have not been added up yet.
 func (g *gradients) sumEverywhere() error {
 	var open []int
 	var summands []summand
@@ -235,7 +240,7 @@ func (b *builder) allGather(x tensor, devices int) tensor {
 	return b.op("all_gather", fmt.Sprintf("{all_gather_dim = 0 : i64, %s}", everyone(devices)), x.kind, []int{x.size() * devices}, x)
 }
 
-// everyone is the attribute by which all devices work together.
+// everyone returns the attribute that puts all devices into one group of a collective.
 func everyone(devices int) string {
 	group := make([]string, devices)
 	for i := range group {
@@ -244,7 +249,7 @@ func everyone(devices int) string {
 	return fmt.Sprintf("replica_groups = dense<[[%s]]> : tensor<1x%dxi64>", strings.Join(group, ", "), devices)
 }
 
-// Spread implements several.Joint: it gives all devices the gradients of the step.
+// Spread implements multidevice.Joint. It gives all devices the gradients of the step.
 func (g *gradients) Spread(headOnly bool) (err error) {
 	defer nameStage(&err, "sending gradients")
 	b, t := g.blocks, g.training
@@ -293,7 +298,7 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 	return err
 }
 
-// own is what a device has of a sum over all.
+// own returns a device's buffers of a sum over all devices: its share, and the rest if there is one.
 func (x *sum) own() []handle {
 	if x.rest == nil {
 		return []handle{x.whole}
@@ -301,7 +306,7 @@ func (x *sum) own() []handle {
 	return []handle{x.whole, x.rest}
 }
 
-// gather is the program that gives every device whole vectors of some sizes, of which each has a share and the rest.
+// gather returns the program that all-gathers vectors of the given sizes. Each device starts with its share and the rest of each vector.
 func gather(kind string, devices int, sizes ...int) program {
 	b := &builder{function: &function{}}
 	all := make([]tensor, len(sizes))
@@ -311,7 +316,7 @@ func gather(kind string, devices int, sizes ...int) program {
 	return b.program(all...)
 }
 
-// gathered declares a device's share of a vector of n numbers and its rest, as far as they are not empty, and returns the vector.
+// gathered declares a device's share and the rest of a vector of n numbers as inputs, unless they are empty. It returns the whole vector.
 func (b *builder) gathered(kind string, n, devices int) tensor {
 	if devices == 1 || n < devices {
 		return b.input(kind, n)

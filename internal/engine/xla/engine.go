@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// revision is raised whenever the programs round differently than before. Version 0.1.0 has the first.
+// revision is raised whenever the programs round differently than before. Version 0.1.0 has revision 1.
 const revision = 3
 
 // device is the engine on a device.

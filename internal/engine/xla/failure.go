@@ -11,14 +11,14 @@ import (
 )
 
 // On GPUs, a launch that fails reports success, and puts its error into the results. The failed GPU then skips the next collective, in
-// which the others would wait for ever. So no collective is launched with an argument that has failed. A failure after that is found by
-// Failure, which works while all other calls hang.
+// which the other GPUs would wait for ever. So no collective is launched with an argument that has failed. The method Failure finds
+// a failure after the launch, and works even while all other calls hang.
 
-// exchanged has the buffers that GPUs give to or take from each other, until they are computed.
+// exchanged tracks the buffers that GPUs exchange with each other, until they have been computed.
 type exchanged struct {
 	mu      sync.Mutex
 	pending []arrival
-	failure error // the first
+	failure error // the first failure of a GPU
 }
 
 // cardError is an error of one GPU.
@@ -30,7 +30,7 @@ type cardError struct {
 func (e cardError) Error() string { return fmt.Sprintf("%s has failed: %v", e.card, e.error) }
 func (e cardError) Unwrap() error { return e.error }
 
-// blame makes an error of the plugin name this device, if that is a GPU.
+// blame adds the name of this device, if it is a GPU, to an error of the plugin. It also adds advice if an allocation has failed.
 func (c *client) blame(err error) error {
 	if err == nil || errors.As(err, new(cardError)) {
 		return err
@@ -55,7 +55,7 @@ func (c *client) owner(buffer handle) *client {
 	return c.cards[at]
 }
 
-// watch adds buffers, by device, to those that Failure looks at, and calls it.
+// watch adds buffers, grouped by device, to the buffers that Failure checks, and then calls Failure.
 func (c *client) watch(buffers ...[]handle) error {
 	if len(c.cards) < 2 {
 		return nil
@@ -99,11 +99,11 @@ func (c *client) noteFailure(err error) {
 	x.failure = cmp.Or(x.failure, err)
 }
 
-// slowCall is longer than a launch takes, unless it loads kernels or waits for memory.
+// slowCall is more time than a launch takes, unless it loads kernels or waits for memory.
 const slowCall = time.Second
 
-// failedSlowly returns the error in the result of a call that has taken long. The allocator waits ten seconds for memory before it fails,
-// and each further call would wait as long.
+// failedSlowly returns the error in the result of a call that has taken long. That saves time: the allocator waits ten seconds for memory
+// before it fails, and each further call would wait as long.
 func (c *client) failedSlowly(began time.Time, result handle) error {
 	if c.card == "" || time.Since(began) < slowCall {
 		return nil
@@ -142,7 +142,7 @@ func (c *client) forgiveNCCL(failure error) {
 	x.failure = nil
 }
 
-// unwatch forgets all buffers.
+// unwatch forgets all watched buffers.
 func (c *client) unwatch() {
 	x := &c.exchanged
 	x.mu.Lock()

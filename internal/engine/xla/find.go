@@ -28,7 +28,7 @@ var ErrNoPlugin = errprefix.XLA.Errorf(`no PJRT plugin is installed: for NVIDIA 
 // Plugin is a plugin that is installed.
 type Plugin struct {
 	Path string
-	root string // folder of Python packages that it lies in; empty if unknown
+	root string // folder of Python packages that contains the plugin; empty if unknown
 
 	budget gpumemory.Budget
 }
@@ -69,31 +69,32 @@ func Look() (*Plugin, error) {
 	return nil, errprefix.XLA.Errorf("there is no plugin in %s, which %s names: install a package there with pip install --target", place, EnvPlugin)
 }
 
-// rootOf returns the folder of Python packages around a plugin that was named by its file. Libraries are loaded from there, so it is the
-// working directory or a shared temporary folder only if the plugin is installed there as a package.
+// rootOf returns the folder of Python packages around a plugin that was named by its file. Libraries are loaded from that folder. So the
+// result is the working directory or a shared temporary folder only if the plugin is installed there as a package.
 func rootOf(plugin string) string {
 	packages := filepath.Dir(filepath.Dir(plugin))
 	root := filepath.Dir(packages)
 	if filepath.Base(packages) != "jax_plugins" && (root == "." || owner.Shared(root)) {
-		return plugin // nothing lies below a file
+		return plugin // a file as the root, below which no library can be found
 	}
 	return root
 }
 
-// withoutPlugin are the roots in which Look has found nothing. A search lists the folder of every Python package, and a command looks many times.
+// withoutPlugin caches the roots in which Look has found nothing. A search lists the folder of every Python package, and a command
+// calls Look many times.
 var withoutPlugin sync.Map
 
 // in finds a plugin in a folder of Python packages.
 func in(root string) *Plugin {
 	for _, pattern := range []string{"jax_plugins/*/*plugin*.so", "*/pjrt_c_api_*_plugin.so"} {
 		if found, _ := filepath.Glob(filepath.Join(root, pattern)); len(found) > 0 {
-			return &Plugin{Path: slices.Max(found), root: root} // the newest
+			return &Plugin{Path: slices.Max(found), root: root} // the last name is the newest plugin
 		}
 	}
 	return nil
 }
 
-// roots are the folders in which packages of this machine's Python lie.
+// roots returns the folders of Python packages in which Look searches, in order.
 func roots() (folders []string) {
 	folders = append(installed.BesideProgram("xla"), installed.BesideMetrix("xla")...)
 	if python, err := exec.LookPath("python3"); err == nil {
@@ -109,11 +110,11 @@ func roots() (folders []string) {
 	return append(folders, installed.PythonPackages("/usr/local")...)
 }
 
-// pythons are the answers of askPython, each of which takes a tenth of a second.
+// pythons caches the answers of askPython, each of which takes a tenth of a second.
 var pythons sync.Map
 
-// askPython asks a Python where its packages are. With pyenv, asdf and mise, the python3 in PATH is a program that starts
-// another, and nothing lies beside it.
+// askPython asks a Python where its packages are. With pyenv, asdf and mise, the python3 in PATH is a shim that starts
+// another Python, and no packages lie beside the shim.
 func askPython(python string) (folders []string) {
 	if known, ok := pythons.Load(python); ok {
 		return known.([]string)
@@ -130,7 +131,7 @@ print(sysconfig.get_path("purelib"), sysconfig.get_path("platlib"), sep="\n")`
 	ask.WaitDelay = time.Second
 	answer, err := ask.Output()
 	if err != nil {
-		return nil // there is no Python behind it
+		return nil // the shim has no Python to start
 	}
 	folders = slices.Compact(strings.Split(string(answer), "\n"))
 	return slices.DeleteFunc(folders, func(folder string) bool { return !filepath.IsAbs(folder) })
@@ -140,7 +141,7 @@ print(sysconfig.get_path("purelib"), sysconfig.get_path("platlib"), sep="\n")`
 // faster.
 func (p *Plugin) Accelerates() bool { return !strings.Contains(filepath.Base(p.Path), "cpu") }
 
-// gpu reports whether it is one of XLA's own for GPUs, which have settings in common.
+// gpu reports whether the plugin is one of XLA's own GPU plugins, which have settings in common.
 func (p *Plugin) gpu() bool {
 	return slices.ContainsFunc([]string{"cuda", "rocm", "oneapi", "gpu"}, func(s string) bool { return strings.Contains(filepath.Base(p.Path), s) })
 }
@@ -161,14 +162,14 @@ func (p *Plugin) toolkit() string {
 	return ""
 }
 
-// Open takes a device into use, that numbered ordinal if there are several GPUs. The engine is closed with
+// Open opens a device. If there are several GPUs, ordinal is the number of the one to use. The engine is closed with
 // io.Closer. All engines of a process must be opened for the same GPUs.
 func (p *Plugin) Open(precision engine.Precision, ordinal int) (engine.Engine, error) {
 	return p.OpenSeveral(precision, ordinal)
 }
 
-// OpenSeveral takes devices into use that compute the shards of one worker at the same time. A CPU takes the place of
-// any number of GPUs, for tests.
+// OpenSeveral opens devices that compute the shards of one worker at the same time. For tests, a CPU stands in for
+// any number of GPUs.
 func (p *Plugin) OpenSeveral(precision engine.Precision, ordinals ...int) (engine.Engine, error) {
 	devices, err := p.open(precision, ordinals)
 	if err != nil {
@@ -184,8 +185,8 @@ func (p *Plugin) OpenSeveral(precision engine.Precision, ordinals ...int) (engin
 	return multidevice.Of(all...), nil
 }
 
-// OpenEach returns an engine for each of some devices, in ascending order, for replicas that work independently. Closing the
-// first one closes all.
+// OpenEach returns an engine for each of the given devices, in ascending order, for replicas that work independently. Closing the
+// first engine closes all.
 func (p *Plugin) OpenEach(precision engine.Precision, ordinals ...int) ([]engine.Engine, error) {
 	devices, err := p.open(precision, ordinals)
 	if err != nil {
@@ -193,7 +194,7 @@ func (p *Plugin) OpenEach(precision engine.Precision, ordinals ...int) ([]engine
 	}
 	all := []engine.Engine{devices[0]}
 	for _, d := range devices[1:] {
-		all = append(all, struct{ engine.Engine }{d}) // without Close
+		all = append(all, struct{ engine.Engine }{d}) // the wrapper hides Close
 	}
 	return all, nil
 }

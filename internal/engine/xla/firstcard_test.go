@@ -52,7 +52,7 @@ func TestActivationsThatDoNotFitAreRecomputedOrRefused(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs gigabytes under the race detector")
 	}
-	mostRuns := func(gib int, recipe string) (most int) { // of the programs of the backbone
+	mostRuns := func(gib int, recipe string) (most int) { // the most runs of any program of the backbone
 		x := openIdleRun(t, 1, gib, false, recipe)
 		x.step(t)
 		for _, p := range x.programs {

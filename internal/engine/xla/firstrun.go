@@ -10,32 +10,35 @@ import (
 // allocator, which waits for the whole GPU; XLA and NCCL can deadlock if a collective is waiting for that GPU meanwhile. First runs
 // are not confined to the first step: they also follow head-only epochs, evaluations and changes of the world size.
 //
-// Compiling or loading a program evicts the CUDA graphs of all others. Their next run instantiates them again, which allocates
-// device memory, and so counts as a first run too.
+// Compiling or loading a program evicts the CUDA graphs of all other programs. Their next run instantiates the graphs again, which
+// allocates device memory, and so counts as a first run too.
 type firstRuns struct {
-	gate sync.RWMutex // held by the launch of a collective, and shared by compilations and first runs until they have ended
-	seen sync.Map     // for each launch, how many compilations had ended before it
+	// gate is locked by the launch of a collective. Compilations and first runs hold its read lock until they have ended.
+	gate sync.RWMutex
+	seen sync.Map // for each launch, how many compilations had ended before it
 
-	begun, ended atomic.Int64 // compilations
+	begun, ended atomic.Int64 // numbers of compilations that have begun and ended
 	linked       atomic.Bool  // there are collectives with other workers (link.go), even for a single device
 
 	mu      sync.Mutex
-	pending []arrival // the ends of the latest collective, by device
+	pending []arrival // the end events of the latest collective, by device
 }
 
-// launch is a program on a device; a collective has none. A sum over a link has no program either.
+// launch identifies a program on a device. A collective has no device, and a sum over a link has neither device nor program.
 type launch struct {
 	program, device handle
-	summed          int // elements of such a sum. NCCL prepares an algorithm when a size first needs it
+	// summed is the number of elements of a sum over a link. NCCL prepares an algorithm when a size first needs it.
+	summed int
 }
 
-// warm reports whether a program has run on its device since the end of every compilation that has begun.
+// warm reports whether a launch has run since the latest compilation ended, with no compilation in progress.
 func (f *firstRuns) warm(l launch) bool {
 	ended, _ := f.seen.Load(l)
 	return ended == f.begun.Load()
 }
 
-// beginCompiling waits for the collectives, and holds further ones back until end is called, which it must be even after an error.
+// beginCompiling waits for the running collectives, and holds further ones back until end is called. The caller must call end even
+// after an error.
 func (c *client) beginCompiling() (end func(), err error) {
 	f := &c.firstRuns
 	f.gate.RLock()
@@ -43,7 +46,8 @@ func (c *client) beginCompiling() (end func(), err error) {
 	return func() { f.ended.Add(1); f.gate.RUnlock() }, c.awaitCollective()
 }
 
-// guarded calls start, which launches a program and returns its results by device.
+// guarded calls start, which launches a program and returns its results by device. It keeps first runs and collectives apart, as
+// firstRuns describes.
 func (c *client) guarded(l launch, start func() ([][]handle, error)) ([][]handle, error) {
 	f, collective := &c.firstRuns, l.device == nil
 	switch {
@@ -76,7 +80,8 @@ func (c *client) guarded(l launch, start func() ([][]handle, error)) ([][]handle
 	return results, err
 }
 
-// noteCollective remembers the end of a collective in place of that of the one before: a device runs them in order.
+// noteCollective records the end events of a collective. They replace the events of the collective before, since a device runs
+// collectives in order.
 func (c *client) noteCollective(results [][]handle) error {
 	f := &c.firstRuns
 	f.mu.Lock()

@@ -24,12 +24,12 @@ func (c *client) fusesAttention() bool {
 	return c.platform == "cuda" && (c.fusedAttention || gpumemory.ForcesFusedAttention())
 }
 
-// deterministic belongs into every backward call. In deterministic mode, XLA marks only the first of two equal calls in a program itself,
-// and then finds no graph for the second.
+// deterministic must be in the configuration of every backward call. In deterministic mode, XLA itself marks only the first of two
+// equal calls in a program, and then finds no graph for the second.
 const deterministic = `"force_deterministic": true`
 
-// fusedAttention is attention by XLA's calls of cuDNN, which never store the scores. They take [rows][tokens][heads][channels], and give
-// [rows][heads][tokens][channels] in the memory order of the former.
+// fusedAttention writes attention as XLA's calls of cuDNN, which never store the scores. The calls take [rows][tokens][heads][channels].
+// They return [rows][heads][tokens][channels], but in the memory order of their inputs.
 func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, back) {
 	n, count, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
 	split := func(v tensor) tensor { return l.reshape(v, n, count, layer.Heads, size) }
@@ -53,7 +53,8 @@ func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, bac
 	}
 }
 
-// overChannels describes a product of two operands that gives scores; overTokens one of scores, summed over a dimension, and an operand.
+// overChannels describes a product of two operands over their channels, which gives scores. overTokens describes a product of
+// scores and an operand, summed over the scores' dimension over.
 func overChannels(name string) string         { return dotNumbers(name, 3, 3, 2) }
 func overTokens(name string, over int) string { return dotNumbers(name, over, 1, 1) }
 
@@ -62,7 +63,8 @@ func dotNumbers(name string, left, right, leftHeads int) string {
 		`"lhs_batch_dimensions": [0, %d], "rhs_batch_dimensions": [0, 2]}`, name, left, right, leftHeads)
 }
 
-// callCuDNN writes a custom call with the fields of a CudnnfMHABackendConfig. It has results like the given ones, and a workspace.
+// callCuDNN writes a custom call whose config has the fields of a CudnnfMHABackendConfig. Its results have the types of like,
+// followed by a workspace.
 func (b *builder) callCuDNN(target string, config []string, operands []tensor, like ...tensor) (results []tensor) {
 	operands = b.local(operands)
 	for _, t := range append(like, tensor{kind: "ui8", dims: []int{0}}) {

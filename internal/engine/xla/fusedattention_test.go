@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// BenchmarkFusedAttention compares cuDNN's attention with that of matrix products, for a ViT-S/16 on an NVIDIA GPU: its speed, the relative
-// distance of its gradients, and whether they have the same bits twice.
+// BenchmarkFusedAttention compares cuDNN's attention with attention by matrix products, for a ViT-S/16 on an NVIDIA GPU. It reports the
+// speed, the relative distance of the gradients, and whether two runs give the same bits.
 func BenchmarkFusedAttention(b *testing.B) {
 	const batch = 128
 	m, err := model.Build(model.Spec{Arch: "vit_s16", Side: 224, Dim: 384})

@@ -12,7 +12,7 @@ import (
 // pass; and the backward pass of the head. They are the same for any number of workers and devices. A mean
 // over the non-zero terms takes a fourth program, which counts them first.
 
-// fuseMixup is Fuse of such a step.
+// fuseMixup is Fuse for a step that mixes feature maps with all negatives.
 func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
 	f.dealMixup()
@@ -35,7 +35,8 @@ func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finis
 	return dMaps, func() ([]engine.Value, error) { return f.finish(values) }, err
 }
 
-// mixAll starts head, mixup and loss of own shards, and returns the results of mixAndCompare. The further terms arrive in values.
+// mixAll starts head, mixup and loss of the worker's shards, and returns the results of mixAndCompare. The losses of the further
+// terms are downloaded to values.
 func (f *fusion) mixAll(values []shardValue, maps []handle) ([][]handle, error) {
 	embedded, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return f.embed(c, f.First+i, maps[i]) })
 	if err != nil {
@@ -68,7 +69,7 @@ func (f *fusion) mixAll(values []shardValue, maps []handle) ([][]handle, error) 
 	return f.eachShard(start)
 }
 
-// compareFurther starts the further terms of own shards, which see no mixes.
+// compareFurther starts the further loss terms of the worker's shards. These terms see no mixes.
 func (f *fusion) compareFurther(values []shardValue) error {
 	if len(f.own[0].further) == 0 {
 		return nil
@@ -83,7 +84,7 @@ func (f *fusion) compareFurther(values []shardValue) error {
 	return f.reportLosses(values, losses)
 }
 
-// backwardHeads sums the gradients of the loss, and starts the backward pass through the heads of own shards.
+// backwardHeads sums the gradients of the loss, and starts the backward pass through the head for each of the worker's shards.
 func (f *fusion) backwardHeads(maps []handle, mixed [][]handle) ([]engine.DeviceRows, error) {
 	byEmbeddings, err := f.startTotal("embedding gradients", 0, f.Rows)
 	totals := []*rowSums{byEmbeddings}
@@ -118,7 +119,7 @@ func (f *fusion) backwardHeads(maps []handle, mixed [][]handle) ([]engine.Device
 	return dMaps, err
 }
 
-// countTerms runs the forward pass of the loss, and gives each device the counts of all shards.
+// countTerms runs the forward pass of the loss, and gives each device the counts of non-zero terms of all shards.
 func (f *fusion) countTerms(compare func(i int, c *comparison) ([]handle, error)) ([]handle, error) {
 	own, err := f.eachShard(compare)
 	if err != nil {
@@ -130,9 +131,10 @@ func (f *fusion) countTerms(compare func(i int, c *comparison) ([]handle, error)
 	return f.gather("term counts", column(own, 0), termKinds, nil)
 }
 
+// crossesShards reports whether an image can be mixed with partners from other shards.
 func (f *fusion) crossesShards() bool { return !f.WithinShards && f.training.Shards > 1 }
 
-// dealMixup gives each device the comparison of mixes that it makes itself.
+// dealMixup gives each device its copy of the comparison. The devices make the mixes themselves.
 func (f *fusion) dealMixup() {
 	f.Mix.Rows = &metrix.MixedRows{}
 	if f.loss.CountsMixes(f.Mix) {

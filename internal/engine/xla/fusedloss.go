@@ -7,15 +7,15 @@ import (
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 )
 
-// A fused step that mixes no images or feature maps runs the programs of a step that is not fused, and so has its bits. The embeddings and
-// their gradients pass from one program to the next on the devices.
+// A fused step that mixes no images or feature maps runs the same programs as a step that is not fused, and so computes the same bits.
+// The embeddings and their gradients pass from one program to the next on the devices.
 
 // FusesLoss implements mixpool.Device.
 func (a accelerator) FusesLoss(c engine.Comparison) bool {
 	return a.loss != nil && sizeComparison(a.replica, c).fits()
 }
 
-// fuseLoss is Fuse of such a step.
+// fuseLoss is Fuse for a step that mixes no images or feature maps.
 func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
 	f.deal(newComparison(f.replica, f.Comparison), false)
@@ -61,7 +61,8 @@ func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish
 	return dMaps, func() ([]engine.Value, error) { return f.finish(values) }, err
 }
 
-// compareEmbeddings gathers the embeddings of own shards and starts their loss. The values arrive with the figures of the step.
+// compareEmbeddings gathers the embeddings of the worker's shards, and starts their loss. The values are valid only once the downloads
+// in late.figures have ended.
 func (f *fusion) compareEmbeddings(own []handle) (values []shardValue, err error) {
 	home := f.Batch.Embeddings
 	all, err := f.gather("embeddings", own, f.Batch.Dim, home)
@@ -90,7 +91,8 @@ func (f *fusion) compareEmbeddings(own []handle) (values []shardValue, err error
 	return values, errors.Join(err, f.reportLosses(values, losses))
 }
 
-// gradientOfShard takes the rows of own shard i from the exact sums of the gradients with respect to all embeddings, as floats.
+// gradientOfShard returns the rows of the worker's shard i, as floats, from the exact sums of the gradients with respect to all
+// embeddings.
 func (f *fusion) gradientOfShard(c *comparison, i int, sums *rowSums) ([]handle, error) {
 	size := f.n * f.Batch.Dim
 	v := newInvocation(c.client)

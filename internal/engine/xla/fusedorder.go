@@ -6,11 +6,11 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 )
 
-// The mixes that an anchor is compared with begin with the rows of its class. If these lie in several shards, the fused step divides the
-// batch in the order of the classes instead. Every device has all embeddings and feature maps, so nothing more travels. Gradients
-// return to the order of the batch by the inverse gather, because a scatter has no fixed order.
+// The mixes that an anchor is compared with have a row of its class as their first partner. If the rows of a class lie in several shards,
+// the fused step divides the batch in the order of the classes instead. Every device has all embeddings and feature maps, so nothing
+// more is transferred. Gradients return to the order of the batch by the inverse gather, because a scatter has no fixed order.
 
-// orderByClass lets the programs of a comparison take the rows class by class. It changes nothing if those of each class are adjacent.
+// orderByClass lets the programs of a comparison take the rows class by class. It changes nothing if the rows of each class are adjacent.
 func (x *comparison) orderByClass() {
 	x.order = classorder.Of(x.Batch.Labels)
 	if x.order == nil {
@@ -32,9 +32,9 @@ func (s *share) orderOfRows() (rows, positions tensor) {
 // orderedShard is the part of the order whose rows a shard mixes with all others.
 type orderedShard struct {
 	*share
-	from      tensor // its first position
-	rows      tensor // of the batch
-	positions tensor // of all rows of the batch
+	from      tensor // the shard's first position in the order
+	rows      tensor // the indices of the shard's rows in the batch
+	positions tensor // the position of each row of the batch in the order
 }
 
 func (s *share) orderedShard(from tensor, n int) orderedShard {
@@ -42,7 +42,8 @@ func (s *share) orderedShard(from tensor, n int) orderedShard {
 	return orderedShard{s, from, s.window(rows, from, n), positions}
 }
 
-// toBatch puts the values of the shard's rows into their places among zeros, which have the dimensions of like.
+// toBatch returns a tensor with the dimensions of like, which has the values of the shard's rows at their indices in the batch, and
+// zeros elsewhere.
 func (o orderedShard) toBatch(values, like tensor) tensor {
 	n := values.dims[0]
 	at := o.do("subtract", o.positions, o.spread(o.from, o.positions))

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// newHead begins a program of a shard that has the weights of the head.
+// newHead begins a program for a shard, with the weights and running statistics as its first arguments.
 func (f *fusion) newHead(c *comparison, shard int) (*lowering, *share) {
 	l := newLowering(f.network, f.precision, key{stage: model.Head, mode: engine.Frozen, rows: f.n}, len(f.blocks.Weights))
 	v := &invocation{builder: &l.builder, device: c.client, arguments: []handle{c.weights, c.buffers}}
@@ -24,7 +24,7 @@ func (l *lowering) featureMaps(x tensor, n int) tensor {
 	return l.channelsLast(l.reshape(x, n, in.C, in.H, in.W))
 }
 
-// headGradient is that of the last backward pass; it has no value if the head has no parameters.
+// headGradient returns the gradient of the head's parameters from the last backward pass, or nil if the head has no parameters.
 func (l *lowering) headGradient() []tensor {
 	if lo, hi := l.network.StageRange(model.Head); lo == hi {
 		return nil
@@ -60,12 +60,12 @@ func (f *fusion) embed(c *comparison, shard int, maps handle) ([]handle, error) 
 	})
 }
 
-// mixupArguments are the vectors with which the program of mixAndCompare begins. The last two may have no value.
+// mixupArguments are the first arguments of the program of mixAndCompare. partners and counts may be absent.
 type mixupArguments struct{ maps, first, partners, counts tensor }
 
-// mixAndCompare starts mixup and loss of a shard, and their backward pass. It adds to the sums of c, and returns the loss, the gradient
-// with respect to the shard's feature maps as first partners, and that of the head. While c is counting, it only returns termKinds values for
-// each row of the shard: the counts in the first row, and zeros in the others.
+// mixAndCompare starts mixup and loss of a shard, and their backward pass. It adds to the sums of c. It returns the loss, the gradient
+// with respect to the shard's feature maps as first partners, and the gradient of the head's parameters. While c is counting, it only
+// returns termKinds values for each row of the shard: the counts in the first row, and zeros in the others.
 func (f *fusion) mixAndCompare(c *comparison, shard int, maps, partners, counts handle) ([]handle, error) {
 	l, s := f.newHead(c, shard)
 	size, rows := f.network.Features.Size(), f.Batch.Size()
@@ -104,7 +104,7 @@ func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 		s.counted = l.sum(l.as("f64", l.reshape(in.counts, f.Batch.Size(), termKinds)), 0)
 	}
 	var da, db tensor
-	precision := l.precision // of the head
+	precision := l.precision // the precision of the head's products
 	s.mixes = func(labels tensor) {
 		pairs, own := tensor{dims: []int{f.n, m}}, l.window(labels, first, f.n)
 		lambda := l.spread(s.numbered(0), pairs)
@@ -156,16 +156,16 @@ func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 
 // addToSums adds the gradients among the results of mixAndCompare to the sums of c, and returns the other results.
 func (f *fusion) addToSums(c *comparison, out []handle) (others []handle, err error) {
-	for i, to := range c.sums { // the last shard's is left to the collective
+	for i, to := range c.sums { // the last shard's gradients stay floats, which the collective converts
 		if to.shard != nil {
-			err = errors.Join(err, c.settle(to, f.training.Short && i == 1 && !c.own()))
+			err = errors.Join(err, c.accumulate(to, f.training.Short && i == 1 && !c.own()))
 		}
 		to.shard = out[1+i]
 	}
 	return append(out[:1:1], out[1+len(c.sums):]...), err
 }
 
-// lambdasOfShard draws those of the shard's rows with their m partners: the whole batch, or the shard.
+// lambdasOfShard draws the lambdas of the shard's rows with their m partners, which are the whole batch or the shard.
 func (s *share) lambdasOfShard(m int) (all []float32) {
 	drawn := make([]float32, s.of.Batch.Size())
 	n, from := len(drawn)/s.of.shards, 0
@@ -230,7 +230,7 @@ func (l *lowering) poolMixes(p *mixpool.Pooling, a, b, lambda tensor) (tensor, f
 	linear, withMax := p.Parts()
 	pairs, sides := tensor{dims: []int{n, m, channels}}, [2]tensor{a, b}
 	weights := [2]tensor{lambda, l.do("subtract", l.number(lambda, 1), lambda)}
-	// mix has the dimensions of like, those of the pairs first.
+	// mix returns the mixes of x, with the dimensions of like. The two dimensions of the pairs come first.
 	mix := func(like tensor, x [2]tensor, rest ...int) tensor {
 		for i := range x {
 			x[i] = l.do("multiply", l.spread(weights[i], like, 0, 1), l.spread(x[i], like, append([]int{i}, rest...)...))
@@ -265,7 +265,7 @@ func (l *lowering) poolMixes(p *mixpool.Pooling, a, b, lambda tensor) (tensor, f
 	}
 }
 
-// linearPart is that of a pooling of mixes. It is zero for max pooling alone.
+// linearPart writes the linear part of a pooling of mixes; see package mixpool. It is zero for max pooling alone.
 func (l *lowering) linearPart(linear model.PoolTokens, x tensor) (tensor, back) {
 	if linear.Class || linear.Mean {
 		return l.poolTokens(&linear, x)
@@ -274,12 +274,12 @@ func (l *lowering) linearPart(linear model.PoolTokens, x tensor) (tensor, back) 
 	return zeros, func(tensor) tensor { return l.number(x, 0) }
 }
 
-// argmax returns the maximum of floats over a dimension, and its first position. It takes one reduction, of integers that are ordered as the
-// floats are, with the position in their last bits.
+// argmax returns the maximum of floats over a dimension, and its first position. It needs only one reduction, over integer keys that are
+// ordered as the floats are, and that have the position in their lowest bits.
 func (b *builder) argmax(x tensor, over int) (largest, position tensor) {
 	const bits, last = 24, 1<<24 - 1
 	integer := func(like tensor, v int64) tensor { return b.fill(like, fmt.Sprint(v)) }
-	ordered := func(x tensor) tensor { // its own inverse
+	ordered := func(x tensor) tensor { // this mapping is its own inverse
 		return b.do("xor", x, b.do("and", b.do("shift_right_arithmetic", x, integer(x, 31)), integer(x, math.MaxInt32)))
 	}
 	keys := b.as("i64", ordered(b.op("bitcast_convert", "", "i32", x.dims, x)))
@@ -289,7 +289,8 @@ func (b *builder) argmax(x tensor, over int) (largest, position tensor) {
 	return b.op("bitcast_convert", "", "f32", largest.dims, largest), b.as("i32", b.do("subtract", integer(keys, last), b.do("and", keys, integer(keys, last))))
 }
 
-// gatherShards is the program that joins the shards of all devices, which have been dealt in turns.
+// gatherShards returns the program that joins the shards of all devices in the order of the batch. The shards were dealt to the
+// devices round-robin, and each device has turns of them.
 func gatherShards(size, turns, devices int) program {
 	b := &builder{function: &function{}}
 	own := make([]tensor, turns)

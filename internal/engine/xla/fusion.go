@@ -8,17 +8,17 @@ import (
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 )
 
-// A fused step queues all that lies between the backbone's forward and backward pass: with feature mixup of all negatives (fusedhead.go), or
-// without mixup before the embeddings (fusedloss.go). Embeddings are gathered and their gradients summed exactly: among the devices for a
-// worker without others or with a link to them (linkstep.go), and otherwise through the host.
+// A fused step queues all that lies between the backbone's forward and backward pass. It either has feature mixup with all negatives
+// (fusedhead.go), or no mixup before the embeddings (fusedloss.go). Embeddings are gathered, and their gradients are summed exactly.
+// That happens among the devices if the run has a single worker or the workers have a link (linkstep.go), and otherwise through the host.
 
 // fusion is a fused step of a worker.
 type fusion struct {
-	*replica // the first
+	*replica // the replica of the first device
 	mixpool.Step
-	own  []*comparison // by device
+	own  []*comparison // each device's copy of the comparison
 	n    int           // rows of a shard
-	left []handle      // buffers to free at the end
+	left []handle      // buffers to free in end
 }
 
 // Fuse implements mixpool.Device.
@@ -32,15 +32,15 @@ func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish fun
 
 func (a accelerator) newFusion(s mixpool.Step) *fusion {
 	f := &fusion{replica: a.replica, Step: s, n: s.Batch.Size() / a.training.Shards}
-	f.lagging = s.Gather == nil
+	f.checksLater = s.Gather == nil
 	f.Batch.Proxies = f.blocks.Proxies.Of(f.blocks.Weights)
 	keepLocked(f.gradients, "rows", s.Batch.Embeddings)
 	keepLocked(f.gradients, "gradients", s.Rows)
 	return f
 }
 
-// deal gives each device the comparison. Its sums are those of the gradients with respect to embeddings, proxies and the feature maps of
-// partners, as far as there are any.
+// deal gives each device its copy of the comparison. The sums of a copy are for the gradients with respect to the embeddings, to the
+// proxies if the loss has any, and to the partners' feature maps if partners is set.
 func (f *fusion) deal(x *comparison, partners bool) {
 	for _, d := range f.Devices {
 		c := *x
@@ -57,6 +57,7 @@ func (f *fusion) deal(x *comparison, partners bool) {
 	}
 }
 
+// end frees the buffers of the fused step. Buffers that are still being downloaded are freed later.
 func (f *fusion) end() {
 	f.free(slices.DeleteFunc(f.left, func(x handle) bool { return slices.Contains(f.copying, x) })...)
 	for _, c := range f.own {
@@ -73,13 +74,14 @@ func (f *fusion) end() {
 	}
 }
 
-// report starts the download of one of the figures of the step, from a buffer that lives until its end.
+// report starts the download of a figure of the step, such as a loss. The buffer lives until the download has ended.
 func report[E element](f *fusion, to []E, from handle) error {
 	f.copying = append(f.copying, from)
-	return travel(&f.figures, f.client, to, from)
+	return startDownload(&f.figures, f.client, to, from)
 }
 
-// eachShard calls do for all own shards, those of different devices at the same time. What it returns lives until the end.
+// eachShard calls do for all of the worker's shards, concurrently for different devices. The buffers that do returns live until
+// fusion.end.
 func (f *fusion) eachShard(do func(i int, c *comparison) ([]handle, error)) ([][]handle, error) {
 	results := make([][]handle, f.Count)
 	err := each(f.own, func(d int, c *comparison) (err error) {
@@ -93,6 +95,7 @@ func (f *fusion) eachShard(do func(i int, c *comparison) ([]handle, error)) ([][
 	return results, err
 }
 
+// column returns the result with the index at from each list of results.
 func column(results [][]handle, at int) (handles []handle) {
 	for _, r := range results {
 		handles = append(handles, r[at])
@@ -105,8 +108,8 @@ func (f *fusion) amongDevices() bool {
 	return f.link != nil || f.Gather == nil && (len(f.own) == 1 || f.joined && f.Count%len(f.own) == 0)
 }
 
-// gather gives each device the rows of the whole batch, given those of own shards. If they pass through the host, they do so in home, unless
-// that is nil.
+// gather gives each device the rows of the whole batch, given the rows of the worker's shards. If the rows pass through the host, they
+// are collected in home, or in a new slice if home is nil.
 func (f *fusion) gather(what string, own []handle, width int, home []float32) ([]handle, error) {
 	size, devices := f.n*width, len(f.own)
 	if f.link != nil {
@@ -127,7 +130,7 @@ func (f *fusion) gather(what string, own []handle, width int, home []float32) ([
 	arrived := new(sum)
 	var err error
 	for i, shard := range own {
-		err = errors.Join(err, travel(arrived, f.client, home[(f.First+i)*size:][:size], shard))
+		err = errors.Join(err, startDownload(arrived, f.client, home[(f.First+i)*size:][:size], shard))
 	}
 	err = errors.Join(err, arrived.arrive())
 	if err == nil && f.Gather != nil {
@@ -139,7 +142,7 @@ func (f *fusion) gather(what string, own []handle, width int, home []float32) ([
 	return f.giveAll(home)
 }
 
-// onAll runs a program on all devices. Its results live until the end.
+// onAll runs a program on all devices. Its results live until fusion.end.
 func (f *fusion) onAll(p program, arguments [][]handle) ([][]handle, error) {
 	results, err := f.runOnAll(p, arguments)
 	if err != nil {
@@ -170,7 +173,7 @@ func (f *fusion) sumProxies() (err error) {
 	all := make([]*sum, len(f.own))
 	for d, c := range f.own {
 		if all[d] = c.sums[1]; all[d].shard != nil {
-			err = errors.Join(err, c.settle(all[d], f.training.Short))
+			err = errors.Join(err, c.accumulate(all[d], f.training.Short))
 		} else if f.link != nil {
 			err = errors.Join(err, c.complement(all[d]))
 		}
@@ -186,7 +189,7 @@ func (f *fusion) sumProxies() (err error) {
 	return err
 }
 
-// finish waits for what the step has computed before its backward pass.
+// finish waits for the losses and statistics that the step has computed before its backward pass, and returns each shard's loss.
 func (f *fusion) finish(values []shardValue) ([]engine.Value, error) {
 	err := errors.Join(f.figures.arrive(), f.checkEarlier())
 	for _, c := range f.own {

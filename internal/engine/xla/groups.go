@@ -8,18 +8,18 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// groupIndex finds the optimizer's group of each trained weight, without storing a number for each. It counts only the groups that are
-// trained. Its table has a column for each tile of a packed vector. The first row is the group of the tile's first weight, and the others
-// are the positions in the tile at which further groups begin.
+// groupIndex finds the optimizer's group of each trained weight, without storing a number for each weight. It counts only the groups
+// that are trained. A packed vector is divided into tiles, and the table has a column for each tile. The first row has the group of the
+// tile's first weight. The other rows have the positions in the tile at which further groups begin.
 type groupIndex struct {
 	table       handle
 	rows, tiles int
 }
 
-// tileBits is the logarithm of the weights of a tile. Few groups of a real network are smaller, so the table has few rows.
+// tileBits is log2 of the number of weights in a tile. Few groups of a real network are smaller than a tile, so the table has few rows.
 const tileBits = 8
 
-// indexGroups uploads the index, once.
+// indexGroups uploads the groupIndex, once.
 func (r *replica) indexGroups() (err error) {
 	if r.groups.table != nil || len(r.trained) == 0 {
 		return nil
@@ -30,7 +30,7 @@ func (r *replica) indexGroups() (err error) {
 	return err
 }
 
-// groupTable returns the rows of a groupIndex for so many trained weights.
+// groupTable returns the rows of a groupIndex. trained is the number of trained weights.
 func groupTable(groups []optim.Group, trained int) [][]int32 {
 	var starts []int
 	at := 0
@@ -59,7 +59,7 @@ func groupTable(groups []optim.Group, trained int) [][]int32 {
 // argument gives a program the table.
 func (x groupIndex) argument(v *invocation) tensor { return v.argument("i32", x.rows*x.tiles, x.table) }
 
-// numbers returns the group of each weight in a part of a packed vector, given that table.
+// numbers returns the group of each weight in a part of a packed vector. table is the result of argument.
 func (x groupIndex) numbers(v *builder, table tensor, part engine.Part) tensor {
 	at := v.numbering(tensor{dims: []int{part.Len()}}, 0)
 	at = v.do("add", at, v.integer(at, part.Lo))

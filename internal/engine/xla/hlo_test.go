@@ -40,7 +40,7 @@ func (t *target) cost(tb testing.TB, text string) cost {
 	}
 	dir := tb.TempDir()
 	dump := overridden(nil, "xla_dump_to", appendMessage(nil, textField, []byte(dir)))
-	dump = overridden(dump, "xla_backend_optimization_level", appendNumber(nil, numberField, 0)) // of the machine code, which comes later
+	dump = overridden(dump, "xla_backend_optimization_level", appendNumber(nil, numberField, 0)) // the level affects only the machine code, which is generated after the HLO
 	dump = with(dump, "xla_gpu_disable_gpuasm_optimizations", true)
 	require.NoError(tb, t.compile(text, with(dump, "xla_dump_hlo_as_text", true)...))
 	files, _ := filepath.Glob(filepath.Join(dir, "*after_optimizations.txt"))
@@ -126,7 +126,7 @@ func (m module) used(computation, name string) (share float64) {
 	return min(share, 1)
 }
 
-// flops are those of an instruction if it is a matrix product or a convolution.
+// flops returns the floating-point operations of an instruction if it is a matrix product or a convolution.
 func (m module) flops(computation string, i instruction) float64 {
 	size := func(name string) float64 { return float64(m.array(computation, name).size()) }
 	if f := hloFilter.FindStringSubmatch(i.attributes); f != nil {

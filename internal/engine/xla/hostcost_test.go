@@ -49,7 +49,7 @@ func (silentRing) ReduceScatterIntegers(context.Context, vocabulary.Step, string
 	return nil
 }
 
-// amongNodes makes the run that of the first of some workers. Until the embeddings are gathered, its GPUs are in the forward pass.
+// amongNodes makes the run behave as the first of nodes workers. Until the embeddings are gathered, its GPUs are in the forward pass.
 func (x *idleRun) amongNodes(nodes int) {
 	shards := x.place.Own.Count
 	members := make([]vocabulary.Shards, nodes)
@@ -71,8 +71,8 @@ func onStandIn(b *testing.B, gpus int) engine.Engine {
 	return openGPUs(b, engine.BF16, gpus)
 }
 
-// BenchmarkHost is the host's share of a step of eight GPUs. For mining, the embeddings must be as short as those that the stand-in
-// delivers. It needs about 10 GB of memory.
+// BenchmarkHost measures the host's share of a step of eight GPUs. For mining, the embeddings must have no more dimensions than
+// the embeddings that the stand-in delivers. The benchmark needs about 10 GB of memory.
 func BenchmarkHost(b *testing.B) {
 	e := onStandIn(b, 8)
 	for _, c := range []struct {

@@ -2,11 +2,11 @@ package xla
 
 import "math"
 
-// nearness is minus the distance of the Poincaré ball, see package metrix. With x = 2q (1-s) / (1-q)^2 it is
+// nearness is minus the distance of the Poincaré ball, see package metrix. With q = tanh(sqrt(c) r)^2 and x = 2q (1-s) / (1-q)^2 it is
 //
 //	-2/sqrt(c) arsinh( sqrt(x) )
 //
-// which single precision knows to its last digits.
+// In this form, single precision is accurate to its last digits.
 func nearness(c, r float64) adjust {
 	root := math.Sqrt(c)
 	q := min(math.Pow(math.Tanh(root*r), 2), 1-2e-3)
@@ -25,7 +25,7 @@ func nearness(c, r float64) adjust {
 	}
 }
 
-// through gives a form a function of the similarities in their place.
+// through returns a form that applies f to the similarities, and then inner to the result.
 func through(f adjust, inner form) form {
 	return form{
 		formula: func(t terms, factors [2]tensor) (tensor, back) {

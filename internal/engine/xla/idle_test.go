@@ -27,18 +27,18 @@ type idle struct {
 	staging  []byte
 	digest   hash.Hash32 // if not nil, gets all uploads and the text of all launches
 	unitRows []float32
-	next     int // of them
+	next     int // index of the next of unitRows to deliver
 	bus      int // bytes to and from the host
 	peers    int // bytes between devices
 
 	executions, uploads int
 	download            tensor // the event of every download
-	waits               []int  // for each wait for one, the executions before it
+	waits               []int  // for each wait for a download, the number of executions before it
 
 	limit    int                  // bytes of each device
 	running  map[*idleProgram]int // first runs and collectives that nobody has waited for
 	seen     map[launch]bool
-	overlaps int // of the two
+	overlaps int // how often a first run and a collective have overlapped
 
 	hears func(f entry, w *words, bytes int) // if not nil, every call
 }
@@ -46,7 +46,7 @@ type idle struct {
 type idleProgram struct {
 	text       string
 	results    []tensor
-	runs       int // on the first device
+	runs       int // number of runs on the first device
 	collective bool
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// fill adds n rows of zeros.
+// fill appends n rows of zeros to x.
 func fill(x engine.Input, n, size int) engine.Input {
 	if n <= 0 {
 		return x
@@ -22,7 +22,7 @@ func fill(x engine.Input, n, size int) engine.Input {
 	return x
 }
 
-// marks are flags as the program images takes them.
+// marks converts flags to bytes, as the program of images takes them.
 func marks(flags []bool) []byte {
 	out := make([]byte, len(flags))
 	for i, set := range flags {
@@ -33,8 +33,8 @@ func marks(flags []bool) []byte {
 	return out
 }
 
-// images is the program that makes floats of n images, as engine.Input.Write does. The levels are a table in it:
-// arithmetic might round otherwise than the host's.
+// images returns the program that converts n images from bytes to floats, as engine.Input.Write does. It looks the levels up in a
+// table, because arithmetic on the device might round differently than on the host.
 func images(n, height, width int, levels [3][256]float32) program {
 	b := &builder{function: &function{}}
 	pixels, mirrored := b.input("ui8", n*height*width*3), b.input("ui8", n)

@@ -2,11 +2,11 @@ package xla
 
 import "errors"
 
-// invocation is a program in the making together with its arguments.
+// invocation is a program that is being written, together with the buffers of its arguments.
 type invocation struct {
 	*builder
 	device         *client
-	arguments, own []handle // own are those of this invocation alone
+	arguments, own []handle // own are the buffers that start frees after the launch
 	zero           tensor   // see rounded
 	err            error
 }
@@ -15,13 +15,13 @@ func newInvocation(c *client) *invocation {
 	return &invocation{builder: &builder{function: &function{}, precision: "HIGHEST"}, device: c}
 }
 
-// argument gives the program a vector of the device.
+// argument gives the program a vector that is on the device.
 func (v *invocation) argument(kind string, n int, x handle) tensor {
 	v.arguments = append(v.arguments, x)
 	return v.input(kind, n)
 }
 
-// send gives it a vector of the host.
+// send uploads a vector from the host, and gives it to the program as an argument.
 func send[E element](v *invocation, x []E) tensor {
 	sent, err := upload(v.device, x)
 	v.err, v.own = errors.Join(v.err, err), append(v.own, sent)
@@ -29,7 +29,7 @@ func send[E element](v *invocation, x []E) tensor {
 	return v.argument(kind, len(x), sent)
 }
 
-// constant gives it a number that stays on the device. Unlike a literal, it leaves the program the same for all values.
+// constant gives the program a number that stays on the device. Unlike a literal, it leaves the program's text the same for all values.
 func (v *invocation) constant(n int) tensor {
 	sent, err := v.device.resident(n)
 	v.err = errors.Join(v.err, err)
@@ -53,17 +53,18 @@ func (c *client) resident(n int) (handle, error) {
 	return sent.(handle), nil
 }
 
+// sendZero gives the program the zero that rounded needs, once.
 func (v *invocation) sendZero() {
 	if v.zero.from == nil {
 		v.zero = v.constant(0)
 	}
 }
 
-// times multiplies and rounds before anything is added.
+// times multiplies, and rounds the product before anything is added to it. That prevents a fused multiply-add.
 func (v *invocation) times(x, y tensor) tensor { return v.rounded(v.do("multiply", x, y)) }
 
-// rounded keeps the compiler from computing x together with what follows, which rounds once instead of twice: it
-// applies an exclusive or with zeros that the compiler does not know.
+// rounded keeps the compiler from fusing x with the next operation, which would round once instead of twice. To that end, it
+// applies an exclusive or with a zero whose value the compiler does not know.
 func (v *invocation) rounded(x tensor) tensor {
 	v.sendZero()
 	bits := v.op("bitcast_convert", "", "i"+x.kind[1:], x.dims, x)
@@ -71,10 +72,10 @@ func (v *invocation) rounded(x tensor) tensor {
 	return v.op("bitcast_convert", "", x.kind, x.dims, bits)
 }
 
-// run starts the program, which returns results, and frees what is of this invocation alone.
+// run starts the program with the given results, and frees the buffers that belong only to this invocation.
 func (v *invocation) run(results ...tensor) ([]handle, error) { return v.start(v.program(results...)) }
 
-// start is run of a program that has been written for the same arguments.
+// start is like run, for a program that has already been written for the same arguments.
 func (v *invocation) start(p program) ([]handle, error) {
 	defer func() { v.device.free(v.own...) }()
 	if v.err != nil {

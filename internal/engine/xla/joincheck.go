@@ -15,13 +15,13 @@ import (
 // With an IOMMU or PCIe's ACS between two GPUs, their sums and copies can be wrong without an error, or hang (joinwatch.go). So the devices
 // of a worker are checked before they first sum. The sums send and receive about 133 MiB on each device, and the copies at most 102 MiB.
 
-// verdict is the result of that check.
+// verdict is the result of checking the devices of a worker.
 type verdict struct {
 	checked sync.Once
 	err     error // why the devices must not sum among themselves
 }
 
-// checkJoint returns why some devices must not sum among themselves. Only the first call for an engine checks them.
+// checkJoint returns why the worker's devices must not sum among themselves, or nil. Only the first call for an engine checks them.
 func (g *gradients) checkJoint() error {
 	v := &g.compiled.verdict
 	v.checked.Do(func() {
@@ -31,7 +31,8 @@ func (g *gradients) checkJoint() error {
 	return v.err
 }
 
-// checkSumsAndCopies is the check. It calls enter before each wait. The copies are checked also if the sums have failed, since mixup needs them.
+// checkSumsAndCopies checks the sums and the copies among the devices, and calls enter before each wait. The copies are checked even if
+// the sums have failed, since mixup needs them.
 func (g *gradients) checkSumsAndCopies(enter func(awaited)) error {
 	ofSums := g.checkSums(enter)
 	if errors.Is(ofSums, multidevice.ErrUnusable) {
@@ -52,7 +53,7 @@ func (g *gradients) checkSumsAndCopies(enter func(awaited)) error {
 	return err
 }
 
-// checkSums starts NCCL, and sums the pattern at each length.
+// checkSums starts NCCL, and sums a test pattern (sumcheck.go) at each trial length.
 func (g *gradients) checkSums(enter func(awaited)) error {
 	if err := g.startCollectives(enter); err != nil {
 		return err
@@ -79,7 +80,7 @@ func (g *gradients) checkSums(enter func(awaited)) error {
 	return nil
 }
 
-// sumInPlace runs a collective with one argument, and replaces that of each device by its result.
+// sumInPlace runs a collective with one argument, and replaces each device's argument by its result.
 func (g *gradients) sumInPlace(p program, own []handle) error {
 	results, err := g.together(p, slices.Collect(slices.Chunk(own, 1)))
 	for d := range results {
@@ -119,11 +120,11 @@ func (g *gradients) startCollectives(enter func(awaited)) error {
 	return err
 }
 
-// skippedSum is a program that sums only if its argument is 0. The compiler cannot know that it never is.
+// skippedSum returns a program that sums only if its argument is 0. The argument never is 0, but the compiler cannot know that.
 func skippedSum(devices int) program {
 	b := &builder{function: &function{}}
 	x := b.input("i32", 1)
-	inner := &builder{function: &function{}, count: b.count + 2} // its names follow those of the branch's number and of the result
+	inner := &builder{function: &function{}, count: b.count + 2} // its values are numbered after the branch index and the result
 	own := x
 	own.from = inner.function
 	sum := inner.allReduce("add", own, devices)
@@ -131,8 +132,8 @@ func skippedSum(devices int) program {
 	return b.program(b.op("case", branches, x.kind, x.dims, b.reshape(x)))
 }
 
-// trialSum is the program that gives every device the sum of n integers, by all collectives that steps use. One half is scattered and
-// gathered, and the other is all-reduced.
+// trialSum returns the program that gives every device the sum of n integers, by all collectives that steps use. One half of the
+// vector is scattered and gathered, and the other half is all-reduced.
 func trialSum(n, devices int) program {
 	b := &builder{function: &function{}}
 	x := b.input("i64", n)

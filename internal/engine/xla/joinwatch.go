@@ -23,7 +23,7 @@ const (
 )
 
 const (
-	// usualTimeout holds for an engine that was not given the worker's.
+	// usualTimeout is the timeout of an engine that was not given the worker's timeout.
 	usualTimeout = 10 * time.Minute
 	// leastCompilation is the time that the compiler gets, however short the timeout is.
 	leastCompilation = time.Minute
@@ -31,13 +31,14 @@ const (
 	stopGrace = 3 * time.Second
 )
 
-// patience bounds the waits of the check.
+// patience has the timeout and the stop channel that bound the waits in the check of a worker's devices.
 type patience struct {
 	timeout time.Duration // 0 is no limit
 	stop    <-chan struct{}
 }
 
-// SetPatience gives the check of several devices a worker's --timeout, and the channel that stops the worker. It comes before Open.
+// SetPatience gives the check of several devices a worker's --timeout, and the channel that stops the worker. It must be called
+// before Open.
 func (c *client) SetPatience(timeout time.Duration, stop <-chan struct{}) {
 	c.patience = patience{timeout, stop}
 }
@@ -55,8 +56,8 @@ func (p patience) limit(a awaited) time.Duration {
 	return min(p.timeout, gpulink.HangLimit)
 }
 
-// watch calls check, which announces each of its waits. If one lasts too long, watch abandons check, since nothing interrupts the plugin.
-// It counts ticks, so that time pauses while the process is suspended. Its lines of progress keep a supervisor from giving up first.
+// watch calls check, which announces each of its waits. If a wait lasts too long, watch abandons check, since nothing interrupts the plugin.
+// watch counts ticks, so that time pauses while the process is suspended. It logs progress, which keeps a supervisor from giving up first.
 func (p patience) watch(check func(enter func(awaited)) error) error {
 	entered, ended, gone := make(chan awaited), make(chan error, 1), make(chan struct{})
 	defer close(gone)

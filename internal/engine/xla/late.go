@@ -9,24 +9,24 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// late is what a fused step (fusedhead.go) downloads without keeping a device waiting. Loss and batch statistics are read once the backward
-// pass is queued. The range of the gradients is checked a step later, or before the weights are fetched.
+// late holds what a fused step (fusedhead.go) downloads without keeping a device waiting. The loss and the batch statistics, called
+// figures, are read once the backward pass is queued. The range of the gradients is checked a step later, or before the weights are fetched.
 type late struct {
-	figures    sum         // has the copies of loss and statistics
-	statistics [][]float32 // of each forward pass; later steps use their memory again
-	passes     int         // that have statistics in this step
-	lagging    bool        // this step checks its range later
-	ranges     [2][]*sum   // of the last step, and of this one
-	outOfRange error
+	figures     sum         // tracks the downloads of loss and statistics
+	statistics  [][]float32 // batch statistics of each forward pass; later steps reuse the memory
+	passes      int         // number of forward passes with statistics in this step
+	checksLater bool        // this step checks the range of its gradients later
+	ranges      [2][]*sum   // range checks that are pending: of earlier steps, and of this step
+	outOfRange  error
 
-	// A buffer that is freed during its copy becomes free at any time, which shifts the addresses of later ones (copies.go). So these small
-	// ones stay until the figures have arrived, or until the next step replaces them.
+	// A buffer that is freed during its download becomes free at an unpredictable time, which shifts the addresses of later buffers
+	// (copies.go). So these small buffers are kept until the figures have arrived, or until the next step replaces them.
 	copying        []handle
 	largest, rates handle
 }
 
 // countLater starts the download of the statistics of a forward pass through the backbone.
-func (t *tape) countLater(still bool) error {
+func (t *tape) countLater(allFrozen bool) error {
 	if t.passes == len(t.statistics) {
 		t.statistics = append(t.statistics, make([]float32, t.blocks.Statistics.Len()))
 	}
@@ -36,14 +36,14 @@ func (t *tape) countLater(still bool) error {
 	if p.counted == nil {
 		return nil
 	}
-	if still { // the stage is released at once
+	if allFrozen { // the backbone is not trained, so its stage is released at once
 		t.copying = append(t.copying, p.counted)
 		t.stages[model.Backbone].counted = nil
 	}
-	return travel(&t.figures, t.client, p.statistics.Of(values), p.counted)
+	return startDownload(&t.figures, t.client, p.statistics.Of(values), p.counted)
 }
 
-// countInto adds these statistics to the sums of a step.
+// countInto waits for the statistics that countLater has downloaded, and adds them to the sums of a step.
 func (g *gradients) countInto(b *engine.Blocks) error {
 	err := g.figures.arrive()
 	for _, values := range g.statistics[:g.passes] {
@@ -64,10 +64,10 @@ func (g *gradients) freeCopied() {
 func (g *gradients) checkLater(largest handle) error {
 	x := &sum{top: make([]int32, 1)}
 	g.ranges[1] = append(g.ranges[1], x)
-	return travel(x, g.client, x.top, largest)
+	return startDownload(x, g.client, x.top, largest)
 }
 
-// checkEarlier refuses the weights if an earlier step had summands out of range.
+// checkEarlier returns an error if an earlier step had summands out of range, which makes the weights unusable.
 func (g *gradients) checkEarlier() error {
 	for _, x := range g.ranges[0] {
 		err := x.arrive()
@@ -77,9 +77,9 @@ func (g *gradients) checkEarlier() error {
 	return g.outOfRange
 }
 
-// endStep makes the step an earlier one, also if it was given up.
+// endStep ends the present step, even if it was given up. Its pending range checks join those of earlier steps.
 func (g *gradients) endStep() {
-	_ = g.figures.arrive() // which nobody will read
+	_ = g.figures.arrive() // nobody will read the figures
 	g.freeCopied()
-	g.passes, g.lagging, g.ranges = 0, false, [2][]*sum{append(g.ranges[0], g.ranges[1]...)}
+	g.passes, g.checksLater, g.ranges = 0, false, [2][]*sum{append(g.ranges[0], g.ranges[1]...)}
 }

@@ -8,43 +8,44 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// lowering turns the layers of a stage into programs. Values between layers are channels-last, [rows][height][width]
-// [channels], as cuDNN and cuBLAS take them; the input and the output of a stage are channels-first. It has a method for each kind of layer, and hence many.
+// lowering turns the layers of a stage into programs. Values between layers are channels-last, [rows][height][width][channels], as
+// cuDNN and cuBLAS take them. The input and the output of a stage are channels-first. The type has many methods, one for each kind
+// of layer. Each writes the layer's forward pass, and returns a function that writes its backward pass.
 type lowering struct {
 	builder
 	network         *model.Network
-	weights         int // in the block that params is
+	weights         int // length of params
 	mode            engine.Mode
-	kind            string      // of values between layers
-	fused           bool        // attention is cuDNN's
-	still           bool        // nothing is trained up to here, so nobody asks for gradients
-	reached         int         // end of the parameters so far
-	params, buffers tensor      // the flat blocks
-	own             engine.Part // of params: those of the leg that is being written
+	kind            string      // element type of the values between layers
+	fused           bool        // attention uses cuDNN's fused kernels
+	allFrozen       bool        // nothing is trained up to here, so no gradients are needed
+	reached         int         // end offset of the parameters that have been read so far
+	params, buffers tensor      // the flat vectors of weights and of running statistics
+	own             engine.Part // the part of params that belongs to the leg that is being written
 	offset          tensor      // own.Lo, as an argument of that leg
-	keep            tensor      // of a network with Drops, see engine.Forward
+	keep            tensor      // stochastic depth factors, if the network has Drops; see engine.Forward.Keep
 	gradients       map[model.Ref]tensor
-	statistics      map[model.Ref]tensor // of live batch norms
+	statistics      map[model.Ref]tensor // batch statistics of live batch norms
 }
 
-// back writes the backward pass through layers: from the gradient with respect to their output to that with
-// respect to their input, or to nothing where nobody asks for it.
+// back writes the backward pass through layers. It takes the gradient with respect to their output, and returns the gradient with
+// respect to their input, or the zero tensor if that is not needed.
 type back func(dy tensor) tensor
 
-// view is one of the parameters or buffers in single precision.
+// view returns one parameter or buffer from its flat vector, in single precision.
 func (l *lowering) view(p model.Param, block tensor) tensor {
 	return l.reshape(l.part(block, engine.Part{Lo: p.Offset, Hi: p.Offset + p.Size}), p.Shape...)
 }
 
-// param is a parameter of the layer that is being added.
+// param returns a parameter of the layer that is being added, and updates allFrozen and reached.
 func (l *lowering) param(r model.Ref) tensor {
 	p := l.network.Params[r]
-	l.still, l.reached = l.still && !l.network.Trains(r), max(l.reached, p.Offset+p.Size)
+	l.allFrozen, l.reached = l.allFrozen && !l.network.Trains(r), max(l.reached, p.Offset+p.Size)
 	return l.weight(p)
 }
 
-// weight reads a parameter. A leg finds its own by an offset that is an argument, so equal blocks share one program. XLA also moves a
-// conversion before static slices, and each leg would then convert all weights of the network.
+// weight reads a parameter. A leg finds its own parameters by an offset that is an argument, so that equal blocks share one program.
+// With static slices, XLA would also move the type conversion before them, and each leg would convert all weights of the network.
 func (l *lowering) weight(p model.Param) (x tensor) {
 	if l.own.Lo <= p.Offset && p.Offset+p.Size <= l.own.Hi {
 		at := l.do("add", l.offset, l.integer(l.offset, p.Offset-l.own.Lo))
@@ -57,14 +58,14 @@ func (l *lowering) weight(p model.Param) (x tensor) {
 	return x
 }
 
-// gradient notes the gradient with respect to a parameter.
+// gradient records the gradient with respect to a parameter, if that parameter is trained.
 func (l *lowering) gradient(r model.Ref, d tensor) {
 	if l.network.Trains(r) {
 		l.gradients[r] = l.as("f32", l.reshape(d, d.size()))
 	}
 }
 
-// zeros stand for the frozen ones of some views.
+// zeros puts zeros into values for each frozen view that the function some selects.
 func (l *lowering) zeros(views []model.Param, values map[model.Ref]tensor, some func(p model.Param) bool) {
 	for i, p := range views {
 		if p.Frozen && some(p) {
@@ -80,7 +81,7 @@ func (l *lowering) layers(layers []model.Layer, x tensor) (tensor, back, error) 
 		if err != nil {
 			return x, nil, err
 		}
-		if l.still {
+		if l.allFrozen {
 			b = nil
 		}
 		backs, x = append(backs, b), y
@@ -148,13 +149,13 @@ func (l *lowering) layer(layer model.Layer, x tensor) (y tensor, b back, err err
 	return y, b, err
 }
 
-// single computes a layer in single precision, whatever the kind of x.
+// single computes a layer in single precision, whatever the element type of x.
 func (l *lowering) single(x tensor, layer func(x tensor) (tensor, back)) (tensor, back) {
 	y, b := layer(l.as("f32", x))
 	return l.as(x.kind, y), func(dy tensor) tensor { return l.as(x.kind, b(l.as("f32", dy))) }
 }
 
-// planar is single for a pooling layer that takes and gives channels-first values.
+// planar is like single, for a pooling layer whose input and output are channels-first.
 func (l *lowering) planar(x tensor, layer func(x tensor) (tensor, back)) (tensor, back) {
 	y, b := l.single(l.channelsFirst(x), layer)
 	return l.channelsLast(y), func(dy tensor) tensor { return l.channelsLast(b(l.channelsFirst(dy))) }
@@ -163,10 +164,10 @@ func (l *lowering) planar(x tensor, layer func(x tensor) (tensor, back)) (tensor
 func (b *builder) channelsFirst(x tensor) tensor { return b.transpose(x, 0, 3, 1, 2) }
 func (b *builder) channelsLast(x tensor) tensor  { return b.transpose(x, 0, 2, 3, 1) }
 
-// shapeOf is that of a row of a channels-last value.
+// shapeOf returns the shape of one row of a channels-last value.
 func shapeOf(x tensor) model.Shape { return model.Shape{C: x.dims[3], H: x.dims[1], W: x.dims[2]} }
 
-// withBias adds a value for each channel, if the layer has them.
+// withBias adds the bias of each channel, if the layer has a bias.
 func (l *lowering) withBias(y tensor, r model.Ref) tensor {
 	if r == model.None {
 		return y
@@ -182,7 +183,7 @@ func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, back) {
 		return l.patchEmbedding(layer, x)
 	}
 	weight := l.as(x.kind, l.param(layer.W))
-	// missed are the pixels behind a picture that no window reaches, less those that are padding.
+	// missed returns the pixels at the end of an image that no window reaches. It is negative if the windows reach into the padding.
 	missed := func(n, windows int) int { return n - (windows-1)*layer.Stride - layer.Kernel + layer.Pad }
 	h, w := missed(in.H, out.H), missed(in.W, out.W)
 	y := l.convolve(x, weight, images+"x[o, i, 0, 1]->"+images,
@@ -200,8 +201,8 @@ func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, back) {
 	}
 }
 
-// patchEmbedding is a convolution whose windows tile the image, as a matrix product. XLA does not recognise the gradient of its
-// weights as one of cuDNN's, and would compute it as a dilated convolution.
+// patchEmbedding writes a convolution whose windows tile the image, as a matrix product. As a convolution, XLA would not recognise
+// the gradient of its weights as an operation of cuDNN, and would compute it as a dilated convolution.
 func (l *lowering) patchEmbedding(layer *model.Conv, x tensor) (tensor, back) {
 	n, k, out := x.dims[0], layer.Kernel, layer.Output(shapeOf(x))
 	patches := l.transpose(l.reshape(x, n, out.H, k, out.W, k, layer.In), 0, 1, 3, 5, 2, 4)
@@ -212,7 +213,7 @@ func (l *lowering) patchEmbedding(layer *model.Conv, x tensor) (tensor, back) {
 	}
 }
 
-// linear multiplies the channels of every pixel, or all values of a row, which are then one pixel.
+// linear multiplies the channels of every pixel by the weights. Unless layer.Each is set, all values of a row count as one pixel.
 func (l *lowering) linear(layer *model.Linear, in tensor) (tensor, back) {
 	x, out := in, layer.Output(shapeOf(in))
 	if !layer.Each {
@@ -246,23 +247,23 @@ func (l *lowering) relu(x tensor) (tensor, back) {
 }
 
 func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, back, error) {
-	before := l.still
+	before := l.allFrozen
 	main, mainBack, err := l.layers(layer.Main, x)
 	if err != nil {
 		return x, nil, err
 	}
-	after := l.still
-	l.still = before
+	after := l.allFrozen
+	l.allFrozen = before
 	short, shortBack, err := l.layers(layer.Shortcut, x)
 	if err != nil {
 		return x, nil, err
 	}
-	l.still = l.still && after
+	l.allFrozen = l.allFrozen && after
 	kept := func(v tensor) tensor { return v }
 	if layer.Drop > 0 && l.mode != engine.Eval {
 		n := x.dims[0]
 		factors := l.part(l.keep, engine.Part{Lo: layer.DropAt * n, Hi: (layer.DropAt + 1) * n})
-		factors.again = nil // they are saved, since their position would give each block a program of its own
+		factors.again = nil // the factors are saved, since their offset would give each block a program of its own
 		kept = func(v tensor) tensor {
 			return l.do("multiply", v, l.spread(l.as(v.kind, factors), v, 0))
 		}
@@ -276,15 +277,15 @@ func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, back, erro
 	}, nil
 }
 
-// maxPool takes the largest of the values that a window sees at each of its places. The backward pass looks
-// where the largest was first, because a scatter would add in an order of its own.
+// maxPool takes the maximum over the offsets within a window. The backward pass finds the first offset with the maximum by
+// comparisons, because a scatter would add in no fixed order.
 func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, back) {
 	k, s := layer.Kernel, layer.Stride
 	out := layer.Output(shapeOf(x))
-	// reach is the extent of all windows' pixels at one place.
+	// reachH and reachW are the extent of the pixels that all windows have at one offset.
 	reachH, reachW := (out.H-1)*s+1, (out.W-1)*s+1
 	around := []int{0, layer.Pad, layer.Pad, 0}
-	// seen calls do with what all windows see at a place.
+	// seen calls do for each offset (i, j) within a window, with the pixels of all windows at that offset.
 	seen := func(do func(v tensor, i, j int)) {
 		padded := l.pad(x, l.lowest(tensor{kind: x.kind}), around, around, make([]int, 4))
 		for i := range k {

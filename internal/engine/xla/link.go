@@ -12,28 +12,29 @@ import (
 )
 
 // With a link, NCCL sums over the devices of all workers. It works in place on buffers of the plugin, in a stream of its own (views.go),
-// so its sums overlap with the programs. No program depends on the number of workers, and none has a collective in such a step: two
-// communicators that run at once can deadlock. linkstep.go has the sums of a step, and sumcheck.go those of the check.
+// so its sums overlap with the programs. No program depends on the number of workers. In a step over a link, no program has a
+// collective, because two communicators that run at once can deadlock. linkstep.go has the sums of a step, and sumcheck.go has the
+// trial sums.
 
 // abortLimit is how long NCCL may take to end its kernels. After that, Failure ends the worker.
 const abortLimit = 30 * time.Second
 
 // link implements gpulink.Link.
 type link struct {
-	*client // of the first device
+	*client // the client of the first device
 	devices []*replica
 	streams []stream
 	library *nccl.Library
 	comm    *nccl.Communicator
-	ranks   int // the devices of all workers
+	ranks   int // number of devices of all workers
 
 	follower *follower
 
-	leased []*lease  // since the last time that the streams were idle
-	inputs []arrival // the ends of the programs that compute these
+	leased []*lease  // buffers that were lent to NCCL since the streams were last idle
+	inputs []arrival // end events of the programs that compute the leased buffers
 
 	started int        // how many of the step's sums are queued
-	largest [][]handle // by device: the largest magnitudes among its summands for the rows
+	largest [][]handle // by device: the largest magnitudes among its summands of row gradients
 }
 
 // NewLink implements gpulink.Accelerator.
@@ -68,7 +69,7 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 	return l, nil
 }
 
-// contexts are nil for devices that are no GPUs.
+// contexts retains the CUDA contexts of the devices. It returns nil if they are not GPUs.
 func (l *link) contexts() (*nccl.Contexts, error) {
 	if l.card == "" {
 		return nil, nil
@@ -99,7 +100,7 @@ func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
 		trial.Right[i], err = checkSum(l.devices, m.Factors[m.First:], totalOf(m.Factors), n, add)
 	}
 	if err == nil {
-		err = l.awaitSums() // which frees their memory
+		err = l.awaitSums() // this also frees the memory of the sums
 	}
 	if err == nil && m.Measures {
 		trial.Bandwidth, err = l.bandwidth(m.Devices)
@@ -111,7 +112,7 @@ func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
 	return trial, l.awaitSums()
 }
 
-// sumFromHost returns what each device has after a sum.
+// sumFromHost uploads a summand to each device, sums over the link, and returns the result of each device.
 func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
 	own := make([]handle, len(l.devices))
 	defer func() { l.free(own...) }()
@@ -131,7 +132,7 @@ func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
 	return sums, err
 }
 
-// copyOf returns a vector that a program has computed, as all other summands are.
+// copyOf uploads x and passes it through a program, so that it is the result of a program as all other summands are.
 func copyOf(c *client, x []int64) (handle, error) {
 	v := newInvocation(c)
 	results, err := v.run(v.do("negate", v.do("negate", send(v, x))))
@@ -144,7 +145,7 @@ func copyOf(c *client, x []int64) (handle, error) {
 // bandwidth times the second of two long sums, and returns what NCCL's own tests call the bus bandwidth.
 func (l *link) bandwidth(ranks int) (float64, error) {
 	n := 1 << 24
-	if l.card == "" { // a CPU in place of GPUs
+	if l.card == "" { // a CPU stands in for GPUs
 		n = 1 << 12
 	}
 	var took time.Duration
@@ -167,10 +168,10 @@ func (l *link) bandwidth(ranks int) (float64, error) {
 	return 2 * 8 * float64(n) * float64(ranks-1) / float64(ranks) / took.Seconds(), nil
 }
 
-// zeros returns n integers on each device, once they are computed. The caller frees them, also after an error.
+// zeros returns a vector of n integer zeros on each device, once they are computed. The caller frees them, even after an error.
 func (l *link) zeros(n int) (all []handle, err error) {
 	for _, one := range l.devices {
-		none, err := one.run(nothing(n))
+		none, err := one.run(zeroSummand(n))
 		if err != nil {
 			return all, err
 		}
@@ -191,8 +192,8 @@ const (
 	overlapped role = false
 )
 
-// allReduceOver queues the sum of vectors of n elements over all devices of all workers. It takes one from each own device, and leaves in
-// its place the sum, or nil after an error. Floats are added as the integers of their bits.
+// allReduceOver queues the sum of vectors of n elements over all devices of all workers. own has a vector for each of the worker's
+// devices. Each is replaced by the sum, or by nil after an error. Floats are added as the integers of their bits.
 func allReduceOver[E float32 | int64](l *link, own []handle, n int, r role) error {
 	l.endLeases()
 	summands := slices.Clone(own)
@@ -229,7 +230,7 @@ func allReduceOver[E float32 | int64](l *link, own []handle, n int, r role) erro
 	return err
 }
 
-// handOver gives each stream its buffer, unless the program of one has failed.
+// handOver gives each stream its buffer, and returns the addresses. It fails if the program of a buffer has already failed.
 func (l *link) handOver(leased []*lease) (addresses []uintptr, err error) {
 	for d, s := range l.streams {
 		q, err := s.ask(bufferReady, leased[d].buffer)
@@ -277,7 +278,7 @@ func (l *link) Close() error {
 		return err
 	}
 	<-l.follower.over
-	_ = cmp.Or(l.awaitInputs(), l.awaitCollective()) // of a step that was given up
+	_ = cmp.Or(l.awaitInputs(), l.awaitCollective()) // these waits belong to a step that was given up
 	l.free(slices.Concat(l.largest...)...)
 	l.endLeases(l.leased...)
 	l.firstRuns.linked.Store(false)

@@ -98,11 +98,11 @@ func TestAFirstRunWaitsForTheSumsOfALink(t *testing.T) {
 	require.False(t, early.hasHappened(q.first), "the launch does not wait for the other worker")
 	summedBefore := make(chan bool)
 	go func() {
-		none, _ := early.run(nothing(n + 1))
+		none, _ := early.run(zeroSummand(n + 1))
 		early.free(none...)
 		summedBefore <- early.hasHappened(q.first)
 	}()
-	none, err := late.run(nothing(n + 2)) // which takes as long as the other's would without the guard
+	none, err := late.run(zeroSummand(n + 2)) // which takes as long as the other's would without the guard
 	require.NoError(t, err)
 	late.free(none...)
 	other, err := add(late)

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// A step over a link sums the embeddings, their gradients, and each leg's gradients as soon as it is launched. Every device then has all
-// sums, as those of a single worker do. A worker checks the range of its own summands, and the workers tell each other.
+// A step over a link sums the embeddings, their gradients, and each leg's gradients as soon as the leg is launched. Every device then has
+// all sums, as the devices of a single worker do. Each worker checks the range of its own summands, and tells the others the result.
 
 // Begin implements gpulink.Link.
 func (l *link) Begin() {
@@ -18,7 +18,8 @@ func (l *link) Begin() {
 	}
 }
 
-// Start implements gpulink.Link. Each sum is a collective of its own, so all workers make the same ones, whenever they hear of them.
+// Start implements gpulink.Link. Each sum is a separate collective, so all workers run the same collectives, however their calls of
+// Start divide the gradients.
 func (l *link) Start(from int) (err error) {
 	defer nameStage(&err, "summing gradients")
 	for ; l.started < len(l.devices[0].sums); l.started++ {
@@ -39,7 +40,7 @@ func (l *link) Start(from int) (err error) {
 	return nil
 }
 
-// add makes what each device has of a sum that over all workers.
+// add replaces each device's own sum by the sum over all workers.
 func (l *link) add(all []*sum, r role) error {
 	for d, x := range all {
 		if err := l.devices[d].complement(x); err != nil {
@@ -60,12 +61,12 @@ func (l *link) add(all []*sum, r role) error {
 // complement makes x.whole all that this device adds to a sum, which is zeros if it had no shard.
 func (g *gradients) complement(x *sum) error {
 	if x.shard != nil {
-		return g.settle(x, false)
+		return g.accumulate(x, false)
 	}
 	if x.whole != nil {
 		return nil
 	}
-	none, err := g.run(g.once(purpose{name: "nothing", sizes: [4]int{x.size()}}, func() program { return nothing(x.size()) }))
+	none, err := g.run(g.once(purpose{name: "nothing", sizes: [4]int{x.size()}}, func() program { return zeroSummand(x.size()) }))
 	if err == nil {
 		x.whole, x.largest = none[0], none[1]
 	}
@@ -95,7 +96,7 @@ func (l *link) Wait(computed func()) (err error) {
 	return err
 }
 
-// fetchRange starts the download of the largest magnitude among all that a device has added in this step.
+// fetchRange starts the download of the largest magnitude among all summands of device d in this step.
 func (l *link) fetchRange(d int, x *sum) (err error) {
 	one, all := l.devices[d], l.largest[d]
 	l.largest[d] = nil
@@ -109,10 +110,11 @@ func (l *link) fetchRange(d int, x *sum) (err error) {
 		return err
 	}
 	x.top = make([]int32, 1)
-	return travel(x, one.client, x.top, x.largest)
+	return startDownload(x, one.client, x.top, x.largest)
 }
 
-// gatherOverLink is gather for shards of so many floats. Each device puts its own among zeros, so workers may have any number of them.
+// gatherOverLink is gather over a link, for shards of size floats. Each device puts its shards into a vector of zeros, and the vectors
+// are summed. So workers may have any number of shards.
 func (f *fusion) gatherOverLink(own []handle, size int) ([]handle, error) {
 	all, n := make([]handle, len(f.own)), size*f.training.Shards
 	defer func() { f.left = append(f.left, all...) }()
@@ -141,7 +143,7 @@ func (f *fusion) gatherOverLink(own []handle, size int) ([]handle, error) {
 	return all, allReduceOver[float32](f.link, all, n, blocking)
 }
 
-// totalOverLink is totalAmongDevices with those of all workers.
+// totalOverLink is totalAmongDevices over the devices of all workers.
 func (f *fusion) totalOverLink(sums []*sum) (all []handle, err error) {
 	err = each(f.own, func(d int, c *comparison) error { return c.complement(sums[d]) })
 	if err == nil {

@@ -7,15 +7,15 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gpulink"
 )
 
-// The host runs ahead of the sums, and may block anywhere in a step if one of them hangs. A goroutine therefore follows their events.
+// The host runs ahead of a link's sums, and may block anywhere in a step if a sum hangs. So a separate goroutine follows their events.
 
 // mostFollowed is how many sums the host may be ahead before it waits.
 const mostFollowed = 1024
 
-// followed is a sum that the host has begun.
+// followed is a sum that the host has queued.
 type followed struct {
 	summands []arrival
-	ends     chan []arrival // gets nil if the sum could not be queued
+	ends     chan []arrival // receives the sum's end events, or nil if it could not be queued
 	bytes    int64
 	role     role
 }
@@ -43,7 +43,7 @@ func newFollower() *follower {
 	return f
 }
 
-// follow counts one sum. The step reports the errors of these events.
+// follow counts one sum. It ignores the errors of the events, which the step reports.
 func (f *follower) follow(x followed) {
 	_ = (&sum{copies: x.summands}).arrive()
 	f.count(func(t *gpulink.Tally) { t.Offered++ })
@@ -78,7 +78,7 @@ func (l *link) Total() gpulink.Tally {
 	return l.Tally()
 }
 
-// follow adds a sum of so many bytes to the tally. queued must be called with its results, or with none after an error.
+// follow adds a sum of the given size to the tally. The caller must call queued with the sum's results, or with nil after an error.
 func (l *link) follow(summands []handle, bytes int64, r role) (queued func(results []handle) error, err error) {
 	x := followed{ends: make(chan []arrival, 1), bytes: 2 * bytes * int64(l.ranks-1) / int64(l.ranks), role: r}
 	x.summands, err = l.arrivals(summands)

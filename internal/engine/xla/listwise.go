@@ -1,9 +1,10 @@
 package xla
 
-// Some forms compare the positives of an anchor with its other candidates, one by one. Their programs are over
+// Listwise losses compare each positive of an anchor with the anchor's other candidates. Their programs work on tensors of
 // [anchors][positives][candidates].
 
-// own are the similarities of the positives that t.at lists, and that type. The backward pass takes gradients to those of all.
+// own returns the similarities of the positives that t.at lists. all has the dimensions [anchors][positives][candidates]. toTerms maps
+// a gradient with respect to own to a gradient with respect to all similarities.
 func (t terms) own() (own, all tensor, toTerms back) {
 	all = tensor{dims: []int{t.s.dims[0], t.at.dims[1], t.s.dims[1]}}
 	here, zero := t.compare("EQ", t.spread(t.at, all, 0, 1), t.numbering(all, 2)), t.number(tensor{kind: "f32", dims: all.dims}, 0)
@@ -12,8 +13,8 @@ func (t terms) own() (own, all tensor, toTerms back) {
 	}
 }
 
-// ranks are the smooth ranks of positives, 1 + SUM_{x != p} w_x sigma((s_x - s_p)/t), for each of some weights that are 1 for
-// positives. The backward pass takes the gradients with respect to them, which are 0 where t.at lists nothing.
+// ranks returns the smooth ranks of the positives, 1 + SUM_{x != p} w_x sigma((s_x - s_p)/t), once for each tensor of weights w. The
+// weights must be 1 for positives. back takes the gradients with respect to the ranks, which must be 0 where t.at lists nothing.
 func (t terms) ranks(temperature float64, weights ...tensor) (ranks []tensor, back func(d ...tensor) tensor) {
 	own, all, toTerms := t.own()
 	each := func(x tensor) tensor { return t.spread(x, all, 0, 2) }
@@ -37,7 +38,7 @@ func (t terms) ranks(temperature float64, weights ...tensor) (ranks []tensor, ba
 	}
 }
 
-// positives are the number of an anchor's positives, and 1 for each place of t.at that lists one.
+// positives returns the number of each anchor's positives, and a mask that is 1 for each entry of t.at that lists a positive.
 func (t terms) positives() (count, listed tensor) {
 	return t.total(t.label), t.as("f64", t.compare("GE", t.at, t.fill(t.at, "0")))
 }
@@ -47,7 +48,7 @@ func smoothPrecision(temperature float64) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		count, listed := t.positives()
 		ranks, toTerms := t.ranks(temperature, t.label, t.member)
-		some := t.compare("GT", count, t.number(count, 1)) // more than the anchor itself
+		some := t.compare("GT", count, t.number(count, 1)) // the anchor has a positive besides itself
 		each := t.do("multiply", listed, t.spread(t.do("divide", t.do("select", some, factors[0], t.number(count, 0)), count), listed, 0))
 		ratio := t.do("divide", ranks[0], ranks[1])
 		y := t.do("subtract", t.do("select", some, factors[0], t.number(count, 0)), t.sum(t.do("multiply", each, ratio), 1))
@@ -67,9 +68,9 @@ func boundedPrecision(c map[string]float64) formula {
 		gap, negative := t.do("subtract", each(t.s), t.spread(own, all, 0, 1)), each(t.do("subtract", t.member, t.label))
 		step, slope := t.stepFromAbove(gap, c)
 		ahead := t.do("multiply", t.as("f32", t.compare("GE", gap, t.number(gap, 0))), each(t.label))
-		among := t.do("maximum", t.sum(t.as("f64", ahead), 2), t.number(listed, 1)) // also where t.at lists nothing
+		among := t.do("maximum", t.sum(t.as("f64", ahead), 2), t.number(listed, 1)) // at least 1, even where t.at lists nothing
 		rank := t.do("add", among, t.sum(t.as("f64", t.do("multiply", step, negative)), 2))
-		whole := t.do("select", t.compare("GT", count, t.number(count, 1)), factors[0], t.number(count, 0)) // more than the anchor itself
+		whole := t.do("select", t.compare("GT", count, t.number(count, 1)), factors[0], t.number(count, 0)) // the anchor needs a positive besides itself
 		parts := t.do("multiply", t.do("multiply", listed, t.spread(t.do("divide", whole, count), listed, 0)), t.do("divide", among, rank))
 		return t.do("subtract", whole, t.sum(parts, 1)), func(d tensor) tensor {
 			byRank := t.as("f32", t.do("divide", t.do("multiply", t.spread(d, parts, 0), parts), rank))

@@ -9,10 +9,10 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// XLA's plugin for GPUs copies other memory than page-locked one through a staging buffer of its whole size. Those buffers come from a
-// page-locked pool that never shrinks. So long vectors are locked where they are, and devices copy them without the host's help.
+// XLA's plugin for GPUs copies memory that is not page-locked through a staging buffer of the same size. Staging buffers come from a
+// page-locked pool that never shrinks. So long vectors are page-locked in place, and devices copy them without the host's help.
 
-// area is memory of the host.
+// area has the arguments of lockMemory and unlockMemory: a range of host memory.
 type area struct {
 	header
 	client handle
@@ -21,13 +21,14 @@ type area struct {
 	_      room
 }
 
-// locks are the page-locked vectors of a plugin's devices. One lock serves all devices, and the driver refuses a second one.
+// locks are the page-locked vectors of a plugin's devices. Locking a vector once serves all devices, and the driver refuses to lock
+// it a second time.
 type locks struct {
 	mu    sync.Mutex
 	areas []*lockedArea
 }
 
-// lockedArea is one of them.
+// lockedArea is a page-locked range of host memory, with the number of its users.
 type lockedArea struct {
 	data  handle
 	size  uintptr
@@ -38,7 +39,8 @@ func (a *lockedArea) contains(data handle, size uintptr) bool {
 	return uintptr(a.data) <= uintptr(data) && uintptr(data)+size <= uintptr(a.data)+a.size
 }
 
-// lock page-locks a vector, unless it is part of one that is locked, until all who asked have called unlock. Not all plugins can.
+// lock page-locks a vector, unless it is part of a locked one. The memory stays locked until all its users have called unlock.
+// With a plugin that cannot lock memory, lock does nothing.
 func lock[E element](c *client, x []E) (unlock func()) {
 	if c.minor < lockingMinor || len(x) == 0 {
 		return func() {}
@@ -79,7 +81,8 @@ func uploadLong[E element](c *client, x []E) (handle, error) {
 	return sent, cmp.Or(err, c.await(done))
 }
 
-// LockPixels page-locks memory from which an evaluation uploads block after block. No upload may be reading it at unlock.
+// LockPixels page-locks memory from which an evaluation uploads block after block. No upload may still be reading it when unlock
+// is called.
 func (a accelerator) LockPixels(x []byte) (unlock func()) { return lock(a.client, x) }
 
 // batchBuffers is how many buffers a data loader fills in turn.
@@ -95,7 +98,8 @@ func (a accelerator) LockImages(x engine.Input) {
 	}
 }
 
-// lockIfRecent moves a vector to the end of the replica's recent batches, and unlocks the one that this displaces.
+// lockIfRecent moves a vector to the end of the replica's list of recent batches, and page-locks it if it was already listed. It unlocks
+// the batch that drops out of the list.
 func lockIfRecent[E element](r *replica, x []E) {
 	own := locked{at: unsafe.SliceData(x)}
 	if i := slices.IndexFunc(r.batches, func(other locked) bool { return other.at == own.at }); i >= 0 {

@@ -6,15 +6,15 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// terms are what anchors are compared with, in tensors that begin with the dimension of the anchors: similarities,
-// labels (1 for positives, 0 for negatives, lambda for mixes), and 1 for those that take part, 0 for others, whose
-// label is 0, too.
+// terms has the candidates that anchors are compared with, as tensors whose first dimension is the anchors. s has the similarities.
+// label is 1 for positives, 0 for negatives, and lambda for mixes. member is 1 for the candidates that take part, and 0 for the
+// others, whose label is 0 too.
 type terms struct {
 	*builder
 	s, label, member tensor
-	at               tensor // where a form lists them: the columns of each anchor's positives, with -1 for none
-	itself           tensor // where it lists them, too: which column is the anchor
-	margin           tensor // of each class, where a form has one
+	at               tensor // if form.lists: the columns of each anchor's positives, padded with -1
+	itself           tensor // if form.lists: which column is the anchor itself
+	margin           tensor // the margin of each class, if the loss has such margins
 }
 
 // formula writes the loss of each anchor, and the backward pass to the similarities. The two factors are those of
@@ -51,7 +51,7 @@ func sums(f metrix.PairLoss, allInDenominator bool) formula {
 	}
 }
 
-// fold is sigma(SUM w rho(slope (s - shift))) of each anchor, in double precision. The greatest exponent is taken out
+// fold writes sigma(SUM w rho(slope (s - shift))) for each anchor, in double precision. The greatest exponent is factored out
 // of sums of exponentials, which keeps them in range.
 func (t terms) fold(f metrix.PairSum, w tensor) (tensor, back) {
 	s, byDistance := t.s, t.number(t.s, 1)
@@ -65,8 +65,8 @@ func (t terms) fold(f metrix.PairSum, w tensor) (tensor, back) {
 	case metrix.TermHinge, metrix.TermDistanceHinge:
 		v, slope = t.do("maximum", x, zero), t.do("select", t.compare("GT", x, zero), byDistance, zero)
 	case metrix.TermExp:
-		greatest := t.largest(t.do("select", t.compare("GT", w, zero), x, t.lowest(x)), behind(x)...)
-		greatest = t.do("maximum", greatest, t.number(greatest, -1e30)) // of nothing
+		greatest := t.largest(t.do("select", t.compare("GT", w, zero), x, t.lowest(x)), innerDims(x)...)
+		greatest = t.do("maximum", greatest, t.number(greatest, -1e30)) // the maximum of no terms would be -Inf
 		v = t.do("exponential", t.do("minimum", t.do("subtract", x, t.spread(greatest, x, 0)), zero))
 		slope, top = v, t.as("f64", greatest)
 	}
@@ -77,10 +77,10 @@ func (t terms) fold(f metrix.PairSum, w tensor) (tensor, back) {
 	}
 }
 
-// coincident is as in package metrix.
+// coincident is the squared distance below which two rows count as equal, as in package metrix.
 const coincident = 1e-9
 
-// distance is sqrt(2 - 2s) of unit rows, with its derivative. Rows that are as good as equal have none.
+// distance writes sqrt(2 - 2s) of unit rows, with its derivative. Both are 0 for rows that are nearly equal.
 func (t terms) distance(s tensor) (d, slope tensor) {
 	squared := t.scale(t.do("subtract", t.number(s, 1), s), 2)
 	apart := t.compare("GE", squared, t.number(s, coincident))
@@ -89,7 +89,7 @@ func (t terms) distance(s tensor) (d, slope tensor) {
 	return t.do("select", apart, d, zero), t.do("select", apart, t.do("divide", t.number(s, -1), d), zero)
 }
 
-// termsAbove is form.above of a loss whose terms are plain.
+// termsAbove returns form.above for a metrix.PairLoss.
 func termsAbove(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
 	side := func(t terms, f metrix.PairSum, w tensor) tensor {
 		s := t.s
@@ -104,7 +104,7 @@ func termsAbove(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
 	}
 }
 
-// sigma applies a side's outer function to sum e^top. It returns the derivative with respect to sum, too.
+// sigma applies the outer function of the positive or negative side to sum * e^top. It also returns the derivative with respect to sum.
 func (t terms) sigma(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
 	scale, zero := t.number(sum, cmp.Or(f.Scale, 1)), t.number(sum, 0)
 	switch f.Aggregate {
@@ -122,21 +122,21 @@ func (t terms) sigma(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
 	return t.do("multiply", scale, sum), scale
 }
 
-// behind are the dimensions of x but for that of the anchors.
-func behind(x tensor) []int { return []int{1, 2}[:len(x.dims)-1] }
+// innerDims returns the indices of all dimensions of x except the first, which is the anchors'.
+func innerDims(x tensor) []int { return []int{1, 2}[:len(x.dims)-1] }
 
 // total adds up what belongs to each anchor, in double precision.
-func (t terms) total(x tensor) tensor { return t.sum(t.as("f64", x), behind(x)...) }
+func (t terms) total(x tensor) tensor { return t.sum(t.as("f64", x), innerDims(x)...) }
 
 // adjust writes a function of similarities, with the backward pass.
 type adjust func(t terms) (tensor, back)
 
-// asTheyAre changes nothing.
+// asTheyAre is the adjust that leaves the similarities unchanged.
 func asTheyAre(t terms) (tensor, back) { return t.s, func(d tensor) tensor { return d } }
 
 // softmaxOfPositives is SUM_p y_p log(1 + SUM_n (1 - y_n) e^{(s_n - own(s_p))/t}).
 func softmaxOfPositives(t float64, own adjust) form {
-	// exponents are those of all candidates, with their weights y.
+	// exponents returns the exponent x of each candidate as a positive, with its weight y.
 	exponents := func(of terms) (x, y tensor, toTerms back) {
 		others := of.do("subtract", of.member, of.label)
 		level, byLevel := of.fold(exponentials(t), others)
@@ -171,7 +171,7 @@ func (t terms) softplus(x tensor) tensor {
 	return t.do("add", t.do("maximum", x, t.number(x, 0)), t.do("log_plus_one", t.do("exponential", t.do("negate", t.do("abs", x)))))
 }
 
-// softplusAbove tells where the host's softplus, in double precision, is above zero.
+// softplusAbove says where the host's softplus, which is in double precision, is above zero.
 func (t terms) softplusAbove(x tensor) tensor { return t.compare("GT", x, t.number(x, -745)) }
 
 // exponentials is log SUM w e^{s/t}.

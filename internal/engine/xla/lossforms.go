@@ -5,19 +5,19 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// form is a loss in programs.
+// form describes how programs compute a loss.
 type form struct {
 	formula formula
-	// above tells which terms are above zero, of the positive and of the negative part, for a mean over those.
+	// above says which terms of the positive and of the negative part are above zero, for a mean over the non-zero terms.
 	above   func(t terms) (positive, negative tensor)
 	mine    bool // clean pairs are chosen by the multi-similarity miner
 	epsilon float64
-	lists   bool // it takes terms.at
-	unmixed bool // it has no meaning for mixes, though it takes no list
+	lists   bool // the formula needs terms.at, the list of each anchor's positives
+	unmixed bool // the loss is not defined for mixes, although it needs no such list
 	self    bool // the anchor is one of its positives, with similarity 1
 }
 
-// formOf returns a form without a formula for losses of which there is no program.
+// formOf returns the form of a loss. Its formula is nil if there is no program for the loss.
 func formOf(f metrix.Form) form {
 	if l, ok := f.PairLoss(); ok {
 		return form{formula: sums(l, f.AllInDenominator), above: termsAbove(l), mine: l.Mine, epsilon: l.Epsilon}

@@ -13,8 +13,8 @@ import (
 // groupShape is the dimensions of a table with a slot for each row of the batch. It is zero if the negatives are one group.
 type groupShape struct {
 	groups  int
-	classes int // of the largest group
-	rows    int // of the largest class
+	classes int // classes in the largest group
+	rows    int // rows of the largest class
 }
 
 func (g groupShape) slots() int { return g.groups * g.classes * g.rows }
@@ -57,7 +57,8 @@ func (x *comparison) slotTables() []int32 {
 	return slices.Concat(x.slotOf, rowIn)
 }
 
-// slotTables gives them to the program. Where labels need no upload, the tables are the same in every step, and are constants too.
+// slotTables gives the comparison's slot tables to the program. If the labels need no upload, the tables are the same in every step,
+// and become constants.
 func (s *share) slotTables() tensor {
 	if s.of.classRows == 0 {
 		return kept(s, s.of.ofTerm("slots"), (*comparison).slotTables)

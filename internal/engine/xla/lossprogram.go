@@ -10,41 +10,41 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// share writes the program for what the anchors [lo, lo+n) contribute to the loss of package metrix.
+// share writes the program for the share of the loss that the anchors [lo, lo+n) contribute. Package metrix defines the loss.
 //
-// A matrix of similarities has a row for each anchor and a column for each candidate, those of the memory last. That of
-// mixed pairs has a dimension between them, for the first rows of an anchor's pairs. As in package metrix no mixed row is
-// ever made. Similarities of mixes of length r are good to about 1e-7 / r^2.
+// A matrix of similarities has a row for each anchor and a column for each candidate. The candidates of the cross-batch memory come last.
+// The similarities of mixed pairs have a third dimension between the two, for the first rows (first partners) of an anchor's pairs. As in
+// package metrix, no mixed embedding is ever materialised. Similarities of mixes of length r are accurate to about 1e-7 / r^2.
 type share struct {
 	*invocation
 	of     *comparison
 	lo, n  int
-	shard  int     // of the batch
-	script *script // that is being written
+	shard  int     // index of the shard in the batch
+	script *script // the script that is being recorded
 
 	numbers          tensor // lambda, the weight of the mixed part, and the factors of metrix.Loss.Factors
 	anchors, columns side
-	first            tensor // the place of the first anchor
-	places           tensor // of the anchors in the batch
-	h, negative      tensor // similarities, and which of them are of negatives
+	first            tensor // index of the first anchor
+	places           tensor // indices of the anchors in the batch
+	h, negative      tensor // the similarities, and a mask of the negatives
 
-	clean, mixed          tensor // parts of the loss
-	dh                    tensor // gradients with respect to h,
-	dAnchors, dCandidates tensor // to rows,
-	dMixed                tensor // and to rows that were mixed before
+	clean, mixed          tensor // the clean and the mixed loss
+	dh                    tensor // gradient with respect to h
+	dAnchors, dCandidates tensor // gradients with respect to the rows of anchors and candidates
+	dMixed                tensor // gradient with respect to rows that were mixed before the loss
 
 	// mixes, if not nil, makes mixed rows within the program and compares them, given the labels of the batch.
 	mixes                   func(labels tensor)
-	allAnchors, dAllAnchors tensor // of all shares, and what mixes adds to the gradient with respect to them
+	allAnchors, dAllAnchors tensor // the anchors of all shares, and what mixes adds to their gradient
 
-	counts  []tensor // of terms above zero, where those are all that is asked for
-	counted tensor   // their totals over all shares, if the program is to compute the factors from them
+	counts  []tensor // numbers of terms above zero, if the program only counts
+	counted tensor   // the counts of all shares, if the program computes the factors from them
 }
 
-// termKinds is the number of counts: of positive and negative terms, clean and mixed.
+// termKinds is the number of counts of non-zero terms: positive and negative, each clean and mixed.
 const termKinds = 4
 
-// side is rows with their classes.
+// side is one side of a comparison: rows with their classes.
 type side struct{ rows, labels tensor }
 
 // nobody is a class that no row has.
@@ -120,7 +120,7 @@ func (s *share) write() []tensor {
 	return results
 }
 
-// rows are those of the batch, with the backward pass. Where mixes of the same class belong to it, they are made by a product,
+// rows returns the rows of the batch, with the backward pass. If the batch includes mixes within a class, a matrix product makes them,
 // because the backward pass would otherwise be a scatter.
 func (s *share) rows() (tensor, back) {
 	x, b := s.of, s.of.Batch
@@ -156,7 +156,7 @@ func (s *share) rows() (tensor, back) {
 	return s.product(mix, rows, 1, 0), func(d tensor) tensor { return s.product(mix, d, 0, 0) }
 }
 
-// proxies are those of the weights, as unit rows, with the backward pass.
+// proxies returns the proxies among the weights, normalised to unit rows, with the backward pass.
 func (s *share) proxies() (side, back) {
 	b := s.of.blocks
 	weights := s.given(func(s *share) tensor { return s.argument("f32", len(b.Weights), s.of.weights) })
@@ -170,7 +170,7 @@ func (s *share) proxies() (side, back) {
 	return side{rows, classes}, func(d tensor) tensor { return toRaw(s.reshape(d, unit.dims...)) }
 }
 
-// labels are those of the batch.
+// labels returns the labels of the batch.
 func (s *share) labels() tensor {
 	if k := s.of.classRows; k > 0 {
 		rows := s.numbering(tensor{dims: []int{s.of.Batch.Size()}}, 0)
@@ -179,7 +179,7 @@ func (s *share) labels() tensor {
 	return kept(s, s.of.ofTerm("labels"), func(x *comparison) []int32 { return x.Batch.Labels })
 }
 
-// withMemory adds the rows of the memory.
+// withMemory appends the rows of the cross-batch memory to x.
 func (s *share) withMemory(x side) side {
 	b, n := s.of.Batch, s.of.memory
 	if n == 0 {
@@ -215,11 +215,12 @@ func (s *share) evaluate(t terms, mixed bool) (value, ds tensor) {
 	return s.sum(s.do("multiply", y, d), 0), toTerms(d)
 }
 
-// tally is how often a condition holds.
+// tally counts the elements of x that are true.
 func (s *share) tally(x tensor) tensor {
-	return s.reshape(s.reduce("add", s.as("i32", x), s.fill(tensor{kind: "i32"}, "0"), append([]int{0}, behind(x)...)...), 1)
+	return s.reshape(s.reduce("add", s.as("i32", x), s.fill(tensor{kind: "i32"}, "0"), append([]int{0}, innerDims(x)...)...), 1)
 }
 
+// numbered returns element i of s.numbers.
 func (s *share) numbered(i int) tensor {
 	return s.reshape(s.part(s.numbers, engine.Part{Lo: i, Hi: i + 1}))
 }
@@ -247,7 +248,7 @@ func (s *share) compareClean() {
 	if s.of.loss.self {
 		h, positive = s.do("select", itself, s.number(h, 1), h), s.do("or", positive, itself)
 	}
-	if s.of.counting && s.of.own() && s.of.loss.Listwise == nil { // rows that equal the anchor are no terms by what float32 rounds
+	if s.of.counting && s.of.own() && s.of.loss.Listwise == nil { // a row that equals the anchor must not count as a term through float32 rounding
 		self := s.sum(s.do("select", itself, h, s.number(h, 0)), 1)
 		h = s.do("select", s.compare("EQ", h, s.spread(self, h, 0)), s.number(h, 1), h)
 	}
@@ -329,7 +330,7 @@ func (s *share) comparePairs() {
 // pairs lists the first rows of the pairs of the share's anchors.
 func (s *share) pairs() []int32 { return s.of.pairs(s.lo, s.lo+s.n) }
 
-// lambdas are those of pairs.
+// lambdas returns the lambda of each mixed pair, with the dimensions of g.
 func (s *share) lambdas(g tensor) tensor {
 	switch mix := s.of.Mix; {
 	case mix.PerPair != nil:
@@ -341,8 +342,8 @@ func (s *share) lambdas(g tensor) tensor {
 	return s.spread(s.numbered(0), g)
 }
 
-// squared is the squared length of mixes, from the similarities g of partners. These tell that of nearly opposite rows only
-// roughly, which would change whether terms are above zero: then it is computed from the rows.
+// squared returns the squared length of the mixes, from the similarities g of their partners. For nearly opposite rows, g gives the length
+// only roughly, which could change whether terms are above zero. So for a mean over the non-zero terms, it is computed from the rows.
 func (s *share) squared(lambda, g, firsts, columns tensor) tensor {
 	rest := s.do("subtract", s.number(lambda, 1), lambda)
 	if s.of.loss.Reduction != metrix.MeanOverNonZero {
@@ -362,7 +363,7 @@ func (s *share) squared(lambda, g, firsts, columns tensor) tensor {
 	return s.as("f32", s.do("add", s.do("add", first, second), s.do("multiply", s.scale(s.do("multiply", lambda, rest), 2), wide)))
 }
 
-// sides are first and second. A mix of opposite rows has no direction: both are 0.
+// sides returns the weights first and second of comparePairs. A mix of opposite rows has no direction, and both weights are then 0.
 func (s *share) sides(lambda, squared tensor) (first, second tensor) {
 	rest := s.do("subtract", s.number(lambda, 1), lambda)
 	const shortest = 1e-6
@@ -370,8 +371,8 @@ func (s *share) sides(lambda, squared tensor) (first, second tensor) {
 	return s.do("multiply", lambda, inverse), s.do("multiply", rest, inverse)
 }
 
-// mixable says which of the first m columns are mixed for an anchor: its negatives, or the most similar of them, with
-// ties to the first.
+// mixable says which of the first m columns are mixed for an anchor: all its negatives, or only the hardest ones.
+// Of equally similar negatives, the first wins.
 func (s *share) mixable(m int) tensor {
 	negative := s.amongPartners(s.leading(m, s.negative, 1))
 	if s.of.Mix.Hardest == 0 {
@@ -385,10 +386,11 @@ func (s *share) mixable(m int) tensor {
 	return s.do("and", negative, s.compare("LT", rank, s.number(rank, float64(s.of.Mix.Hardest))))
 }
 
-// mixedRows are embeddings of mixes. Each has the class and the place of its first row, the class of the other, and its lambda.
+// mixedRows are embeddings of mixes. Each mix has the class and the index (first) of its first row, the class of its other row, and
+// its lambda.
 type mixedRows struct{ rows, class, other, first, lambda tensor }
 
-// givenMixes are those that the host has.
+// givenMixes gives the program the embeddings of the mixes that the host has.
 func (s *share) givenMixes() mixedRows {
 	classes := func(x *comparison, rows []int32) (out []int32) {
 		for _, row := range rows {
@@ -406,7 +408,8 @@ func (s *share) givenMixes() mixedRows {
 	}
 }
 
-// compareMixed compares anchors with rows that were mixed before the network, those that begin with a row of their class.
+// compareMixed compares anchors with the embeddings of mixed images or feature maps. An anchor is compared with the mixes whose first row
+// is of its class.
 func (s *share) compareMixed(m mixedRows) {
 	similar := s.product(s.anchors.rows, m.rows, 1, 1)
 	class, other := s.spread(m.class, similar, 1), s.spread(m.other, similar, 1)
@@ -420,8 +423,8 @@ func (s *share) compareMixed(m mixedRows) {
 	s.dAnchors, s.dMixed = s.product(c, m.rows, 1, 0), s.product(c, s.anchors.rows, 0, 0)
 }
 
-// compareWithOwnClasses is compareMixed of the mixes that begin with some classes. Where proxies are the anchors, it takes those of
-// these classes, whichever share has their clean part.
+// compareWithOwnClasses is compareMixed for the mixes whose first rows are of the given classes. If proxies are the anchors, it uses the
+// proxies of these classes, whichever share computes their clean loss.
 func (s *share) compareWithOwnClasses(m mixedRows, classes tensor) {
 	if s.of.loss.Anchors == metrix.Example {
 		s.compareMixed(m)

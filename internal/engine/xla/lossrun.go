@@ -14,11 +14,11 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// loss is a loss of which there is a program.
+// loss is one term of the training loss, for which there is a program.
 type loss struct {
 	metrix.Form
 	form
-	host *metrix.Loss // checks rows, and knows what follows from labels
+	host *metrix.Loss // the host's loss, which checks rows and computes the factors from the labels
 
 	weight float64
 	term   int // 0 for the first term of the sum
@@ -27,7 +27,7 @@ type loss struct {
 	further []*loss
 }
 
-// newLoss returns nil for losses that are left to the host.
+// newLoss returns the first term of the training loss, or nil if the host must compute the loss.
 func newLoss(t *engine.Training) *loss {
 	if t == nil {
 		return nil
@@ -60,10 +60,10 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 			return nil, err
 		}
 		if x := newComparison(r, c); x.fits() {
-			own := c.Batch // other workers look at theirs
+			own := c.Batch // other workers check their own rows
 			at := func(shard int) int { return own.Size() * shard / r.training.Shards * own.Dim }
 			own.Embeddings = own.Embeddings[at(c.First):at(c.First+c.Count)]
-			if r.ahead { // the host's are outdated
+			if r.ahead { // the host's proxies are outdated
 				own.Proxies, own.Sampled = nil, nil
 			}
 			if err := r.loss.host.Check(own, metrix.Mix{}); err != nil {
@@ -79,7 +79,7 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 		}
 	}
 	r.clearStaleProxies()
-	r.proxiesAtHome = true
+	r.proxiesOnHost = true
 	return host.Compare(b, r.training, c, nil)
 }
 
@@ -92,29 +92,31 @@ func (x *comparison) fits() bool {
 	return terms.Fit(shards) && (mixable || x.Mix.Weight == 0) && further
 }
 
-// comparison is the batch of a step. Programs are made for its sizes alone; all that changes from step to step is an
-// argument.
+// comparison is the batch of a step, as one term of the loss sees it. Programs depend only on its sizes. All that changes from step
+// to step is an argument.
 type comparison struct {
 	*replica
 	engine.Comparison
-	loss            *loss         // a term of the replica's
-	further         []*comparison // of the further terms that count in this step, see lossterms.go
+	loss            *loss         // one term of the replica's loss
+	further         []*comparison // comparisons of the further terms that count in this step; see lossterms.go
 	anchors, shards int
-	memory          int               // rows, with their padding
-	members         map[int32][]int32 // rows by class, where rows are candidates
-	classRows       int               // if not 0, the classes are numbered in order and have so many rows each, so labels need no upload
-	order           classorder.Order  // if not nil, programs take the rows in this order, which Batch.Labels and Mix.Draws have already
-	blockOf         []int32           // the one of Mix.Blocks that each row is in, unless these are ranges of rows
-	grouped         groupShape        // of the negatives, see lossgroups.go
-	slotOf          []int32           // the slot of each row, if the negatives are grouped
-	firsts          int               // of an anchor's pairs, where embeddings are mixed
-	numbers         []float32         // see share
-	counting        bool              // terms above zero are counted first, on which the factors depend
-	mixes           metrix.Operator   // rows of the batch, where mixes of the same class belong to it
-	starts          []int             // first of them for each row
+	memory          int               // rows of the cross-batch memory, with padding
+	members         map[int32][]int32 // the rows of each class, if rows are candidates
+	// classRows, if not 0, says that the classes are numbered in order and that each has this many rows, so labels need no upload.
+	classRows int
+	// order, if not nil, is the order in which programs take the rows. Batch.Labels and Mix.Draws are already in that order.
+	order    classorder.Order
+	blockOf  []int32         // each row's block among Mix.Blocks; nil if the blocks are ranges of rows
+	grouped  groupShape      // the groups of negatives; see lossgroups.go
+	slotOf   []int32         // the slot of each row, if the negatives are grouped
+	firsts   int             // number of first rows of an anchor's mixed pairs, or of its listed positives
+	numbers  []float32       // see share.numbers
+	counting bool            // the terms above zero must be counted first, because the factors depend on them
+	mixes    metrix.Operator // makes the enlarged batch, if it includes mixes within a class
+	starts   []int           // for each original row, the index of its first row in the enlarged batch
 
 	sent map[string]vector
-	sums []*sum // of gradients, on this device
+	sums []*sum // sums of gradients on this device
 }
 
 // vector is a vector on the device.
@@ -140,7 +142,7 @@ func compareTerm(r *replica, l *loss, c engine.Comparison) *comparison {
 	return x
 }
 
-// enlarge makes the mixes of the same class rows of the batch. The device mixes them.
+// enlarge adds the mixes within each class to the batch, as further rows. The device computes them.
 func (x *comparison) enlarge() {
 	x.mixes, x.starts = x.Mix.Enlarged(x.Batch)
 	labels := make([]int32, len(x.mixes))
@@ -173,7 +175,7 @@ func (x *comparison) candidates() int {
 	return x.Batch.Size()
 }
 
-// group sorts rows by class. The largest class says how many pairs begin with another row.
+// group lists the rows of each class in members, and sets firsts, which follows from the size of the largest class.
 func (x *comparison) group() {
 	x.members = map[int32][]int32{}
 	add := func(labels []int32, from int) {
@@ -198,7 +200,7 @@ func (x *comparison) group() {
 	}
 }
 
-// pairs lists the first rows of the pairs of the anchors [lo, hi), the same number for each, with -1 for none.
+// pairs lists the first rows of the mixed pairs of the anchors [lo, hi). Each anchor has x.firsts entries, padded with -1.
 func (x *comparison) pairs(lo, hi int) []int32 {
 	table := make([]int32, 0, (hi-lo)*x.firsts)
 	for a := lo; a < hi; a++ {
@@ -225,9 +227,9 @@ func (x *comparison) pairs(lo, hi int) []int32 {
 	return table
 }
 
-// lambdas draws those of the pairs of first rows with so many columns.
+// lambdas draws a lambda for each pair of a row in firsts and a column.
 func (x *comparison) lambdas(firsts []int32, columns int) []float32 {
-	at := map[int32]int{} // where a row was first
+	at := map[int32]int{} // the index at which each row first occurs in firsts
 	var rows []int
 	for i, p := range firsts {
 		if _, ok := at[p]; !ok && p >= 0 {
@@ -293,7 +295,7 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 	return values, err
 }
 
-// deal gives each device the comparison.
+// deal gives each device its copy of the comparison.
 func (x *comparison) deal() (own []*comparison) {
 	devices := x.all
 	if !x.joined {
@@ -311,7 +313,7 @@ func (x *comparison) deal() (own []*comparison) {
 	return own
 }
 
-// give brings rows to devices that join them: to each its share.
+// give uploads the embeddings if the devices are joined. Each device gets its share from the host, and gathers the other shares.
 func (x *comparison) give(own []*comparison) error {
 	large := map[string][]float32{"rows": x.Batch.Embeddings}
 	if x.Mix.Rows != nil {
@@ -332,7 +334,7 @@ func (x *comparison) give(own []*comparison) error {
 	return nil
 }
 
-// each calls do for all devices at the same time.
+// each calls do concurrently for all devices, once each has the present weights.
 func each(own []*comparison, do func(device int, c *comparison) error) error {
 	errs := make([]error, len(own))
 	one := func(d int) {
@@ -350,7 +352,8 @@ func each(own []*comparison, do func(device int, c *comparison) error) error {
 	return errors.Join(errs...)
 }
 
-// count counts the terms above zero of all anchors, whoever owns them, and sets the factors: a mean over these terms.
+// count counts the terms above zero of all anchors, including other workers' anchors. It then sets the factors that make the loss a mean
+// over these terms.
 func (x *comparison) count(own []*comparison) error {
 	counts := make([][4]int64, len(own))
 	err := each(own, func(d int, c *comparison) error {
@@ -393,7 +396,7 @@ func (x *comparison) count(own []*comparison) error {
 	return err
 }
 
-// gradients are where the sums go.
+// gradients returns the host's vectors to which the sums of gradients are downloaded.
 func (x *comparison) gradients() [][]int64 {
 	to := [][]int64{x.Rows}
 	if !x.own() {
@@ -405,7 +408,7 @@ func (x *comparison) gradients() [][]int64 {
 	return to
 }
 
-// evaluateOwn evaluates own shards from the one numbered first on, those of other devices left out. It starts all programs
+// evaluateOwn evaluates this device's shards: the worker's shards first, first+devices, and so on. It starts all programs
 // before it waits for the values.
 func (x *comparison) evaluateOwn(values []engine.Value, first, devices int) error {
 	parts := make([][]handle, len(values))
@@ -432,7 +435,8 @@ func (x *comparison) evaluateOwn(values []engine.Value, first, devices int) erro
 	return nil
 }
 
-// progress polls the context for the watchdog. Programs that have been started are waited for even if it has ended.
+// progress polls the context, which tells the watchdog that the step is progressing. It ignores the answer, since programs that have been
+// started are waited for even if the context has ended.
 func (x *comparison) progress() {
 	if x.Context != nil {
 		_ = x.Context.Err()
@@ -447,7 +451,7 @@ func (x *comparison) share(shard int) (value handle, err error) {
 	}
 	for i, to := range x.sums {
 		to.shard = results[i+1]
-		err = errors.Join(err, x.settle(to, x.training.Short && i == 1 && !x.own())) // proxies are gradients of weights
+		err = errors.Join(err, x.accumulate(to, x.training.Short && i == 1 && !x.own())) // the gradients of proxies are rounded as those of other weights are
 	}
 	return results[0], err
 }
@@ -477,7 +481,7 @@ func (x *comparison) release() {
 	}
 }
 
-// margins are those of all classes.
+// margins returns the margin of each class that takes part in the step.
 func (x *comparison) margins() []float32 {
 	all := make([]float32, x.Batch.Classes()/x.loss.Centers)
 	for i := range all {

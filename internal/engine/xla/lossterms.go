@@ -12,7 +12,7 @@ import (
 // Each further term of a sum of losses is a comparison with programs of its own. It reads the embeddings that the first term has on the
 // device, and adds its gradient to the same exact sum.
 
-// newComparison returns the comparison of the replica's loss, with those of its further terms.
+// newComparison returns the comparison of the replica's loss, with the comparisons of its further terms.
 func newComparison(r *replica, c engine.Comparison) *comparison {
 	x := sizeComparison(r, c)
 	for _, term := range append([]*comparison{x}, x.further...) {
@@ -25,7 +25,7 @@ func newComparison(r *replica, c engine.Comparison) *comparison {
 	return x
 }
 
-// sizeComparison is newComparison as far as fits needs it.
+// sizeComparison is newComparison without the factors, which the method fits does not need.
 func sizeComparison(r *replica, c engine.Comparison) *comparison {
 	sum, first := r.loss.sum, c
 	first.Batch = sum.FirstBatch(c.Batch)
@@ -42,7 +42,7 @@ func sizeComparison(r *replica, c engine.Comparison) *comparison {
 	return x
 }
 
-// dealFurther gives the copy of a comparison for one device its own further terms.
+// dealFurther gives a device's copy of a comparison its own copies of the further terms.
 func (x *comparison) dealFurther() {
 	terms := x.further
 	x.further = nil
@@ -53,7 +53,7 @@ func (x *comparison) dealFurther() {
 	}
 }
 
-// ofTerm is the name in x.sent of a vector that differs between the terms.
+// ofTerm returns the key in x.sent of a vector that differs between the terms.
 func (x *comparison) ofTerm(name string) string {
 	return [1 + engine.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
 }
@@ -75,7 +75,8 @@ func countFurther(own []*comparison) error {
 	return nil
 }
 
-// shareFurther is share of the further terms. It returns their values by term, with nil for the first and for those that add nothing.
+// shareFurther calls share for the further terms. It returns their values by term, with nil for the first term and for terms that
+// add nothing.
 func (x *comparison) shareFurther(shard int) (values []handle, err error) {
 	values = make([]handle, 1+engine.MostTerms)
 	for _, term := range x.further {
@@ -87,7 +88,7 @@ func (x *comparison) shareFurther(shard int) (values []handle, err error) {
 	return values, err
 }
 
-// shareAll is shareFurther with the first term.
+// shareAll is like shareFurther, but includes the first term.
 func (x *comparison) shareAll(shard int) ([]handle, error) {
 	values, err := x.shareFurther(shard)
 	if err == nil {
@@ -107,7 +108,7 @@ func (s shardValue) joined() engine.Value {
 	return v
 }
 
-// reportLosses starts the download of what shareAll or shareFurther has returned for own shards.
+// reportLosses starts the download of the values that shareAll or shareFurther has returned for the worker's shards.
 func (f *fusion) reportLosses(values []shardValue, losses [][]handle) (err error) {
 	for i, terms := range losses {
 		for term, value := range terms {
@@ -119,7 +120,7 @@ func (f *fusion) reportLosses(values []shardValue, losses [][]handle) (err error
 	return err
 }
 
-// LossOnHost says why the host has computed the loss of some step, or is empty. The worker tells the user.
+// LossOnHost returns why the host has computed the loss of some step, or "" if it never has. The worker tells the user.
 func (r *replica) LossOnHost() string {
 	if !r.usedHost {
 		return ""

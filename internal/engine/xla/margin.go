@@ -2,14 +2,14 @@ package xla
 
 import "math"
 
-// lower lowers similarities.
+// lower subtracts a margin from the similarities, as CosFace does.
 func lower(by float64) adjust {
 	return func(t terms) (tensor, back) {
 		return t.do("subtract", t.s, t.number(t.s, by)), func(d tensor) tensor { return d }
 	}
 }
 
-// sines are those of a margin m for each candidate, and m sin m.
+// sines returns sin m, cos m and m sin m for the angular margin m of each candidate.
 type sines func(t terms) (sin, cos, fall tensor)
 
 func sameMargin(m float64) sines {
@@ -25,7 +25,7 @@ func marginOfClass(t terms) (sin, cos, fall tensor) {
 	return sin, t.do("cosine", m), t.do("multiply", m, sin)
 }
 
-// widerAngle is cos(t + m) of s = cos t; where t + m would exceed a half turn it goes on as a line.
+// widerAngle maps s = cos t to cos(t + m), as ArcFace does. Where t + m would exceed pi, it continues as the line s - m sin m.
 func widerAngle(of sines) adjust {
 	return func(t terms) (tensor, back) {
 		s := t.s
@@ -40,7 +40,7 @@ func widerAngle(of sines) adjust {
 	}
 }
 
-// nearestOf gives a form the most similar proxy of each class, of so many that lie side by side.
+// nearestOf returns a form that gives f only the most similar proxy of each class. Each class has centers adjacent proxies.
 func nearestOf(centers int, f form) form {
 	inner := f.formula
 	f.formula = func(t terms, factors [2]tensor) (tensor, back) {

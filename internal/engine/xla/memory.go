@@ -22,14 +22,14 @@ func (a accelerator) Memory() (run gpumemory.Run, limit int64) {
 	return run, cmp.Or(a.budget.Limit, a.memoryFigure(limitBytes))
 }
 
-// EmptyLimit is that limit if no other process uses the device.
+// EmptyLimit returns the limit that Memory would return if no other process used the device.
 func (a accelerator) EmptyLimit() int64 { return cmp.Or(a.budget.Empty, a.memoryFigure(limitBytes)) }
 
-// spareShare of the usable memory is what Reserve leaves free. It only makes a run faster, which is worth no risk.
+// spareShare is the fraction of the usable memory that Reserve leaves free. Reserving only makes a run faster, which is worth no risk.
 const spareShare = 0.15
 
-// Reserve implements engine.Accelerator. It allocates the memory once, because others may be using the GPU; the allocator then keeps it
-// for this process.
+// Reserve implements engine.Accelerator. It allocates the memory once and frees it again, because other processes may be using the GPU.
+// The allocator then keeps that memory for this process.
 func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	run, limit := a.Memory()
 	run.Rows, run.Shards = rows, passes
@@ -51,18 +51,18 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	return true
 }
 
-// hasRoom reports whether the device can spare so many bytes beside those in use.
+// hasRoom reports whether the device can spare the given bytes beside the bytes in use.
 func (c *client) hasRoom(bytes int64) bool {
 	limit := c.memoryFigure(limitBytes)
 	limit = min(limit, cmp.Or(c.budget.Limit, limit))
 	return limit == 0 || float64(c.memoryFigure(usedBytes)+bytes) <= (1-spareShare)*float64(limit)
 }
 
-// Positions among the statistics of a device's allocator: the bytes that this process has, the most that it has had and may have,
-// and those that the allocator has taken from the driver.
+// Indices of the statistics of a device's allocator: the bytes that this process uses, their peak, their limit,
+// and the bytes that the allocator has taken from the driver.
 const usedBytes, peakBytes, limitBytes, poolBytes = -1, 0, 3, 8
 
-// memoryFigure returns one of these; 0 if the device does not say, like a CPU.
+// memoryFigure returns the allocator's statistic with index i, or 0 if the device does not report it, as a CPU does not.
 func (c *client) memoryFigure(i int) int64 {
 	args := struct {
 		header

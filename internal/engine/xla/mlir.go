@@ -13,16 +13,16 @@ import (
 // tensor is a value of a program.
 type tensor struct {
 	name string
-	kind string // of its elements, as "f32", "bf16", "i1"
+	kind string // element type, such as "f32", "bf16" or "i1"
 	dims []int
-	from *function // that has it
-	// again, for what costs next to nothing, gives it to another function as well.
+	from *function // the function that defines the value; nil in the zero tensor
+	// again, if not nil, computes the value again in the present function. It is set for values that cost next to nothing.
 	again func() tensor
-	// stored says that every function can read it without saving anything: a view of the weights, or a constant.
+	// stored says that every function can read the value without saving anything: it is a view of the weights, or a constant.
 	stored bool
 }
 
-// String is its type as MLIR writes it.
+// String returns the tensor's type as MLIR writes it.
 func (t tensor) String() string {
 	return string(t.appendType(make([]byte, 0, 64)))
 }
@@ -43,17 +43,17 @@ func (t tensor) size() int {
 	return size
 }
 
-// function is a program in the making. What it uses of an earlier one comes in as further arguments.
+// function is a program that is being written. The values that it uses from an earlier function become further arguments.
 type function struct {
 	body   strings.Builder
 	inputs []tensor
-	saved  []tensor // of earlier functions
-	left   []tensor // for later ones
+	saved  []tensor // values of earlier functions that this function reads
+	left   []tensor // values of this function that later functions read
 	// donated maps the names of inputs to the results that take their memory. Such an argument is gone once the program has been started.
 	donated map[string]int
 }
 
-// donate lets the result with a number overwrite an input.
+// donate lets the result with the given index overwrite an input.
 func (f *function) donate(input tensor, result int) {
 	if f.donated == nil {
 		f.donated = map[string]int{}
@@ -65,15 +65,15 @@ func (f *function) donate(input tensor, result int) {
 type program struct {
 	text    unique.Handle[string] // compared and hashed as a pointer
 	results int
-	// shared says that many layers or shards run it. Its buffers then have other addresses at each launch, so a CUDA graph would have to be
-	// updated each time. It is compiled without one.
+	// shared says that many layers or shards run the program. Its buffers then have other addresses at each launch, so a CUDA graph would
+	// have to be updated each time. The program is compiled without CUDA graphs.
 	shared bool
-	// steady says that its buffers usually keep their addresses (copies.go), so that even small graphs save time.
-	steady bool
-	copy   int // see forShard
+	// stableAddresses says that the program's buffers usually keep their addresses (copies.go), so that even small CUDA graphs save time.
+	stableAddresses bool
+	copy            int // index of the loaded copy of the program; see forShard
 }
 
-// program returns results.
+// program finishes the function as a program that returns results.
 func (f *function) program(results ...tensor) program {
 	inputs := list(slices.Concat(f.inputs, f.saved), func(t tensor) string {
 		if result, ok := f.donated[t.name]; ok {
@@ -111,8 +111,8 @@ func list[T any](of []T, text func(T) string) string {
 // builder writes operations of StableHLO into functions. It has a method for each operation, and hence many.
 type builder struct {
 	*function
-	count     int    // of values so far, over all functions
-	precision string // of products
+	count     int    // number of values so far, over all functions
+	precision string // StableHLO's precision of matrix products and convolutions
 }
 
 // input declares an argument.
@@ -189,12 +189,12 @@ func (b *builder) compare(relation string, x, y tensor) tensor {
 	return b.op("compare", "{comparison_direction = #stablehlo<comparison_direction "+relation+">}", "i1", x.dims, x, y)
 }
 
-// fill is a tensor like another, of one value.
+// fill returns a constant with the type of like, whose value is given as MLIR text.
 func (b *builder) fill(like tensor, value string) tensor {
 	return b.op("constant", fmt.Sprintf("{value = dense<%s> : %v}", value, like), like.kind, like.dims)
 }
 
-// number is a tensor like another, of one number.
+// number returns a constant with the type of like, whose elements are all v.
 func (b *builder) number(like tensor, v float64) tensor {
 	digits := 9
 	if like.kind == "f64" {
@@ -203,7 +203,7 @@ func (b *builder) number(like tensor, v float64) tensor {
 	return b.fill(like, fmt.Sprintf("%.*e", digits, v))
 }
 
-// lowest is minus infinity everywhere.
+// lowest returns a constant with the type of like, whose elements are all minus infinity.
 func (b *builder) lowest(like tensor) tensor {
 	if like.kind == "bf16" {
 		return b.fill(like, "0xFF80")
@@ -213,7 +213,7 @@ func (b *builder) lowest(like tensor) tensor {
 
 func (b *builder) scale(x tensor, by float64) tensor { return b.do("multiply", x, b.number(x, by)) }
 
-// as converts x to elements of another kind.
+// as converts x to another element type.
 func (b *builder) as(kind string, x tensor) tensor {
 	if x.kind == kind {
 		return x
@@ -237,7 +237,7 @@ func (b *builder) transpose(x tensor, order ...int) tensor {
 	return b.op("transpose", "{permutation = "+integersText(order)+"}", x.kind, dims, x)
 }
 
-// spread repeats x to the shape of like; its own dimensions are those numbered at.
+// spread broadcasts x to the shape of like. Dimension i of x becomes dimension at[i].
 func (b *builder) spread(x, like tensor, at ...int) tensor {
 	return b.op("broadcast_in_dim", "{broadcast_dimensions = "+integersText(at)+"}", x.kind, like.dims, x)
 }
@@ -249,7 +249,7 @@ func integersText(x []int) string {
 	return "array<i64: " + list(x, func(i int) string { return fmt.Sprint(i) }) + ">"
 }
 
-// without returns the dimensions of x that are not among those numbered over, and their numbers.
+// without returns the sizes and the indices of the dimensions of x that are not listed in over.
 func without(x tensor, over []int) (dims, at []int) {
 	for i, d := range x.dims {
 		if !slices.Contains(over, i) {
@@ -259,13 +259,13 @@ func without(x tensor, over []int) (dims, at []int) {
 	return dims, at
 }
 
-// reduce folds x over dimensions by an operation, from a first value on.
+// reduce folds x over dimensions with the named operation. first is the initial value.
 func (b *builder) reduce(name string, x, first tensor, over ...int) tensor {
 	dims, _ := without(x, over)
 	return b.op("reduce", region(name, x.kind)+fmt.Sprintf(" {dimensions = %s}", integersText(over)), x.kind, dims, x, first)
 }
 
-// region is the operation that combines two numbers for one that combines many.
+// region returns the MLIR region that combines two numbers with the named operation, as reductions and collectives need it.
 func region(name, kind string) string {
 	return fmt.Sprintf("({\n^bb0(%%a: %[1]s, %%b: %[1]s):\n%%c = \"stablehlo.%[2]s\"(%%a, %%b) : (%[1]s, %[1]s) -> %[1]s\n\"stablehlo.return\"(%%c) : (%[1]s) -> ()\n})",
 		tensor{kind: kind}, name)
@@ -281,7 +281,7 @@ func (b *builder) largest(x tensor, over ...int) tensor {
 	return b.reduce("maximum", x, b.lowest(tensor{kind: x.kind}), over...)
 }
 
-// first tells which element of the last dimension is the largest, the first one of equals.
+// first returns a mask of the largest element of the last dimension. Of equal elements, it marks the first.
 func (b *builder) first(x tensor) tensor {
 	last := len(x.dims) - 1
 	_, others := without(x, []int{last})
@@ -306,7 +306,7 @@ func (b *builder) part(x tensor, p engine.Part) tensor {
 	return b.slice(x, []int{p.Lo}, []int{p.Hi}, []int{1})
 }
 
-// lookup replaces numbers by the elements of a table, or by its rows, that they count.
+// lookup replaces each index in at by that element of a table, or by that row.
 func (b *builder) lookup(table, at tensor) tensor {
 	row, offset := table.dims[1:], ""
 	if len(row) > 0 {
@@ -316,7 +316,7 @@ func (b *builder) lookup(table, at tensor) tensor {
 		offset, len(at.dims), integersText(append([]int{1}, row...))), table.kind, slices.Concat(at.dims, row), table, at)
 }
 
-// leading takes the first n of a dimension.
+// leading takes the first n elements of a dimension.
 func (b *builder) leading(n int, x tensor, dimension int) tensor { return b.narrow(x, dimension, 0, n) }
 
 // narrow takes the elements [from, to) of a dimension.
@@ -329,7 +329,7 @@ func (b *builder) narrow(x tensor, dimension, from, to int) tensor {
 	return b.slice(x, lo, hi, slices.Repeat([]int{1}, len(lo)))
 }
 
-// window takes n rows of a vector or a matrix, from a number on that is known only when the program runs.
+// window takes n rows of a vector or a matrix. The index of the first row is known only when the program runs.
 func (b *builder) window(x, first tensor, n int) tensor {
 	dims, from := append([]int{n}, x.dims[1:]...), []tensor{x, first}
 	if len(dims) > 1 {
@@ -338,7 +338,7 @@ func (b *builder) window(x, first tensor, n int) tensor {
 	return b.op("dynamic_slice", "{slice_sizes = "+integersText(dims)+"}", x.kind, dims, from...)
 }
 
-// overwrite returns a vector with other values from a position on. If x is donated, the rest of it is not copied.
+// overwrite returns x with values written from the index at on. If x is donated, the rest of it is not copied.
 func (b *builder) overwrite(x tensor, at int, values tensor) tensor {
 	if values.size() == x.size() {
 		return values
@@ -350,7 +350,7 @@ func (b *builder) toBFloat16(x tensor) tensor {
 	return b.op("reduce_precision", "{exponent_bits = 8 : i32, mantissa_bits = 7 : i32}", x.kind, x.dims, x)
 }
 
-// numbering numbers the elements of a dimension.
+// numbering returns an i32 tensor with the shape of like, in which each element is its index along a dimension (an iota).
 func (b *builder) numbering(like tensor, dimension int) tensor {
 	return b.op("iota", fmt.Sprintf("{iota_dimension = %d : i64}", dimension), "i32", like.dims)
 }
@@ -377,8 +377,8 @@ func (b *builder) precisions() string {
 	return strings.ReplaceAll("precision_config = [#stablehlo<precision P>, #stablehlo<precision P>]", "P", b.precision)
 }
 
-// dot multiplies x and y, whose first dimensions are the same, and sums over a further one of each. The result has
-// those first dimensions, then what is left of x and of y.
+// dot is a batched matrix product. x and y share their first same dimensions, and it sums over dimension i of x and j of y. The result
+// has the shared dimensions, then the remaining dimensions of x, and then those of y.
 func (b *builder) dot(kind string, same int, x, y tensor, i, j int) tensor {
 	first := []int{0, 1}[:same]
 	dims, _ := without(x, []int{i})
@@ -391,17 +391,17 @@ func (b *builder) dot(kind string, same int, x, y tensor, i, j int) tensor {
 // product multiplies matrices and sums over dimension i of x and j of y.
 func (b *builder) product(x, y tensor, i, j int) tensor { return b.dot(x.kind, 0, x, y, i, j) }
 
-// windows says how a convolution moves its kernel over pictures: with a stride, a padding before and
-// behind, and steps between the pixels of the picture and of the kernel.
-type windows struct{ stride, before, behindH, behindW, picture, kernel int }
+// windows says how a convolution moves its kernel over images: the stride, the padding before and
+// behind, and the dilations of the image and of the kernel.
+type windows struct{ stride, before, behindH, behindW, image, kernel int }
 
 // convolve convolves x by w. order names the dimensions: "[b, f, 0, 1]x[o, i, 0, 1]->[b, f, 0, 1]".
 func (b *builder) convolve(x, w tensor, order string, at windows, dims ...int) tensor {
 	return b.convolveGroups(x, w, order, at, 1, 1, dims...)
 }
 
-// convolveGroups does it for groups of the features or of the batch of x, each with its part of w.
+// convolveGroups is convolve for groups of the features or of the batch of x. Each group has its own part of w.
 func (b *builder) convolveGroups(x, w tensor, order string, at windows, features, batches int, dims ...int) tensor {
 	return b.op("convolution", fmt.Sprintf("{window_strides = array<i64: %d, %[1]d>, padding = dense<[[%d, %d], [%[2]d, %[4]d]]> : tensor<2x2xi64>, lhs_dilation = array<i64: %[5]d, %[5]d>, rhs_dilation = array<i64: %[6]d, %[6]d>, dimension_numbers = #stablehlo.conv<%[7]s>, feature_group_count = %[8]d : i64, batch_group_count = %[9]d : i64, %[10]s}",
-		at.stride, at.before, at.behindH, at.behindW, at.picture, at.kernel, order, features, batches, b.precisions()), x.kind, dims, x, w)
+		at.stride, at.before, at.behindH, at.behindW, at.image, at.kernel, order, features, batches, b.precisions()), x.kind, dims, x, w)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// batchNorm normalises each channel, live over the rows and pixels of the call.
+// batchNorm normalises each channel. A live batch norm takes its statistics over the rows and pixels of the call.
 func (l *lowering) batchNorm(layer *model.BatchNorm, x tensor) (tensor, back, error) {
 	live := l.mode == engine.Train && l.network.Live(layer)
 	if live && x.size() < 2*layer.Channels {
@@ -63,8 +63,8 @@ func (l *lowering) layerNorm(layer *model.LayerNorm, x tensor) (tensor, back) {
 	return l.single(x, func(x tensor) (tensor, back) { return l.normalise(x, layer.W, layer.B, layer.Eps, []int{3}, []int{3}) })
 }
 
-// normalise computes w (x - mean) / sqrt(variance + eps) + b with statistics over some dimensions; others, channels, are those of
-// w and b. With g = w dy, dx = (g - mean(g) - xhat mean(g xhat)) / sqrt(variance + eps).
+// normalise computes w (x - mean) / sqrt(variance + eps) + b, with statistics over the dimensions in over. w and b have the dimensions
+// in channels. With g = w dy, dx = (g - mean(g) - xhat mean(g xhat)) / sqrt(variance + eps).
 func (l *lowering) normalise(x tensor, w, b model.Ref, eps float64, over, channels []int) (tensor, back) {
 	sets, at := without(x, over)
 	_, pixels := without(x, channels)

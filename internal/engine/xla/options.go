@@ -14,8 +14,8 @@ import (
 
 // Fields of XLA's protocol buffers.
 const (
-	overridesField                     = 7       // of CompileOptionsProto
-	textField, truthField, numberField = 1, 2, 3 // of OptionOverrideProto
+	overridesField                     = 7       // a field of CompileOptionsProto
+	textField, truthField, numberField = 1, 2, 3 // fields of OptionOverrideProto
 )
 
 func appendNumber(b []byte, field protowire.Number, v uint64) []byte {
@@ -26,26 +26,27 @@ func appendMessage(b []byte, field protowire.Number, m []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), m)
 }
 
-// overridden returns compile options with a further setting of XLA. The last of several for a name counts.
+// overridden returns compile options with a further setting of XLA. If a name is set several times, the last setting counts.
 func overridden(options []byte, name string, value []byte) []byte {
 	return appendMessage(slices.Clip(options), overridesField, appendMessage(appendMessage(nil, 1, []byte(name)), 2, value))
 }
 
-// withLeastGraph returns a client whose programs launch fewer consecutive kernels than these one by one, and not as a CUDA graph.
+// withLeastGraph returns a client whose programs use a CUDA graph only for at least the given number of consecutive kernels. They
+// launch fewer kernels one by one.
 func (c *client) withLeastGraph(kernels uint64) *client {
 	other := *c
 	other.options = overridden(c.options, "xla_gpu_graph_min_graph_size", appendNumber(nil, numberField, kernels))
 	return &other
 }
 
-// compileOptions is a message CompileOptionsProto: the devices on which a program runs at the same time, or none for any
-// one, and operations whose results do not differ from run to run.
+// compileOptions returns a serialised CompileOptionsProto. devices lists the devices on which a program runs together, and is empty
+// for a program that may run on any one device. The options select deterministic operations.
 func compileOptions(platform string, devices []uint64, toolkit string) []byte {
 	number, message := appendNumber, appendMessage
 	const (
-		build, portable                           = 3, 4       // of CompileOptionsProto
-		ordinal, replicas, partitions, assignment = 1, 4, 5, 9 // of ExecutableBuildOptionsProto
-		replicaCount, partitionCount, ids         = 1, 2, 3    // of DeviceAssignmentProto
+		build, portable                           = 3, 4       // fields of CompileOptionsProto
+		ordinal, replicas, partitions, assignment = 1, 4, 5, 9 // fields of ExecutableBuildOptionsProto
+		replicaCount, partitionCount, ids         = 1, 2, 3    // fields of DeviceAssignmentProto
 	)
 	anyDevice := number(nil, ordinal, math.MaxUint64) // -1. Left out it means GPU 0, which the process need not have.
 	options := number(message(nil, build, number(number(anyDevice, replicas, 1), partitions, 1)), portable, 1)
@@ -64,7 +65,7 @@ func compileOptions(platform string, devices []uint64, toolkit string) []byte {
 	if platform == "cpu" { // for tests, whose programs are compiled more often than run
 		override("xla_cpu_multi_thread_eigen", number(nil, truthField, 0))
 		override("xla_backend_optimization_level", number(nil, numberField, 0))
-	} else { // products by the vendor's library: the tiles of XLA's own are chosen by measuring
+	} else { // the vendor's library computes products, because XLA chooses the tiles of its own kernels by measuring
 		override("xla_gpu_enable_triton_gemm", number(nil, truthField, 0))
 	}
 	if toolkit != "" {
@@ -73,11 +74,11 @@ func compileOptions(platform string, devices []uint64, toolkit string) []byte {
 	return options
 }
 
-// libraries are the Python packages that, beside the kind of GPU, decide the bits of a result.
+// libraries matches the Python packages that, beside the GPU model, decide the bits of a result.
 var libraries = regexp.MustCompile(`^(?:jax|nvidia)_(?:\w+_)?(pjrt|cublas|nvcc|cudnn)(?:_cu\d+)?-(.+)\.dist-info$`)
 
-// version adds to what a plugin says of its version the libraries that lie beside it, and the options that all of XLA takes from
-// the environment. Workers compare it, and programs are kept under it.
+// version extends the version that a plugin reports with the versions of the libraries beside it, and with a checksum of the user's
+// XLA_FLAGS. Workers compare the result, and compiled programs are cached under it.
 func (p *Plugin) version(own string) string {
 	own = strings.Join(strings.Fields(own), " ")
 	var parts []string

@@ -24,11 +24,11 @@ func requestedBytes(message string) (bytes float64, failed bool) {
 	return math.Ldexp(number, 10*strings.Index(" KMGT", m[2])), true
 }
 
-// advise adds the cause and the remedy to the error of a failed allocation. figure is client.memoryFigure, and other processes
-// have lowered the allocator's limit by so many bytes.
+// advise adds the cause and the remedy to the error of a failed allocation. figure is client.memoryFigure, and lowered is the bytes
+// by which other processes have lowered the allocator's limit.
 //
-// A run that exceeds the limit of an empty card would do so on any such card, so that is the user's to correct, and is not tried again.
-// Below that limit, the card lacks memory that it should have. That is a failure of this worker alone.
+// A run that exceeds the limit of an empty GPU would do so on any GPU of that model, so the user must correct it, and it is not retried.
+// Below that limit, the GPU lacks memory that it should have. That is a failure of this worker alone.
 func advise(err error, figure func(int) int64, lowered int64) error {
 	var cause *Error
 	if !errors.As(err, &cause) {

@@ -10,7 +10,7 @@ import (
 // keeps exact sums, moments and the EMA packed, so a frozen weight has none of them.
 type packing []engine.Part
 
-// trainedIn is the packing of a part of the weights. It counts from the beginning of that part.
+// trainedIn returns the packing of a part of the weights. Its offsets count from the beginning of that part.
 func trainedIn(t *engine.Training, part engine.Part) packing {
 	p := optim.Trained(t.Groups, part)
 	for i := range p {
@@ -40,7 +40,7 @@ func (p packing) window(lo, hi int) (parts packing) {
 	return parts
 }
 
-// packed returns the trained parts of x, in its own memory if they are contiguous.
+// packed returns the trained parts of x. If they are contiguous, the result shares the memory of x.
 func packed[E element](p packing, x []E) []E {
 	if len(p) == 1 {
 		return x[p[0].Lo:p[0].Hi]
@@ -53,14 +53,15 @@ func packed[E element](p packing, x []E) []E {
 	return values
 }
 
-// unpack writes a packed vector to its places in x.
+// unpack copies the values of a packed vector to the trained parts of x.
 func unpack[E element](p packing, x, values []E) {
 	for _, part := range p {
 		values = values[bulk.Copy(x[part.Lo:part.Hi], values):]
 	}
 }
 
-// uploadPacked copies the trained parts of x to the device. Devices take turns where each needs a packed copy on the host.
+// uploadPacked copies the trained parts of x to the device. If that needs a packed copy on the host, the devices take turns, so that only
+// one such copy is in use at a time.
 func uploadPacked(c *client, p packing, x []float32) (handle, error) {
 	if len(p) > 1 {
 		c.packs.Lock()
@@ -69,7 +70,7 @@ func uploadPacked(c *client, p packing, x []float32) (handle, error) {
 	return uploadLong(c, packed(p, x))
 }
 
-// downloadPacked copies a packed vector of the device to its places in x.
+// downloadPacked copies a packed vector from the device to the trained parts of x.
 func downloadPacked(c *client, p packing, x []float32, from handle) error {
 	values := packed(p, x)
 	defer lock(c, values)()
@@ -92,7 +93,7 @@ func (b *builder) pack(p packing, x tensor) tensor {
 	return b.join(0, parts...)
 }
 
-// unpack returns x with the values of a packed vector in their places.
+// unpack returns x with its trained parts replaced by the values of a packed vector.
 func (b *builder) unpack(p packing, x, values tensor) tensor {
 	taken := 0
 	for _, part := range p {

@@ -12,26 +12,26 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// tape is a forward whose intermediate values are on the device.
+// tape is the record of a forward pass, whose intermediate values are on the device. It implements engine.Tape.
 type tape struct {
 	*replica
-	network  *model.Network // the replica's, or its head after the pooling
+	network  *model.Network // the replica's network, or only its head after the pooling
 	mode     engine.Mode
 	rows     int
-	hostMaps bool      // it took feature maps from the host, or gave them to it
-	stages   [2]passed // by model.Stage
+	hostMaps bool         // the pass took feature maps from the host, or returned them to it
+	stages   [2]stageTape // by model.Stage
 	out      [2][]float32
 
 	fused      bool   // the embeddings stay on the device
-	embeddings handle // then: the caller frees them
+	embeddings handle // set if fused is; the caller frees them
 }
 
-// passed is what a forward through a stage has left besides its output; stage is nil where there is nothing.
-type passed struct {
+// stageTape is what a forward pass through a stage has left besides its output. stage is nil if the tape holds nothing of that stage.
+type stageTape struct {
 	*stage
 	slot    int
 	counted handle            // statistics of live batch norms
-	values  map[string]handle // for the backward pass
+	values  map[string]handle // values saved for the backward pass, by name
 }
 
 // Embeddings implements engine.Tape.
@@ -52,7 +52,7 @@ func (t *tape) release(s model.Stage) {
 	if p := t.stages[s]; p.stage != nil {
 		p.slots[p.slot] = false
 	}
-	t.stages[s] = passed{}
+	t.stages[s] = stageTape{}
 }
 
 // trains reports whether a backward pass can follow a forward pass. A replica without an optimizer only extracts features.
@@ -60,8 +60,9 @@ func (r *replica) trains(opt engine.Forward) bool {
 	return opt.Mode != engine.Eval && r.blocks.Optimizer != nil
 }
 
-// together is how many rows a forward pass without a backward pass has, or a multiple: plugins sum in another order for other numbers, which
-// rounding to bfloat16 makes visible. So an image has one embedding, in whatever company, from one program.
+// together is the multiple to which the rows of a forward pass without a backward pass are padded. Plugins sum in another order for
+// other numbers of rows, which rounding to bfloat16 makes visible. With the padding, an image gets the same embedding from the same
+// program, whichever images share its call.
 const together = gpumemory.EvaluatedRows
 
 // Forward implements engine.Replica.
@@ -100,7 +101,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	return t, nil
 }
 
-// forward starts the stages one after the other, each on what the one before gives.
+// forward starts the stages one after the other, each on the output of the stage before.
 func (t *tape) forward(x *rows, opt engine.Forward) error {
 	if err := t.take(); err != nil {
 		return err
@@ -123,7 +124,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 		if err != nil {
 			return err
 		}
-		t.stages[s] = passed{stage: p, slot: p.slots.take(), values: make(map[string]handle, len(p.left))}
+		t.stages[s] = stageTape{stage: p, slot: p.slots.take(), values: make(map[string]handle, len(p.left))}
 		results, err := t.run(p.forward.forShard(t.stages[s].slot), append([]handle{t.weights, t.buffers, values}, keep...)...)
 		if err != nil {
 			return err
@@ -157,19 +158,19 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	return err
 }
 
-// maps makes rows of feature maps, or of the gradient with respect to them.
+// maps wraps a buffer of feature maps, or of the gradient with respect to them, as rows.
 func (t *tape) maps(values handle) *rows {
 	return &rows{on: t.client, n: t.rows, shape: t.network.Features, values: values}
 }
 
-// keepAs gives results their names.
+// keepAs stores results in values, under their names.
 func keepAs(values map[string]handle, names []string, results []handle) {
 	for i, name := range names {
 		values[name] = results[i]
 	}
 }
 
-// keep brings the factors of rows to the device, if the programs take any.
+// keep uploads the stochastic depth factors of the rows (engine.Forward.Keep), if the programs take any.
 func (t *tape) keep(opt engine.Forward) ([]handle, error) {
 	drops := len(t.network.Drops)
 	if drops == 0 || t.mode == engine.Eval {
@@ -186,7 +187,7 @@ func (t *tape) keep(opt engine.Forward) ([]handle, error) {
 func (t *tape) count() error {
 	sums := t.blocks.Statistics.Of(t.blocks.Sums)
 	clear(sums)
-	t.statisticsAtHome = true
+	t.statisticsOnHost = true
 	for _, p := range t.stages {
 		if p.counted != nil {
 			if err := download(t.client, p.statistics.Of(sums), p.counted); err != nil {
@@ -253,8 +254,8 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 	return dMaps, err
 }
 
-// backwardStage takes dOut, the gradient with respect to the stage's output. It returns that with respect to the input of
-// a head.
+// backwardStage starts the legs of a stage. dOut is the gradient with respect to the stage's output. For the head, the result is the
+// gradient with respect to its input.
 func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d handle, err error) {
 	p := t.stages[s]
 	atOnce := t.sumsAtOnce(p.stage, opt)
@@ -306,11 +307,11 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 	return d, err
 }
 
-// savedPerGradient is how many activations a pass must have saved for each gradient, so that the memory of these does not matter.
+// savedPerGradient is the least ratio of saved activations to gradients at which the memory of the gradients does not matter.
 const savedPerGradient = 16
 
-// sumsAtOnce reports whether one program adds the gradients of all legs to the exact sums, which saves launches. It does so unless
-// others wait for the first legs, or the gradients would take much memory until then. The bits are the same.
+// sumsAtOnce reports whether one program adds the gradients of all legs to the exact sums, which saves launches. It does so unless other
+// devices or workers wait for the first legs, or the gradients would take much memory until then. The bits are the same either way.
 func (t *tape) sumsAtOnce(s *stage, opt engine.Backward) bool {
 	awaited := opt.Ready != nil && (t.several() || t.wanted || t.link != nil)
 	return opt.Whole && t.own > 1 && len(s.legs) > 1 && !awaited && s.saved >= savedPerGradient*t.blocks.Backbone.Len()

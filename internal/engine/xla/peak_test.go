@@ -21,7 +21,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// plainTuning is a recipe of 64 images in one shard, which needs a model.arch. Its embeddings are those that the stand-in delivers.
+// plainTuning is a recipe of 64 images in one shard, which needs a model.arch. Its embeddings have the dimension that the stand-in
+// delivers.
 var plainTuning = fmt.Sprint("finetune data.layout=sop model.search=none model.head=linear batch.classes=16 batch.images=4 model.dim=", standin.Dim)
 
 // openGPUs opens the first GPUs of NVIDIA's plugin.
@@ -119,6 +120,6 @@ func TestNVIDIAPeakIsAsEstimated(t *testing.T) {
 	machine := standin.New(t)
 	peak := peakOf(t, machine, 1, recipe)
 	require.InDelta(t, 1.1, float64(planOf(t, 1, recipe).GPUBytes())/float64(peak), 0.1)
-	const sharedLaunches = peakSteps * 2 * 7 // for two shards, of all halves of blocks but the last
+	const sharedLaunches = peakSteps * 2 * 7 // two shards, each with a launch for every half of a block but the last
 	require.Less(t, len(machine.Trace(t)["graph"][0]), sharedLaunches*3/2, "shared programs have no CUDA graphs, which would double the count")
 }

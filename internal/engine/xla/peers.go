@@ -10,11 +10,11 @@ import (
 
 // On some machines, such as those with an IOMMU between their GPUs, a peer-to-peer copy reports success and delivers zeros or stale memory.
 
-// trialCopies returns the floats of the copies that are checked. Drivers take other ways for long copies than for short ones. A long one has
-// 4 MiB, unless a device would then receive more than 32 MiB from all others.
+// trialCopies returns the lengths, in floats, of the copies that are checked. Drivers take other paths for long copies than for short
+// ones. A long copy has 4 MiB, unless a device would then receive more than 32 MiB from all others.
 func trialCopies(devices int) []int { return []int{1 << 8, min(1<<20, 8<<20/(devices-1))} }
 
-// receive starts to copy so many floats from another device to this one. They go through the host, unless checkPeers has passed.
+// receive starts to copy a buffer of floats from another device to this one. The copy goes through the host, unless checkPeers has passed.
 func (c *client) receive(from *client, buffer handle, floats int) (handle, error) {
 	if c.peersIntact {
 		return c.receiveFromPeer(buffer)
@@ -62,7 +62,8 @@ func (c *compiled) checkPeers(devices []*client) error {
 	return nil
 }
 
-// pattern has no zeros, and no element equals that of another trial. So the memory that an earlier trial has left does not pass.
+// pattern returns the values of a trial copy. None is zero, and each differs from the value at the same index in other trials.
+// So the memory that an earlier trial has left does not pass the check.
 func pattern(floats, trial int) []float32 {
 	values := make([]float32, floats)
 	for i := range values {

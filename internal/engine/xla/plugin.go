@@ -13,7 +13,7 @@ import (
 // handle is an object of the plugin: a client, a device, a program, a buffer, an event.
 type handle = unsafe.Pointer
 
-// entry is a place in the plugin's table of functions, which only ever grows at its end.
+// entry is an index in the plugin's table of functions, which only ever grows at its end.
 type entry int
 
 const (
@@ -27,7 +27,7 @@ const (
 	clientDestroy     entry = 11
 	platformName      entry = 12
 	platformVersion   entry = 14
-	clientDevices     entry = 16 // those that this process can use
+	clientDevices     entry = 16 // the devices that this process can use
 	clientCompile     entry = 20
 	bufferFromHost    entry = 22
 	deviceID          entry = 23
@@ -46,11 +46,11 @@ const (
 	bufferToDevice    entry = 69
 	bufferToHost      entry = 70
 	bufferReady       entry = 72
-	bufferHold        entry = 74 // keeps its address valid
+	bufferHold        entry = 74 // keeps a buffer's address valid
 	bufferUnhold      entry = 75
 	bufferAddress     entry = 76
 	bufferView        entry = 93
-	lockMemory        entry = 110 // since lockingMinor
+	lockMemory        entry = 110 // exists from version lockingMinor on
 	unlockMemory      entry = 111
 )
 
@@ -61,13 +61,13 @@ const lockingMinor = 67
 // which it also leaves its results, and returns an error or nil.
 type plugin struct {
 	path      string
-	minor     int32 // version of the interface
+	minor     int32 // minor version of the PJRT interface
 	functions []uintptr
 
-	extensions *extension // the first
+	extensions *extension // head of the list of extensions
 }
 
-// table is how the plugin's table of functions begins.
+// table is the beginning of the plugin's table of functions.
 type table struct {
 	_            uintptr
 	extensions   *extension
@@ -114,7 +114,7 @@ type header struct{ size, extension uintptr }
 
 func (h *header) setSize(n uintptr) { h.size = n }
 
-// room ends every structure of arguments: newer plugins read fields there, for which zero means nothing.
+// room pads the end of every structure of arguments with zeros. Newer plugins read further fields there, for which zero means unset.
 type room [12]uintptr
 
 // question is the arguments of the functions that ask for one or two things about an object.
@@ -126,10 +126,10 @@ type question struct {
 	_      room
 }
 
-// text is the answer if it is a string.
+// text returns the answer of a function that answers with a string.
 func (q *question) text() string { return strings.Clone(unsafe.String((*byte)(q.first), q.second)) }
 
-// arguments are those of one function.
+// arguments is implemented by the structure of arguments of each function.
 type arguments interface{ setSize(uintptr) }
 
 // run calls a function. Its arguments, and what they point to, stay where they are until it returns.
@@ -150,7 +150,7 @@ func call[A any, P interface {
 	return p.errorOf(run(p, f, args))
 }
 
-// errorOf takes what a function has returned.
+// errorOf converts the result of a function to a Go error, and destroys the plugin's error object.
 func (p *plugin) errorOf(result uintptr) error {
 	if result == 0 {
 		return nil
@@ -161,7 +161,7 @@ func (p *plugin) errorOf(result uintptr) error {
 	return &Error{failure.text()}
 }
 
-// Error is what a plugin says when it fails: of its device, mostly.
+// Error is the message of a plugin that has failed. Most are about its device.
 type Error struct{ Message string }
 
 // Error implements error.
@@ -173,9 +173,9 @@ func (p *plugin) ask(f entry, object handle) (*question, error) {
 	return q, call(p, f, q)
 }
 
-// destroy frees an object; nil is none.
+// destroy frees an object with the function f. It does nothing for nil.
 func (p *plugin) destroy(f entry, object handle) {
 	if object != nil {
-		_, _ = p.ask(f, object) // whatever it says, the object is not used any more
+		_, _ = p.ask(f, object) // even if the call fails, the object is not used any more
 	}
 }

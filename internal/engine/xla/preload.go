@@ -16,10 +16,12 @@ import (
 	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
-// NVIDIA's libraries load each other by name, and the loader looks in LD_LIBRARY_PATH before it looks beside them. But it takes a library
-// that is loaded before any other of that name. So all that can be asked for are loaded by their paths, each after those that it needs.
+// NVIDIA's libraries load each other by name, and the loader looks in LD_LIBRARY_PATH before it looks beside them. But the loader prefers
+// a library that is already loaded to any other of that name. So every library that may be asked for is loaded here by its path, after
+// the libraries that it needs.
 
-// nvidiaLibrary matches the files of the libraries that the plugin loads, and that those load. Its first group is the name by which they do.
+// nvidiaLibrary matches the files of the libraries that the plugin loads, directly or indirectly. Its first group is the name by which
+// a library is loaded.
 var nvidiaLibrary = regexp.MustCompile(`^(lib(?:cudart|nvrtc|nvrtc-builtins|nvJitLink|cublas|cublasLt|cusparse|cusolver|cufft|cupti|nccl|cudnn\w*)\.so\.\d+)[.\d]*$`)
 
 // pinned returns the paths of NVIDIA's libraries in the Python packages beside the plugin, by their names.
@@ -34,15 +36,15 @@ func (p *Plugin) pinned() map[string]string {
 	return paths
 }
 
-// Preload loads NVIDIA's libraries from the Python packages beside the plugin. It comes before anything else in the process
-// asks for them, because the first library of a name is the one that all get.
+// Preload loads NVIDIA's libraries from the Python packages beside the plugin. It must be called before anything else in the process
+// asks for them, because the first library that is loaded under a name serves all later requests.
 func (p *Plugin) Preload() {
 	for _, path := range loadingOrder(p.pinned(), neededBy) {
-		_, _ = purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL) // the plugin says what it misses
+		_, _ = purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL) // the plugin reports any library that it lacks
 	}
 }
 
-// loadingOrder returns the paths of libraries, which are given by their names, each after those that it needs.
+// loadingOrder takes the paths of libraries by name, and orders them so that each library follows the libraries that it needs.
 func loadingOrder(paths map[string]string, needs func(path string) []string) (order []string) {
 	left := maps.Clone(paths)
 	var add func(name string)
@@ -63,7 +65,7 @@ func loadingOrder(paths map[string]string, needs func(path string) []string) (or
 	return order
 }
 
-// neededBy returns the names of the libraries that one is linked with; none if it cannot be read.
+// neededBy returns the names of the libraries that a library is linked with, or nil if its file cannot be read.
 func neededBy(path string) []string {
 	file, err := elf.Open(path)
 	if err != nil {
@@ -74,7 +76,7 @@ func neededBy(path string) []string {
 	return names
 }
 
-// checkUnmixed refuses a process in which another library stands for one of those beside the plugin, despite Preload.
+// checkUnmixed returns an error if, despite Preload, another library takes the place of one of the libraries beside the plugin.
 func (p *Plugin) checkUnmixed() error {
 	pinned := p.pinned()
 	for name, path := range pinned {
@@ -86,7 +88,7 @@ func (p *Plugin) checkUnmixed() error {
 			return usererror.Mark(errprefix.XLA.Errorf("the system's %s would take the place of the one beside the plugin, which cannot be loaded; install the GPU packages again: %w", name, err))
 		}
 	}
-	mappings, _ := os.ReadFile("/proc/self/maps") // other systems have no such libraries
+	mappings, _ := os.ReadFile("/proc/self/maps") // systems without this file have no such libraries
 	for line := range strings.Lines(string(mappings)) {
 		_, loaded, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " /")
 		match := nvidiaLibrary.FindStringSubmatch(filepath.Base(loaded))
@@ -97,7 +99,8 @@ func (p *Plugin) checkUnmixed() error {
 	return nil
 }
 
-// checkCuBLAS refuses GPUs whose results the plugin's cuBLAS can corrupt. It comes after Preload. A system may have that of both versions of CUDA.
+// checkCuBLAS refuses GPUs whose results the plugin's cuBLAS can corrupt. It must be called after Preload. A system may have the cuBLAS
+// of both CUDA 12 and 13, so the one for the plugin's version is tried first.
 func (p *Plugin) checkCuBLAS(ordinals []int) error {
 	if !p.gpu() {
 		return nil

@@ -24,10 +24,10 @@ type executable struct {
 	loaded handle
 }
 
-// compile translates a program once in the life of the client, while others may be compiled and run. Compiled programs are kept in
-// the user's cache as well, under a hash of all that made them.
+// compile compiles a program once in the life of the client. Other programs may be compiled and run meanwhile. Compiled programs are
+// also kept in the user's cache, under a hash of all that they depend on.
 func (c *client) compile(p program) (handle, error) {
-	if c.card == "" { // only GPUs have graphs
+	if c.card == "" { // only GPUs have CUDA graphs, and so need copies
 		p.copy = 0
 	}
 	c.mu.Lock()
@@ -69,8 +69,8 @@ func (c *client) compile(p program) (handle, error) {
 	switch {
 	case p.shared:
 		c = c.withLeastGraph(math.MaxInt32)
-	case p.steady && c.card != "":
-		c = c.withLeastGraph(2) // few kernels lie between two convolutions, which graphs leave out
+	case p.stableAddresses && c.card != "":
+		c = c.withLeastGraph(2) // CUDA graphs leave out convolutions, and few kernels lie between two of these
 	}
 	text := p.text.Value()
 	path := c.cached(text)
@@ -96,12 +96,13 @@ type source struct {
 }
 
 func newSource(text string) *source {
-	const format = "mlir" // its text, here in the dialect StableHLO
+	const format = "mlir" // MLIR as text, here in the dialect StableHLO
 	s := &source{text: unsafe.StringData(text), length: uintptr(len(text)), format: unsafe.StringData(format), formatLength: uintptr(len(format))}
 	s.setSize(unsafe.Sizeof(*s))
 	return s
 }
 
+// translate has the plugin compile the text of a program.
 func (c *client) translate(text string) (handle, error) {
 	args := struct {
 		header
@@ -116,8 +117,8 @@ func (c *client) translate(text string) (handle, error) {
 	return args.compiled, err
 }
 
-// cached is the place of a compiled program. A plugin is known by its file, and a processor, for which it
-// compiles as well, by its instructions.
+// cached returns the path of a compiled program in the cache. The hash identifies the plugin by its file. It identifies the host's
+// processor, for which a plugin also compiles, by its instruction set.
 func (c *client) cached(text string) string {
 	h := sha256.New()
 	if file, err := os.Stat(c.path); err == nil {
@@ -130,7 +131,7 @@ func (c *client) cached(text string) string {
 	return scratch.Cached(scratch.Programs, hex.EncodeToString(h.Sum(nil)))
 }
 
-// load takes a compiled program from a file.
+// load loads a compiled program from a file.
 func (c *client) load(path string) (handle, error) {
 	code, err := os.ReadFile(path)
 	if err != nil {
@@ -139,7 +140,7 @@ func (c *client) load(path string) (handle, error) {
 	return c.loadCode(code)
 }
 
-// loadCode takes a serialized program.
+// loadCode loads a serialised program.
 func (c *client) loadCode(code []byte) (handle, error) {
 	args := struct {
 		header
@@ -234,7 +235,7 @@ func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([
 	return results, c.watch(results...)
 }
 
-// launch is execute of a compiled program with n results.
+// launch calls the plugin to start a compiled program with n results, without the checks of execute.
 func (c *client) launch(loaded handle, n int, device handle, arguments [][]handle) ([][]handle, error) {
 	results := make([][]handle, len(arguments))
 	in, out := make([]*handle, len(arguments)), make([]*handle, len(arguments))
@@ -253,10 +254,10 @@ func (c *client) launch(loaded handle, n int, device handle, arguments [][]handl
 		header
 		program   handle
 		options   handle
-		arguments **handle // by device
+		arguments **handle // an array of arguments for each device
 		devices   uintptr
 		count     uintptr
-		results   **handle // by device
+		results   **handle // an array of results for each device
 		events    *handle
 		device    handle
 		_         room

@@ -10,7 +10,7 @@ import (
 )
 
 // adoptProxies makes the gradient of the proxies, which the loss has summed on the device, one of the sums of the step. It then goes to
-// the host as those of the network do: if other workers need it, and during the backward pass.
+// the host as the network's gradients do: only if other workers need it, and during the backward pass.
 func (g *gradients) adoptProxies(x *sum) error {
 	if len(trainedIn(g.training, g.blocks.Proxies)) == 0 {
 		return nil
@@ -24,7 +24,7 @@ func (g *gradients) adoptProxies(x *sum) error {
 	return nil
 }
 
-// merge adds the sum of further shards to dst. Both are whole, or both are this device's share of a sum over all.
+// merge adds x, the sum of further shards, to dst. Either both are whole, or both are this device's share of a sum over all devices.
 func (g *gradients) merge(dst, x *sum) error {
 	share, rest := dst.size(), 0
 	if dst.total {
@@ -47,7 +47,7 @@ func (g *gradients) merge(dst, x *sum) error {
 	return nil
 }
 
-// merged is the program of merge.
+// merged returns the program of merge.
 func merged(share, rest int) program {
 	b := &builder{function: &function{}}
 	earlier := b.input("i64", share)
@@ -59,7 +59,7 @@ func merged(share, rest int) program {
 	return b.program(results...)
 }
 
-// onDevice is the end of the gradients that the device has summed in this step.
+// onDevice returns the end offset of the gradients that the device has summed in this step. They may include the proxies' gradients.
 func (g *gradients) onDevice() int {
 	if len(g.sums) > 0 && g.sums[0].part == g.blocks.Proxies {
 		return g.blocks.Proxies.Hi
@@ -67,14 +67,14 @@ func (g *gradients) onDevice() int {
 	return g.blocks.Proxies.Lo
 }
 
-// proxyBlock is a vector of the device that ends with a part for the proxies, and that part on the host.
+// proxyBlock is a vector on the device whose last part belongs to the proxies. home is the host's copy of that part.
 type proxyBlock struct {
 	device *handle
 	size   int
 	home   []float32
 }
 
-// proxyBlocks are the weights, and the moments if the proxies have any.
+// proxyBlocks returns the proxyBlock of the weights, and that of each moment if the proxies are trained.
 func (r *replica) proxyBlocks() []proxyBlock {
 	b := cmp.Or(r.leader, r.blocks)
 	blocks := []proxyBlock{{&r.weights, len(b.Weights), b.Proxies.Of(b.Weights)}}
@@ -113,7 +113,7 @@ func (r *replica) bringProxies(x proxyBlock) error {
 // SendProxies implements engine.ProxyHolder.
 func (r *replica) SendProxies() error {
 	if r.weights == nil || r.version != r.blocks.Version {
-		return nil // take brings everything
+		return nil // take will upload all weights
 	}
 	for _, x := range r.proxyBlocks() {
 		v := newInvocation(r.client)

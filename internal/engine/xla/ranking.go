@@ -82,7 +82,7 @@ func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err er
 	return download(g.on, dst, results[result])
 }
 
-// searchProgram takes a gallery and a block. Shape.Bytes has the arrays that XLA keeps for it.
+// searchProgram returns the program that compares a block of queries with a gallery. Shape.Bytes counts the arrays that XLA keeps for it.
 func searchProgram(s gpurank.Shape) program {
 	b := &builder{function: &function{}, precision: "HIGHEST"} // not TF32, which the bound on the rounding does not cover
 	n := s.Queries()

@@ -21,26 +21,26 @@ type replica struct {
 	precision engine.Precision
 	network   *model.Network
 	threads   int
-	loss      *loss // nil where the host evaluates it
+	loss      *loss // nil if the host evaluates the loss
 	stages    map[key]*stage
 	scripts   map[outline]*script
 	updates   map[updateOutline]*updateScript
-	batches   []locked // see LockImages
+	batches   []locked // the images of recent batches; see LockImages
 
-	leader *engine.Blocks // if not nil, the moments are uploaded from these in place of its own
+	leader *engine.Blocks // if not nil, the moments are uploaded from these blocks and not from the replica's own
 
-	weights, buffers handle   // as of version
-	trained          packing  // of the weights, for the three that follow; empty where the host updates the weights
-	moments          []handle // of the optimizer
-	averages         handle   // see engine.Blocks
+	weights, buffers handle   // uploaded at the Blocks.Version in version
+	trained          packing  // packing of moments, averages and groups; empty if the host updates the weights
+	moments          []handle // the optimizer's moments
+	averages         handle   // the EMA of the weights; see engine.Blocks
 	groups           groupIndex
 	xbm              storedMemory
 	version          uint64
 	ahead            bool  // the device has newer weights than Blocks
-	proxiesFetched   bool  // but for the proxies and their moments
-	lost             error // an update has failed, which overwrites the state; only a new Version replaces it
+	proxiesFetched   bool  // despite ahead, Blocks has the present proxies and their moments
+	lost             error // a failed update has destroyed the state on the device; only a new Blocks.Version replaces it
 	closed           bool
-	usedHost         bool // for the loss of some step
+	usedHost         bool // the host has computed the loss of some step
 }
 
 // Extensions implements engine.Extended.
@@ -82,7 +82,7 @@ func (r *replica) Follow(leader *engine.Blocks) {
 	r.follows = true
 }
 
-// take brings what the caller has written to the device.
+// take uploads what the caller has written to Blocks, unless the device already has that version.
 func (r *replica) take() (err error) {
 	b := r.blocks
 	if r.closed {
@@ -93,10 +93,10 @@ func (r *replica) take() (err error) {
 	}
 	r.drop()
 	state := cmp.Or(r.leader, b)
-	if r.training != nil { // they go back and forth throughout a run
+	if r.training != nil { // the weights go back and forth throughout a run
 		keepLocked(r.gradients, "weights", b.Weights)
 	}
-	if len(r.trained) == 1 { // otherwise packed copies travel in their place
+	if len(r.trained) == 1 { // otherwise packed copies are transferred instead
 		keepLocked(r.gradients, "moments", host.Moments(state))
 		keepLocked(r.gradients, "averages", b.Averages)
 	}
@@ -120,7 +120,7 @@ func (r *replica) take() (err error) {
 	return err
 }
 
-// drop frees what take has brought.
+// drop frees what take has uploaded, and the cross-batch memory.
 func (r *replica) drop() {
 	r.free(append(r.moments, r.weights, r.buffers, r.averages, r.xbm.at)...)
 	r.xbm = storedMemory{}
@@ -156,7 +156,7 @@ func (r *replica) Close() error {
 	}
 	r.drop()
 	r.forget()
-	_ = r.checkEarlier() // which ends the copies
+	_ = r.checkEarlier() // this waits for the pending downloads
 	for _, x := range r.locked {
 		x.unlock()
 	}
@@ -168,7 +168,8 @@ func (r *replica) Close() error {
 	return nil
 }
 
-// nameStage makes an error name the engine and the stage of the step, unless it does. Those of the plugin name neither.
+// nameStage prefixes an error with the engine and the stage of the step, unless it already names the engine. The plugin's errors name
+// neither.
 func nameStage(err *error, stage string) {
 	if *err != nil && !errprefix.XLA.Begins(*err) {
 		*err = errprefix.XLA.Errorf("%s: %w", stage, *err)

@@ -28,7 +28,7 @@ func (l *lowering) logisticGELU(layer *model.GELU, x tensor) (tensor, back) {
 func (l *lowering) rotary(layer *model.Rotary, x tensor) (tensor, back) {
 	n, area, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
 	angles := layer.Angles(area, size)
-	// table is a constant of [tokens][points], of 1 or 0 at the tokens before the patches.
+	// table returns a constant of [tokens][points] with f of the angles. The tokens before the patches get the value before.
 	table := func(f func(float64) float64, before float64) tensor {
 		rows := make([]string, area)
 		for t := range rows {

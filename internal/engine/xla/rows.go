@@ -13,11 +13,11 @@ type rows struct {
 	on       *client
 	n        int
 	shape    model.Shape
-	values   handle // floats, or pixels if there is mirrored
+	values   handle // floats, or pixels if mirrored is not nil
 	mirrored handle
-	source   engine.Input // of an upload, which reads it until done
+	source   engine.Input // the input of an upload, which reads it until the event done
 	done     handle
-	inSlot   bool // which owns the buffers
+	inSlot   bool // an imageSlot owns the buffers
 }
 
 // Release implements engine.DeviceRows.
@@ -29,7 +29,7 @@ func (x *rows) Release() {
 	*x = rows{on: x.on}
 }
 
-// floats returns the rows as floats, and what is to be freed when the programs that read them have been started.
+// floats returns the rows as floats. The caller frees temporary once the programs that read the values have been started.
 func (x *rows) floats() (values, temporary handle, err error) {
 	switch {
 	case x.values == nil:
@@ -77,7 +77,7 @@ func (a accelerator) Download(dst []float32, x engine.DeviceRows) error {
 	return download(a.client, dst, values)
 }
 
-// Gather implements engine.Accelerator. Between GPUs, only the rows at travel.
+// Gather implements engine.Accelerator. Between GPUs, only the rows that at lists are transferred.
 func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.DeviceRows, error) {
 	first := from[0].(*rows)
 	v := newInvocation(first.on)
@@ -105,7 +105,8 @@ func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.Device
 	return orNil(&rows{on: a.client, n: x.n, shape: x.shape, values: moved}, err)
 }
 
-// termsAtOnce is how many terms of each row a program adds to a base. Their greatest number differs from step to step.
+// termsAtOnce is how many terms of each row one program adds to a base. It is fixed, since the greatest number of terms differs from
+// step to step.
 const termsAtOnce = 4
 
 // Combine implements engine.Accelerator.
@@ -130,13 +131,13 @@ func (a accelerator) Combine(c engine.Combination) (engine.DeviceRows, error) {
 	return c.Base, nil
 }
 
-// addTerms adds the terms [lo, hi) of each row to the base, as far as it has them.
+// addTerms adds the terms [lo, hi) of each row to the base. A row may have fewer terms.
 func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	n, v := len(c.Terms), newInvocation(a.client)
 	numbers, weights := make([]int32, (hi-lo)*n), make([]float32, (hi-lo)*n)
 	for i, terms := range c.Terms {
 		for j := lo; j < hi; j++ {
-			term := engine.Term{Row: -1} // which a lookup takes for row 0
+			term := engine.Term{Row: -1} // no term; a lookup clamps the index to row 0
 			if j < len(terms) {
 				term = terms[j]
 			}
@@ -183,7 +184,8 @@ func (v *invocation) matrix(x tensor, row model.Shape) tensor {
 	return v.reshape(x, x.size()/row.Size(), row.Size())
 }
 
-// giveRows starts the program for a purpose, which returns n rows. All arguments have been given; write is called the first time only.
+// giveRows starts the program for a purpose, which returns n rows. The program must have all its arguments by now. write is called only
+// the first time.
 func (v *invocation) giveRows(key purpose, n int, shape model.Shape, write func() tensor) (*rows, error) {
 	results, err := v.start(v.device.once(key, func() program { return v.program(v.reshape(write(), n*shape.Size())) }))
 	if err != nil {

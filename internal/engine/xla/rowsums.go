@@ -5,16 +5,17 @@ import (
 	"fmt"
 )
 
-// rowSums is a gradient with respect to all rows of the batch, summed exactly over all shards, in a fused step. With other workers, only
-// the own rows are complete.
+// rowSums is a gradient with respect to all rows of the batch, summed exactly over all shards, in a fused step. If there are other
+// workers, only this worker's rows are complete.
 type rowSums struct {
 	what     string
 	onDevice []handle // by device; nil if the sums pass through the host
-	home     []int64  // otherwise
-	arriving *sum     // has the copies to home, if they still go on
+	home     []int64  // the sums on the host, if onDevice is nil
+	arriving *sum     // tracks the downloads to home, if they are still running
 }
 
-// startTotal begins to add up one of the sums of all devices. If that passes through the host, it does so in home, unless that is nil.
+// startTotal begins to add up the sum with the index at over all devices. If the sum passes through the host, it is collected in home,
+// or in a new slice if home is nil.
 func (f *fusion) startTotal(what string, at int, home []int64) (x *rowSums, err error) {
 	sums := make([]*sum, len(f.own))
 	for d, c := range f.own {
@@ -59,7 +60,7 @@ func (f *fusion) endTotals(all ...*rowSums) error {
 	return nil
 }
 
-// lendShard starts to copy the sums of the rows of own shard i to its device, for an invocation.
+// lendShard starts to copy the sums of the rows of the worker's shard i to its device, for an invocation.
 func (f *fusion) lendShard(v *invocation, x *rowSums, i int, c *comparison) handle {
 	size := len(x.home) / f.training.Shards
 	sent, err := lendForStep(c.replica.gradients, c.client, x.home[(f.First+i)*size:][:size])
@@ -68,8 +69,8 @@ func (f *fusion) lendShard(v *invocation, x *rowSums, i int, c *comparison) hand
 	return sent
 }
 
-// forShard returns a vector of all rows on the device of own shard i, in which at least that shard's are valid. Only these are uploaded.
-// The device pads them, so that the next program is the same for any number of workers. The caller frees temporary.
+// forShard returns a vector of all rows on the device of the worker's shard i, in which at least that shard's rows are valid. Only these
+// rows are uploaded. The device pads them, so that the next program is the same for any number of workers. The caller frees temporary.
 func (f *fusion) forShard(x *rowSums, i int, c *comparison) (all, temporary handle, err error) {
 	if x.onDevice != nil {
 		return x.onDevice[i%len(x.onDevice)], nil, nil
@@ -86,13 +87,14 @@ func (f *fusion) forShard(x *rowSums, i int, c *comparison) (all, temporary hand
 	return results[0], results[0], nil
 }
 
+// totalAmongDevices gives every device the sum over all devices, without the host. The range of the summands is checked later.
 func (f *fusion) totalAmongDevices(sums []*sum) ([]handle, error) {
 	if f.link != nil {
 		return f.totalOverLink(sums)
 	}
 	if x := sums[0]; len(sums) == 1 {
 		if x.shard != nil {
-			if err := f.settle(x, false); err != nil {
+			if err := f.accumulate(x, false); err != nil {
 				return nil, err
 			}
 		}
@@ -116,7 +118,7 @@ func (f *fusion) addOnHost(home []int64, sums []*sum) error {
 	one := make([]int64, len(home))
 	for d, x := range sums {
 		if x.shard != nil {
-			if err := f.own[d].settle(x, false); err != nil {
+			if err := f.own[d].accumulate(x, false); err != nil {
 				return err
 			}
 		}

@@ -8,9 +8,10 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gradscale"
 )
 
-// The device scales gradients to the bits of package gradscale, because it has the second moments. The host only sums them.
+// The device scales the gradients, because it has the second moments. It computes the same bits as package gradscale. The host only sums
+// the scaled gradients.
 
-// rounds reports whether the gradients of a part are rounded in blocks when they become integers. Scaled ones are rounded already.
+// rounds reports whether the gradients of a part are rounded in blocks when they become integers. Scaled gradients are already rounded.
 func (g *gradients) rounds(part engine.Part) bool {
 	return g.training.Short && !gradscale.Of(g.blocks, g.training, part).On()
 }
@@ -71,10 +72,10 @@ func (r *replica) unscaleGiven(active engine.Part) error {
 	return nil
 }
 
-// floatBias is that of the exponent of a float32.
+// floatBias is the exponent bias of a float32.
 const floatBias = 127
 
-// stepExponents are those of the steps of the trained weights of a part, without a bias.
+// stepExponents returns the unbiased exponent of the quantisation step for each trained weight of a part.
 func (r *replica) stepExponents(v *invocation, s gradscale.Scale, part engine.Part) tensor {
 	squares := r.squares(v, part)
 	bits := v.op("bitcast_convert", "", "i32", squares.dims, squares)
@@ -91,7 +92,7 @@ func (r *replica) squares(v *invocation, part engine.Part) tensor {
 		return send(v, packed(trained, gradscale.Squares(r.blocks, part)))
 	}
 	first := trainedIn(r.training, engine.Part{Hi: part.Lo}).size()
-	return v.window(v.argument("f32", r.trained.size(), r.moments[1]), v.reshape(v.constant(first)), trained.size()) // one program for equal blocks
+	return v.window(v.argument("f32", r.trained.size(), r.moments[1]), v.reshape(v.constant(first)), trained.size()) // a dynamic offset lets equal blocks share one program
 }
 
 func (b *builder) integer(like tensor, n int) tensor { return b.fill(like, fmt.Sprint(n)) }

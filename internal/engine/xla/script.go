@@ -7,8 +7,8 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// Writing the program of a loss takes several times as long as launching it, so a replica writes each once. The writer asks for arguments
-// as it goes, through given. Later steps repeat only these requests.
+// Writing the program of a loss takes several times as long as launching it, so a replica writes each program once. The writer requests
+// arguments as it goes, through the method given. Later steps repeat only these requests.
 
 // script is a program of a share, with the requests for its arguments.
 type script struct {
@@ -30,7 +30,7 @@ type outline struct {
 	pairs                                  metrix.PairType
 	hardest, blocks, draws, mixedRows      int
 
-	more any // comparable; what a program adds to the loss
+	more any // a comparable value that describes what a program adds to the loss
 }
 
 func (s *share) outline(more any) outline {
@@ -48,7 +48,8 @@ func (s *share) outline(more any) outline {
 	return o
 }
 
-// perform starts the program of the share, which write writes the first time. Arguments that were given before stay the first ones.
+// perform starts the program of the share. The first time, it calls write to write the program. Arguments that were given before the call
+// remain the program's first arguments.
 func (s *share) perform(more any, write func() []tensor) ([]handle, error) {
 	key := s.outline(more)
 	turn := max(0, s.shard-s.of.First) / max(1, s.device.devices)
@@ -77,12 +78,12 @@ func (s *share) given(r request) tensor {
 	return r(s)
 }
 
-// sent gives the program a vector of the host that belongs to its share alone.
+// sent uploads a vector that belongs only to this share, and gives it to the program.
 func sent[E element](s *share, values func(s *share) []E) tensor {
 	return s.given(func(s *share) tensor { return send(s.invocation, values(s)) })
 }
 
-// kept gives the program a vector of the host that is sent once for all shares.
+// kept gives the program a vector that is uploaded once for all shares on the device.
 func kept[E element](s *share, name string, values func(x *comparison) []E) tensor {
 	return s.given(func(s *share) tensor {
 		v, ok := s.of.sent[name]

@@ -9,14 +9,14 @@ import (
 // cuDNN compiles with NVRTC, which installs handlers for SIGINT and SIGTERM, and puts the earlier ones back without their flags. Go ends
 // the process if a signal then reaches a handler without SA_ONSTACK.
 
-// action is the kernel's struct sigaction: handler, flags, restorer and mask.
+// action is the Linux kernel's struct sigaction: handler, flags, restorer and mask.
 type action [4]uint64
 
 // handlers keeps the signal handlers of the process while programs are compiled, or run for the first time.
 type handlers struct {
 	mu        sync.Mutex
 	compilers int
-	saved     [32]action // by signal, from before the first of the compilers that overlap
+	saved     [32]action // by signal: the actions from before the first of the overlapping compilations
 }
 
 // keep returns a function that restores the present handlers.
@@ -39,7 +39,7 @@ func (h *handlers) restore() {
 	for signal := range h.saved {
 		var now action
 		sigaction(signal, nil, &now)
-		if now != h.saved[signal] && signal != int(syscall.SIGPROF) { // which a profile may have begun to use
+		if now != h.saved[signal] && signal != int(syscall.SIGPROF) { // a CPU profile may have begun to use SIGPROF meanwhile
 			sigaction(signal, &h.saved[signal], nil)
 		}
 	}

@@ -9,26 +9,26 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// key is what a stage's programs are made for.
+// key is all that the programs of a stage depend on, beside the replica's configuration.
 type key struct {
 	stage  model.Stage
 	mode   engine.Mode
 	rows   int
-	fused  bool // attention is cuDNN's
+	fused  bool // attention uses cuDNN's fused kernels
 	pooled bool // the head begins after its pooling
 }
 
 // stage is the programs of one stage.
 type stage struct {
-	// forward takes the blocks of weights and statistics and the rows. It returns the output, the statistics
-	// of live batch norms if there are any, and what legs take.
+	// forward takes the flat vectors of weights and running statistics, and the rows. It returns the output, the statistics
+	// of live batch norms if there are any, and the values that it saves for the legs.
 	forward program
-	left    []string // names of the latter
-	saved   int      // their elements
-	// statistics is the range of those in the block.
+	left    []string // names of the saved values
+	saved   int      // total number of elements of the saved values
+	// statistics is the range that the live batch norms' statistics have in the vector of running statistics.
 	statistics engine.Part
-	legs       []leg // the backward pass, in the order in which they run
-	compiled   bool  // all of them
+	legs       []leg // the programs of the backward pass, in the order in which they run
+	compiled   bool  // the programs of both passes have been compiled
 	slots      slots
 }
 
@@ -68,7 +68,7 @@ func (s *stage) programs() []program {
 	return all
 }
 
-// newStage writes the programs of a stage. The network's parameters are the first of so many weights.
+// newStage writes the programs of a stage. weights is the length of the vector of all weights, which begins with the network's parameters.
 func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage, error) {
 	l := newLowering(m, p, k, weights)
 	in := m.StageInput(k.stage)
@@ -90,10 +90,10 @@ func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage,
 	}
 	forward := l.function
 	if k.mode != engine.Eval {
-		s.legs = l.wayBack(k.stage, y, sections)
+		s.legs = l.backwardLegs(k.stage, y, sections)
 	}
 	s.forward, s.left = forward.program(append(results, forward.left...)...), names(forward.left)
-	s.forward.steady = k.mode != engine.Eval
+	s.forward.stableAddresses = k.mode != engine.Eval
 	for _, x := range forward.left {
 		s.saved += x.size()
 	}
@@ -101,7 +101,7 @@ func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage,
 }
 
 func newLowering(m *model.Network, p engine.Precision, k key, weights int) *lowering {
-	l := &lowering{network: m, weights: weights, mode: k.mode, fused: k.fused, kind: "f32", still: k.stage == model.Backbone, gradients: map[model.Ref]tensor{}, statistics: map[model.Ref]tensor{}}
+	l := &lowering{network: m, weights: weights, mode: k.mode, fused: k.fused, kind: "f32", allFrozen: k.stage == model.Backbone, gradients: map[model.Ref]tensor{}, statistics: map[model.Ref]tensor{}}
 	l.precision = "DEFAULT"
 	if p == engine.F32 {
 		l.precision = "HIGHEST"
@@ -113,7 +113,7 @@ func newLowering(m *model.Network, p engine.Precision, k key, weights int) *lowe
 	return l
 }
 
-// begin begins another function, which gets the blocks, too.
+// begin begins another function, whose first arguments are the vectors of weights and running statistics.
 func (l *lowering) begin() {
 	l.function = &function{}
 	l.params, l.buffers = l.input("f32", l.weights), l.input("f32", l.network.NumBuffers())
@@ -122,10 +122,10 @@ func (l *lowering) begin() {
 	l.buffers.again = func() tensor { return l.buffers }
 }
 
-// flat is a result: in single precision, and one vector.
+// flat returns x in the form of a program's result: one vector in single precision.
 func (l *lowering) flat(x tensor) tensor { return l.as("f32", l.reshape(x, x.size())) }
 
-// block joins values in the order of the views that they belong to, which are neighbours.
+// block joins values in the order of the views that they belong to, which must be adjacent. It also returns the range of these views.
 func (l *lowering) block(views []model.Param, values map[model.Ref]tensor) (tensor, engine.Part) {
 	var parts []tensor
 	var place engine.Part

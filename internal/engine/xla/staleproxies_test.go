@@ -13,7 +13,7 @@ import (
 func TestSumsOfProxiesAreClearedOnlyWhenNothingOverwritesThem(t *testing.T) {
 	x := openIdleRun(t, 1, 80, true, "sop/proxy_anchor_baseline data.size=32 model.arch=conv4 model.pretrained= model.dim=8")
 	r := x.trainer.Replica().(*replica)
-	earlier := r.roomFor(r.blocks.Proxies)
+	earlier := r.hostSums(r.blocks.Proxies)
 	copy(earlier, slices.Repeat([]int64{7}, len(earlier)))
 
 	require.NoError(t, r.Begin(1))

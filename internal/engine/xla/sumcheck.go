@@ -1,10 +1,10 @@
 package xla
 
-// Two checks sum a pattern: that of a link (link.go), and that among the devices of a worker (joincheck.go). The summands are made and
-// compared on the devices, so that they cost no copies.
+// Two checks sum a test pattern: the check of a link (link.go), and the check among the devices of a worker (joincheck.go). The summands
+// are generated and compared on the devices, so that they cost no copies.
 
-// checkSum returns how many elements of a sum of n are right. That is n only if every device counts so many. Each device adds the pattern
-// times its factor, and total is the sum of all factors, also of other workers. add replaces each summand by the sum.
+// checkSum returns how many elements of a trial sum of length n are right. The result is n only if every device counts n. Each device adds
+// the pattern times its factor. total is the sum of all factors, including other workers'. add replaces each summand by the sum.
 func checkSum(devices []*replica, factors []int64, total int64, n int, add func(own []handle) error) (right int, err error) {
 	own := make([]handle, len(devices))
 	defer func() { devices[0].free(own...) }()
@@ -25,7 +25,7 @@ func checkSum(devices []*replica, factors []int64, total int64, n int, add func(
 		if err != nil {
 			return 0, err
 		}
-		if count != n { // a faulty device may also give more
+		if count != n { // a faulty device may also count more than n
 			right = count
 		}
 	}
@@ -40,9 +40,9 @@ func totalOf(factors []int64) (total int64) {
 	return total
 }
 
-// patternTimes returns n different 32-bit integers times a factor. They depend on n, so that what is left of another sum does not match.
+// patternTimes returns n different 32-bit integers times a factor. They depend on n, so that stale memory from another sum does not match.
 func patternTimes(v *invocation, n int, factor int64) tensor {
-	const odd = -0x61c88647 // whose multiples wrap around without a repetition
+	const odd = -0x61c88647 // the multiples of an odd number wrap around without repeating
 	places := v.numbering(tensor{dims: []int{n}}, 0)
 	pattern := v.as("i64", v.do("multiply", v.do("add", places, v.integer(places, n)), v.integer(places, odd)))
 	return v.do("multiply", pattern, v.spread(v.reshape(send(v, []int64{factor})), pattern))

@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// gradients are those of a step: their exact sums on the device (here), on their way home (tohost.go), and among the devices of a
-// worker (devicesums.go).
+// gradients holds the gradients of a step. This file sums them exactly on the device, tohost.go downloads them, and devicesums.go sums
+// them among the devices of a worker.
 type gradients struct {
 	*client
 	blocks   *engine.Blocks
@@ -21,25 +21,25 @@ type gradients struct {
 
 	mu       sync.Mutex // Reduce may be called while a Backward goes on
 	sums     []sum
-	own      int     // shards of the step
-	asked    bool    // the host wants the gradients of the step
-	wanted   bool    // it wanted those of the step before
-	alone    bool    // it does not need them
-	backbone []int64 // sums of the backbone that are at home
+	own      int     // number of shards that this device has in the step
+	asked    bool    // the host has asked for the gradients of this step
+	wanted   bool    // the host asked for the gradients of the step before
+	alone    bool    // the host does not need the gradients, which stay on the device
+	backbone []int64 // the host's copy of the backbone's sums
 
-	proxiesAtHome    bool // the sums of their gradients have been written to Blocks.Exact in this step
-	staleProxies     bool // Blocks.Exact still has those of an earlier step
-	follows          bool // another device's blocks are the worker's, so only tape.count writes figures to this one's
-	statisticsAtHome bool // tape.count has done so in this step
+	proxiesOnHost    bool // the sums of the proxies' gradients have been written to Blocks.Exact in this step
+	staleProxies     bool // Blocks.Exact still has the proxies' sums of an earlier step
+	follows          bool // the worker uses another device's blocks, so only tape.count writes to this device's
+	statisticsOnHost bool // tape.count has written statistics to the blocks in this step
 
 	imageSlots map[imageSlot][]handle
 
-	lent   []loan            // copies to devices that may still go on
-	locked map[string]locked // what devices copy by themselves
+	lent   []loan            // uploads that may still be running
+	locked map[string]locked // page-locked vectors of the host, by name
 
-	all         []*replica // of the first one: the devices that sum among themselves
-	joined      bool       // it is one of those
-	collectives sync.Mutex // all devices must get them in the same order
+	all         []*replica // first device only: the devices that sum among themselves
+	joined      bool       // this device is one of the devices that sum among themselves
+	collectives sync.Mutex // all devices must get collectives in the same order
 
 	link *link // if not nil, the devices of all workers sum among themselves in this step
 
@@ -47,21 +47,22 @@ type gradients struct {
 	late
 }
 
-// sum is gradients that are complete at the same time, in a step.
+// sum is the exact sum, over the shards of a step, of gradients that become complete at the same time, such as those of one leg.
+// A sum with only the fields copies and top also serves to wait for other downloads.
 type sum struct {
 	part    engine.Part
-	trained packing // of part; nil if nothing in it is frozen
-	shard   handle  // of the shard in progress, or of the only one; nil at its beginning
-	whole   handle  // of whole shards, in units of exact.Unit, and packed; nil before the first
+	trained packing // packing of part; nil if nothing in it is frozen
+	shard   handle  // float gradients of the shard in progress, or of the only shard; nil at a shard's beginning
+	whole   handle  // packed sum of the finished shards, in units of exact.Unit; nil before the first
 	largest handle  // bits of the largest magnitude among the summands of whole
-	left    int     // own shards that are still to come
+	left    int     // number of this device's shards that are still to come
 	total   bool    // whole is a share of the sum over all devices
-	rest    handle  // what is left of that, if anything is
+	rest    handle  // the remainder of that sum after the equal shares, if there is one
 
-	away   bool // the copy to the host has begun
+	away   bool // the download has begun
 	copies []arrival
-	top    []int32 // largest, on the host
-	unpack func()  // if not nil, follows the copies
+	top    []int32 // the host's copy of largest
+	unpack func()  // if not nil, is called after the downloads
 }
 
 // size is the length of the packed sum.
@@ -76,7 +77,7 @@ func (x *sum) size() int {
 type summand struct {
 	n       int
 	trained packing // see sum
-	floats  bool    // it is the gradients of one shard, and not yet integers
+	floats  bool    // the summand is the float gradients of one shard, and not yet integers
 	short   bool    // floats are rounded first
 }
 
@@ -88,7 +89,7 @@ func (x *sum) summand(floats, short bool) summand {
 	return summand{x.part.Len(), x.trained, true, short}
 }
 
-// sumsOf are the sums of a network that have trained weights, in the order in which they are complete.
+// sumsOf returns a sum for each leg of a network that has trained weights, in the order in which the sums become complete.
 func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights int) (sums []sum, err error) {
 	for _, s := range []model.Stage{model.Head, model.Backbone} {
 		programs, err := newStage(m, p, key{stage: s, mode: engine.Frozen, rows: 1}, weights)
@@ -120,22 +121,22 @@ func (g *gradients) Begin(own int) error {
 	for i := range g.sums {
 		g.sums[i].left = own
 	}
-	b := g.blocks // the sums of the head are overwritten if they are needed
-	if !g.follows || g.statisticsAtHome {
+	b := g.blocks // the head's sums are not cleared, since they are overwritten if they are needed
+	if !g.follows || g.statisticsOnHost {
 		clear(b.ExactOf(engine.Part{Lo: b.Proxies.Hi, Hi: b.Extra.Hi}))
 	}
-	g.statisticsAtHome = false
-	g.staleProxies = g.staleProxies || g.proxiesAtHome
-	g.proxiesAtHome = false
+	g.statisticsOnHost = false
+	g.staleProxies = g.staleProxies || g.proxiesOnHost
+	g.proxiesOnHost = false
 	return nil
 }
 
-// clearStaleProxies zeroes the host's sums of the proxies' gradients, unless a download of this step overwrites them. They can be so many
-// that Begin must not keep the device waiting for this.
+// clearStaleProxies zeroes the host's sums of the proxies' gradients, unless a download of this step overwrites them. Begin does not
+// clear them, because there can be so many that the device would be kept waiting.
 func (g *gradients) clearStaleProxies() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.staleProxies && !g.proxiesAtHome {
+	if g.staleProxies && !g.proxiesOnHost {
 		clear(g.blocks.ExactOf(g.blocks.Proxies))
 	}
 	g.staleProxies = false
@@ -163,13 +164,13 @@ func (g *gradients) releaseSums() {
 	g.endLeases()
 }
 
-// release frees what devices have of a sum.
+// release frees the buffers of a sum on the devices.
 func (g *gradients) release(x *sum) {
 	_ = x.arrive() // a step that was given up may have left copies behind
 	g.free(x.shard, x.whole, x.largest, x.rest)
 }
 
-// sum adds the gradients of a backward pass to those of the step.
+// sum adds the gradients of a backward pass to the gradients of the shard in progress. whole says that they complete the shard.
 func (r *replica) sum(part engine.Part, gradients handle, whole bool) error {
 	g := r.gradients
 	g.mu.Lock()
@@ -196,7 +197,7 @@ func (r *replica) sum(part engine.Part, gradients handle, whole bool) error {
 	return r.endShard(x)
 }
 
-// endLegs ends a shard's backward pass, whose legs have been summed as if more was to come.
+// endLegs ends a shard's backward pass, whose legs were given to sum with whole unset.
 func (r *replica) endLegs(legs []leg) error {
 	r.gradients.mu.Lock()
 	defer r.gradients.mu.Unlock()
@@ -220,8 +221,8 @@ func (r *replica) endShard(all ...*sum) error {
 			return err
 		}
 	}
-	if collective := g.joined && g.own == 1 && g.link == nil; !collective && (!g.single() || part.Lo >= g.blocks.Backbone.Hi) { // which converts it
-		if err := g.settleAll(all, g.rounds(part)); err != nil {
+	if collective := g.joined && g.own == 1 && g.link == nil; !collective && (!g.single() || part.Lo >= g.blocks.Backbone.Hi) { // otherwise the collective or the host converts the floats
+		if err := g.accumulateAll(all, g.rounds(part)); err != nil {
 			return err
 		}
 	}
@@ -229,7 +230,7 @@ func (r *replica) endShard(all ...*sum) error {
 	for _, x := range all {
 		x.left--
 		if x.left == 0 && g.asked && !g.joined {
-			err = errors.Join(err, g.leave(x))
+			err = errors.Join(err, g.downloadSum(x))
 		}
 	}
 	return err
@@ -245,17 +246,17 @@ func (g *gradients) sumOf(part engine.Part) *sum {
 	return nil
 }
 
-// single reports whether the gradients of one shard are all that this worker adds to a sum. Those of the backbone then go home
-// as they are.
+// single reports whether the gradients of one shard are all that this worker adds to a sum. The backbone's gradients are then
+// downloaded as floats.
 func (g *gradients) single() bool { return g.own == 1 && !g.several() && g.link == nil }
 
-// settle adds the gradients of a whole shard, rounded if short is set, to the sum.
-func (g *gradients) settle(x *sum, short bool) error {
-	return g.settleAll([]*sum{x}, short)
+// accumulate converts the gradients of a whole shard to integers, and adds them to the sum. It rounds them first if short is set.
+func (g *gradients) accumulate(x *sum, short bool) error {
+	return g.accumulateAll([]*sum{x}, short)
 }
 
-// settleAll is settle in one program, for sums that have had the same shards.
-func (g *gradients) settleAll(all []*sum, short bool) error {
+// accumulateAll is accumulate for several sums in one program. The sums must have had the same shards.
+func (g *gradients) accumulateAll(all []*sum, short bool) error {
 	further := all[0].whole != nil
 	var used []handle
 	var summands []summand
@@ -279,19 +280,20 @@ func (g *gradients) settleAll(all []*sum, short bool) error {
 	return nil
 }
 
-// plus is the program that adds n gradients of two backward passes.
+// plus returns the program that adds the n gradients of two backward passes.
 func plus(n int) program {
 	b := &builder{function: &function{}}
 	return b.program(b.do("add", b.input("f32", n), b.input("f32", n)))
 }
 
-// leavingFloats is the program that prepares the gradients of a shard for the host.
+// leavingFloats returns the program that rounds and packs the float gradients of a shard for the host.
 func leavingFloats(s summand) program {
 	b := &builder{function: &function{}}
 	return b.program(b.roundAndPack(s, b.input("f32", s.n)))
 }
 
-// largestOf is the program that returns the bits of the largest magnitude in vectors of some sizes, and among so many known ones.
+// largestOf returns the program that finds the bits of the largest magnitude. Its arguments are float vectors of the given sizes, and then
+// magnitudes that were found before. known is their number.
 func largestOf(sizes []int, known int) program {
 	b := &builder{function: &function{}}
 	largest := b.integer(tensor{kind: "i32"}, 0)
@@ -304,8 +306,8 @@ func largestOf(sizes []int, known int) program {
 	return b.program(largest)
 }
 
-// total is the program that converts the gradients of a whole shard to integers, as package exact
-// does, and adds them to the sums of further shards. It also returns the bits of the largest magnitude so far, which are
+// total returns the program that converts the gradients of a whole shard to integers, as package exact does. If further is set, it adds
+// them to the sums of earlier shards. The program also returns the bits of the largest magnitude so far. As integers, these bits are
 // ordered like the magnitudes, with NaN above all.
 func total(further bool, summands ...summand) program {
 	b := &builder{function: &function{}}
@@ -325,7 +327,8 @@ func total(further bool, summands ...summand) program {
 	return p
 }
 
-// summand declares gradients as packed integers, and their largest magnitude. Of floats, the program makes both.
+// summand declares the inputs for a summand, and returns it as packed integers, with its largest magnitude. If the summand is floats, the
+// program computes both.
 func (b *builder) summand(s summand) (units, largest tensor) {
 	if !s.floats {
 		return b.input("i64", s.n), b.input("i32")
@@ -334,7 +337,7 @@ func (b *builder) summand(s summand) (units, largest tensor) {
 	return b.toUnits(b.roundAndPack(s, x)), b.greatest(x, 0)
 }
 
-// roundAndPack does either to the gradients of a shard, as far as s says so.
+// roundAndPack rounds the gradients of a shard if s.short is set, and packs them if some weights are frozen.
 func (b *builder) roundAndPack(s summand, x tensor) tensor {
 	if s.short {
 		x = b.round(x)
@@ -351,13 +354,14 @@ func (b *builder) toUnits(x tensor) tensor { return b.as("i64", b.scale(b.as("f6
 // fromUnits returns exact sums as floats.
 func (b *builder) fromUnits(x tensor) tensor { return b.as("f32", b.scale(b.as("f64", x), exact.Unit)) }
 
-// greatest is the bits of the largest magnitudes over a dimension.
+// greatest returns the bits of the largest magnitudes over a dimension.
 func (b *builder) greatest(x tensor, over int) tensor {
 	bits := b.op("bitcast_convert", "", "i32", x.dims, x)
 	return b.reduce("maximum", b.do("and", bits, b.fill(bits, fmt.Sprint(math.MaxInt32))), b.fill(tensor{kind: "i32"}, "0"), over)
 }
 
-// round rounds as exact.AddRounded does: it adds and subtracts a number that is so large beside the largest of a block that this rounds.
+// round rounds as exact.AddRounded does. It adds and subtracts a number that is so much larger than the largest value of a block that
+// the low bits are lost.
 func (b *builder) round(x tensor) tensor {
 	n := x.size()
 	blocks := (n + exact.Block - 1) / exact.Block

@@ -37,7 +37,7 @@ type target struct {
 	*plugin
 	topology handle
 	toolkit  string
-	costs    sync.Map // by program
+	costs    sync.Map // cost by the text of a program
 }
 
 // Entries that only this test uses.

@@ -13,8 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/exact"
 )
 
-// Gradients go home if the host asks for them: those that are complete at once, the others as soon as they are. The device
-// copies them while it computes the next ones.
+// Gradients are downloaded only if the host asks for them. Sums that are complete by then are downloaded at once, and the others as soon
+// as they are complete. The device copies them while it computes the next ones.
 
 // Reduce implements engine.Replica.
 func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
@@ -45,8 +45,8 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 	return host.Reduce(b, t, part, g.backbone[part.Lo:part.Hi], nil, sum)
 }
 
-// reduceFloats is Reduce of a single shard's floats. The device has rounded them, so the host must not: its blocks begin elsewhere
-// than those of a leg.
+// reduceFloats is Reduce for the floats of a single shard. The device has rounded them, so the host must not round again: its blocks for
+// rounding begin at other offsets than a leg's.
 func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) error) error {
 	b, unrounded := g.blocks, *g.training
 	unrounded.Short = false
@@ -54,11 +54,11 @@ func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) err
 		return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), sum)
 	}
 	return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), func(own engine.Summands) error {
-		return sum(struct{ engine.Summands }{own}) // they travel as integers, which take fewer bytes
+		return sum(struct{ engine.Summands }{own}) // the wrapper makes the summands travel as integers, which take fewer bytes
 	})
 }
 
-// bring waits until the sums of the network's gradients in a part are at home.
+// bring waits until the sums of the network's gradients in a part have reached the host.
 func (g *gradients) bring(part engine.Part) (err error) {
 	defer nameStage(&err, "fetching gradients")
 	if g.joined && g.link == nil {
@@ -77,7 +77,7 @@ func (g *gradients) bring(part engine.Part) (err error) {
 		} else if x.left > 0 || g.joined && !x.total {
 			continue
 		}
-		err = errors.Join(err, g.leave(x))
+		err = errors.Join(err, g.downloadSum(x))
 	}
 	g.mu.Unlock()
 	for _, x := range needed {
@@ -90,8 +90,8 @@ func (g *gradients) bring(part engine.Part) (err error) {
 	return err
 }
 
-// leave starts the copy of a complete sum, once. Each device brings its own share.
-func (g *gradients) leave(x *sum) (err error) {
+// downloadSum starts the download of a complete sum, once. Of a sum over all devices, each device copies its own share.
+func (g *gradients) downloadSum(x *sum) (err error) {
 	if x.away {
 		return nil
 	}
@@ -106,7 +106,7 @@ func (g *gradients) leave(x *sum) (err error) {
 			all = append(all, one.sumOf(x.part))
 		}
 	}
-	room := g.roomFor(x.part)
+	room := g.hostSums(x.part)
 	if x.trained == nil {
 		return g.carry(room, all)
 	}
@@ -115,7 +115,8 @@ func (g *gradients) leave(x *sum) (err error) {
 	return g.carry(values, all)
 }
 
-// carryFloats starts the copy of a single shard's gradients, if there are any. They are rounded and packed as those of several shards are.
+// carryFloats starts the download of a single shard's gradients, if there are any. They are rounded and packed as the gradients of
+// several shards are.
 func (g *gradients) carryFloats(x *sum) error {
 	if x.shard == nil {
 		return nil
@@ -130,31 +131,31 @@ func (g *gradients) carryFloats(x *sum) error {
 	}
 	room := x.part.Of(g.blocks.Sums)
 	if x.trained == nil {
-		return travel(x, g.client, room, x.shard)
+		return startDownload(x, g.client, room, x.shard)
 	}
 	values := make([]float32, x.size())
 	x.unpack = func() { unpack(x.trained, room, values) }
-	return travel(x, g.client, values, x.shard)
+	return startDownload(x, g.client, values, x.shard)
 }
 
-// carry starts the copy of what devices have of a sum. The first one waits for all.
+// carry starts the download of the devices' shares of a sum. The sum all[0] tracks the copies of all devices.
 func (g *gradients) carry(to []int64, all []*sum) error {
 	x, n := all[0], len(to)/len(all)
 	x.top = make([]int32, 1)
-	err := travel(x, g.client, x.top, x.largest)
+	err := startDownload(x, g.client, x.top, x.largest)
 	for d, one := range all {
-		err = errors.Join(err, travel(x, g.client, to[n*d:][:n], one.whole))
+		err = errors.Join(err, startDownload(x, g.client, to[n*d:][:n], one.whole))
 	}
 	if x.rest != nil {
-		err = errors.Join(err, travel(x, g.client, to[n*len(all):], x.rest))
+		err = errors.Join(err, startDownload(x, g.client, to[n*len(all):], x.rest))
 	}
 	return err
 }
 
-// roomFor is where the sums of a part lie at home.
-func (g *gradients) roomFor(part engine.Part) []int64 {
+// hostSums returns the host's memory for the sums of a part.
+func (g *gradients) hostSums(part engine.Part) []int64 {
 	if part.Lo >= g.blocks.Backbone.Hi {
-		g.proxiesAtHome = g.proxiesAtHome || part == g.blocks.Proxies
+		g.proxiesOnHost = g.proxiesOnHost || part == g.blocks.Proxies
 		return g.blocks.ExactOf(part)
 	}
 	if g.backbone == nil {
@@ -164,15 +165,15 @@ func (g *gradients) roomFor(part engine.Part) []int64 {
 	return g.backbone[part.Lo:part.Hi]
 }
 
-// travel starts the copy of a buffer of a sum.
-func travel[E element](x *sum, c *client, to []E, from handle) error {
+// startDownload starts to copy a buffer to the host. x.arrive waits for the copy.
+func startDownload[E element](x *sum, c *client, to []E, from handle) error {
 	c = c.owner(from)
 	event, err := begin(c, to, from)
 	x.copies = append(x.copies, arrival{c, event})
 	return err
 }
 
-// arrival is the end of a copy from a device, or of a program on it.
+// arrival is the event at which a copy or a program ends, with the client of its device.
 type arrival struct {
 	*client
 	event handle
@@ -190,7 +191,7 @@ func (x *sum) arrive() (err error) {
 	return err
 }
 
-// check refuses a sum at home that had summands out of range.
+// check returns exact.ErrRange if a downloaded sum had summands out of range.
 func (g *gradients) check(x *sum) error {
 	if x.top == nil || math.Float32frombits(uint32(x.top[0])) <= float32(exact.Max(g.training.Shards)) {
 		return nil
@@ -198,8 +199,9 @@ func (g *gradients) check(x *sum) error {
 	return exact.ErrRange
 }
 
-// stay checks the sums of a step that has not asked for them. The gradients of a single shard remain floats, which the update converts.
-func (g *gradients) stay() error {
+// checkOnDevice checks the range of the sums in a step that leaves them on the device. The gradients of a single shard remain floats,
+// which the update converts.
+func (g *gradients) checkOnDevice() error {
 	if !g.alone || g.joined || g.link != nil {
 		return nil
 	}
@@ -212,7 +214,7 @@ func (g *gradients) stay() error {
 		case x.whole == nil:
 			floats, sizes = append(floats, x.shard), append(sizes, x.part.Len())
 		default:
-			if err := g.settle(x, g.rounds(x.part)); err != nil {
+			if err := g.accumulate(x, g.rounds(x.part)); err != nil {
 				return err
 			}
 		}
@@ -220,7 +222,8 @@ func (g *gradients) stay() error {
 	return g.checkAll(floats, sizes)
 }
 
-// checkAll refuses a step with summands out of range, those of its sums and some floats.
+// checkAll returns exact.ErrRange if the step's sums, or the given float vectors, have summands out of range. With checksLater, it only
+// starts the check.
 func (g *gradients) checkAll(floats []handle, sizes []int) error {
 	all := slices.Clone(floats)
 	for _, x := range g.sums {
@@ -232,7 +235,7 @@ func (g *gradients) checkAll(floats []handle, sizes []int) error {
 		return nil
 	}
 	largest := all[0]
-	if known := len(all) - len(floats); known > 1 || len(floats) > 0 { // a download takes as long as a launch
+	if known := len(all) - len(floats); known > 1 || len(floats) > 0 { // one launch and one download, since each download takes as long as a launch
 		var err error
 		g.free(g.largest)
 		p := g.once(purpose{name: "largest", more: fmt.Sprint(sizes, known)}, func() program { return largestOf(sizes, known) })
@@ -242,20 +245,20 @@ func (g *gradients) checkAll(floats []handle, sizes []int) error {
 		}
 		largest = g.largest
 	}
-	if g.lagging {
+	if g.checksLater {
 		return g.checkLater(largest)
 	}
 	x := &sum{top: make([]int32, 1)}
 	return errors.Join(download(g.client, x.top, largest), g.check(x))
 }
 
-// locked is a vector at home that lies still, so that devices copy it by themselves.
+// locked is a page-locked vector of the host, which devices can copy without the host's help.
 type locked struct {
 	at     any
 	unlock func()
 }
 
-// keepLocked locks what callers use again in every step, in place of what had that name.
+// keepLocked page-locks a vector that callers use again in every step. It unlocks the vector that had the same name before.
 func keepLocked[E element](g *gradients, name string, x []E) {
 	was, at := g.locked[name], unsafe.SliceData(x)
 	if was.at == at {
@@ -267,13 +270,13 @@ func keepLocked[E element](g *gradients, name string, x []E) {
 	g.locked[name] = locked{at, lock(g.client, x)}
 }
 
-// loan is a copy to a device that may still go on, and the values that it reads.
+// loan is an upload that may still be running, and the values that it reads.
 type loan struct {
 	arrival
 	values any
 }
 
-// lendForStep sends values to a device, which copies them while the host goes on. They stay as they are until the next step.
+// lendForStep starts to upload values to a device, and does not wait. The values must not change until the next step.
 func lendForStep[E element](g *gradients, to *client, values []E) (handle, error) {
 	sent, done, err := lend(to, values)
 	g.lent = append(g.lent, loan{arrival{to, done}, values})

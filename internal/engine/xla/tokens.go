@@ -7,13 +7,13 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Sequences of tokens are pictures of one column, so a token is a pixel: [rows][tokens][1][channels].
+// A sequence of tokens is an image of one column, so a token is a pixel: [rows][tokens][1][channels].
 
 func (l *lowering) gelu(layer *model.GELU, x tensor) (tensor, back) {
 	if layer.Slope != 0 {
 		return l.logisticGELU(layer, x)
 	}
-	below := func() tensor { // the normal distribution function
+	below := func() tensor { // the cumulative distribution function of the normal distribution
 		half := l.number(x, 0.5)
 		return l.do("add", half, l.do("multiply", half, l.do("chlo.erf", l.scale(x, math.Sqrt2/2))))
 	}
@@ -90,7 +90,7 @@ func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, back) 
 	return l.reshape(y, n, 1, 1, y.dims[1]), func(dy tensor) tensor {
 		dy = l.reshape(dy, y.dims...)
 		dx := l.number(flat, 0)
-		// give adds the gradient of a part, from the channel numbered from on, to those of its tokens.
+		// give adds the gradient of one pooled part, which begins at the channel from, to the gradients of the tokens p.
 		give := func(from int, p engine.Part) {
 			d := l.spread(l.scale(l.narrow(dy, 1, from, from+c), 1/float64(p.Len())), tensor{dims: []int{n, p.Len(), c}}, 0, 2)
 			dx = l.do("add", dx, l.pad(d, l.number(tensor{kind: d.kind}, 0), []int{0, p.Lo, 0}, []int{0, count - p.Hi, 0}, make([]int, 3)))

@@ -1,6 +1,6 @@
 package xla
 
-// tripletMargins writes d(a,p) - d(a,n) + m of some triplets of each anchor, and which of them count.
+// tripletMargins writes x = d(a,p) - d(a,n) + m for the triplets of each anchor. kept is a mask of the triplets that count.
 type tripletMargins func(t terms) (x, kept tensor, toTerms back)
 
 // tripletDistance is the distance d of the triplet loss, with its derivative.
@@ -27,7 +27,7 @@ func triplets(c map[string]float64) form {
 		kept = t.do("and", t.spread(positive, all, 0, 1), t.spread(negative, all, 0, 2))
 		gap := t.do("subtract", t.spread(far, all, 0, 2), t.spread(near, all, 0, 1))
 		margin := t.number(gap, c["margin"])
-		if c["hard"] == 0 && c["semihard"] != 0 { // farther than the positive, but by no more than the margin
+		if c["hard"] == 0 && c["semihard"] != 0 { // the negative is farther than the positive, but by no more than the margin
 			kept = t.do("and", kept, t.do("and", t.compare("GT", gap, t.number(gap, 0)), t.compare("LE", gap, margin)))
 		}
 		return t.do("subtract", margin, gap), kept, func(dx tensor) tensor {
@@ -45,7 +45,7 @@ func hardestTriplets(c map[string]float64) form {
 	distance := tripletDistance(c)
 	f := overTriplets(c, func(t terms) (x, kept tensor, toTerms back) {
 		zero := t.number(t.s, 0)
-		// choose finds the first candidate of some weight that has the largest key, and returns its similarity.
+		// choose finds the first candidate with the largest key among those whose weight is positive, and returns its similarity.
 		choose := func(weight, key tensor) (s, some, here tensor) {
 			among := t.compare("GT", weight, zero)
 			here = t.do("and", among, t.first(t.do("select", among, key, t.lowest(key))))

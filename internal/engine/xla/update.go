@@ -19,7 +19,7 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	}
 	defer nameStage(&err, "update")
 	active := host.Active(b, headOnly)
-	if err := errors.Join(r.take(), r.indexGroups(), r.stay()); err != nil {
+	if err := errors.Join(r.take(), r.indexGroups(), r.checkOnDevice()); err != nil {
 		return err
 	}
 	if len(trainedIn(t, active)) == 0 { // a head without weights
@@ -66,40 +66,42 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	return r.takeStatistics(headOnly)
 }
 
-// takeStatistics moves the running statistics, and uploads them. The device's earlier ones must have been freed.
+// takeStatistics updates the running statistics on the host, and uploads them. The device's earlier statistics must have been freed.
 func (r *replica) takeStatistics(headOnly bool) (err error) {
 	host.TakeTrained(r.blocks, headOnly)
 	r.buffers, err = upload(r.client, r.blocks.Buffers)
 	return err
 }
 
-// lose notes that a program has failed to which the state was donated, so that nobody takes the host's older weights for the newest.
+// lose records the failure of a program to which the weights or moments were donated. Otherwise the host's older weights would be taken
+// for the newest.
 func (r *replica) lose(cause error) error {
 	r.lost = fmt.Errorf("a failed update has destroyed the weights on the device; resume the run from its checkpoint: %w", cause)
 	return cause
 }
 
-// update moves weights as package optim does, to the last bit.
+// update is one step of the optimizer. It updates the weights as package optim does, to the last bit.
 type update struct {
 	*invocation
 	*replica
-	first int          // group that moves
-	moves []optim.Move // of the groups from first on
+	first int          // index of the first group that is updated
+	moves []optim.Move // the updates of the groups from first on
 	clip  float32      // factor of the gradients, if they are clipped by norm
-	group tensor       // the number of each weight's group
+	group tensor       // the index of each weight's group
 
-	// Numbers of the groups, one kind after the other. They are the first argument, and are uploaded once the program is written.
+	// table has the hyperparameters of the groups, such as their learning rates, one kind after the other. It is the program's first
+	// argument, and is uploaded once the program is written.
 	table  []float32
 	tables tensor
 	kinds  int
 
-	script   *updateScript // while that is written
-	recorded int           // arguments that requests have given
+	script   *updateScript // the script that is being recorded, if any
+	recorded int           // number of arguments that requests have given
 }
 
-// update writes the program. It returns the weights, the moments, and the EMA if there is one, each in the memory of the old.
+// update writes the program. It returns the weights, the moments, and the EMA if there is one. Each overwrites its old value in place.
 func (u *update) update(active engine.Part) []tensor {
-	const mostKinds = 4 // Adam's
+	const mostKinds = 4 // Adam needs four hyperparameters for each group
 	all := len(u.blocks.Weights)
 	u.tables = u.need(func(u *update) tensor {
 		u.table = make([]float32, mostKinds*len(u.training.Groups))
@@ -110,7 +112,7 @@ func (u *update) update(active engine.Part) []tensor {
 		return u.zero
 	})
 	trained := u.trained.size()
-	moved := engine.Part{Lo: trained - trainedIn(u.training, active).size(), Hi: trained} // of packed vectors
+	moved := engine.Part{Lo: trained - trainedIn(u.training, active).size(), Hi: trained} // the active part of the packed vectors
 	index := u.need(func(u *update) tensor { return u.groups.argument(u.invocation) })
 	u.group = u.groups.numbers(u.builder, index, moved)
 	weights := u.need(func(u *update) tensor { return u.argument("f32", all, u.weights) })
@@ -142,7 +144,7 @@ func (u *update) update(active engine.Part) []tensor {
 	if u.averages != nil {
 		a := u.need(func(u *update) tensor { return u.argument("f32", trained, u.averages) })
 		u.donate(a, len(blocks))
-		rate := u.need(func(u *update) tensor { return send(u.invocation, []float32{u.blocks.AverageRate}) }) // it changes during the EMA's warm-up
+		rate := u.need(func(u *update) tensor { return send(u.invocation, []float32{u.blocks.AverageRate}) }) // an argument, since the rate changes during the EMA's warm-up
 		rate = u.spread(u.reshape(rate), a)
 		blocks = append(blocks, u.do("add", a, u.times(rate, u.do("subtract", blocks[0], a))))
 	}
@@ -150,7 +152,7 @@ func (u *update) update(active engine.Part) []tensor {
 	return blocks
 }
 
-// gradients are those of a part of the weights, summed over all workers, and packed.
+// gradients returns the packed gradients of a part of the weights, summed over all workers.
 func (u *update) gradients(active engine.Part) tensor {
 	b := u.blocks
 	if u.given != nil {
@@ -159,7 +161,7 @@ func (u *update) gradients(active engine.Part) tensor {
 	}
 	var parts []tensor
 	at := active.Lo
-	zeros := func(until int) { // of layers that no backward pass has reached
+	zeros := func(until int) { // zeros for the layers that no backward pass has reached
 		if n := trainedIn(u.training, engine.Part{Lo: at, Hi: until}).size(); n > 0 {
 			parts = append(parts, u.number(tensor{kind: "f32", dims: []int{n}}, 0))
 		}
@@ -179,7 +181,7 @@ func (u *update) gradients(active engine.Part) tensor {
 	return u.join(0, parts...)
 }
 
-// units returns sum i as integers. The floats of a single shard are converted too, so that they round as those of several workers do.
+// units returns sum i as integers. The floats of a single shard are converted too, so that they round as they would with several workers.
 func (u *update) units(i int) tensor {
 	x := u.sums[i]
 	if x.whole != nil {
@@ -217,10 +219,10 @@ func (u *update) adam(grads, p tensor, state []tensor) []tensor {
 	return []tensor{u.do("subtract", p, u.precisely("divide", u.times(rate, m), below)), m, v}
 }
 
-// single is a tensor like another, of one number in single precision.
+// single returns a constant with the type of like, whose elements are v rounded to single precision.
 func (u *update) single(like tensor, v float64) tensor { return u.number(like, float64(float32(v))) }
 
-// byGroup gives each weight the number of its group.
+// byGroup gives each weight a hyperparameter of its group, which number computes from the group's Move.
 func (u *update) byGroup(number func(optim.Move) float32) tensor {
 	own := engine.Part{Lo: u.kinds * len(u.training.Groups), Hi: (u.kinds + 1) * len(u.training.Groups)}
 	u.kinds++
@@ -231,7 +233,7 @@ func (u *update) byGroup(number func(optim.Move) float32) tensor {
 	return u.lookup(u.part(u.tables, own), u.group)
 }
 
-// fillTable writes a number for each group that moves, from a position on.
+// fillTable writes a hyperparameter of each updated group to the table, in the section that begins at the index at.
 func (u *update) fillTable(at int, number func(optim.Move) float32) {
 	for i, g := range u.training.Groups[:u.first+len(u.moves)] {
 		if g.LRScale == 0 { // groupIndex does not count it
@@ -244,7 +246,7 @@ func (u *update) fillTable(at int, number func(optim.Move) float32) {
 	}
 }
 
-// precisely computes in double precision and rounds, which gives the nearest number in single precision. GPUs have
+// precisely computes in double precision and then rounds, which gives the correctly rounded result in single precision. GPUs have
 // only approximations of divisions and roots in single precision.
 func (u *update) precisely(operation string, x ...tensor) tensor {
 	wide := make([]tensor, len(x))

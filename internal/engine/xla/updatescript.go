@@ -7,9 +7,9 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// The GPUs wait while the host prepares an update, so a replica writes that program once, as it does those of the loss (script.go).
+// The GPUs wait while the host prepares an update, so a replica writes the update's program only once, as it does for the loss (script.go).
 
-// updateScript is the program of an update, with what prepares its arguments.
+// updateScript is the program of an update, with the requests that prepare its arguments.
 type updateScript struct {
 	program
 	requests []func(u *update) // each must read the step from its parameter alone
@@ -19,7 +19,7 @@ type updateScript struct {
 type updateOutline struct {
 	active          engine.Part
 	given, averages bool
-	sums            string // for each, whether it is the proxies', and has integers or floats
+	sums            string // three letters for each sum: whether it is the proxies', has integers, and has floats
 }
 
 func (u *update) outline(active engine.Part) updateOutline {

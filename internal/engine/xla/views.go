@@ -10,23 +10,24 @@ import (
 	"github.com/ebitengine/purego"
 )
 
-// Another library can work on a buffer in a stream that the plugin lends. The stream first waits for the buffer. Programs then get a view
-// of its memory, which is ready when the stream is. A view owns nothing, so the buffer stays until the plugin has ended the view.
+// Another library, such as NCCL, can work on a buffer in a stream that the plugin lends. The stream first waits for the buffer. Programs
+// then get a view of the buffer's memory, which is ready when the stream is. A view owns no memory, so the buffer must be kept until the
+// plugin has ended the view.
 
-// extension begins each extension of a plugin's table.
+// extension is the header of each extension of a plugin's table.
 type extension struct {
 	size uintptr
 	kind int32
 	next *extension
 }
 
-// streamExtension is the one that lends streams.
+// streamExtension is the extension that lends streams.
 type streamExtension struct {
 	extension
 	get, wait uintptr
 }
 
-// streamExtension returns nil if the plugin lacks it, as that for CPUs does.
+// streamExtension returns the plugin's extension for streams, or nil if it has none, as the plugin for CPUs has not.
 func (p *plugin) streamExtension() *streamExtension {
 	const kind = 3
 	for e := p.extensions; e != nil && len(p.functions) > int(bufferView); e = e.next {
@@ -37,7 +38,7 @@ func (p *plugin) streamExtension() *streamExtension {
 	return nil
 }
 
-// stream is one of a device's, beside that of its programs.
+// stream is a stream of a device, other than the stream of its programs.
 type stream struct {
 	*client
 	functions *streamExtension
@@ -60,12 +61,12 @@ func (c *client) borrowStream() (stream, error) {
 	return s, c.blame(c.errorOf(result))
 }
 
-// lease is a buffer whose memory is in other hands.
+// lease is a buffer whose memory has been lent to another library.
 type lease struct {
 	buffer  handle
 	address uintptr
 	held    bool        // the plugin keeps the address valid
-	viewed  atomic.Bool // a view of it exists, or a queued program reads one
+	viewed  atomic.Bool // a view of the buffer exists, or a queued program reads one
 }
 
 // take makes the stream wait for the buffer of a lease, and finds its address.
@@ -99,7 +100,7 @@ var viewEnded = sync.OnceValue(func() uintptr {
 	return purego.NewCallback(func(_ uintptr, x *lease) { x.viewed.Store(false) })
 })
 
-// view returns the memory of a lease as a vector of n elements, which is ready when all that the stream has so far is done.
+// view returns the memory of a lease as a vector of n elements. The vector is ready when the stream has done all work queued so far.
 func (s stream) view(x *lease, kind int32, n int) (handle, error) {
 	length := int64(n)
 	args := struct {
@@ -125,13 +126,13 @@ func (s stream) view(x *lease, kind int32, n int) (handle, error) {
 	return args.buffer, s.blame(err)
 }
 
-// leases are those with which no stream works any more.
+// leases holds the leases that no stream works on any more, until their views have ended.
 type leases struct {
 	mu  sync.Mutex
 	all []*lease
 }
 
-// endLeases frees the buffers of leases whose views have ended. Any further leases wait for that from now on.
+// endLeases adds further leases to c.leases, and frees the buffers of all leases whose views have ended. The others wait for a later call.
 func (c *client) endLeases(further ...*lease) {
 	l := &c.leases
 	l.mu.Lock()

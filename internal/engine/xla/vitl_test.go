@@ -75,7 +75,8 @@ func BenchmarkViTL(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// BenchmarkForwardPasses counts those of a step of sop/vit_l14_8gpu, which has eight shards, on one card. It needs about 6 GB of memory.
+// BenchmarkForwardPasses counts the forward passes in a step of sop/vit_l14_8gpu, which has eight shards, on one GPU. It needs about 6 GB
+// of memory.
 func BenchmarkForwardPasses(b *testing.B) {
 	x := openIdleRun(b, 1, 80, true, "sop/vit_l14_8gpu")
 	x.step(b)

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// storedMemory is the cross-batch memory on a device, filled up with zeros.
+// storedMemory is the cross-batch memory on a device, padded with zeros.
 type storedMemory struct {
 	vector
 	enqueued int64 // see engine.Comparison
@@ -31,7 +31,7 @@ func (x *comparison) memoryRows() (vector, error) {
 	return stored.vector, err
 }
 
-// enqueue returns the stored memory with n slots from first on, which wrap around, as the host has them.
+// enqueue returns the stored memory with n slots replaced by the host's rows. The slots begin at first, and wrap around.
 func (x *comparison) enqueue(first, n int) (handle, error) {
 	b, size := x.Batch, len(x.Batch.MemoryLabels)
 	tail := b.Memory[first*b.Dim : min(first+n, size)*b.Dim]

@@ -1,4 +1,4 @@
-// Package xlaflags reads the variable from which all of XLA takes options, so that a flag can be added to the user's.
+// Package xlaflags reads the environment variable from which XLA takes its options, so that a flag can be added to the user's flags.
 package xlaflags
 
 import (
@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Env names that variable. Its value is flags if it begins with a hyphen, and otherwise the name of a file with flags.
+// Env names XLA's variable. Its value is flags if it begins with a hyphen, and otherwise the name of a file with flags.
 const Env = "XLA_FLAGS"
 
 // leadingFlags matches as much of a text as XLA reads. It stops at the first word that is no flag, such as a comment. A value may be quoted.
@@ -29,5 +29,5 @@ func Read() (string, error) {
 
 func flagsIn(text string) string { return strings.TrimSpace(leadingFlags.FindString(text)) }
 
-// With returns the value of Env that has some flags of Read, and then a further one. Of two flags with one name, the last counts.
+// With returns a value for Env: the flags that Read has returned, and then a further one. Of two flags with one name, the last counts.
 func With(flags, further string) string { return strings.TrimSpace(flags + " " + further) }

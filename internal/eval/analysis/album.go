@@ -26,7 +26,7 @@ const (
 // album collects the thumbnails that are wanted of a split, so that each image is decoded once.
 type album struct {
 	split  *dataset.Split
-	wanted map[int][]sized // by image
+	wanted map[int][]sized // thumbnails to draw, by the index of their image
 }
 
 type sized struct {
@@ -35,10 +35,10 @@ type sized struct {
 	through *dataset.Transform // nil for the whole image
 }
 
-// add returns the thumbnail of an image, which gets its pixels from draw.
+// add registers a thumbnail of image i and returns it. Its pixels are filled in later, by draw.
 func (a *album) add(i int32, side int) *history.Thumbnail { return a.addInput(i, side, nil) }
 
-// addInput is add of what a transform makes of the image.
+// addInput is like add, but the thumbnail shows what the transform makes of the image.
 func (a *album) addInput(i int32, side int, through *dataset.Transform) *history.Thumbnail {
 	if a.wanted == nil {
 		a.wanted = map[int][]sized{}
@@ -49,7 +49,7 @@ func (a *album) addInput(i int32, side int, through *dataset.Transform) *history
 	return t
 }
 
-// draw fills in the thumbnails. That of an image which cannot be read stays empty.
+// draw fills in the thumbnails. The thumbnail of an unreadable image stays empty.
 func (a *album) draw(ctx context.Context, threads int) error {
 	images := slices.Sorted(maps.Keys(a.wanted))
 	drawn := progress.Begin(ctx, "thumbnails for the report", len(images))

@@ -18,25 +18,25 @@ const (
 	picturedClasses = 8
 )
 
-// Scored is an evaluation.
+// Scored is a finished evaluation, with its embeddings and its per-query results.
 type Scored struct {
 	Step    int64
 	Images  string // test, validation or training
 	Split   *dataset.Split
-	Rows    retrieval.Rows     // of the whole split
-	Results []retrieval.Result // of its queries
-	Known   int                // so many queries, the first, are of classes that were trained on
+	Rows    retrieval.Rows     // embeddings of the whole split
+	Results []retrieval.Result // result of each query
+	Known   int                // number of queries, at the start, whose classes were trained on
 
-	Rule      string             // of eval.prediction
-	Transform *dataset.Transform // with which the images were embedded; may be nil
+	Rule      string             // value of eval.prediction
+	Transform *dataset.Transform // transform with which the images were embedded; may be nil
 }
 
-// class has the scored queries of a class, and those of them whose nearest image is of another.
+// class lists the scored queries of a class, and its errors: the queries whose nearest image is of another class.
 type class struct{ queries, errors []int32 }
 
 type analyser struct {
 	*Scored
-	classes []class // that have queries
+	classes []class // classes that have queries
 	album   album
 	threads int
 }

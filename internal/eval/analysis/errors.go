@@ -12,13 +12,13 @@ import (
 
 const (
 	tracedErrors   = 1000
-	tracedPerClass = 100 // if there are more errors than tracedErrors
+	tracedPerClass = 100 // limit for each class if there are more errors than tracedErrors
 	shownPairs     = 6
 	shownQueries   = 5
 	shownNearest   = 6
 )
 
-// search returns the k nearest images of some queries, with their indices in the split.
+// search returns the k nearest images of the given queries, with their indices in the split.
 func (a *analyser) search(ctx context.Context, some []int32, k int) ([][]retrieval.Neighbor, error) {
 	if len(some) == 0 {
 		return nil, nil
@@ -33,7 +33,8 @@ func (a *analyser) search(ctx context.Context, some []int32, k int) ([][]retriev
 	return found, err
 }
 
-// errorsToTrace returns all errors, or else those of the classes with the most, where the most frequent confusions are likely to be.
+// errorsToTrace returns the failed queries whose nearest images are looked up. If there are too many, it takes them from the
+// classes with the most errors, where the most frequent confusions are likely to be.
 func (a *analyser) errorsToTrace(total int) (traced []int32) {
 	perClass := total
 	if total > tracedErrors {
@@ -79,7 +80,7 @@ func (a *analyser) confusions(errors []mistake) (most []history.Confusion) {
 	return most
 }
 
-// worstQueries returns those whose first match has the highest rank, at most one of each class.
+// worstQueries returns the queries whose first match is ranked farthest down, at most one of each class.
 func (a *analyser) worstQueries(ctx context.Context) (misses []history.Miss, err error) {
 	worseFirst := func(x, y int32) int { return cmp.Compare(a.Results[y].FirstHit, a.Results[x].FirstHit) }
 	var worst []int32

@@ -12,7 +12,7 @@ const (
 	mapImages  = 600
 )
 
-// mapped returns the queries on the map: all that fit, with the same limit for every class.
+// mapped returns the queries to show on the map: up to mapImages in all, with the same limit for every class.
 func mapped(classes []class) (queries []int32) {
 	count := func(perClass int) (n int) {
 		for _, c := range classes {

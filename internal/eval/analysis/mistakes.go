@@ -11,13 +11,15 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// The report has up to shownMistakes errors. If there are more, each class and confused pair that it shows first gets featuredMistakes.
+// The report shows up to shownMistakes errors. If there are more, it first takes up to featuredMistakes for each class and each
+// confused pair that it shows.
 const (
 	shownMistakes    = 250
 	featuredMistakes = 16
 )
 
-// mostCompared bounds the pairs of a query and a gallery image for which a run writes its predictions, which take a search of their own.
+// mostCompared is the largest product of queries and gallery images for which a run writes its predictions, which take a search of
+// their own.
 const mostCompared = 500_000_000
 
 // mistake is a query whose nearest image is of another class.
@@ -26,21 +28,22 @@ type mistake struct {
 	nearest retrieval.Neighbor
 }
 
-// trace finds the nearest images of some errors.
+// trace finds the nearest image of each of the given failed queries.
 func (a *analyser) trace(ctx context.Context, errors []int32) (all []mistake, err error) {
 	found, err := a.search(ctx, errors, 1)
 	if err != nil {
 		return nil, err
 	}
 	for i, q := range errors {
-		if nearest := found[i][0]; a.classOf(q) != a.classOf(nearest.Index) { // or the evaluation has ranked otherwise, as with a tie
+		// The classes can agree if the evaluation has ranked differently, as with a tie.
+		if nearest := found[i][0]; a.classOf(q) != a.classOf(nearest.Index) {
 			all = append(all, mistake{q, nearest})
 		}
 	}
 	return all, nil
 }
 
-// mistakes returns the errors that the report shows, by their classes, and the most confident first.
+// mistakes returns the errors that the report shows, sorted by class and then with the most confident first.
 func (a *analyser) mistakes(ctx context.Context, traced []mistake, out *history.Analysis) (shown []history.Mistake, err error) {
 	name := func(image int32) string { return disk.Text(a.Split.Classes[a.classOf(image)]) }
 	pictured := func(q int32) bool {
@@ -79,7 +82,7 @@ func (a *analyser) mistakes(ctx context.Context, traced []mistake, out *history.
 	return shown, nil
 }
 
-// predictions returns the table of all queries, or nil if they are too many.
+// predictions returns the table of the predictions for all queries, or nil if the search would be too large.
 func (a *analyser) predictions(ctx context.Context) ([]byte, error) {
 	queries, gallery := evaluate.Queries(a.Split, a.Rows)
 	if queries.Len()*gallery.Len() > mostCompared || queries.Len() == 0 {

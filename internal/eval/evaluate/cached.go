@@ -13,13 +13,13 @@ import (
 // CachedRows is the number of images whose features are looked up, computed and cached together.
 const CachedRows = 4 * BlockRows
 
-// Source is images whose features may be cached.
+// Source supplies images whose features may be cached.
 type Source struct {
-	// Sum is dataset.Split.Sum of image i. An image that it fails for is not cached, and Load says what is wrong.
+	// Sum returns the content hash of image i, as dataset.Split.Sum does. If it fails, the image is not cached, and Load reports the error.
 	Sum func(i int) (string, error)
-	// Load is as for EmbedEach.
+	// Load writes the pixels of image i, like the callback of EmbedEach.
 	Load func(ctx context.Context, pixels []float32, i int) error
-	// LoadBytes, if not nil, is Load as dataset.Split.EvalBytes does it. A GPU gets these, and normalises them itself.
+	// LoadBytes, if not nil, is like Load but writes bytes, as dataset.Split.EvalBytes does. A GPU takes bytes, and normalises them itself.
 	LoadBytes func(ctx context.Context, pixels []byte, i int) error
 	// Intact reports whether Load has delivered image i, and not a substitute.
 	Intact func(i int) bool
@@ -43,7 +43,7 @@ func (e *Embedder) takesBytes(from Source) bool {
 	return from.LoadBytes != nil && (len(engine.Accelerators(e.Replica)) > 0 || ok && device.NormalizesImages())
 }
 
-// Announcer is as dataset.Split.Prefetch.
+// Announcer announces images that will soon be read, as dataset.Split.Prefetch does.
 type Announcer func(images []int) (release func())
 
 func (a Announcer) announce(images []int) (release func()) {
@@ -53,10 +53,10 @@ func (a Announcer) announce(images []int) (release func()) {
 	return a(images)
 }
 
-// EmbedSource is EmbedEach that takes features from Cache, and adds to it those that it computes. The result has the same bits.
+// EmbedSource is like EmbedEach, but takes features from Cache and adds the ones that it computes. The result is bit-identical.
 func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from Source) error {
 	if e.Cache == nil {
-		ahead := prefetch.NewWindow(n, func(lo, hi int) func() { return from.Prefetch.announce(numbers(lo, hi)) })
+		ahead := prefetch.NewWindow(n, func(lo, hi int) func() { return from.Prefetch.announce(indexRange(lo, hi)) })
 		defer ahead.Close()
 		return e.embedEach(ctx, dst, n, e.takesBytes(from), func(ctx context.Context, pixels engine.Input, i int) error {
 			ahead.Reach(i)
@@ -84,13 +84,14 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 	return nil
 }
 
-// cachedFeatures fills dst with the features of the images from number first on.
+// cachedFeatures fills dst with the features of consecutive images, beginning with image first. It computes the features that the
+// cache lacks, and stores them unless the image has changed meanwhile.
 func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int, from Source) error {
 	backbone := *e
 	backbone.Features = true
 	width := backbone.Width()
 	sums, found := make([]string, len(dst)/width), make([]bool, len(dst)/width)
-	images := numbers(first, first+len(sums))
+	images := indexRange(first, first+len(sums))
 	defer from.PrefetchSums.announce(images)()
 	if err := parallel.Each(ctx, e.Threads, len(sums), func(i int) error {
 		sums[i], _ = from.Sum(first + i)

@@ -14,7 +14,7 @@ import (
 // caveat is a reason to doubt the test scores. Logs have its clause and its detail, and the summary of a run its clause and its remedy.
 type caveat struct{ code, clause, detail, remedy string }
 
-// caveats makes one of each clause.
+// caveats returns a caveat for each clause, all with the same code and remedy.
 func caveats(code, remedy string, clauses []string) (all []caveat) {
 	for _, clause := range clauses {
 		all = append(all, caveat{code: code, clause: clause, remedy: remedy})
@@ -22,7 +22,7 @@ func caveats(code, remedy string, clauses []string) (all []caveat) {
 	return all
 }
 
-// warn records caveats with the test.
+// warn adds caveats to the warnings and the advice of a test result.
 func warn(t *scoring.Tested, all ...caveat) {
 	for _, c := range all {
 		t.Warnings = append(t.Warnings, c.clause+c.detail)
@@ -30,7 +30,7 @@ func warn(t *scoring.Tested, all ...caveat) {
 	}
 }
 
-// leaks are the reasons for which the scores may not hold on new images.
+// leaks returns caveats about leaks between training and test, because of which the scores may not hold on new images.
 func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 	if t.Related > 0 {
 		all = append(all, caveat{
@@ -62,7 +62,7 @@ func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 // fewUnits is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.
 const fewUnits = 10
 
-// fewGroups says so if the queries are of few groups, or if a few large ones outweigh the others (Kish's effective number).
+// fewGroups returns a caveat if the queries are of few groups, or if a few large groups outweigh the others (Kish's effective number).
 func fewGroups(plan *split.Plan) []caveat {
 	queries, sizes, squares := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))], map[int32]int{}, 0
 	for _, q := range queries {
@@ -84,7 +84,7 @@ func fewGroups(plan *split.Plan) []caveat {
 	}}
 }
 
-// imbalance says so if the scores stand for few classes.
+// imbalance returns caveats if the scores stand for only a few classes.
 func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
 	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
 	terms := map[string]string{recipe.ProtocolKnown: "seen", recipe.ProtocolNew: "unseen"}
@@ -111,8 +111,8 @@ func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
 	return all
 }
 
-// doubts says so if a threshold does not do on the test images what it was calibrated for.
-func doubts(e *scoring.Effect) (all []caveat) {
+// thresholdCaveats returns caveats if a threshold does not do on the test images what it was calibrated for.
+func thresholdCaveats(e *scoring.Effect) (all []caveat) {
 	if e == nil {
 		return nil
 	}
@@ -126,7 +126,7 @@ func doubts(e *scoring.Effect) (all []caveat) {
 	}
 	if e.Accepted.Share() > MostAccepted {
 		remedy := "Pass a higher --threshold to search and serve."
-		if len(all) > 0 { // it also rejects too many, so no other threshold would do
+		if len(all) > 0 { // The threshold also rejects too many, so no other value would do.
 			remedy = "Add training images, or fine-tune the model."
 			all[0].remedy = remedy
 			all[0].detail = ""

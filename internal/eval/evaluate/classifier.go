@@ -34,7 +34,8 @@ const (
 // candidateImages is the number of nearest images whose classes the rule Blend scores.
 const candidateImages = 32
 
-// cachedClass is the number of images above which the sum of a class is kept. The sums take at most an eighth of the gallery's memory.
+// cachedClass is the number of images above which the sum of a class's embeddings is cached. The sums take at most an eighth of the
+// gallery's memory.
 const cachedClass = 16
 
 // Classifier predicts classes from a gallery, by a rule that eval.prediction names. Searches, their evaluation and the calibration of the
@@ -50,9 +51,9 @@ const cachedClass = 16
 type Classifier struct {
 	gallery retrieval.Rows
 	rule    string
-	rows    map[int32][]int32 // of each class
+	rows    map[int32][]int32 // gallery rows of each class
 
-	sums sync.Map // []float64 by class
+	sums sync.Map // sums of the embeddings of large classes, as []float64 by class
 }
 
 // NewClassifier prepares a gallery with labels.
@@ -75,8 +76,9 @@ func (c *Classifier) Candidates() int {
 	return 1
 }
 
-// Choose returns the nearest image of the predicted class with the score of that class, given the nearest images of a query, of which there
-// must be one. leftOut reports whether a row of the gallery does not count for this query; it may be nil.
+// Choose predicts the class of a query from its nearest images, of which there must be at least one. It returns the nearest image of
+// the predicted class, with the score of that class. leftOut reports whether a row of the gallery does not count for this query;
+// it may be nil.
 func (c *Classifier) Choose(query []float32, near []retrieval.Neighbor, leftOut func(row int32) bool) retrieval.Neighbor {
 	near = near[:min(len(near), c.Candidates())]
 	switch {
@@ -176,7 +178,8 @@ func (c *Classifier) add(dst []float64, rows []int32, sign float32) {
 	}
 }
 
-// cosine is that of a unit vector and any other; 0 if that is zero. The conversions forbid fused multiply-adds.
+// cosine returns the cosine between a unit vector and any other vector, or 0 if the other is zero. The conversions forbid fused
+// multiply-adds.
 func cosine(unit []float32, other []float64) float64 {
 	var dot, squares float64
 	for k, v := range other {

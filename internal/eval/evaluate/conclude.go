@@ -14,21 +14,22 @@ import (
 
 // Findings are what the test stage has found.
 type Findings struct {
-	Scores    *scoring.Evaluation // nil if they are those of the best evaluation
-	Initial   *scoring.Evaluation // see scoring.Tested
-	Validated bool                // see scoring.Tested
+	Scores    *scoring.Evaluation // test scores; nil if they are the scores of the best evaluation
+	Initial   *scoring.Evaluation // test scores of the initial model; see scoring.Tested
+	Validated bool                // whether the run's evaluations are of validation images
 	Searches  Searches
-	Related   Related    // among the images that were embedded
-	Twins     []int      // test queries with a near-identical training image, by their place in the pool
-	Before    split.Seen // by the initial model
+	Related   Related    // related images among the embedded ones
+	Twins     []int      // test queries with a near-identical training image, as indices in the pool
+	Before    split.Seen // files that the initial model has seen
 	Untested  error      // why there are no scores
 
-	InitialResults []retrieval.Result // of each query of Initial
+	InitialResults []retrieval.Result // result of each query of Initial
 
-	near [][2]int // near has the near-duplicates by their embeddings, in the order of plan.Split.
+	near [][2]int // pairs of near-duplicates, found by their embeddings, as indices in plan.Split
 }
 
-// Look adds what the embeddings of the test fold show, which are in the order of plan.Split.
+// Look examines the embeddings of the test fold, and adds its searches and its related images to the findings. rows are in the
+// order of plan.Split.
 func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Rows, threads int) (err error) {
 	test := plan.Split(plan.Test)
 	queries, gallery := Queries(test, rows)
@@ -84,12 +85,12 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	source, _ := plan.Source()
 	t.Drawn = !plan.Given || source.Halved
 	switch {
-	case f.Scores == nil: // nothing was searched
+	case f.Scores == nil: // No query was searched for.
 	case r.Eval.Threshold != 0:
 		t.Threshold = f.Searches.Effect(r.Eval.Threshold)
 	case best.Threshold != nil:
 		t.Threshold = f.Searches.Effect(best.Threshold.Threshold)
-		keepsParent := best.Step == 0 && best.Margin > 0 // whose calibration stays
+		keepsParent := best.Step == 0 && best.Margin > 0 // The parent's calibration then stays.
 		if !keepsParent {
 			f.Searches.recalibrate(t)
 		}
@@ -104,7 +105,7 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	t.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
 	warn(t, caveats("not_comparable", "Compare only with runs on the same data.", plan.NotComparable())...)
 	warn(t, f.copiesInTest(plan)...)
-	warn(t, slices.Concat(f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), doubts(t.Threshold))...)
+	warn(t, slices.Concat(f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), thresholdCaveats(t.Threshold))...)
 	if t.SelectedOnTest {
 		warn(t, caveat{
 			code:   scoring.SelectedOnScored,

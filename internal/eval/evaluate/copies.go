@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/internal/eval/split"
 )
 
-// joinIdentical gives identical files one ID, so that none finds another. With cameras, a copy counts as taken by the camera of the first
-// file. Otherwise the groups of the two become one.
+// joinIdentical gives identical files one ID, so that none finds another. With cameras, a copy counts as taken by the camera of the
+// first file. Otherwise the groups of the two files become one.
 func joinIdentical(ids []int64, test *dataset.Split) {
 	joined := map[int64]int64{}
 	root := func(id int64) int64 {
@@ -30,8 +30,8 @@ func joinIdentical(ids []int64, test *dataset.Split) {
 	}
 }
 
-// CopiesIn counts in a clause the queries with an identical file in the gallery that no camera or group hides from them. It is empty if
-// there are none. imageSums are those of split.ImageSums, and 0 where they are unknown.
+// CopiesIn returns a clause that counts the queries with an identical file in the gallery which no camera or group hides from them.
+// It is empty if there are none. imageSums are the hashes from split.ImageSums, with 0 for an unknown one.
 func CopiesIn(test *dataset.Split, imageSums []uint64) string {
 	first := split.Identical(test.Images, imageSums)
 	if first == nil {
@@ -50,7 +50,8 @@ func CopiesIn(test *dataset.Split, imageSums []uint64) string {
 		"`metrix data verify` lists the copies", copied, test.Queries())
 }
 
-// Unscored counts in a clause the queries that were left out for an identical training file, beside those that are scored.
+// Unscored returns a clause that counts the queries which were left out because they have an identical training file. It is empty
+// if there are none. scored is the number of the other queries.
 func Unscored(copied, scored int) string {
 	if copied == 0 {
 		return ""
@@ -58,7 +59,8 @@ func Unscored(copied, scored int) string {
 	return fmt.Sprintf("%d of the %d queries have an identical training file, and are not scored", copied, copied+scored)
 }
 
-// NearCopies counts in a clause the queries that some pairs join with an image of the gallery. It is empty if there are none.
+// NearCopies returns a clause that counts the queries which the given pairs link to an image of the gallery. It is empty if there
+// are none.
 func NearCopies(test *dataset.Split, pairs [][2]int) string {
 	n := countQueries(pairs, test)
 	if n == 0 {
@@ -67,12 +69,12 @@ func NearCopies(test *dataset.Split, pairs [][2]int) string {
 	return fmt.Sprintf("%d of the %d queries have a near-identical or related image in the gallery, so new images will score lower", n, test.Queries())
 }
 
-// NearTraining counts in a clause the queries that have a near-identical or related training image.
+// NearTraining returns a clause that counts the queries which have a near-identical or related training image.
 func NearTraining(near, queries int) string {
 	return fmt.Sprintf("%d of the %d test queries have a near-identical or related training image, so new images will score lower", near, queries)
 }
 
-// pairsWithin pairs each query with an image of the gallery that has its key and its class, and with which it is compared.
+// pairsWithin pairs each query with a gallery image that has the same key and class and is not hidden from it, if there is one.
 func pairsWithin(test *dataset.Split, key func(i int) int) (pairs [][2]int) {
 	relations := RelationsOf(test)
 	members := map[[2]int][]int{}
@@ -91,7 +93,7 @@ func pairsWithin(test *dataset.Split, key func(i int) int) (pairs [][2]int) {
 	return pairs
 }
 
-// countQueries counts the queries that some pairs join with an image of the gallery.
+// countQueries counts the queries that the given pairs link to an image of the gallery.
 func countQueries(pairs [][2]int, test *dataset.Split) int {
 	queries := map[int]bool{}
 	for _, pair := range pairs {
@@ -104,7 +106,8 @@ func countQueries(pairs [][2]int, test *dataset.Split) int {
 	return len(queries)
 }
 
-// copiesInTest counts the identical and near-identical images of the test of a run. Related training images have a warning of their own.
+// copiesInTest returns caveats about the identical and near-identical images in a run's test. Related training images have a caveat
+// of their own.
 func (f *Findings) copiesInTest(plan *split.Plan) []caveat {
 	test := plan.Split(plan.Test)
 	images, _ := plan.Test.Scored()

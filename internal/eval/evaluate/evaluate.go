@@ -1,8 +1,10 @@
-// Package evaluate embeds splits and readies their rows for package retrieval: for workers, who share a
-// split among them, and for commands, who have one to themselves.
+// Package evaluate embeds splits and prepares their rows for package retrieval, both for workers, which share a split, and for
+// commands, which embed one alone. It also predicts classes (Classifier), calibrates the threshold below which a prediction is
+// "unknown" (Searches), and finds the caveats of a run's test scores (Conclude).
 //
 // Workers embed whole blocks of images, without padding. Each scores its share of the queries against all embeddings, and the per-query
-// scores are gathered, so metrics are bitwise reproducible. If earlier evaluations use a sample of the queries, the last one scores it too.
+// scores are gathered, so metrics are bitwise reproducible. If earlier evaluations use a sample of the queries, the last one scores
+// that sample too.
 package evaluate
 
 import (
@@ -25,8 +27,8 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// BlockRows is the number of images that are embedded at once. An image has the same bits whoever embeds it
-// if it is embedded in the same company: whoever shares a split among workers deals whole blocks.
+// BlockRows is the number of images that are embedded at once. An image's embedding is bit-identical on every worker if the other
+// images of its block are the same. So a split must be shared among workers in whole blocks.
 const BlockRows = 32
 
 // Embedder embeds images with a replica.
@@ -34,19 +36,19 @@ type Embedder struct {
 	Replica   engine.Replica
 	Network   *model.Network
 	Transform *dataset.Transform
-	Threads   int // that decode
-	// Features says that what is asked for is not embeddings but the features at the cut of the network.
+	Threads   int // goroutines that decode images
+	// Features asks for the features at the cut of the network, instead of embeddings.
 	Features bool
-	// Frozen computes them as a step does with batch norm that is frozen, which can round otherwise than an evaluation.
+	// Frozen runs the network as a training step with frozen batch norm does, which can round differently from an evaluation.
 	Frozen bool
 	// Cache, if not nil, has features of this network in the mode Eval.
 	Cache    *featurecache.Rows
-	uncached bool // writing to it has failed
-	// Pixels, if not nil, is memory for the images in flight, which one call after the other grows and uses.
+	uncached bool // writing to Cache has failed, and a warning was logged
+	// Pixels, if not nil, is the buffer for the images in flight. Successive calls grow and reuse it.
 	Pixels *[]float32
 }
 
-// Width is the number of values of an image.
+// Width is the number of values that the embedder returns for an image.
 func (e *Embedder) Width() int {
 	if e.Features {
 		return e.Network.Features.Size()
@@ -54,18 +56,18 @@ func (e *Embedder) Width() int {
 	return e.Network.Dim
 }
 
-// Embed writes the embeddings of images [lo, hi) of a split to dst, (hi-lo) x Width values. Those of images that are to be
-// left out of the scores are zeros, see Queries.
+// Embed writes the embeddings of images [lo, hi) of a split to dst, (hi-lo) x Width values. An image that is to be left out of the
+// scores gets a row of zeros; see Queries.
 func (e *Embedder) Embed(ctx context.Context, dst []float32, split *dataset.Split, lo, hi int) error {
-	return e.EmbedShare(ctx, dst, split, numbers(lo, hi))
+	return e.EmbedShare(ctx, dst, split, indexRange(lo, hi))
 }
 
-// EmbedShare is Embed of any images.
+// EmbedShare is like Embed, for any list of images.
 func (e *Embedder) EmbedShare(ctx context.Context, dst []float32, split *dataset.Split, images []int) error {
 	return e.embedImages(ctx, dst, split, images, progress.BeginShare(ctx, "images embedded", len(images)))
 }
 
-// EmbedImages is Embed of any images, and reports no progress.
+// EmbedImages is like EmbedShare, but reports no progress.
 func (e *Embedder) EmbedImages(ctx context.Context, dst []float32, split *dataset.Split, images []int) error {
 	return e.embedImages(ctx, dst, split, images, func(int) {})
 }
@@ -94,7 +96,7 @@ func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *datase
 	return err
 }
 
-// pick returns the images at some places of a list.
+// pick returns the entries of a list of images at the given indices.
 func pick(images, places []int) []int {
 	picked := make([]int, len(places))
 	for k, place := range places {
@@ -103,8 +105,8 @@ func pick(images, places []int) []int {
 	return picked
 }
 
-// numbers returns those from lo up to hi.
-func numbers(lo, hi int) []int {
+// indexRange returns the integers in [lo, hi).
+func indexRange(lo, hi int) []int {
 	all := make([]int, hi-lo)
 	for i := range all {
 		all[i] = lo + i
@@ -112,7 +114,7 @@ func numbers(lo, hi int) []int {
 	return all
 }
 
-// IsZero reports whether a row has no values other than zero, which no embedding is, as it has unit length.
+// IsZero reports whether a row is all zeros. No embedding is, since embeddings have unit length.
 func IsZero(row []float32) bool {
 	return !slices.ContainsFunc(row, func(v float32) bool { return v != 0 })
 }
@@ -123,7 +125,7 @@ func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load fun
 	return e.embedEach(ctx, dst, n, false, func(ctx context.Context, pixels engine.Input, i int) error { return load(ctx, pixels.Floats, i) })
 }
 
-// embedEach is EmbedEach of floats or of bytes.
+// embedEach is like EmbedEach, but load writes bytes instead of floats if asBytes is set.
 func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes bool, load func(context.Context, engine.Input, int) error) error {
 	size, together := e.Network.Input.Size(), BlockRows*engine.Devices(e.Replica) // a block for each device
 	buffers, memory := e.buffers(n, together, asBytes)
@@ -154,7 +156,8 @@ func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes 
 	return computing.Wait()
 }
 
-// buffers returns the memory for n images, of which so many are embedded at a time. Accelerators have a second one, which is loaded meanwhile.
+// buffers returns the input buffers for n images, of which together are embedded at a time, and the memory behind them. Accelerators
+// get a second buffer, which is filled while they compute.
 func (e *Embedder) buffers(n, together int, asBytes bool) (all []engine.Input, memory []byte) {
 	rows, count := min(together, max(n, 1)), 1
 	size := rows * e.Network.Input.Size()
@@ -179,7 +182,7 @@ func (e *Embedder) buffers(n, together int, asBytes bool) (all []engine.Input, m
 // leastLockedUses is how often the buffers must be filled for page-locking them to cost less than the copies that it saves.
 const leastLockedUses = 16
 
-// lock lets accelerators read some memory without the host's help. One lock serves all of them.
+// lock page-locks memory, so that accelerators can read it without the host's help. Locking it once serves all of them.
 func (e *Embedder) lock(memory []byte) (unlock func()) {
 	for _, a := range engine.Accelerators(e.Replica) {
 		if device, ok := a.(engine.PixelLocker); ok {
@@ -189,7 +192,7 @@ func (e *Embedder) lock(memory []byte) (unlock func()) {
 	return func() {}
 }
 
-// start begins to embed a block of images on each device. The first one has the number first.
+// start begins to embed a block of images on each device. first is the index of the first image, for errors.
 func (e *Embedder) start(computing *errgroup.Group, dst []float32, pixels engine.Input, rows, first int) {
 	size, forward := e.Network.Input.Size(), engine.Forward{Mode: engine.Eval, Maps: e.Features}
 	if e.Frozen {
@@ -235,7 +238,7 @@ func Queries(split *dataset.Split, rows retrieval.Rows) (queries, gallery retrie
 	return Part(rows, 0, split.Queries()), Part(rows, split.Gallery(), rows.Len())
 }
 
-// Part is the rows [lo, hi).
+// Part returns the rows [lo, hi), without copying them.
 func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
 	part := retrieval.Rows{X: rows.X[lo*rows.Dim : hi*rows.Dim], Dim: rows.Dim, Labels: rows.Labels[lo:hi], IDs: rows.IDs[lo:hi]}
 	if rows.Groups != nil {
@@ -249,17 +252,18 @@ func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
 
 // Geometry measures alignment, uniformity and utilisation, with and without mixes of the rows.
 func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe, threads int) (*retrieval.Geometry, error) {
-	train.IDs, train.Groups, train.Episodes = nil, nil, nil // they number other images than those of test
+	train.IDs, train.Groups, train.Episodes = nil, nil, nil // These number other images than the IDs of test do.
 	mixedTest, mixedTrain := mixEach(test, r, 1), mixEach(train, r, 0)
-	rows := 5 * test.Len() // uniformity and utilisation, without and with mixed rows, which double those of uniformity
+	// Progress counts the rows of uniformity and of utilisation, without and with mixing, which doubles those of uniformity.
+	rows := 5 * test.Len()
 	compared := progress.Begin(ctx, "embeddings compared for the geometry", rows)
 	defer compared(rows)
 	g, err := retrieval.MeasureGeometry(ctx, test, train, mixedTest, mixedTrain, retrieval.Options{Threads: threads, Progress: compared})
 	return &g, err
 }
 
-// mixEach mixes every row with a random row of another class, lambda drawn as the recipe draws it for
-// embeddings. stream tells the draws for different rows apart.
+// mixEach mixes every row with a random row of another class. Lambda is drawn as the recipe draws it for embeddings. stream
+// separates the random numbers of different sets of rows.
 func mixEach(rows retrieval.Rows, r *recipe.Recipe, stream uint64) retrieval.Mixed {
 	mixed := retrieval.Mixed{Rows: retrieval.Rows{X: make([]float32, len(rows.X)), Dim: rows.Dim}}
 	alpha := r.Mix.Config().At(metrix.LevelEmbed).Alpha

@@ -11,23 +11,24 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
-// muchCropped is the ratio between the proportions of an image and of the input from which a centre crop discards much. It lies between
-// those of 4:3 and of 3:2 photographs for a square input.
+// muchCropped is the factor between the aspect ratios of an image and of the input from which a centre crop discards much. For a
+// square input, it lies between the factors of 4:3 and of 3:2 photographs.
 const muchCropped = 1.4
 
 // Crop is what the centre crop does to a typical image.
 type Crop struct {
 	Side      string  // "width" or "height"
-	Discarded float64 // the share of that side
+	Discarded float64 // share of that side that is discarded
 }
 
-// MeasureCrop decodes a few evenly spaced images of some splits. It returns nil unless a transform discards much of most of them.
+// MeasureCrop decodes a few evenly spaced images of the splits, and returns what the transform's crop does to the median one. It
+// returns nil unless the crop discards much of that image.
 func MeasureCrop(ctx context.Context, t *dataset.Transform, splits ...*dataset.Split) *Crop {
 	if t.Fit == dataset.FitSqueeze {
 		return nil
 	}
 	input := t.Bounds()
-	var wider []float64 // by which factor the images are wider than the input, in proportion
+	var wider []float64 // each image's aspect ratio divided by the input's
 	for _, size := range sampleSizes(ctx, splits) {
 		wider = append(wider, float64(size.X*input.Y)/float64(size.Y*input.X))
 	}
@@ -47,7 +48,7 @@ func MeasureCrop(ctx context.Context, t *dataset.Transform, splits ...*dataset.S
 	return crop
 }
 
-// sampleSizes returns the sizes of some images. Those that cannot be read are left out.
+// sampleSizes returns the sizes of a few evenly spaced images. Unreadable images are left out.
 func sampleSizes(ctx context.Context, splits []*dataset.Split) []image.Point {
 	const sample = 15
 	splits = slices.DeleteFunc(slices.Clone(splits), func(s *dataset.Split) bool { return s == nil })
@@ -56,7 +57,7 @@ func sampleSizes(ctx context.Context, splits []*dataset.Split) []image.Point {
 		images += len(s.Images)
 	}
 	sizes := make([]image.Point, min(sample, images))
-	_ = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(sizes), func(k int) error { // an interrupted command says so itself
+	_ = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(sizes), func(k int) error { // An interrupted command reports that itself.
 		i, rest := k*images/len(sizes), splits
 		for i >= len(rest[0].Images) {
 			i, rest = i-len(rest[0].Images), rest[1:]

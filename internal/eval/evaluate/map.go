@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	mapClasses = 8  // evenly spread over the classes
-	mapImages  = 20 // of each
+	mapClasses = 8  // classes on the map, evenly spread over all classes
+	mapImages  = 20 // images of each class
 )
 
 // mapOf projects images of some classes onto their first two principal components. It is empty if there are fewer

@@ -21,15 +21,15 @@ import (
 )
 
 const (
-	sampleQueries = 6 // evenly spread over the queries
+	sampleQueries = 6 // queries that are shown, evenly spread over all queries
 	worstQueries  = 4
 	nearest       = 6
-	frame         = 3 // pixels
-	gap           = 1 // outside the frame
+	frame         = 3 // width of a tile's frame, in pixels
+	gap           = 1 // pixels outside the frame
 )
 
-// Neighbours finds the nearest neighbours of some queries, and of those with the worst results, and draws them.
-// rows are those of the whole split, results those of its queries.
+// Neighbours finds the nearest neighbours of a sample of queries and of the worst queries, and draws them on one contact sheet.
+// rows has the embeddings of the whole split, and results has the result of each query.
 func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result, threads int) (*history.Neighbours, error) {
 	queries, gallery := Queries(split, rows)
 	spread, worst := choose(results)
@@ -74,10 +74,10 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 	return n, err
 }
 
-// sheetBytes is the most that a sheet may have: messages hold a megabyte, in base64.
+// sheetBytes is the largest size of a sheet's JPEG. A message holds a megabyte, and carries the sheet in base64.
 const sheetBytes = 600 << 10
 
-// compress writes a sheet as well as it fits into a message.
+// compress encodes a sheet as JPEG, and lowers the quality until it fits into a message.
 func compress(sheet image.Image) ([]byte, error) {
 	for quality := 85; ; quality -= 20 {
 		var b bytes.Buffer

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Name is what a table says of an image.
+// Name identifies an image in a table of predictions.
 type Name struct {
 	Path, Label string
 	Box         image.Rectangle

@@ -9,8 +9,8 @@ import (
 // rejectsTooMany reports whether a threshold loses more correct matches than it was calibrated for, beyond chance.
 func rejectsTooMany(e *scoring.Effect) bool { return e.Lost.Share()-2*e.Lost.StandardError > MostLost }
 
-// recalibrate replaces the threshold of validation if the searches of the test refute it. The new one is calibrated on those searches.
-// If that is of no use either, there is none.
+// recalibrate replaces the threshold from validation if the searches of the test refute it. The new threshold is calibrated on these
+// searches. If it is useless too, the run has no threshold.
 func (s Searches) recalibrate(t *scoring.Tested) {
 	old := t.Threshold
 	var fault string

@@ -12,18 +12,20 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Two images are near-duplicates below this share of the usual distance within a class. Being relative, it needs no tuning to a model.
+// Two images are near-duplicates if their distance is below this share of the usual distance within a class. Being relative, the
+// limit needs no tuning to a model.
 const (
 	NearInFeatures   = 0.2
-	NearInEmbeddings = 0.03 // of a model that was trained to pull these classes together, unrelated images included
+	NearInEmbeddings = 0.03 // for a model that was trained to pull each of these classes together, unrelated images included
 )
 
 // Related is what the embeddings of a split show of images that are not independent.
 type Related struct {
 	// Pairs are near-duplicates of one class.
 	Pairs [][2]int
-	// Consecutive is the share of images whose nearest other image of their class is within two places in the order of their names,
-	// without near-duplicates and their own group. Chance is what that would be if the order meant nothing. Of is their number.
+	// Consecutive is the share of images whose nearest neighbour in their class is at most two positions away in the order of file
+	// names. Near-duplicates and the image's own group do not count as neighbours. Chance is the share that a random order would give.
+	// Of is the number of images that were examined.
 	Consecutive, Chance float64
 	Of                  int
 }
@@ -39,7 +41,8 @@ type classOfImages struct {
 	limit  float32
 }
 
-// nearLimits returns the classes of a split, or nil if none has two unrelated images. locate returns the row of an image.
+// nearLimits returns the images and the near-duplicate limit of each class of a split, or nil if no class has two unrelated images.
+// locate returns the row of an image.
 func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int32), nearDuplicate float32) []classOfImages {
 	classes, widest := make([]classOfImages, len(split.Classes)), make([]float32, len(split.Classes))
 	for i, im := range split.Images {
@@ -47,7 +50,7 @@ func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int
 			classes[im.Class].images = append(classes[im.Class].images, int32(i))
 		}
 	}
-	var usual []float32 // distances of images that are half their class apart
+	var usual []float32 // distances between images that are half their class apart in the order of names
 	for c, class := range classes {
 		own := class.images
 		slices.SortStableFunc(own, func(a, b int32) int {
@@ -121,7 +124,7 @@ func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retriev
 	return pairs, nil
 }
 
-// FindRelated compares the images of each class with each other. rows are those of RowsOf.
+// FindRelated compares the images of each class with each other. rows has the split's embeddings, laid out by RowsOf.
 func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, nearDuplicate float32, threads int) (r Related, err error) {
 	const neighbours, window = 8, 2
 	rows.Episodes = nil

@@ -5,7 +5,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// RowsOf is room for the embeddings of a split, with the label, the Relations and the episode of each image.
+// RowsOf allocates rows for the embeddings of a split, with the label, the Relations and the episode of each image.
 func RowsOf(split *dataset.Split, dim int) retrieval.Rows {
 	n := len(split.Images)
 	rows := retrieval.Rows{X: make([]float32, n*dim), Dim: dim, Labels: split.Labels()}
@@ -22,7 +22,7 @@ func RowsOf(split *dataset.Split, dim int) retrieval.Rows {
 // identical files, and a query with its copy in the gallery. The rows have only IDs and Groups.
 type Relations retrieval.Rows
 
-// RelationsOf returns those of a split.
+// RelationsOf returns the relations among the images of a split.
 func RelationsOf(split *dataset.Split) *Relations {
 	grouped := dividesClasses(split)
 	r := &Relations{IDs: idsOf(split, true, grouped)}
@@ -32,7 +32,7 @@ func RelationsOf(split *dataset.Split) *Relations {
 	return r
 }
 
-// Give gives some rows the relations of the images [lo, hi).
+// Give sets the IDs and Groups of dst to those of the images [lo, hi).
 func (r *Relations) Give(dst *retrieval.Rows, lo, hi int) {
 	dst.IDs = r.IDs[lo:hi]
 	if r.Groups != nil {
@@ -46,8 +46,9 @@ func (r *Relations) Hides(query, image int) bool {
 	return retrieval.Excluded(rows, rows, int32(query), int32(image))
 }
 
-// standFor reports whether each query that finds an image also finds one of some others, for which it has reported false. Of those, at
-// most two have one ID and two have one group, so no query is hidden from five.
+// standFor reports whether the images in others can stand for image: every query that finds image also finds one of them. others
+// must have only images for which standFor has reported false. At most two of these share an ID and at most two share a group, so
+// no query has five of them hidden.
 func (r *Relations) standFor(others []int, image int) bool {
 	var ofID, ofGroup int
 	for _, other := range others {
@@ -65,7 +66,8 @@ func (r *Relations) standFor(others []int, image int) bool {
 	return ofID == 2 || ofGroup == 2 || len(others) == 5
 }
 
-// idsOf returns an ID for each image. It is that of its camera or else of its group, as far as these count, or else its own.
+// idsOf returns an ID for each image. It identifies the image's class and camera if cameras count, or else its group if groups count,
+// or else the image itself.
 func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
 	n := len(split.Images)
 	ids, queries := make([]int64, n), map[dataset.Image]int{}
@@ -89,7 +91,8 @@ func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
 	return ids
 }
 
-// dividesClasses reports whether a class has images of two groups. Otherwise the groups are of classes, and would leave no match.
+// dividesClasses reports whether some class has images of two groups. Otherwise each class lies within one group, and hiding a
+// query's group would leave it no match.
 func dividesClasses(split *dataset.Split) bool {
 	first := make([]int, len(split.Classes))
 	for _, im := range split.Images {

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Known returns how many queries of a test split, the first ones, are of classes of the training split.
+// Known returns how many queries at the start of a test split are of classes of the training split.
 func Known(train, test *dataset.Split) (n int) {
 	trained := map[string]bool{}
 	for _, name := range train.Classes {
@@ -25,30 +25,32 @@ func Known(train, test *dataset.Split) (n int) {
 	return n
 }
 
-// search is the prediction for a query.
+// search is the outcome of searching for one query and predicting its class.
 type search struct {
 	scoring.Observation
 	similarity float32
 	correct    bool
-	alone      bool // the gallery has no image of its class for it
+	alone      bool // the gallery has no image of the query's class that the query may find
 
-	answered bool  // the gallery has any image for it; otherwise the following are not set
+	answered bool  // the query has found some image; otherwise the following fields are not set
 	chosen   int32 // the nearest image of the predicted class
 	nearest  retrieval.Neighbor
 }
 
-// Searches are those on which a threshold for "unknown" is calibrated or measured: of known images, whose class the gallery has, and of
-// strangers, whose class is left out of it.
+// Searches are the searches on which a threshold for "unknown" is calibrated or measured. A known query has its class in the gallery.
+// For an impostor, which the code calls a stranger, its class is left out of the gallery.
 type Searches struct {
-	Rule string // of eval.prediction
-	All  bool   // every query is searched for, and not only some thousands
+	Rule string // value of eval.prediction
+	All  bool   // search for every query, and not for at most mostSearches of each kind
 
 	known, strangers []search
-	standIns         []search // known images without their class. Training has pushed the classes apart, so few of them are accepted
+	// standIns are known queries that were searched for without their class, as a substitute for impostors. Training has pushed
+	// the classes apart, so few of them are accepted.
+	standIns []search
 }
 
-// Add adds the searches of some queries, of which the first known are of classes that were trained on. Without any of those, the
-// others are searched for both with their class and without.
+// Add searches for the queries and records the outcomes. The first known queries are of classes that were trained on. If there are
+// none, every query is searched for twice: with its class in the gallery, and without.
 func (s *Searches) Add(ctx context.Context, queries, gallery retrieval.Rows, known, threads int) error {
 	own, others := Part(queries, 0, cmp.Or(known, queries.Len())), Part(queries, known, queries.Len())
 	found, err := s.predict(ctx, own, gallery, false, threads)
@@ -71,7 +73,7 @@ func (s *Searches) AddStrangers(ctx context.Context, queries, gallery retrieval.
 	return err
 }
 
-// HasStrangers reports whether there were any.
+// HasStrangers reports whether any impostor was searched for.
 func (s *Searches) HasStrangers() bool { return len(s.strangers) > 0 }
 
 // mostSearches limits the queries of each kind, unless Searches.All is set.
@@ -82,7 +84,7 @@ func MostThresholdPairs(queries, gallery int) int64 {
 	return 2 * int64(min(queries, mostSearches)) * int64(gallery)
 }
 
-// predict searches for the queries, or for some that are evenly spread, but not for broken images.
+// predict searches for the queries, or for an evenly spread sample of them, and predicts their classes. It skips broken images.
 func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows, withoutOwnClass bool, threads int) (all []search, err error) {
 	most := mostSearches
 	if s.All {
@@ -116,12 +118,12 @@ func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows,
 const (
 	// MostLost is the share of the correctly recognised images that a calibrated threshold may reject.
 	MostLost = 0.1
-	// MostAccepted is the share of strangers beyond which a threshold is useless.
+	// MostAccepted is the share of accepted impostors beyond which a threshold is useless.
 	MostAccepted = 2.0 / 3
 )
 
 // Threshold returns the highest threshold that rejects at most MostLost of the correctly recognised images, with one standard error to
-// spare, if there are enough of them to show that rate.
+// spare. enough reports whether there are enough such images to show that rate.
 func (s *Searches) Threshold() (threshold float64, enough bool) {
 	correct, groups := s.correct()
 	if float64(len(correct)) < 1/MostLost {
@@ -130,7 +132,8 @@ func (s *Searches) Threshold() (threshold float64, enough bool) {
 	return quantile(correct, max(MostLost/2, MostLost-math.Sqrt(MostLost*(1-MostLost)/float64(groups)))), true
 }
 
-// Calibrate returns Threshold if that is of use, or else why there is none. classes is the number of those that were trained on.
+// Calibrate returns the operating point of Threshold if that is of use, or else why there is none. classes is the number of classes
+// that were trained on.
 func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyNot string) {
 	threshold, enough := s.Threshold()
 	switch {
@@ -161,15 +164,15 @@ func (s *Searches) Accuracy() scoring.Rate {
 	return scoring.NewRate(all)
 }
 
-// UseStandIns takes the known images without their class for strangers, unless there are real ones.
+// UseStandIns uses the stand-ins as impostors, unless there are real ones.
 func (s *Searches) UseStandIns() {
 	if !s.HasStrangers() {
 		s.strangers = s.standIns
 	}
 }
 
-// Verify makes the searches of a verification these, with impostors from the strangers, or else from the known images
-// searched without their class.
+// Verify sets the genuine and the impostor scores of a verification from these searches. Without real impostors, it uses the
+// stand-ins.
 func (s *Searches) Verify(v *retrieval.Verification) {
 	v.Genuine, v.Impostor = nil, nil
 	for _, k := range s.known {
@@ -205,7 +208,7 @@ func quantile(sorted []float32, share float64) float64 {
 }
 
 // TradeOff measures ascending thresholds that reject up to half of the correctly recognised images. They are rounded down to four
-// decimals, so that one that is copied from a table has exactly these rates.
+// decimals, so that a threshold which a user copies from a table has exactly these rates.
 func (s *Searches) TradeOff() (all []scoring.Effect) {
 	correct, _ := s.correct()
 	if float64(len(correct)) < 1/MostLost {

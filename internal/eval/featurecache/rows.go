@@ -17,21 +17,22 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Rows caches features image by image, so that all commands share them. A file has an entry for each of its images, which is the key and
-// the checksum of key and row, and then their rows. Several goroutines and processes may use one folder.
+// Rows caches features image by image, so that all commands share them. A file begins with an entry for each of its images: the key,
+// and the checksum of the key and the row. The rows follow. Several goroutines and processes may use one folder.
 type Rows struct {
 	folder, dir string
 	width       int
-	wider       *Rows // of the same backbone with inner blocks, whose rows begin with these; may be nil
+	wider       *Rows // cache of the same backbone with inner blocks, whose rows begin with this cache's rows; may be nil
 
 	mu      sync.Mutex
-	index   map[key]place // nil before the folder is read
-	written int64         // bytes
+	index   map[key]rowLocation // nil before the folder is read
+	written int64               // bytes that Save has written
 }
 
 type key [16]byte
 
-type place struct {
+// rowLocation says where a cached row is, and which checksum it must have.
+type rowLocation struct {
 	file   *string
 	offset int64
 	sum    uint32
@@ -39,13 +40,13 @@ type place struct {
 
 const (
 	entryBytes = len(key{}) + 4
-	mostRows   = 1 << 16 // of a file that is read
+	mostRows   = 1 << 16 // most rows that are read from one file
 	// revision is raised whenever decoding, preprocessing or an engine changes the bits of features. No row shows whether it is affected.
 	revision = "rows 2"
 )
 
-// CanJoin reports whether a pretrained model without a run can have the bits of cached features on an engine. Otherwise it takes faster
-// kernels than a run that caches them.
+// CanJoin reports whether a pretrained model without a run computes features on an engine that are bit-identical to cached ones. On
+// other engines, such a model uses faster kernels than a run that caches features.
 func CanJoin(e engine.Engine) bool {
 	kernels, ok := e.(engine.KernelReporter)
 	return ok && kernels.HasOneSetOfKernels()
@@ -70,7 +71,7 @@ func JoinRows(folder string, r *recipe.Recipe, b *engine.Blocks, e engine.Engine
 	return nil
 }
 
-// exists reports whether the cache or the wider one has a folder. c may be nil.
+// exists reports whether the cache, or its wider cache, has a folder. c may be nil.
 func (c *Rows) exists() bool {
 	if c == nil {
 		return false
@@ -146,18 +147,18 @@ func (c *Rows) load(row []float32, image string) bool {
 	}
 	defer f.Close()
 	now := time.Now()
-	_ = os.Chtimes(*p.file, now, now) // for Trim
+	_ = os.Chtimes(*p.file, now, now) // Mark the file as used, for Trim.
 	_, err = f.ReadAt(dtype.Bytes(row), p.offset)
 	return err == nil && rowSum(k, row) == p.sum
 }
 
-// scan reads the entries of all files, once. Of two for an image, the newer file's counts: the older may be damaged.
+// scan reads the entries of all files, once. If an image has two entries, the newer file's counts, since the older may be damaged.
 func (c *Rows) scan() {
 	if c.index != nil {
 		return
 	}
-	c.index = map[key]place{}
-	entries, _ := os.ReadDir(c.dir) // then it has none
+	c.index = map[key]rowLocation{}
+	entries, _ := os.ReadDir(c.dir) // A folder that cannot be read has no entries.
 	var paths []string
 	for _, e := range entries {
 		paths = append(paths, filepath.Join(c.dir, e.Name()))
@@ -180,11 +181,11 @@ func (c *Rows) scan() {
 func (c *Rows) note(path string, entries []byte) {
 	for i := range len(entries) / entryBytes {
 		entry := entries[i*entryBytes:]
-		c.index[key(entry)] = place{&path, int64(len(entries) + i*4*c.width), binary.LittleEndian.Uint32(entry[len(key{}):])}
+		c.index[key(entry)] = rowLocation{&path, int64(len(entries) + i*4*c.width), binary.LittleEndian.Uint32(entry[len(key{}):])}
 	}
 }
 
-// Save caches the rows of some images. It also keeps the cache within Most.
+// Save caches the rows of the given images. It also trims the cache to Most bytes from time to time.
 func (c *Rows) Save(rows []float32, images []string) error {
 	if len(images) == 0 {
 		return nil

@@ -18,29 +18,30 @@ import (
 )
 
 // Saved keeps the features of an unfinished run in its output folder, which outlasts the cache of a preempted machine. Each worker writes
-// files of its own, and reads those of all. A file has, for each of its blocks, the number and the rows, and then a checksum.
-// It is safe for concurrent use, and a nil Saved keeps nothing.
+// files of its own, and reads the files of all workers. A file has the index and the rows of each of its blocks, and then a checksum.
+// Saved is safe for concurrent use, and a nil Saved keeps nothing.
 type Saved struct {
 	folder *parts.Folder
-	prefix string // of the files of this network and these images
-	sizes  []int  // values of each block
+	prefix string // prefix of the names of the files for this network and these images
+	sizes  []int  // number of values of each block
 
 	mu      sync.Mutex
 	pending []byte
-	due     int       // bytes from which pending is written
-	written time.Time // when it last was
+	due     int       // size in bytes at which pending is written
+	written time.Time // time of the last write
 }
 
 const (
 	savedSuffix = ".features"
-	// A worker writes after so much time, or so many bytes, or that part of its share. A kill loses no more.
+	// A worker writes a file after savedEvery, after savedBytes, or after 1/savedParts of its share, whichever comes first. A killed
+	// worker loses no more than that.
 	savedEvery = time.Minute
 	savedBytes = 64 << 20
 	savedParts = 16
 )
 
-// OpenSaved opens a folder, on a disk or in a bucket, for blocks of some sizes. maker identifies the network and the images. So many
-// workers share the blocks. Close must be called.
+// OpenSaved opens a folder, on a disk or in a bucket, for blocks of the given sizes. workers is the number of workers that share
+// the blocks. maker identifies the network and the images. Close must be called.
 func OpenSaved(ctx context.Context, address string, sizes []int, workers int, maker ...any) (*Saved, error) {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {
@@ -69,7 +70,7 @@ func (s *Saved) Load(ctx context.Context, put func(block int, rows []float32)) e
 	return failed
 }
 
-// readBlocks stops at the first block that is not one of sizes.
+// readBlocks calls put with each block of a file. It stops at the first block whose index or length does not fit sizes.
 func readBlocks(data []byte, sizes []int, put func(block int, rows []float32)) {
 	for len(data) >= 4 {
 		block := int(binary.LittleEndian.Uint32(data))
@@ -98,7 +99,7 @@ func (s *Saved) Add(ctx context.Context, block int, rows []float32) error {
 	return s.write(ctx)
 }
 
-// write goes on for a while after ctx has ended, as that may be the preemption.
+// write writes the pending blocks as one file. It goes on for a while after ctx has ended, since the cause may be a preemption.
 func (s *Saved) write(ctx context.Context) error {
 	const patience = 10 * time.Second
 	if len(s.pending) == 0 {
@@ -117,7 +118,7 @@ func (s *Saved) write(ctx context.Context) error {
 	})
 }
 
-// Close writes the rest.
+// Close writes the pending blocks, and closes the folder.
 func (s *Saved) Close(ctx context.Context) error {
 	if s == nil {
 		return nil
@@ -125,10 +126,10 @@ func (s *Saved) Close(ctx context.Context) error {
 	return errors.Join(s.write(ctx), s.folder.Close())
 }
 
-// savedName is that of a file of Saved.
+// savedName matches the name of a file that Saved writes.
 var savedName = regexp.MustCompile(`^[0-9a-f]{32}-[0-9]{6,}-[0-9a-f]{8}\` + savedSuffix + `$`)
 
-// DeleteSaved deletes the saved features in a folder, with those that a killed worker was writing.
+// DeleteSaved deletes the saved features in a folder, including the files that a killed worker was writing.
 func DeleteSaved(ctx context.Context, address string) error {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {

@@ -1,11 +1,11 @@
-// Package featurecache keeps on disk what a network that is not trained gives for images, so that this is computed once.
+// Package featurecache caches on disk the features that a frozen network computes for images, so that they are computed once.
 //
-// Features are known by all that decides their bits: the network, the engine, the preprocessing and the images. So nothing is ever out of
-// date, and whatever is damaged or missing is computed again. Rows has them by image. Where the bits of an image can depend on the rest of
-// its batch, a Store has them by batch.
+// The key of cached features covers everything that decides their bits: the network, the engine, the preprocessing and the images. So
+// nothing is ever out of date, and whatever is damaged or missing is computed again. Rows caches features by image. Where the bits
+// of an image can depend on the rest of its batch, a Store caches them by batch.
 //
-// A head search on onednn or xla uses Rows, and other runs a Store. A worker that joins gets the features from the others. Those of a
-// sampled search stay in the output folder until the run ends (Saved).
+// A head search on onednn or xla uses Rows, and other runs use a Store. A worker that joins gets the features from the others. The
+// features of a head search on a sample stay in the output folder until the run ends (Saved).
 package featurecache
 
 import (
@@ -29,16 +29,16 @@ import (
 // Most is how many bytes of features stay on this machine.
 const Most = 8 << 30
 
-// Folder is that of this machine in which runs keep features.
+// Folder returns the folder of this machine in which runs cache features.
 func Folder() string { return filepath.Join(scratch.Cache(), scratch.Features) }
 
-// Store has the blocks of one network. A nil Store keeps nothing.
+// Store caches the features of one network, in a file for each block of images. A nil Store keeps nothing.
 type Store struct{ dir string }
 
 // magic begins every file, after which come the checksum of the rows and the rows.
 const magic = "metrix features 1\n"
 
-// header is the length of what comes before the rows. These begin at a multiple of 4.
+// header is the number of bytes before the rows, padded so that the rows begin at a multiple of 4.
 const header = len(magic) + 2 + 4
 
 // Open returns the store of the network that maker identifies, in a folder that may not exist yet.
@@ -53,7 +53,7 @@ func name(parts ...any) string {
 
 func (s *Store) file(images []string) string { return filepath.Join(s.dir, name(images)) }
 
-// Load fills rows with those of a block of images, known by their sums, and reports whether it has them.
+// Load fills rows with the features of a block of images, given their content hashes, and reports whether they are cached.
 func (s *Store) Load(rows []float32, images []string) bool {
 	if s == nil {
 		return false
@@ -66,7 +66,7 @@ func (s *Store) Load(rows []float32, images []string) bool {
 	}
 	copy(dtype.Bytes(rows), data[header:])
 	now := time.Now()
-	_ = os.Chtimes(path, now, now) // for Trim; a folder that cannot be written is not trimmed either
+	_ = os.Chtimes(path, now, now) // Mark the file as used, for Trim. A folder that cannot be written is not trimmed either.
 	return true
 }
 
@@ -82,8 +82,8 @@ func (s *Store) Save(rows []float32, images []string) error {
 	return disk.WriteCached(s.file(images), data)
 }
 
-// Trim deletes the blocks that were not used for the longest time, until those of all networks in a folder take at most so
-// many bytes. Other files there neither count nor are deleted.
+// Trim deletes the least recently used files of features, until those of all networks in a folder take no more than most bytes.
+// Other files in the folder neither count nor are deleted.
 func Trim(folder string, most int64) (err error) {
 	blocks := byLastUse(scratch.FeatureFiles(folder))
 	excess := -most
@@ -109,7 +109,7 @@ type cacheFile struct {
 	info fs.FileInfo
 }
 
-// byLastUse describes those of some paths that are regular files, the least recently used first.
+// byLastUse returns the regular files among the paths, the least recently used first.
 func byLastUse(paths []string) (files []cacheFile) {
 	for _, path := range paths {
 		info, err := os.Lstat(path)

@@ -11,9 +11,10 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// marginOf bounds the difference of two inner products of the same rows in float32. In any order, and with or without fused
-// multiply-adds, each errs by at most Dim roundings of 2^-24 times the product of the lengths (Higham 2002, section 3.1). The slack
-// covers the terms of higher order, and the rounding of the lengths and of a window's ends. There is no bound for rows that are not finite.
+// marginOf bounds the difference between two float32 computations of the inner product of the same rows. In any order, and with or
+// without fused multiply-adds, each errs by at most Dim roundings of 2^-24 times the product of the lengths (Higham 2002, section 3.1).
+// The slack covers the terms of higher order, and the rounding of the lengths and of a window's ends. There is no bound for rows
+// that are not finite.
 func marginOf(queries, gallery retrieval.Rows, threads int) (margin float32, bounded bool) {
 	const (
 		slack      = 1.05
@@ -27,7 +28,7 @@ func marginOf(queries, gallery retrieval.Rows, threads int) (margin float32, bou
 	return slack * max(1, square) * float32(max(gallery.Dim+2, leastTerms)) / (1 << 23), square <= mostSquare
 }
 
-// largestSquare is the largest squared length of a row, or NaN if a row has one.
+// largestSquare returns the largest squared length of a row, or NaN if a row has a NaN.
 func largestSquare(r retrieval.Rows, threads int) float32 {
 	const rows = 1024
 	blocks := slices.Collect(slices.Chunk(r.X, rows*r.Dim))
@@ -54,7 +55,7 @@ func square(row []float32) float32 {
 	return a + b + c + d
 }
 
-// sample returns queries at equal distances in the share.
+// sample returns evenly spaced queries of the share, on which the devices are checked.
 func (s *search) sample() []int32 {
 	rows := make([]int32, min(gpurank.Shown, len(s.results)))
 	for i := range rows {
@@ -63,8 +64,8 @@ func (s *search) sample() []int32 {
 	return rows
 }
 
-// sampledShare of the margin is allowed in the sample. Sums in float32 stay far below it. With TF32, a sample could keep the whole
-// margin while other pairs do not.
+// sampledShare is the share of the margin by which the sample's similarities may differ. Sums in float32 stay far below it. With
+// TF32, a sample could stay within the whole margin while other pairs do not.
 const sampledShare = 0.25
 
 // checkSimilarities compares each device's similarities of the sample with the host's.
@@ -104,7 +105,7 @@ func (s *search) checkSimilarities(ctx context.Context, held []gpurank.Gallery, 
 	})
 }
 
-// endOnHost ranks the crowded queries, and checks the results of the sample.
+// endOnHost ranks the crowded queries on the host. It also ranks the sample there, and fails if the devices' results differ.
 func (s *search) endOnHost(ctx context.Context, crowded, sample []int32) error {
 	rows := slices.Concat(crowded, sample)
 	results, err := retrieval.Evaluate(ctx, s.queries.Select(rows), s.gallery, 0, len(rows), s.opt)

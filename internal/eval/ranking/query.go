@@ -10,26 +10,26 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// query is what is known of the ranks of a query's matches.
+// query is the state of one query's ranking. Its matches are the gallery rows of its class that it may find.
 type query struct {
 	row     int32
 	matches int
-	windows []window // of the matches that can still count, nearest first
-	crowded bool     // the host ranks it
+	windows []window // one for each match that can still count, nearest first
+	crowded bool     // its windows have too many rows, so the host ranks it
 	done    bool
 }
 
-// window is the similarities that a device's rounding could put on either side of a match.
+// window is the range of similarities around a match in which a device's rounding could put a row on the wrong side of the match.
 type window struct {
 	ranks.Match
 	ahead int32   // other rows that are known to rank before the match
 	near  []int32 // rows in the window that the host has yet to score
-	open  bool    // the rows in it are not known yet
+	open  bool    // the rows in the window are not known yet
 }
 
 func (s *search) ends(w window) (lower, upper float32) { return w.Score - s.margin, w.Score + s.margin }
 
-// mostNear bounds the rows that the host scores for a query. Each costs it as much as some 30 rows of its own search.
+// mostNear bounds the rows that the host scores for a query. Each costs the host as much as some 30 rows of its own search.
 func (s *search) mostNear() int { return max(64, s.shape.Gallery/64) }
 
 func rowsOf(queries []query) []int32 {
@@ -43,10 +43,11 @@ func rowsOf(queries []query) []int32 {
 // scoredTogether is the number of queries that the host's kernels multiply with a row at once.
 const scoredTogether = 16
 
-// score calls visit with the host's similarity of each query with each row that list appends for it, in that order.
+// score computes similarities on the host. For each query, list appends the gallery rows to score, and visit is then called with
+// each of these rows and its similarity, in that order.
 func (s *search) score(ctx context.Context, block []query, list func(q *query, rows []int32) []int32, visit func(q *query, row int32, score float32)) error {
 	var rows, distinct []int32
-	var scores []float32 // for each of distinct, those with some
+	var scores []float32 // for each row in distinct, its similarity with each query in some
 	ends := make([]int, scoredTogether)
 	for some := range slices.Chunk(block, scoredTogether) {
 		rows = rows[:0]
@@ -54,10 +55,10 @@ func (s *search) score(ctx context.Context, block []query, list func(q *query, r
 			rows = list(&some[i], rows)
 			ends[i] = len(rows)
 		}
-		if len(rows) == 0 { // which Scan would take for all
+		if len(rows) == 0 { // Scan would take an empty list for all rows.
 			continue
 		}
-		distinct = append(distinct[:0], rows...) // neighbouring queries are often of one class
+		distinct = append(distinct[:0], rows...) // Neighbouring queries are often of one class, and share rows.
 		slices.Sort(distinct)
 		distinct = slices.Compact(distinct)
 		scores = scores[:0]
@@ -128,8 +129,8 @@ func (s *search) isPossible(t gpurank.Tally) bool {
 	return counts && (t.Near == 0 || t.First >= 0 && t.First <= t.Last && t.Last < n && t.Last-t.First >= t.Near-1)
 }
 
-// takeSimilarities finds the rows of a query's open windows. It counts those above them again, since a device may round otherwise at
-// another place in a block.
+// takeSimilarities finds the rows in a query's open windows. It counts the rows above these windows again, since a device may round
+// differently at another position in a block.
 func (s *search) takeSimilarities(q *query, similarities []float32) {
 	for i := range q.windows {
 		if w := &q.windows[i]; w.open {
@@ -140,7 +141,8 @@ func (s *search) takeSimilarities(q *query, similarities []float32) {
 	}
 }
 
-// tally counts the similarities above a window, and lists the rows in it. Only a row in it takes a branch that is hard to predict.
+// tally counts the similarities above a window, and lists the rows in the window. Only such a row takes a branch that is hard to
+// predict.
 func tally(similarities []float32, lower, upper float32) (above int32, near []int32) {
 	for row, similarity := range similarities {
 		var over, reaches int32
@@ -158,7 +160,7 @@ func tally(similarities []float32, lower, upper float32) (above int32, near []in
 	return above, near
 }
 
-// settle scores the rows in the windows of those queries that know them all, and stores their results.
+// settle finishes the queries of a block that have no open window: it scores the rows in their windows, and stores their results.
 func (s *search) settle(ctx context.Context, block []query) error {
 	settled := 0
 	for i := range block {

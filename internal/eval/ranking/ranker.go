@@ -9,8 +9,9 @@
 //	up to mostNear        in the GPU's similarities of that query, which it asks for afterwards
 //	more                  it ranks that query itself; a collapsed model has only such queries
 //
-// The margin holds for products and sums in float32, which only a card can confirm. So in each search the host checks the similarities
-// of a fixed sample of queries on each GPU, and their results. If one is off, or a GPU fails, the host ranks all.
+// The margin holds for products and sums in float32, and only a test on the GPU itself can confirm that it uses those. So in each search
+// the host checks the similarities and the results of a fixed sample of queries on each GPU. If one is off, or a GPU fails, the host
+// ranks all queries.
 package ranking
 
 import (
@@ -27,16 +28,16 @@ import (
 
 // Ranker ranks the evaluations of a run, one at a time.
 type Ranker struct {
-	Devices []gpurank.Device // none leaves all to the host
+	Devices []gpurank.Device // Without devices, the host ranks all queries.
 	Wanted  gpurank.Place
 	Threads int
 	Log     *slog.Logger
 
-	failed bool   // a device has, and the next sample might miss its fault
-	said   string // the log's last word on where it ranks
+	failed     bool   // a device has failed; the next sample might miss its fault, so no device is used again
+	lastLogged string // last message that was logged about where queries are ranked
 }
 
-// DevicesOf returns those of a replica that can rank.
+// DevicesOf returns the accelerators of a replica that can rank.
 func DevicesOf(r engine.Replica) (devices []gpurank.Device) {
 	for _, a := range engine.Accelerators(r) {
 		if d, ok := a.(gpurank.Device); ok {
@@ -46,7 +47,7 @@ func DevicesOf(r engine.Replica) (devices []gpurank.Device) {
 	return devices
 }
 
-// Evaluate is retrieval.Evaluate of the queries [lo, hi), which it reports as a phase. full is Options.MAP.
+// Evaluate is like retrieval.Evaluate for the queries [lo, hi), and reports its progress as a phase. full is Options.MAP.
 func (r *Ranker) Evaluate(ctx context.Context, queries, gallery retrieval.Rows, lo, hi int, full bool) ([]retrieval.Result, error) {
 	begin := func() retrieval.Options {
 		return retrieval.Options{Threads: r.Threads, MAP: full, Progress: progress.BeginShare(ctx, "queries ranked", hi-lo)}
@@ -56,12 +57,12 @@ func (r *Ranker) Evaluate(ctx context.Context, queries, gallery retrieval.Rows, 
 		results, err := s.run(ctx, r.Devices)
 		switch {
 		case err == nil:
-			r.say("the GPU ranks")
+			r.logIfNew("the GPU ranks")
 			return results, nil
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		case errors.Is(err, gpurank.ErrNoRoom), errors.Is(err, errCrowded):
-			r.sayOnHost(err.Error())
+			r.logOnHost(err.Error())
 		default:
 			r.failed = true
 			r.Log.Warn("the host ranks all queries of this and later evaluations, which is slower and gives the right scores, since "+err.Error(), event.GPUProblem.Attr(""))
@@ -70,7 +71,7 @@ func (r *Ranker) Evaluate(ctx context.Context, queries, gallery retrieval.Rows, 
 	return retrieval.Evaluate(ctx, queries, gallery, lo, hi, begin())
 }
 
-// searchFor returns the search for the devices, or nil if it is the host's. That includes all input that retrieval.Evaluate refuses.
+// searchFor returns the search for the devices, or nil if the host must rank. That includes all input that retrieval.Evaluate refuses.
 func (r *Ranker) searchFor(queries, gallery retrieval.Rows, lo, hi int) *search {
 	if len(r.Devices) == 0 || r.failed || lo < 0 || lo >= hi || hi > queries.Len() {
 		return nil
@@ -81,13 +82,13 @@ func (r *Ranker) searchFor(queries, gallery retrieval.Rows, lo, hi int) *search 
 	s := newSearch(queries, gallery, lo, hi)
 	described := gpurank.Search{Shape: s.shape, Queries: queries.Len(), Episodes: queries.Episodes != nil && gallery.Episodes != nil, OnGPU: r.Devices[0].IsGPU()}
 	if why := described.WhyOnHost(r.Wanted); why != "" {
-		r.sayOnHost(why)
+		r.logOnHost(why)
 		return nil
 	}
 	var bounded bool
 	s.margin, bounded = marginOf(queries, gallery, r.Threads)
 	if !bounded {
-		r.sayOnHost("the embeddings are far from unit length")
+		r.logOnHost("the embeddings are far from unit length")
 		return nil
 	}
 	return s
@@ -99,11 +100,12 @@ func isComplete(r retrieval.Rows) bool {
 	return n > 0 && len(r.X) == n*r.Dim && len(r.Labels) == n && len(r.IDs) == n && (r.Groups == nil || len(r.Groups) == n)
 }
 
-func (r *Ranker) sayOnHost(why string) { r.say("the host ranks, since " + why) }
+func (r *Ranker) logOnHost(why string) { r.logIfNew("the host ranks, since " + why) }
 
-func (r *Ranker) say(place string) {
-	if place != r.said {
+// logIfNew logs where queries are ranked, unless the message repeats the last one.
+func (r *Ranker) logIfNew(place string) {
+	if place != r.lastLogged {
 		r.Log.Info(place)
 	}
-	r.said = place
+	r.lastLogged = place
 }

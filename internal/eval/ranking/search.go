@@ -20,18 +20,19 @@ type search struct {
 	queries, gallery retrieval.Rows
 	lo               int                // the first query of the share
 	classes          map[int32][]int32  // the gallery's rows, by label
-	results          []retrieval.Result // of the share
+	results          []retrieval.Result // result of each query of the share
 	shape            gpurank.Shape
 	margin           float32
 	opt              retrieval.Options
 
-	free    chan gpurank.Gallery // those that no goroutine uses
-	spaces  sync.Pool            // of *space
-	crowded atomic.Int64         // queries that the host must rank
+	free    chan gpurank.Gallery // devices' copies of the gallery that no goroutine is using
+	spaces  sync.Pool            // pool of *space
+	crowded atomic.Int64         // number of queries that the host must rank
 }
 
 func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
-	if queries.Groups == nil || gallery.Groups == nil { // A device has one program, and the IDs hide nothing further.
+	// A device's program always compares groups. Using the IDs as groups hides no further row.
+	if queries.Groups == nil || gallery.Groups == nil {
 		queries.Groups, gallery.Groups = queries.IDs, gallery.IDs
 	}
 	s := &search{queries: queries, gallery: gallery, lo: lo, classes: map[int32][]int32{}, results: make([]retrieval.Result, hi-lo)}
@@ -44,7 +45,7 @@ func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
 	return s
 }
 
-// run returns the results, or the reason for which the host must rank all.
+// run returns the results, or the reason why the host must rank all queries.
 func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval.Result, error) {
 	size := s.shape.Queries()
 	devices = devices[:min(len(devices), (len(s.results)+size-1)/size)]
@@ -75,7 +76,7 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	}
 	crowded := slices.DeleteFunc(slices.Clone(open), func(q query) bool { return !q.crowded })
 	open = slices.DeleteFunc(open, func(q query) bool { return q.crowded })
-	if _, err := s.pass(ctx, open, gpurank.Shown, s.look); err != nil {
+	if _, err := s.pass(ctx, open, gpurank.Shown, s.resolveWindows); err != nil {
 		return nil, err
 	}
 	return s.results, s.endOnHost(ctx, rowsOf(crowded), sample)
@@ -94,11 +95,12 @@ func (s *search) hold(ctx context.Context, devices []gpurank.Device) ([]gpurank.
 // perDevice is how many goroutines prepare and settle the blocks of a device, so that it need not wait for them.
 const perDevice = 3
 
-// pass has the rows of some queries counted, in blocks of a size. It stores the results, and returns the queries that have none yet.
+// pass calls count for the queries in blocks of the given size, and settles each block. It returns the queries that have no result
+// yet.
 func (s *search) pass(ctx context.Context, all []query, size int, count func(context.Context, *space, []query) error) ([]query, error) {
 	blocks := slices.Collect(slices.Chunk(all, size))
 	err := parallel.Each(ctx, perDevice*cap(s.free), len(blocks), func(i int) error {
-		if err := ctx.Err(); err != nil { // which a worker counts as progress
+		if err := ctx.Err(); err != nil { // A worker counts this call as progress.
 			return err
 		}
 		room := s.spaces.Get().(*space)
@@ -131,8 +133,8 @@ func (s *search) count(ctx context.Context, room *space, block []query) error {
 	return err
 }
 
-// look is the second pass, which searches the windows with more than two rows in a device's similarities.
-func (s *search) look(_ context.Context, room *space, block []query) error {
+// resolveWindows is the second pass. It finds the rows of the windows that have more than two, in a device's similarities.
+func (s *search) resolveWindows(_ context.Context, room *space, block []query) error {
 	s.fill(&room.block, block)
 	n, similarities := s.shape.Gallery, room.similarities(s.shape)
 	if err := s.onDevice(func(g gpurank.Gallery) error { return g.Similarities(similarities, room.block) }); err != nil {
@@ -158,7 +160,7 @@ func newSpace(s gpurank.Shape) *space {
 	return &space{block: block, tallies: make([]gpurank.Tally, n*s.Matches)}
 }
 
-// similarities is the room for Gallery.Similarities, which few blocks need.
+// similarities returns the buffer for Gallery.Similarities. It is allocated on first use, since few blocks need it.
 func (room *space) similarities(s gpurank.Shape) []float32 {
 	if room.shown == nil {
 		room.shown = make([]float32, gpurank.Shown*s.Gallery)

@@ -10,16 +10,19 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
-// metrix job draws a split to plan a run, and the pods draw it again while they hold GPUs. So the command tells them what its finder has
-// answered, in a comment of their recipe. An answer counts only for the same question about the same files, so it changes no result.
+// metrix job draws a split to plan a run, and the pods draw it again while they hold GPUs. To spare them the decoding, the command
+// passes them the near-duplicates that it has found, in a comment of their recipe. A question is the list of images that a finder is
+// asked to compare, and an answer is the pairs that it returns. An answer counts only for the same question about the same files, so
+// it changes no result.
 
-// answersTitle begins that comment.
+// answersTitle begins the recipe's comment with the answers.
 const answersTitle = "# The near-duplicates among the images, which need not be decoded again: "
 
-// answers has the pairs of a finder by the hash of its question. Each place is stored as its difference from the one before.
+// answers has the pairs of a finder, by the hash of the question. Each image index is stored as its difference from the one before.
 type answers map[string][]int
 
-// NearDuplicates returns the line for Opener.TakeNearDuplicates. It is empty if the draw has needed no thumbnails.
+// NearDuplicates returns the plan's answers as a comment line for Opener.TakeNearDuplicates. It is empty if the draw has needed no
+// thumbnails.
 func (p *Plan) NearDuplicates() string {
 	if len(p.answers) == 0 {
 		return ""
@@ -28,7 +31,7 @@ func (p *Plan) NearDuplicates() string {
 	return answersTitle + string(text) + "\n"
 }
 
-// NearDuplicatesIn returns that line of a recipe's text, or "".
+// NearDuplicatesIn returns the comment line with the answers from a recipe's text, or "".
 func NearDuplicatesIn(text string) string {
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, answersTitle) {
@@ -38,7 +41,7 @@ func NearDuplicatesIn(text string) string {
 	return ""
 }
 
-// TakeNearDuplicates has the opener use that line of a recipe's text. Without a valid one, it decodes the images.
+// TakeNearDuplicates makes the opener use the answers in a recipe's text. Without valid answers, the opener decodes the images.
 func (o *Opener) TakeNearDuplicates(text string) {
 	var told answers
 	if json.Unmarshal([]byte(strings.TrimPrefix(NearDuplicatesIn(text), answersTitle)), &told) != nil {
@@ -49,7 +52,8 @@ func (o *Opener) TakeNearDuplicates(text string) {
 	o.told = told
 }
 
-// answering returns a finder for the pool of a plan that asks another only what the opener was not told. It adds its answers to dst.
+// answering wraps find, a finder for the pool of a plan, so that it is called only for questions that the opener has no answer to.
+// All answers are added to dst.
 func (o *Opener) answering(dst answers, p *Plan, find finder) finder {
 	return func(classes [][]int) (pairs [][2]int, err error) {
 		question := p.question(classes)
@@ -65,7 +69,7 @@ func (o *Opener) answering(dst answers, p *Plan, find finder) finder {
 	}
 }
 
-// question identifies all that the pairs within some classes follow from.
+// question hashes everything that decides the near-duplicates within the given classes.
 func (p *Plan) question(classes [][]int) string {
 	h := sha256.New()
 	fmt.Fprintln(h, thumbnail.Version)
@@ -84,6 +88,7 @@ func (p *Plan) question(classes [][]int) string {
 	return fmt.Sprintf("%.16x", h.Sum(nil))
 }
 
+// stepsOf delta-encodes pairs of image indices.
 func stepsOf(pairs [][2]int) []int {
 	steps, last := make([]int, 0, 2*len(pairs)), 0
 	for _, pair := range pairs {

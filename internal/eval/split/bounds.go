@@ -15,11 +15,11 @@ import (
 // classDepth is how many images a sample takes of a class before it goes on to the next.
 const classDepth = 32
 
-// exceeds reports whether so many images are beyond a bound, which is 0 for none.
+// exceeds reports whether a number of images is above a bound. A bound of 0 means no limit.
 func exceeds(images, bound int) bool { return bound > 0 && images > bound }
 
-// holdOut returns the fold of some images that holds out those of held, or as many of them as eval.held_out allows. The others are trained
-// on. Known and new classes keep their shares.
+// holdOut returns a fold of images that holds out the images in held, or as many of them as eval.held_out allows. The others are
+// trained on. Known and new classes keep their shares.
 func (p *Plan) holdOut(images, held []int) Fold {
 	bound := p.recipe.Eval.HeldOut
 	if !exceeds(len(held), bound) {
@@ -40,8 +40,8 @@ func (p *Plan) holdOut(images, held []int) Fold {
 	return f
 }
 
-// units divides the queries of a fold into the least sets that can be held out without the rest, in a seeded order. These are groups of
-// known classes, and new classes with all that their groups connect.
+// units divides the queries of a fold into the smallest sets that can be held out independently, in a seeded order. A unit of known
+// classes is a group. A unit of new classes is a class with all that its groups connect it to.
 func (p *Plan) units(f Fold) (known, fresh [][]int) {
 	n := len(f.Queries)
 	sameGroup := Equal(n, func(q int) (int32, bool) { return p.Groups[f.Queries[q]], true })
@@ -67,7 +67,8 @@ func (p *Plan) units(f Fold) (known, fresh [][]int) {
 	return known, fresh
 }
 
-// fitting returns the images of the first units that fit into a budget. No unit may take more than half, and a single one gives no score.
+// fitting returns the images of the first units that fit into a budget. No unit may take more than half of it. The result is nil if
+// fewer than two units fit, since a single unit gives no score.
 func fitting(units [][]int, budget int) (images []int) {
 	taken := 0
 	for _, unit := range units {
@@ -87,7 +88,7 @@ func twoSmallest(units [][]int) []int {
 	return slices.Concat(units[:min(2, len(units))]...)
 }
 
-// drawnFold returns the fold of some images that holds out all of held. Beyond the bounds, it scores a sample.
+// drawnFold returns a fold of images that holds out all of held. If the bounds are exceeded, it scores a sample.
 func (p *Plan) drawnFold(images, held []int) Fold {
 	bounds := p.recipe.Eval
 	train := without(images, held)
@@ -122,7 +123,7 @@ func (p *Plan) ofClasses(images, queries []int) (same, others []int) {
 	return same, others
 }
 
-// sample returns at most so many of some images, in ascending order. In each round, it takes depth images of one class after the other.
+// sample returns up to most of the images, in ascending order. In each round, it takes depth images from each class in turn.
 // It does not depend on the seed, so a run that inherits a split has the same gallery.
 func (p *Plan) sample(images []int, most, depth int) []int {
 	if len(images) <= most {

@@ -10,8 +10,8 @@ import (
 )
 
 // A catalogue is a set with few training images of most classes, and with images that have no label. A head search guesses their labels.
-// In a bare one, nearly all classes have a single image. Nothing of that can be held out, so it is validated and tested only on splits
-// that the set has.
+// In a bare catalogue, nearly all classes have a single image. None of these images can be held out, so a bare catalogue is validated
+// and tested only on splits that the set has.
 
 // fewUnlabelled is about the number of images from which their guessed labels did better than the pretrained model.
 const fewUnlabelled = 30
@@ -53,7 +53,7 @@ func classSizes(set *dataset.Set) []int {
 	return slices.DeleteFunc(sizes, func(size int) bool { return size == 0 })
 }
 
-// atLeast counts the classes that have so many images or more.
+// atLeast counts the classes that have at least the given number of images.
 func atLeast(images int, sizes []int) (classes int) {
 	for _, size := range sizes {
 		if size >= images {
@@ -70,8 +70,8 @@ func isBare(sizes []int) bool {
 	return several < scorable && 2*several < len(sizes)
 }
 
-// TrustsGuesses reports whether a catalogue has enough unlabelled images for their guessed labels to be worth more than its validation
-// can show, whose images are like the labelled ones.
+// TrustsGuesses reports whether a catalogue has enough unlabelled images to trust their guessed labels over its validation. The
+// validation images are like the labelled ones, so they cannot show all that the guesses are worth.
 func (p *Plan) TrustsGuesses() bool {
 	return !p.OwnValidation && p.Guessed >= max(fewUnlabelled, len(p.Pool.Classes))
 }
@@ -98,7 +98,7 @@ func (p *Plan) drawCatalogue() {
 	p.Given = true
 }
 
-// listUnlabelled identifies the unlabelled images of a set, at the depth Contents with their sums.
+// listUnlabelled lists the unlabelled images of a set. At the depth Contents, it includes their content hashes.
 func listUnlabelled(ctx context.Context, set *dataset.Set, depth Depth) (listed []splitfile.Image, err error) {
 	images := Unlabelled(set.WithUnlabelled())
 	if images == nil {

@@ -15,7 +15,7 @@ type Changes struct {
 	Replaced       Tally // the same path and label with other contents
 	Renamed        Tally // the same contents and label at another path, perhaps in another given split
 
-	// Other says that the indexes differ, although none of the tallies shows how.
+	// Other says that the datasets' listings differ, although none of the tallies shows how.
 	Other bool
 	// unlisted says that one of the two runs did not list its images, so the tallies are empty.
 	unlisted bool
@@ -24,7 +24,7 @@ type Changes struct {
 // Tally counts the images with one kind of change.
 type Tally struct {
 	Images int
-	First  string // the path of the first, if it is known
+	First  string // path of the first such image, if it is known
 }
 
 func (t *Tally) add(path string) {
@@ -40,7 +40,7 @@ func (c Changes) None() bool { return c == Changes{} }
 // OnlyAdded reports whether every earlier image is still there as it was.
 func (c Changes) OnlyAdded() bool { return c == Changes{Added: c.Added} }
 
-// AllGone reports whether some changes leave none of the inventory's images, so that they describe another dataset.
+// AllGone reports whether the changes leave none of the inventory's images, so that they describe another dataset.
 func (v *Inventory) AllGone(c Changes) bool {
 	return len(v.images) > 0 && c.Removed.Images+c.Replaced.Images == len(v.images)
 }
@@ -95,7 +95,7 @@ func (v *Inventory) Diff(later *Inventory) (c Changes) {
 	switch {
 	case len(v.images) == 0 || len(later.images) == 0:
 		c.unlisted = !sameIndex
-	case sameIndex && len(v.images) == len(later.images): // so the places agree, whereas the paths of a pack have another prefix
+	case sameIndex && len(v.images) == len(later.images): // The positions agree, whereas the paths of a pack have another prefix.
 		for i, im := range later.images {
 			c.note(v.images[i], im)
 		}
@@ -117,8 +117,9 @@ func (c *Changes) note(was, now item) {
 	}
 }
 
-// match pairs earlier images with later ones, and counts the changes. Each pass pairs the images that are left by fewer of their
-// properties, so that an image is taken for the most similar one. Contents come before paths, as renumbered files have each other's paths.
+// match pairs earlier images with later ones, and counts the changes. Each pass pairs the remaining images by fewer of their
+// properties, so that an image is paired with the most similar one. Contents come before paths, since renumbered files have each
+// other's paths.
 func match(earlier, later []item) (c Changes) {
 	for _, by := range []properties{
 		{path: true, label: true, contents: true},
@@ -151,10 +152,10 @@ func samePath(a, b string) bool {
 	return b == a || b == "train/"+a || b == "test/"+a
 }
 
-// properties are those by which a pass pairs images. The bounding box always counts.
+// properties says by which properties a pass pairs images. The bounding box always counts.
 type properties struct{ path, label, contents bool }
 
-// key returns an image without its other properties. It is of no use if the pass needs contents that are unknown.
+// key returns an image with only the selected properties. usable is false if the pass needs a content hash that is unknown.
 func (p properties) key(im item) (key item, usable bool) {
 	key.Box = im.Box
 	if p.path {
@@ -169,7 +170,7 @@ func (p properties) key(im item) (key item, usable bool) {
 	return key, !p.contents || im.sum != 0
 }
 
-// pair calls found for images that have the same key, each of them once, and returns those that are left.
+// pair calls found for each earlier and later image that have the same key, using each image once. It returns the unpaired images.
 func pair(earlier, later []item, by properties, found func(was, now item)) (earlierLeft, laterLeft []item) {
 	waiting := map[item][]int{}
 	for i, im := range earlier {

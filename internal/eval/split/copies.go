@@ -11,10 +11,11 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// A worker that finds more images than the stored split has may share a folder to which images were added, and leaves those out.
-// Or each node has a copy, and the split was drawn from an incomplete one. The identity of one file tells the two apart.
+// A worker may find more images than the stored split has, for one of two reasons. Images may have been added to a shared folder, and
+// the worker then leaves them out. Or each node has its own copy of the dataset, and the split was drawn from an incomplete copy.
+// The identity of one file tells the two cases apart.
 
-// copyMark is equal on two machines only if they share the files of a set. It is 0 if that cannot be told.
+// copyMark returns a number that is equal on two machines only if they share the files of a set. It is 0 if that cannot be told.
 func copyMark(ctx context.Context, set *dataset.Set) uint64 {
 	if !set.Halved || len(set.Train.Images) == 0 { // a set with splits may not grow anyway
 		return 0
@@ -26,7 +27,8 @@ func copyMark(ctx context.Context, set *dataset.Set) uint64 {
 	return files.Identity()
 }
 
-// refuseOtherCopy fails if a new run has been split on another copy of a set, which lacks so many of the images of this one.
+// refuseOtherCopy fails if the split of a new run was drawn on another copy of a set. more is the number of images that this copy
+// has beyond the stored split.
 func refuseOtherCopy(ctx context.Context, s *splitfile.File, set *dataset.Set, more int, from Source, r *recipe.Recipe) error {
 	if more == 0 || s.Copy == 0 || !isDrawnBy(s, r) || s.Copy == copyMark(ctx, set) || from.IsNew == nil || !from.IsNew() {
 		return nil

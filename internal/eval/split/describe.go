@@ -63,7 +63,7 @@ func (p *Plan) UseOfTrain() string {
 	return "training and validation"
 }
 
-// Sampled says what the bounds of the recipe have changed, each as a clause with its key. It is empty for a small dataset.
+// Sampled returns a clause for each bound of the recipe that has taken effect, with the bound's key. It is empty for a small dataset.
 func (p *Plan) Sampled() (clauses []string) {
 	var held, galleries []string
 	for k, f := range slices.Concat([]Fold{p.Test}, p.Validation[:min(1, len(p.Validation))]) {

@@ -9,9 +9,9 @@ import (
 type division = string
 
 const (
-	undivided division = "undivided" // They get the set as it is.
-	byClasses division = "classes"   // They validate on whole classes of its training split.
-	byFold    division = "fold"      // They get a fold of the pool.
+	undivided division = "undivided" // The workers get the set as it is.
+	byClasses division = "classes"   // The workers validate on whole classes of the set's training split.
+	byFold    division = "fold"      // The workers get a fold of the pool.
 )
 
 // Divide returns the set whose Train a run trains on, and whose Test it evaluates meanwhile. It sets Folded, and leaves in Validation
@@ -46,7 +46,7 @@ func (p *Plan) Divide() (*dataset.Set, error) {
 	return set, nil
 }
 
-// withCameraRule returns a set whose test images are scored as those of Split are.
+// withCameraRule returns the set with CamerasAlone set on its test images where Plan.Split would set it, so that both score alike.
 func (p *Plan) withCameraRule(set *dataset.Set) *dataset.Set {
 	if p.groupsBesideCameras || !set.Test.HasGroupsBesideCameras() {
 		return set
@@ -66,18 +66,18 @@ func (p *Plan) chooseDivision() error {
 		return nil
 	}
 	validates := (r.AsksForValidation() || p.OwnValidation || p.Inherited) && r.Data.Protocol != recipe.ProtocolTrain
-	if p.Given && len(p.set.ClassesInBoth()) == 0 && !p.Inherited { // as benchmarks have it
+	if p.Given && len(p.set.ClassesInBoth()) == 0 && !p.Inherited { // Benchmarks have such splits.
 		switch {
 		case !validates && p.hasCopies():
 		case !validates:
 			p.Validation = nil
 			return nil
 		case p.OwnValidation:
-			return p.evenly()
+			return p.validateEvenly()
 		case len(p.Validation) > 0 && p.Validation[0].limited: // only a drawn fold keeps the bound
 		case r.Data.Validation == 0 && len(p.set.Train.Classes) < 2*validationParts: // Even spacing would hold out less than two classes.
 		case !p.indexGroups:
-			return p.evenly()
+			return p.validateEvenly()
 		}
 	}
 	p.division = byFold
@@ -91,8 +91,8 @@ func (p *Plan) chooseDivision() error {
 // ValidatesOnlyIfAsked reports whether it is up to the recipe alone whether a run with the plan has validation images.
 func (p *Plan) ValidatesOnlyIfAsked() bool { return p.Given && !p.OwnValidation && !p.Inherited }
 
-// evenly validates on evenly spaced training classes, so that all seeds of a benchmark have the same ones.
-func (p *Plan) evenly() error {
+// validateEvenly holds out evenly spaced training classes for validation, so that all seeds of a benchmark have the same ones.
+func (p *Plan) validateEvenly() error {
 	share := p.recipe.Data.Validation
 	if share == 0 && !p.OwnValidation {
 		share = 1.0 / validationParts

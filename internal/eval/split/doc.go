@@ -1,5 +1,9 @@
-// Package split owns the split of a dataset and the identity of its data: which images a run trains on, which choose its model, which
-// are reported, and whether two runs had the same ones.
+// Package split owns the split of a dataset and the identity of its data: which images a run trains on, which select its model, which
+// its scores are reported on, and whether two runs had the same images.
+//
+// A split is given if the dataset has it, and drawn if a run makes it from its seed. The pool is all labelled images of a dataset, and
+// an image is known by its position in the pool. A sum is the content hash of an image's file. The index of a dataset is its listing
+// of paths, labels and columns, which is known without reading an image.
 //
 // There are two kinds of queries. With known classes, the queries are new images of the classes that were trained on, and the training
 // images are the gallery. With new classes, the images of classes that were never trained on are compared with each other. Both at once
@@ -18,11 +22,12 @@
 //
 // An Inventory is the identity of the data: the paths, labels and contents of its images, wherever the dataset lies and whether or not
 // it is packed. Whatever reuses or combines results compares inventories first, and tells the user the Changes (changes.go).
-// A resume, a sweep and a job ask through job.Request.Recall, and compare through Distinguish. A Record has no paths.
+// A resume, a sweep and a job get inventories through job.Request.Recall, and compare them through Distinguish. Unlike an Inventory,
+// a Record has no paths.
 //
 // Standalone workers have no leading process, so each decides the same plan, and rank 0 stores it. Rank 0 stores it again when a head
-// search has found near-duplicates, and when it was completed. A run that draws nothing starts without the hashes of its images: rank 0
-// adds them with the first checkpoint, and updates them if a corrupt image was replaced.
+// search has found near-duplicates, and when missing folds were added to a loaded plan. A run that draws nothing starts without the
+// hashes of its images: rank 0 adds them with the first checkpoint, and updates them if a corrupt image was replaced.
 //
 // A tar file has no index, so the leader passes its listing to the workers (listing.go). They use it for files with the same inode and times.
 package split

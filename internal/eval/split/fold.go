@@ -10,15 +10,16 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Fold is what a model is trained on and then scored with. A query that is in the gallery does not find itself.
+// Fold is the images that a model is trained on and then scored with, as indices in Plan.Pool. A query that is in the gallery does not
+// find itself.
 type Fold struct {
 	Train, Queries, Gallery []int
-	Known                   int // of the queries, the first ones, are of classes that Train has
-	Copied                  int // queries of a given split are not among Queries, since they have an identical training file
+	Known                   int // number of queries, at the start, whose classes Train has
+	Copied                  int // number of a given split's queries that are not in Queries, since they have an identical training file
 
 	given        bool // the set has this split, so only the groups that it declares change the scores
 	limited      bool // eval.held_out has lowered the number of queries
-	wholeGallery int  // the images from which Gallery was sampled; 0 if it is whole
+	wholeGallery int  // number of images from which Gallery was sampled; 0 if it is no sample
 }
 
 // Protocol says which classes the queries have.
@@ -32,7 +33,8 @@ func (f Fold) Protocol() string {
 	return recipe.ProtocolBoth
 }
 
-// Scored returns the images of queries and gallery, and how many of them are queries, as dataset.Split.QueryImages says it.
+// Scored returns the queries followed by the gallery, and the value of dataset.Split.QueryImages for them. If the queries are their
+// own gallery, they are listed once and that value is 0.
 func (f Fold) Scored() (images []int, queries int) {
 	if slices.Equal(f.Queries, f.Gallery) {
 		return f.Queries, 0
@@ -55,14 +57,14 @@ func (p *Plan) Split(f Fold) *dataset.Split {
 	return s
 }
 
-// markGroups gives a selection of some images the plan's groups, so that related images do not find each other.
+// markGroups gives the plan's groups to s, a selection of the given images, so that related images do not find each other.
 func (p *Plan) markGroups(s *dataset.Split, images []int) {
 	for k := 0; k < len(images) && len(p.Grouped) > 0; k++ {
 		s.Images[k].Group = 1 + int(p.Groups[images[k]])
 	}
 }
 
-// fold makes queries of held-out images.
+// fold returns the fold that trains on train and has the held-out images as queries, those of known classes first.
 func (p *Plan) fold(train, held []int) Fold {
 	trained := make([]bool, len(p.Pool.Classes))
 	for _, i := range train {
@@ -83,8 +85,8 @@ func (p *Plan) fold(train, held []int) Fold {
 	return f
 }
 
-// searchedBy returns the training images in which queries of known classes are searched. In a pack of several datasets, one whose queries
-// are all of new classes keeps its own gallery, which has no training images.
+// searchedBy returns the training images in which queries of known classes are searched. In a pack of several datasets, a dataset
+// whose queries are all of new classes keeps its own gallery, which has no training images.
 func (p *Plan) searchedBy(known, train []int) []int {
 	if p.Pool.Dataset(known[0]) == "" {
 		return train
@@ -96,7 +98,8 @@ func (p *Plan) searchedBy(known, train []int) []int {
 	return slices.DeleteFunc(slices.Clone(train), func(i int) bool { return !datasets[p.Pool.Dataset(i)] })
 }
 
-// fraction is how much a fold holds out. Where both classes and images are held out, it applies to each, unless it is their total.
+// fraction is the share held/of that a fold holds out. If both classes and images are held out, it applies to each of them, or with
+// total to both together.
 type fraction struct {
 	held, of int
 	total    bool
@@ -112,18 +115,18 @@ func inTotal(share float64) fraction {
 // folds is the number of disjoint folds.
 func (f fraction) folds() int {
 	if f.total {
-		return min(f.of/f.held, 20) // each takes memory for all images
+		return min(f.of/f.held, 20) // Each fold takes memory for all images.
 	}
 	return f.of
 }
 
-// holds reports whether a fold holds out what is dealt in a turn.
+// holds reports whether a fold holds out the class or group that is dealt in the given turn.
 func (f fraction) holds(turn, fold int) bool { return (turn+f.of-fold)*f.held%f.of < f.held }
 
-// deal returns the images that each fold of a cross-validation holds out. Classes, and the groups of each, are shuffled and dealt to the folds in turn. A group of
-// several classes goes where it was dealt first, but a class that is trained on always keeps a group. Classes with a single group are
-// never held out. Where there are too few classes to hold out new ones and train on two, the folds have known classes. level tells the
-// draws of test and validation apart.
+// deal returns the images that each fold of a cross-validation holds out. Classes, and the groups of each class, are shuffled and
+// dealt to the folds in turn, like playing cards. A group that spans several classes goes where it was dealt first, but a class that
+// is trained on always keeps a group. Classes with a single group are never held out. If there are too few classes to hold out new
+// ones and train on two, the folds have known classes. level separates the random numbers of the test and of validation.
 func (p *Plan) deal(images []int, protocol string, part fraction, level uint64) [][]int {
 	byClass, seed := p.groupsByClass(p.Groups, images), p.recipe.Seed
 	var classes [][][]int
@@ -149,7 +152,7 @@ func (p *Plan) deal(images []int, protocol string, part fraction, level uint64) 
 		part = inTotal(1 - math.Sqrt(1-float64(part.held)/float64(part.of)))
 	}
 	ranks := p.ranks(classes, min(len(classes)*part.held/part.of, len(classes)/4))
-	turn, dealt := make([]int, len(p.Groups)), 0 // of each group, from 1
+	turn, dealt := make([]int, len(p.Groups)), 0 // turn in which each group is dealt, from 1
 	for _, own := range classes {
 		for _, group := range own {
 			if first := p.Groups[group[0]]; turn[first] == 0 {
@@ -179,7 +182,7 @@ func (p *Plan) deal(images []int, protocol string, part fraction, level uint64) 
 	return folds
 }
 
-// ranks returns the turn in which each class is dealt. Classes that groups connect share a turn, unless they are more than most.
+// ranks returns the turn in which each class is dealt. Classes that groups connect share a turn, unless their number exceeds most.
 func (p *Plan) ranks(classes [][][]int, most int) []int {
 	connected, first := unionfind.New(len(classes)), map[int32]int{} // the first class of a group
 	for c, own := range classes {
@@ -205,13 +208,14 @@ func (p *Plan) ranks(classes [][][]int, most int) []int {
 	return ranks
 }
 
-// groupsByClass returns some images by class and by group, in their order.
+// groupsByClass partitions the images by class and then by group, and keeps their order.
 func (p *Plan) groupsByClass(groups []int32, images []int) [][][]int {
 	members := make([][]int, len(p.Pool.Classes))
 	for _, i := range images {
 		members[p.Pool.Images[i].Class] = append(members[p.Pool.Images[i].Class], i)
 	}
-	byClass, place := make([][][]int, len(members)), make([]int32, len(groups)) // of a group in the present class, from 1
+	// place has each group's position in the current class, counted from 1.
+	byClass, place := make([][][]int, len(members)), make([]int32, len(groups))
 	for c, own := range members {
 		for k, i := range own {
 			if at := place[groups[i]]; at > 0 {

@@ -29,7 +29,7 @@ func (p *Plan) groupByIndex() {
 	p.indexGroups = len(p.Grouped) > 0
 }
 
-// dropDeclaredGroups is for groups that are of no use, as when each is a whole class.
+// dropDeclaredGroups discards the dataset's own groups. It is for groups that are of no use, as when each is a whole class.
 func (p *Plan) dropDeclaredGroups() {
 	for i := range p.Pool.Images {
 		p.Pool.Images[i].Group = 0
@@ -50,7 +50,8 @@ func (p Plan) WithNearDuplicates(pairs [][2]int) *Plan {
 	return p.WithRelated("near-duplicates, by their features", pairs)
 }
 
-// WithRelated returns the plan in which pairs of images are related too, unless it could then not be drawn. kind says what they are.
+// WithRelated returns the plan in which the given pairs of images are related too, unless no split could then be drawn. kind describes
+// the pairs for the user.
 func (p Plan) WithRelated(kind string, pairs [][2]int) *Plan {
 	next := p
 	if next.join(kind, pairs) && next.draw() != nil {
@@ -124,7 +125,7 @@ func (p *Plan) divisible(groups []int32) (n int) {
 // Role is what a run does with an image.
 type Role uint8
 
-// The roles. Those of validation are held out by the first fold; a head search has more folds.
+// The roles. An image has the role Validates if the first validation fold holds it out; a head search has more folds.
 const (
 	Trains Role = iota
 	Validates
@@ -145,8 +146,8 @@ func (p *Plan) Roles() []Role {
 	return roles
 }
 
-// WithRoles returns the plan of a split that was made before; without roles, only its groups count. Given splits stay.
-// An inherited one has a single validation fold, since the initial model has seen the others.
+// WithRoles returns the plan of a split that was made before. If roles is nil, only the groups are taken over. Given splits stay.
+// An inherited split has a single validation fold, since the initial model has seen the other folds.
 func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
 	p.Groups, p.division = groups, ""
 	if err := p.draw(); err != nil || roles == nil {
@@ -169,7 +170,8 @@ func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
 	return &p, nil
 }
 
-// validateOn leaves the plan a single validation fold, which holds out the images with that role, or none.
+// validateOn gives the plan a single validation fold, which holds out the images with the role Validates. If there are no such images,
+// the plan has no validation.
 func (p *Plan) validateOn(roles []Role) {
 	p.Validation = nil
 	if held := having(roles, Validates, p.Test.Train); len(held) > 0 {
@@ -177,7 +179,7 @@ func (p *Plan) validateOn(roles []Role) {
 	}
 }
 
-// having returns those of some images that have a role.
+// having returns the images in among that have the given role.
 func having(roles []Role, role Role, among []int) []int {
 	return slices.DeleteFunc(slices.Clone(among), func(i int) bool { return roles[i] != role })
 }

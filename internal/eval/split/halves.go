@@ -11,10 +11,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// belowRun matches what the address of a checkpoint, or of a folder of them, adds to that of its run.
+// belowRun matches the suffix that the address of a checkpoint, or of a folder of checkpoints, adds to the address of its run.
 var belowRun = regexp.MustCompile(`/(best|checkpoints)(/step-[^/]+)?/?$`)
 
-// RunOf returns the output folder of the run that has a model, and not that of its refit.
+// RunOf returns the output folder of a model's run. For a refitted model, that is the run's folder and not the refit's.
 func RunOf(model string) string {
 	return belowRun.ReplaceAllString(vfs.Abs(rundir.BeforeRefit(model)), "")
 }

@@ -7,10 +7,11 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// A drawn split keeps identical files on one side. A given one may have them anywhere, so a query with an identical training file is not
-// scored, and an identical file in the gallery is no match. A published benchmark is scored as it is.
+// A drawn split keeps identical files on one side. A given split may have them anywhere, so a query with an identical training file is
+// not scored, and an identical file in the gallery is no match. A published benchmark is scored as it is.
 
-// ImageSums returns what identifies the images of a split, given the sums of their files. The boxes of one file are different images.
+// ImageSums returns a hash of each image of a split, given the content hashes of their files. Different boxes of one file are different
+// images, and get different hashes.
 func ImageSums(s *dataset.Split, sums []uint64) []uint64 {
 	sums = slices.Clone(sums)
 	for i, im := range s.Images {
@@ -36,7 +37,7 @@ func Identical(images []dataset.Image, imageSums []uint64) []int {
 	return firstOfPairs(len(images), pairs)
 }
 
-// IdenticalInAnyClass is Identical for images that do not find their own files, whatever labels these have.
+// IdenticalInAnyClass is like Identical, but links identical files whatever their labels, so that no image finds its own file.
 func IdenticalInAnyClass(imageSums []uint64) []int {
 	return firstOfPairs(len(imageSums), Equal(len(imageSums), func(i int) (uint64, bool) { return imageSums[i], imageSums[i] != 0 }))
 }
@@ -49,15 +50,15 @@ func firstOfPairs(images int, pairs [][2]int) []int {
 	return first
 }
 
-// Exposure is what a model was given. Its zero value is nothing.
+// Exposure is the images that a model has seen in training. The zero value has none.
 type Exposure struct {
 	Fitted Seen // Fitted has the files that the model was fitted on, in any dataset.
-	Files  Seen // Files has those of the training split of the scored dataset.
+	Files  Seen // Files has the files of the scored dataset's training split.
 	Images Seen // Images has the ImageSums of that split.
 }
 
-// Unseen returns a fold without the queries that have an identical training image, which it counts in Copied, and without the others that
-// the model was fitted on. The fold's images are places in sums and in imageSums.
+// Unseen returns the fold without two kinds of queries. It counts in Copied those with an identical training image, and in fitted the
+// others that the model was fitted on. The fold's images are indices in sums and in imageSums.
 func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) (_ Fold, fitted int) {
 	queries, known := f.Queries, f.Known
 	f.Queries, f.Known = nil, 0
@@ -77,19 +78,19 @@ func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) (_ Fold, fitted int) 
 	return f, fitted
 }
 
-// minds reports whether identical files would change the scores of a new run with the plan.
-func (p *Plan) minds() bool { return p.Given && !p.Unscored() && !p.set.IsPublished() }
+// copiesMatter reports whether identical files would change the scores of a new run with the plan.
+func (p *Plan) copiesMatter() bool { return p.Given && !p.Unscored() && !p.set.IsPublished() }
 
-// withoutCopies returns the plan in which identical files do not count. It needs the sums.
+// withoutCopies returns the plan in which identical files do not count. The plan must have its Sums.
 func (p Plan) withoutCopies() (*Plan, error) {
-	if !p.minds() {
+	if !p.copiesMatter() {
 		return &p, nil
 	}
 	p.imageSums = ImageSums(p.Pool, p.Sums)
 	if err := p.draw(); err != nil {
 		return nil, err
 	}
-	if len(p.Test.Queries) == 0 { // The draw checks no halves.
+	if len(p.Test.Queries) == 0 { // draw does not check the test of a halved set.
 		return nil, p.scorable(p.Test, "test split of "+p.set.Root, nil)
 	}
 	return &p, nil
@@ -104,7 +105,7 @@ func (p *Plan) unseen(f Fold) Fold {
 	return f
 }
 
-// hasCopies reports whether identical files make the test another than the set's own.
+// hasCopies reports whether identical files make the plan's test differ from the set's own test split.
 func (p *Plan) hasCopies() bool {
 	return p.imageSums != nil && (p.Test.Copied > 0 || p.Split(p.Test).Identical != nil)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Start returns the model from which a run starts, and which of its earlier heads: with an inherited split, one that has seen neither the
-// validation nor the test images.
+// Start returns the model from which a run starts, and which of that model's earlier heads it uses, or "" for its own head. With an
+// inherited split, the head is one that has seen neither the validation nor the test images.
 func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head string) {
 	m = r.Model
 	switch {
@@ -25,9 +25,9 @@ func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head st
 	return m, ""
 }
 
-// Apply returns a plan with the recorded split, if the recipe asks for the same kind and the plan has most of the recorded images, and
-// otherwise the plan as it is. A recorded image keeps its role, also under another label. An image that was added goes with its group,
-// or with its class if all of that was held out, or else trains.
+// Apply returns the plan with the recorded split, if the recipe asks for the same kind of split and the plan has most of the recorded
+// images. Otherwise it returns the plan unchanged. A recorded image keeps its role, even under another label. An added image goes with
+// its group, or with its class if the whole class was held out; otherwise it is trained on.
 func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 	if c.Protocol != r.Data.Protocol || r.Data.Validation != 0 && r.Data.Validation != c.Validation {
 		return plan, nil
@@ -94,14 +94,14 @@ func (c *Record) roles(plan *Plan, was []*recorded) []Role {
 	for _, im := range c.images {
 		lower(ofRecordedClass, im.class, im.role)
 	}
-	ofGroup, ofClass := map[int32]Role{}, map[int]Role{} // the least role of their recorded images
+	ofGroup, ofClass := map[int32]Role{}, map[int]Role{} // lowest role among the recorded images of each group and each class
 	for i, im := range was {
 		if im == nil {
 			continue
 		}
 		lower(ofGroup, plan.Groups[i], im.role)
 		lower(ofClass, plan.Pool.Images[i].Class, im.role)
-		if im.class != classTag(plan, i) { // its new class counts as held out only if its old one was
+		if im.class != classTag(plan, i) { // The image's new class counts as held out only if its old class was.
 			lower(ofClass, plan.Pool.Images[i].Class, ofRecordedClass[im.class])
 		}
 	}
@@ -148,7 +148,8 @@ func (c *Record) changes(plan *Plan, was []*recorded, roles []Role) (changes Cha
 	return changes, tests
 }
 
-// ChangesSinceParent says in a sentence how the data has changed since the run whose split the plan inherits. It is empty if it has not.
+// ChangesSinceParent says in a sentence how the data has changed since the run whose split the plan inherits. It is empty if the data
+// is unchanged.
 func (p *Plan) ChangesSinceParent() string {
 	if p.SinceParent.None() {
 		return ""

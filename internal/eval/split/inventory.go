@@ -11,14 +11,14 @@ import (
 
 // Inventory is the identity of the data of a run. A dataset that was moved or packed has the same inventory.
 type Inventory struct {
-	digest      string // of the index, see dataset.Set.Digest
-	annotations string // digest of what the index says beyond that; empty if it is unknown
+	digest      string // hash of the dataset's index; see dataset.Set.Digest
+	annotations string // hash of what the index says beyond digest; empty if it is unknown
 	images      []item // in the order of the pool; empty if the run did not list them
 	validates   bool
-	file        *splitfile.File // file is that of the run. It is nil for the inventory of a dataset.
+	file        *splitfile.File // the run's split.json; nil for the inventory of a dataset
 }
 
-// item is an image with the sum of its file's contents, which is 0 if the file was not read or could not be.
+// item is an image with the content hash of its file. The hash is 0 if the file was not read, or could not be.
 type item struct {
 	splitfile.Identity
 	sum uint64
@@ -90,8 +90,8 @@ const (
 	Contents Depth = true
 )
 
-// Compare returns how the dataset at a path, as the run of an inventory has read it, differs from that. A nil inventory gives no changes.
-// If the index has changed, the files are read at any depth, to tell a renamed image from a new one.
+// Compare returns how the dataset at a path, read as the inventory's run has read it, differs from that inventory. A nil inventory
+// gives no changes. If the index has changed, the files are hashed even at the depth Names, to tell a renamed image from a new one.
 func (o *Opener) Compare(ctx context.Context, run *Inventory, path string, r *recipe.Recipe, depth Depth) (Changes, error) {
 	if run == nil {
 		return Changes{}, nil
@@ -131,7 +131,7 @@ func (o *Opener) ReadAlike(ctx context.Context, path string, a, b *recipe.Recipe
 	return indexes[0] == indexes[1], nil
 }
 
-// Distinguish returns, for each inventory, the place of the first one that has the same data. Nil inventories are only like each other.
+// Distinguish returns, for each inventory, the index of the first one that has the same data. Nil inventories equal only each other.
 func Distinguish(all []*Inventory) []int {
 	first := make([]int, len(all))
 	for i, v := range all {

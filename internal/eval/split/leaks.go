@@ -2,7 +2,7 @@ package split
 
 import "fmt"
 
-// Leaks says so if the initial model of a run has seen its validation or test images.
+// Leaks returns warnings if the initial model of a run has seen the run's validation or test images.
 func Leaks(seen Seen, plan *Plan) (all []string) {
 	if plan.Folded && len(plan.Validation) > 0 {
 		if queries := plan.Validation[0].Queries; seen.Among(pick(plan.Sums, queries)) > 0 {
@@ -15,7 +15,7 @@ func Leaks(seen Seen, plan *Plan) (all []string) {
 	return all
 }
 
-// pick returns the sums of some images, or nil if none are known.
+// pick returns the content hashes of the given images, or nil if sums is nil.
 func pick(sums []uint64, images []int) (picked []uint64) {
 	for k := 0; k < len(images) && sums != nil; k++ {
 		picked = append(picked, sums[images[k]])
@@ -23,8 +23,8 @@ func pick(sums []uint64, images []int) (picked []uint64) {
 	return picked
 }
 
-// SameNames is the sentence for scored classes that have the names of classes that a model was trained on, although it has seen none of
-// their images. Unrelated datasets often number their classes alike.
+// SameNames returns the warning for scored classes that are named like a model's training classes, although the model has seen none
+// of their images. Unrelated datasets often number their classes alike.
 func SameNames(both, classes int, example string) string {
 	return fmt.Sprintf("%d of the %d classes, such as %q, are named like training classes of the model, which has seen none of these queries; "+
 		"if they are the same classes, unseen classes will score lower", both, classes, example)

@@ -11,8 +11,8 @@ import (
 // listingName is the file of an output folder in which the leading process passes dataset.Set.Listing to the workers.
 const listingName = ".shared-listing"
 
-// ShareListing spares the workers of the run at an address a listing of its shards, until the returned function is called. If that cannot be
-// written, they list the shards themselves.
+// ShareListing writes the listing of the dataset's shards to a run's output folder, so that the workers need not list them. withdraw
+// removes the file. If it cannot be written, the workers list the shards themselves.
 func ShareListing(ctx context.Context, out string, plan *Plan) (withdraw func()) {
 	listing := plan.set.Listing()
 	if listing == nil {
@@ -29,7 +29,7 @@ func ShareListing(ctx context.Context, out string, plan *Plan) (withdraw func())
 	return func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 		defer cancel()
-		_ = folder.Remove(ctx, listingName) // What stays is ignored for shards that have changed.
+		_ = folder.Remove(ctx, listingName) // A leftover listing is ignored for shards that have changed.
 		_ = folder.Close()
 	}
 }
@@ -46,6 +46,6 @@ func (o *Opener) sharedListing() []byte {
 		return nil
 	}
 	defer folder.Close()
-	listing, _ := folder.ReadAll(ctx, listingName, mostBytes) // Most datasets need none.
+	listing, _ := folder.ReadAll(ctx, listingName, mostBytes) // Most datasets have no listing.
 	return listing
 }

@@ -12,20 +12,20 @@ import (
 )
 
 // A run first draws its split without regard to near-duplicates, and then compares the thumbnails within each class that has a held-out
-// image. If there are none, that split stays. Otherwise it is drawn again, which needs the thumbnails of all classes. Where that would more
-// than double the cost, the split stays too, and only the near-duplicates change sides.
+// image. If it finds no near-duplicates, the split stays. Otherwise it is drawn again, which needs the thumbnails of all classes. Where
+// that would more than double the cost, the split stays too, and only the near-duplicates change sides.
 //
-// A head search finds near-duplicates by its features instead, unless it computes only those of a sample.
+// A head search finds near-duplicates by its features instead, unless it computes features only for a sample.
 
 const (
-	byThumbnails   = "near-duplicates" // This is what Plan.Grouped calls them.
+	byThumbnails   = "near-duplicates" // the name of these groups in Plan.Grouped
 	thumbnailPhase = "images checked for near-duplicates"
 )
 
-// thumbnailsAtOnce bounds the memory, except for that of a larger class.
+// thumbnailsAtOnce limits the thumbnails in memory. The thumbnails of one class are always loaded together, even beyond the limit.
 const thumbnailsAtOnce = 1 << 19
 
-// finder returns the pairs of thumbnail.Join within each of some lists of images.
+// finder returns the near-duplicate pairs that thumbnail.Join finds within each of the given lists of images.
 type finder func(classes [][]int) ([][2]int, error)
 
 // keepTogether returns the plan of a new run, in which near-duplicates are on one side. parent is nil unless its split may be inherited.
@@ -70,7 +70,8 @@ func (p *Plan) grouped(find finder, drawn *Plan, parent *Record) (*Plan, error) 
 	return parent.Apply(drawn.WithRelated(byThumbnails, pairs), drawn.recipe)
 }
 
-// usesThumbnails reports whether the plan scores images whose side has just been drawn, and whose near-duplicates no features will show.
+// usesThumbnails reports whether the plan needs thumbnails to find near-duplicates. It does if it scores images whose side has just been
+// drawn, unless a head search will find their near-duplicates by its features.
 func (p *Plan) usesThumbnails() bool {
 	r := p.recipe
 	switch {
@@ -84,7 +85,8 @@ func (p *Plan) usesThumbnails() bool {
 	return p.drawsValidation() || !p.Given && (r.Searches() || !r.DeliversLast())
 }
 
-// duplicatesOfAdded returns the pairs of those classes of an inherited plan that have both a held-out image and one that the parent lacks.
+// duplicatesOfAdded returns the near-duplicate pairs that added images may have brought into an inherited plan. It searches the classes
+// that have both a held-out image and an image that the parent lacks.
 func (p *Plan) duplicatesOfAdded(find finder, parent *Record) ([][2]int, error) {
 	roles, was := p.Roles(), parent.find(p)
 	held, _ := p.comparable(func(i int) bool { return roles[i] != Trains })
@@ -94,10 +96,10 @@ func (p *Plan) duplicatesOfAdded(find finder, parent *Record) ([][2]int, error) 
 	return p.unrelated(pairs), err
 }
 
-// unrelated returns those pairs of a finder that would change the groups. As in a head search, near-duplicates stay apart if the set declares
-// the groups of them all.
+// unrelated filters the pairs of a finder, and keeps those that would change the groups. As in a head search, near-duplicates stay apart
+// if the set declares the groups of them all.
 func (p *Plan) unrelated(pairs [][2]int) [][2]int {
-	undeclared := map[int]bool{} // Its keys are the first images.
+	undeclared := map[int]bool{} // keyed by the first image of a pair
 	for _, pair := range pairs {
 		if p.Pool.Images[pair[0]].Group == 0 || p.Pool.Images[pair[1]].Group == 0 {
 			undeclared[pair[0]] = true
@@ -117,7 +119,7 @@ func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 	if err != nil || len(pairs) == 0 {
 		return p, err
 	}
-	if p.division == byClasses { // The groups do not decide which classes these are, unless they leave them no match.
+	if p.division == byClasses { // The groups do not decide which classes are held out, unless they leave these classes no match.
 		kept := *p
 		if kept.join(byThumbnails, pairs) && kept.givesScore(kept.Validation[0]) {
 			return &kept, nil
@@ -143,8 +145,8 @@ func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 	return next, next.chooseDivision()
 }
 
-// comparable returns the readable images that the run divides, by class: of the classes with a wanted image, and of the others. It leaves
-// out the classes in which thumbnails could join nothing.
+// comparable lists, by class, the readable images that the run divides. classes has the classes with a wanted image, and others has the
+// rest. Classes in which thumbnails could join nothing are left out.
 func (p *Plan) comparable(wanted func(image int) bool) (classes, others [][]int) {
 	byClass := make([][]int, len(p.Pool.Classes))
 	for _, i := range p.Final {
@@ -171,7 +173,7 @@ func countAll(classes [][]int) (images int) {
 	return images
 }
 
-// withMoved returns the plan in which each group that some pairs make has the role of its first image, or nil if that gives no score.
+// withMoved returns the plan in which each group that the pairs form has the role of its first image, or nil if that plan gives no score.
 func (p Plan) withMoved(pairs [][2]int, roles []Role) *Plan {
 	if !p.join(byThumbnails, pairs) {
 		return nil
@@ -200,8 +202,9 @@ func (p *Plan) givesScore(f Fold) bool {
 	return p.scorable(f, "", func(a, b int) bool { return p.Groups[a] == p.Groups[b] }) == nil
 }
 
-// unite returns the roles in which each of some pairs is on one side. A group that has to move trains if it has several classes, since
-// some of these may have had no thumbnails. As in a draw, a class that is trained on keeps a group, and a new class needs two.
+// unite returns roles in which both images of each pair are on one side. A group that has to move is trained on if it spans several
+// classes, since some of these may have had no thumbnails. As in a draw, a class that is trained on keeps a group, and a new class needs
+// two groups.
 func (p *Plan) unite(pairs [][2]int, before []Role) []Role {
 	moves, touched := map[int32]Role{}, map[int]bool{}
 	for _, pair := range pairs {
@@ -244,7 +247,7 @@ type comparison struct {
 	first, count int
 }
 
-// finder returns that of the pool of a set. It compares each class once, for all plans and seeds.
+// finder returns a finder for the pool of a set. The opener caches its results, so each class is compared once for all plans and seeds.
 func (o *Opener) finder(ctx context.Context, set *dataset.Set, pool *dataset.Split) finder {
 	key := func(class []int) comparison { return comparison{set, class[0], len(class)} }
 	return func(classes [][]int) (pairs [][2]int, err error) {
@@ -271,7 +274,7 @@ func (o *Opener) finder(ctx context.Context, set *dataset.Set, pool *dataset.Spl
 	}
 }
 
-// compareWithin returns the pairs of each class.
+// compareWithin returns the near-duplicate pairs within each class, by their thumbnails.
 func compareWithin(ctx context.Context, pool *dataset.Split, classes [][]int) (pairs [][][2]int, err error) {
 	if len(classes) == 0 {
 		return nil, nil

@@ -8,7 +8,7 @@ import (
 )
 
 // A test's embeddings show the near-duplicates that its queries have in its gallery. A dataset with a gallery of its own may also have
-// training images of the queries' classes. No test embeds those, so their thumbnails are compared.
+// training images of the queries' classes. No test embeds these training images, so their thumbnails are compared.
 
 // NearTraining returns the queries of a fold of a pool that have a near-duplicate among its training images. It decodes nothing if the
 // gallery has training images, or if the queries are of new classes.

@@ -19,8 +19,8 @@ import (
 type Source struct {
 	Data   string                  // folder, table or pack
 	Stored string                  // output folder whose stored split holds, if it has one; empty for a new run
-	Parent func() (*Record, error) // of the run from which this one starts, if it has one; may be nil
-	Note   func(text string)       // may be nil
+	Parent func() (*Record, error) // returns the record of the run from which this one starts, if it has one; may be nil
+	Note   func(text string)       // receives notes for the user; may be nil
 	IsNew  func() bool             // reports whether the run of Stored has no checkpoint yet; may be nil
 
 	Estimated bool // Estimated says that no run gets the split, so no image is decoded for it.
@@ -35,20 +35,21 @@ type Opener struct {
 	mu    sync.Mutex
 	sets  map[opening]*dataset.Set
 	sums  map[*dataset.Set][]uint64
-	found sync.Map // found has the result of each search for a run's images.
+	found sync.Map // result of each call of find, by its arguments
 
-	hashes  filehash.Table // of the files of head searches
+	hashes  filehash.Table // content hashes of the files of head searches
 	folders dircache.Cache
 
 	comparing sync.Mutex
 	compared  map[comparison][][2]int // compared has the near-duplicates of each class whose thumbnails were needed.
-	told      answers                 // told has those that another process has found.
+	told      answers                 // near-duplicates that another process has found; see TakeNearDuplicates
 }
 
+// opening is the key under which an open dataset is cached.
 type opening struct {
 	path       string
 	reading    dataset.Reading
-	everything bool // It is opened with dataset.Reading.OpenImages.
+	everything bool // whether the dataset is opened with dataset.Reading.OpenImages
 }
 
 // WithListings returns a context in which no folder is listed again that the opener has listed.
@@ -83,8 +84,8 @@ func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading,
 	return set, nil
 }
 
-// ForSampling is AsRun for a caller that reads some images. A head search hashes all files anyway, and does so first, so that they are
-// opened once for both.
+// ForSampling is like AsRun, for a caller that then reads a sample of the images. A head search hashes all files anyway, so for such a
+// recipe they are hashed first, and each file is opened once for both purposes.
 func (o *Opener) ForSampling(ctx context.Context, run *Inventory, path string, r *recipe.Recipe) (*dataset.Set, error) {
 	set, err := o.AsRun(ctx, run, path, r)
 	if err == nil && r.Searches() {
@@ -130,10 +131,10 @@ func (p *Plan) withUnlabelled(set *dataset.Set) *dataset.Set {
 	return set
 }
 
-// Described returns the set whose notes are those of the plan: its source, with the unlabelled rows that the run trains on.
+// Described returns the set whose notes describe the plan: its source, with the unlabelled rows that the run trains on.
 func (p *Plan) Described() *dataset.Set { return p.withUnlabelled(p.set) }
 
-// decide returns the split of a run: it is the stored one, that of the run from which this one starts, or a new one.
+// decide returns the split of a run: the stored split, the split of the run from which this one starts, or a new one.
 func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Plan, error) {
 	stored, err := storedSplit(ctx, from.Stored, r)
 	if err != nil {
@@ -167,7 +168,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	}
 	recorded := parent != nil
 	drawsNothing := plan.Given && !plan.OwnValidation && !r.AsksForValidation() && !r.Searches() && !recorded
-	if drawsNothing && (!plan.minds() || from.Estimated || from.ForTraining) { // Identical files could only change the queries.
+	if drawsNothing && (!plan.copiesMatter() || from.Estimated || from.ForTraining) { // Identical files could only change the queries.
 		return plan, nil
 	}
 	sums, err := o.hash(o.keepingHashes(ctx, r), set)
@@ -195,7 +196,8 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	return o.keepTogether(ctx, plan, parent, from)
 }
 
-// CheckDraw refuses a new run that would be scored on other images than a test split that its data may have, or be trained on that.
+// CheckDraw refuses a new run whose data may have a test split that the run would ignore: it would be scored on other images, or be
+// trained on the test images.
 func CheckDraw(set *dataset.Set, r *recipe.Recipe) error {
 	if r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain && !set.MarksTestRows() {
 		return nil
@@ -230,7 +232,7 @@ func (o *Opener) hash(ctx context.Context, set *dataset.Set) (sums []uint64, err
 	return sums, err
 }
 
-// Hash identifies the files of both splits of a set by their contents.
+// Hash returns the content hash of each file in both splits of a set.
 func Hash(ctx context.Context, set *dataset.Set) ([]uint64, error) {
 	_, files, err := dataset.NewFiles(ctx, set)
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Parent identifies the run from which another has started, as it was then. It is stored with the split, which is inherited from there.
-// Unlike model.parent, the hash of one checkpoint, it still recognises that run after it has trained on.
+// Parent identifies the run from which another run has started, as it was then. It is stored with the split, which may be inherited from
+// that run. model.parent is only the hash of one checkpoint, whereas a Parent still recognises the run after it has trained further.
 type Parent splitfile.Parent
 
 // NewParent identifies a run by its checkpoint m from before any refit, which is at an address.
 func NewParent(ctx context.Context, address string, m checkpoint.Manifest) *Parent {
 	p := withoutLosses(address, m)
-	p.Losses, _ = rundir.LossDigest(ctx, address, m, run.Step(m.Step)) // the other fields recognise most runs
+	p.Losses, _ = rundir.LossDigest(ctx, address, m, run.Step(m.Step)) // Without the losses, the other fields still recognise most runs.
 	return p
 }
 
@@ -67,7 +67,7 @@ func (c *Record) Digest() string {
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-// resumesAs reports whether a resume can give the run the step, the classes and the recipe of another one.
+// resumesAs reports whether a resume can give the run the step, the classes and the recipe of now.
 func (p *Parent) resumesAs(now *Parent) bool {
 	if now.Folder == p.Folder && now.Step <= p.Step || now.Classes != p.Classes && p.Classes != "" {
 		return false
@@ -78,14 +78,14 @@ func (p *Parent) resumesAs(now *Parent) bool {
 // MayHaveRecipe reports whether a resume can give the run a recipe.
 func (p *Parent) MayHaveRecipe(text string) bool {
 	was, err := recipe.ParseStored("the parent's recipe", []byte(p.Recipe))
-	if err != nil { // a newer release has written it
+	if err != nil { // A newer release has written the recipe.
 		return true
 	}
 	is, err := recipe.ParseStored("the model's recipe", []byte(text))
 	return err != nil || len(is.Hindrances(was)) == 0
 }
 
-// Parent returns that of the run, or nil if it has none or has not recorded it.
+// Parent returns the parent of the inventory's run, or nil if the run has none or has not recorded it.
 func (v *Inventory) Parent() *Parent {
 	if v == nil {
 		return nil

@@ -11,13 +11,13 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// One of so many classes or images is held out for the test, and by default for a fold of validation.
+// One in testParts classes or images is held out for the test, and by default one in validationParts for a validation fold.
 const (
 	testParts       = 5
 	validationParts = 4
 )
 
-// Plan is the division of a set. Images are known by their place in Pool.
+// Plan is the split of a set into training, validation and test images. Images are identified by their index in Pool.
 type Plan struct {
 	Pool *dataset.Split
 	// Protocol is recipe.ProtocolKnown, ProtocolNew or ProtocolBoth.
@@ -25,7 +25,8 @@ type Plan struct {
 	// Given says that Test is a split of the set. Otherwise it was held out, and Final has more images than Test.Train.
 	Given bool
 	Test  Fold
-	// Validation divides Test.Train; it is empty if that is too small. OwnValidation says that the set has this split.
+	// Validation has the folds that divide Test.Train; it is empty if there are too few images. OwnValidation says that the set has its own
+	// validation split.
 	Validation    []Fold
 	OwnValidation bool
 	// Final are the images that the delivered model is trained on.
@@ -34,24 +35,27 @@ type Plan struct {
 	Guessed int
 	// Bare says that nearly all classes of a catalogue have a single labelled image.
 	Bare bool
-	// Featured are the images whose features a head search computes, in ascending order. It is nil if these are all.
+	// Featured are the images whose features a head search computes, in ascending order. It is nil if it computes them for all images.
 	Featured []int
 
-	// Groups has, for each image, the first one that is related to it. Grouped says what was grouped, and Ungrouped what could not be.
+	// Groups has, for each image, the first image that is related to it. Grouped describes what was grouped, and Ungrouped what
+	// could not be.
 	Groups             []int32
 	Grouped, Ungrouped []string
-	// Sums identify the files by their contents, as dataset.Files.Sums does; nil if they were not read.
+	// Sums has the content hash of each file, as dataset.Files.Sums returns it. It is nil if the files were not read.
 	Sums []uint64
-	// Hashes has the whole hashes, by which features are cached. It is nil unless the head is searched.
+	// Hashes has the full-length hashes, by which features are cached. It is nil unless the head is searched.
 	Hashes *filehash.Table
-	// Settled says that near-duplicates change the groups no more. Inherited says that the split is that of the run from which this one starts.
+	// Settled says that near-duplicates no longer change the groups. Inherited says that the split comes from the run from which this one
+	// starts.
 	Settled, Inherited bool
 	// BeforeGrouping says that the plan is only estimated, and that near-duplicates may still change it.
 	BeforeGrouping bool
-	// Stored says that the run's folder has this plan. Folded says that the run validates on its folds, and not on whole classes or the test split.
+	// Stored says that the run's folder has this plan. Folded says that the run validates on its folds, and not on whole classes
+	// or the test split.
 	Stored, Folded bool
-	// SinceParent says how the data differs from that of the run whose split has just been inherited, and ChangedTests how many of the
-	// changes are of test images.
+	// SinceParent says how the data has changed since the run whose split has just been inherited. ChangedTests is the number of these
+	// changes that are of test images.
 	SinceParent  Changes
 	ChangedTests int
 	// Parent is the run from which this one starts, whether or not its split is inherited. It is nil if that is unknown.
@@ -60,19 +64,20 @@ type Plan struct {
 	set         *dataset.Set
 	recipe      *recipe.Recipe
 	reading     splitfile.Reading
-	read        []uint64          // see NoteSums
-	imageSums   []uint64          // of the pool, if identical files do not count in its given splits
-	answers     answers           // These are what the thumbnails have shown for this draw.
-	copyMark    uint64            // of the files from which the plan was drawn
-	fitted      []int             // of Featured, see Fitted
-	unlabelled  []splitfile.Image // of a catalogue
+	read        []uint64          // content hashes that a worker has read; see NoteSums
+	imageSums   []uint64          // ImageSums of the pool; nil unless identical files are left out of the scores of its given splits
+	answers     answers           // near-duplicates that thumbnails have shown for this draw
+	copyMark    uint64            // copyMark of the files from which the plan was drawn
+	fitted      []int             // images among Featured on which the head is fitted; see Fitted
+	unlabelled  []splitfile.Image // unlabelled images of a catalogue
 	indexGroups bool              // the index shows related images, or groups must decide the validation classes for another reason
 	division    division          // division is empty until Divide has chosen it.
 
-	// groupsBesideCameras says that the data gives images both, and that both hide matches. Groups that metrix has found do not set it.
+	// groupsBesideCameras says that the dataset gives images both groups and cameras, and that both hide matches. Groups that metrix has
+	// found do not set it.
 	groupsBesideCameras bool
 
-	// These are only set for a run that has begun.
+	// The following fields are set only for a run that has begun.
 	begun       bool
 	parts       int     // parts, if not 0, is the number of validation folds, whatever data.validation says.
 	openSet     []Fold  // openSet is what OpenSet returns, if it is stored.
@@ -105,7 +110,7 @@ func Halves(r *recipe.Recipe) bool {
 	return r.Data.Protocol == recipe.ProtocolHalves
 }
 
-// draw makes the test and the validation folds for the present groups.
+// draw makes the test and the validation folds for the current groups.
 func (p *Plan) draw() error {
 	set, r, asked := p.set, p.recipe, p.recipe.Data.Protocol
 	p.openSet, p.stages = nil, nil
@@ -124,7 +129,7 @@ func (p *Plan) draw() error {
 	case asked == recipe.ProtocolHalves && p.Protocol == recipe.ProtocolKnown:
 		p.Test, p.Protocol, p.Given, validation = p.halve(p.Test, validation), recipe.ProtocolNew, true, nil
 	case p.Protocol != recipe.ProtocolNew && (halves || set.IsBenchmark() && !p.begun):
-		return shared(set)
+		return sharedClassesError(set)
 	case halves, !set.Halved && (asked == recipe.ProtocolAuto || asked == p.Protocol):
 		p.Given = true
 	default:
@@ -194,7 +199,7 @@ func (p *Plan) OpenSet() (folds []Fold) {
 	return folds
 }
 
-// learnable refuses images that say nothing of what is alike.
+// learnable refuses a set from which no similarity can be learned: one with a single class, or with a single image of each class.
 func (p *Plan) learnable(set *dataset.Set) error {
 	images, classes := len(p.Pool.Images), len(p.Pool.Classes)
 	switch {
@@ -207,7 +212,7 @@ func (p *Plan) learnable(set *dataset.Set) error {
 	return nil
 }
 
-// Notes are those of the set, and a warning if its splits are not kept.
+// Notes returns the notes of the set. It adds warnings if the set's splits are not kept, or if a bare catalogue has few unlabelled images.
 func (p *Plan) Notes() []string {
 	notes := p.Described().Notes()
 	if p.Bare && p.Guessed < fewUnlabelled {
@@ -223,7 +228,7 @@ func (p *Plan) Notes() []string {
 // NotComparable returns those of Notes that say that a copy of a benchmark differs from the published one.
 func (p *Plan) NotComparable() []string { return p.Described().NotesWith(event.NotComparable) }
 
-// given returns the splits of the set, and those of its training images that are for validation.
+// given returns the set's own splits as a fold, and the training images that the set marks for validation.
 func (p *Plan) given(set *dataset.Set) (f Fold, validation []int) {
 	n, all := len(set.Train.Images), len(p.Pool.Images)
 	for i := range n {
@@ -242,7 +247,8 @@ func (p *Plan) given(set *dataset.Set) (f Fold, validation []int) {
 	return f, validation
 }
 
-// halve makes new classes of the second half of the sorted names of known ones. Their queries and gallery stay.
+// halve turns a fold of known classes into one of new classes. It trains on the first half of the sorted classes, and keeps the queries
+// and the gallery of the second half.
 func (p *Plan) halve(f Fold, validation []int) Fold {
 	middle := slices.Sorted(slices.Values(p.Pool.Classes))[(len(p.Pool.Classes)+1)/2]
 	of := func(images []int, second bool) []int {
@@ -251,7 +257,8 @@ func (p *Plan) halve(f Fold, validation []int) Fold {
 	return Fold{Train: of(without(f.Train, validation), false), Queries: of(f.Queries, true), Gallery: of(f.Gallery, true)}
 }
 
-func shared(set *dataset.Set) error {
+// sharedClassesError returns the error for a set that has classes in both of its splits.
+func sharedClassesError(set *dataset.Set) error {
 	both, advice := set.ClassesInBoth(), ""
 	if !set.IsBenchmark() {
 		advice = ", or use --protocol auto to test with new images of seen classes"
@@ -260,6 +267,7 @@ func shared(set *dataset.Set) error {
 		"the images of each class to one split%s; `metrix data verify` lists these classes", set.Root, len(both), both[0], advice)
 }
 
+// span returns the integers in [lo, hi).
 func span(lo, hi int) []int {
 	out := make([]int, hi-lo)
 	for i := range out {
@@ -268,7 +276,7 @@ func span(lo, hi int) []int {
 	return out
 }
 
-// without returns the images that are not among others, which are in ascending order.
+// without returns the images that are not in others. others must be in ascending order.
 func without(images, others []int) []int {
 	return slices.DeleteFunc(slices.Clone(images), func(i int) bool {
 		_, found := slices.BinarySearch(others, i)

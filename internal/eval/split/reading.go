@@ -14,10 +14,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// A run that has begun reads its dataset only to find the files, and to notice changes. If detection has another result by now, as when a
-// table has appeared beside the class folders, the layout and the table of the run count.
+// A run that has begun reads its dataset only to find the files, and to notice changes. Layout detection may have another result by now,
+// as when a table has appeared beside the class folders. The layout and the table that the run has recorded then count.
 
-// readingOf returns what was found at the path of a set.
+// readingOf records how the set at a path was read: the layout and the table that were detected.
 func readingOf(set *dataset.Set, path string) splitfile.Reading {
 	found := splitfile.Reading{Layout: set.Layout, Halved: set.Halved}
 	if table, err := filepath.Rel(vfs.Abs(path), set.TableFile); err == nil && table != "." && filepath.IsLocal(table) {
@@ -28,12 +28,13 @@ func readingOf(set *dataset.Set, path string) splitfile.Reading {
 
 // finding is a dataset as a run has read it.
 type finding struct {
-	set       *dataset.Set // set has the images that were added since.
-	own       *dataset.Set // own has the run's images. It is nil if the dataset has changed.
-	otherwise bool         // A new run would read the dataset otherwise.
+	set       *dataset.Set // the dataset, including the images that were added since
+	own       *dataset.Set // only the run's images; nil if the dataset has changed in another way
+	otherwise bool         // a new run would read the dataset differently
 }
 
-// AsRun is Whole for the run of an inventory, which may be nil. If the dataset still has the run's images, they are read as they were.
+// AsRun is like Whole, for the run of an inventory, which may be nil. If the dataset still has the run's images, they are read as the run
+// has read them.
 func (o *Opener) AsRun(ctx context.Context, run *Inventory, path string, r *recipe.Recipe) (*dataset.Set, error) {
 	if run == nil {
 		return o.Whole(ctx, path, r)
@@ -42,10 +43,10 @@ func (o *Opener) AsRun(ctx context.Context, run *Inventory, path string, r *reci
 	return found.set, err
 }
 
-// AsScored returns the dataset at a path as the run in an output folder has read it, if a new run would read the same files otherwise.
+// AsScored returns the dataset at a path as the run in an output folder has read it, if a new run would read the same files differently.
 // It is nil for most runs, and for other datasets. The caller closes it.
 func AsScored(ctx context.Context, out, path string, r *recipe.Recipe) *dataset.Set {
-	stored, _ := storedSplit(ctx, out, r) // Who needs the split meets the error, too.
+	stored, _ := storedSplit(ctx, out, r) // A caller that needs the split meets the error itself.
 	if stored == nil || !earlier.Reads(stored) {
 		return nil
 	}
@@ -59,7 +60,8 @@ func AsScored(ctx context.Context, out, path string, r *recipe.Recipe) *dataset.
 	return found.set
 }
 
-// find looks for the images of a run at a path, once. If they are not there, the result is that of the recipe's reading.
+// find looks for the images of a run at a path, and caches the result. If they are not there, the result is the dataset as the recipe
+// reads it.
 func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *recipe.Recipe) (finding, error) {
 	key := fmt.Sprintf("%q %#v %s %s %q %+v", vfs.Abs(path), r.Data.Reading(), f.Digest, f.Annotations, f.DrawnBy, f.Reading)
 	if known, ok := o.found.Load(key); ok {
@@ -94,7 +96,8 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 	return found, nil
 }
 
-// findAsDetected looks for the images of a run with its layout or its table. If they are not there, it returns failed.
+// findAsDetected looks for the images of a run with the layout or the table that the run has recorded. If they are not there, it returns
+// failed.
 func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path string, r *recipe.Recipe, failed finding) finding {
 	reading := r.Data.Reading()
 	switch {

@@ -12,30 +12,30 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// RecordFile is the file of a checkpoint that has its Record, and recordKey the key of its manifest that has the rest.
+// RecordFile is the file of a checkpoint that has the hashes of its Record. recordKey is the manifest's key for the other fields.
 const RecordFile, recordKey = "split", "split"
 
-// The tensors in which the checkpoint of a head search has the head as it was before the refit, which has not seen the test images, and as
-// it was in the first fold, which has not seen the validation images either: weights, then bias.
+// The checkpoint of a head search has two earlier heads, each as a tensor of the weights and then the bias. The head from before the refit
+// has not seen the test images. The head of the first fold has not seen the validation images either.
 const (
 	HeadBeforeRefit      = "head_before_refit"
 	HeadBeforeValidation = "head_before_validation"
 )
 
-// Seen is a sorted set of files, known by their contents.
+// Seen is a sorted set of files, identified by their content hashes.
 type Seen []uint64
 
-// SeenIn returns the set of some images, given the sums of all.
+// SeenIn returns the set of the given images, where sums has the content hashes of all images.
 func SeenIn(sums []uint64, images []int) Seen { return Seen{}.With(pick(sums, images)) }
 
 // With returns the set with more files.
 func (s Seen) With(more []uint64) Seen {
 	all := slices.Concat(s, more)
 	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(sum uint64) bool { return sum == 0 }) // of a file that cannot be read
+	return slices.DeleteFunc(slices.Compact(all), func(sum uint64) bool { return sum == 0 }) // 0 stands for a file that cannot be read.
 }
 
-// Among counts those of some files that are in the set.
+// Among counts how many of the given content hashes are in the set.
 func (s Seen) Among(sums []uint64) (n int) {
 	for _, sum := range sums {
 		if _, found := slices.BinarySearch(s, sum); found {
@@ -45,19 +45,20 @@ func (s Seen) Among(sums []uint64) (n int) {
 	return n
 }
 
-// Record is what a model knows of images: which it was fitted on, and how its run split them. Files are known by their contents, so
-// it holds after they were moved, renamed or packed.
+// Record is what a checkpoint stores about images: which ones the model was fitted on, and how its run split them. Files are identified by
+// their contents, so the record holds after they were moved, renamed or packed.
 type Record struct {
-	Seen   Seen `json:"-"` // in this run and those that it started from
-	Before Seen `json:"-"` // by the initial model of this run
+	Seen   Seen `json:"-"` // files that were fitted in this run and in the runs that it started from
+	Before Seen `json:"-"` // files that the initial model of this run had seen
 	// Heads says that the checkpoint has HeadBeforeRefit and HeadBeforeValidation, as far as they differ from its head.
 	Heads      bool    `json:"heads,omitempty"`
 	Protocol   string  `json:"protocol"`
 	Validation float64 `json:"validation,omitempty"`
 
-	images []recorded // none unless the run validated on folds
+	images []recorded // empty unless the run validated on folds
 }
 
+// recorded is an image of a Record: its content hash, its classTag, its group and its role.
 type recorded struct {
 	sum, class, group uint64
 	role              Role
@@ -67,7 +68,8 @@ func classTag(plan *Plan, i int) uint64 {
 	return uint64(crc32.ChecksumIEEE([]byte(splitfile.Identify(plan.Pool, i).Label)))
 }
 
-// NewRecord is the record of a model that has seen some files before its run, and more in it. plan may be nil.
+// NewRecord returns the record of a model that had seen the files in before when its run began, and has fitted more in the run.
+// plan may be nil.
 func NewRecord(r *recipe.Recipe, plan *Plan, before Seen, fitted []uint64) *Record {
 	c := &Record{Seen: before.With(fitted), Before: before, Heads: r.Searches() && len(fitted) > 0, Protocol: r.Data.Protocol, Validation: r.Data.Validation}
 	if plan != nil && plan.Folded && plan.Sums != nil {
@@ -78,7 +80,7 @@ func NewRecord(r *recipe.Recipe, plan *Plan, before Seen, fitted []uint64) *Reco
 	return c
 }
 
-// SeenWith returns what the model has seen if one of its earlier heads, or none (""), takes the place of its own.
+// SeenWith returns the files that the model has seen if the named earlier head replaces its own. For "", the model keeps its own head.
 func (c *Record) SeenWith(head string) Seen {
 	if c == nil {
 		return nil
@@ -100,7 +102,7 @@ func (c *Record) Write(m *checkpoint.Manifest, files map[string][]checkpoint.Ten
 	if c == nil {
 		return
 	}
-	text, _ := json.Marshal(c) // of a text and numbers
+	text, _ := json.Marshal(c) // Strings and numbers cannot fail.
 	m.Extra[recordKey] = string(text)
 	var images []uint64
 	for _, im := range c.images {
@@ -138,7 +140,7 @@ func RecordOf(m checkpoint.Manifest, tensors []checkpoint.Tensor) *Record {
 	return c
 }
 
-// ReadRecord is RecordOf the checkpoint that a folder stands for.
+// ReadRecord returns the record of the checkpoint that a folder stands for; see RecordOf.
 func ReadRecord(folder string) (*Record, error) {
 	if folder == "" {
 		return nil, nil
@@ -150,7 +152,7 @@ func ReadRecord(folder string) (*Record, error) {
 	return RecordIn(path, m)
 }
 
-// RecordIn is RecordOf the checkpoint at a path, whose manifest has been read.
+// RecordIn returns the record of the checkpoint at a path, whose manifest has been read; see RecordOf.
 func RecordIn(path string, m checkpoint.Manifest) (_ *Record, err error) {
 	var tensors []checkpoint.Tensor
 	if _, has := m.Files[RecordFile+".safetensors"]; has {

@@ -37,7 +37,7 @@ func (c *Record) HeldOut(ctx context.Context, set *dataset.Set, r *recipe.Recipe
 	return plan, nil
 }
 
-// planIf is Plan, but reads no file unless the plan that follows from the set's index is wanted.
+// planIf is like Plan, but first asks wanted about the plan that follows from the set's index. It hashes no file unless that is wanted.
 func (c *Record) planIf(ctx context.Context, set *dataset.Set, r *recipe.Recipe, wanted func(*Plan) bool) (*Plan, error) {
 	if c == nil || len(c.images) == 0 {
 		return nil, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// storedSplit returns the split.json of the run in an output folder, which may be empty. It is nil for a new run.
+// storedSplit returns the split.json of the run in the output folder out, which may be "". It returns nil for a new run.
 func storedSplit(ctx context.Context, out string, r *recipe.Recipe) (*splitfile.File, error) {
 	if out == "" {
 		return nil, nil
@@ -68,13 +68,13 @@ func (o *Opener) refuseChanges(ctx context.Context, f *splitfile.File, set *data
 		return err
 	}
 	remedy := RestoreOrRestart
-	if text := set.LeftOut(); text != "" { // it names the flag for another reading
+	if text := set.LeftOut(); text != "" { // The text names the flag that reads the dataset in another way.
 		remedy += " (" + text + ")"
 	}
 	return changes.Refusal(from.Data, from.Stored, remedy)
 }
 
-// load returns the plan of the file in an output folder, given the run's own images.
+// load returns the plan that f, the split.json in the output folder out, describes. set has only the run's own images.
 func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*Plan, error) {
 	how := earlier.Drawing{Own: isDrawnBy(f, r)}
 	if f.Reading == nil {
@@ -108,7 +108,8 @@ func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*P
 	return p.complete(f, groups, roles, how)
 }
 
-// loadImages takes the sums of a file, and returns its groups and roles. These are nil if it lists no images.
+// loadImages copies the content hashes of a stored split into the plan, and returns the stored groups and roles. These are nil if the file
+// lists no images.
 func (p *Plan) loadImages(f *splitfile.File) (groups []int32, roles []Role, valid bool) {
 	n := len(f.Images)
 	if n != len(p.Pool.Images) || n == 0 {
@@ -133,7 +134,8 @@ func (p *Plan) loadImages(f *splitfile.File) (groups []int32, roles []Role, vali
 	return groups, roles, true
 }
 
-// loadFolds takes all that a run has decided, and reports whether that is a valid split of the pool.
+// loadFolds copies the folds and all other decisions of a stored split into the plan, and reports whether they are a valid
+// split of the pool.
 func (p *Plan) loadFolds(f *splitfile.File, groups []int32) bool {
 	valid := true
 	list := func(places splitfile.Places) []int {
@@ -191,8 +193,8 @@ func (p *Plan) isConsistent() bool {
 	return true
 }
 
-// complete makes the folds for a file that has none of the run's, or whose roles were edited. Stored images keep their groups, and in the
-// run's own file their roles. The result is then stored in turn.
+// complete makes the folds for a stored split that lacks this run's folds, or whose roles were edited. Stored images keep their groups. If
+// the file is the run's own, they also keep their roles. The result is then stored in turn.
 func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, how earlier.Drawing) (*Plan, error) {
 	p.Featured, p.fitted = nil, nil
 	p.groupByIndex()

@@ -18,7 +18,8 @@ func (p *Plan) checkTest() error {
 	return p.scorable(p.Test, "test split of "+p.set.Root, nil)
 }
 
-// checkOthers refuses the splits of a new run that give no score, also because of their groups. Such a validation split would select the first checkpoint.
+// checkOthers refuses the splits of a new run that give no score, and unlike checkTest takes their groups into account. Such a validation
+// split would select the first checkpoint.
 func (p *Plan) checkOthers() error {
 	if err := p.checkDrawn(); err != nil || !p.Given {
 		return err
@@ -85,13 +86,14 @@ func (p *Plan) scorable(f Fold, name string, related func(a, b int) bool) error 
 	return fmt.Errorf("%s, so it gives no score; %s", flaw, strings.Join(append([]string{remedy}, p.set.Notes()...), "; "))
 }
 
-// Flaw says why every model scores the same on a fold of some images, and what would help. Both are empty if the fold gives a score.
-// name is what the fold is called, and related says which images of a class do not find each other, apart from those of one camera.
+// Flaw says why every model scores the same on a fold, and what would help. Both are empty if the fold gives a score. The fold's
+// indices refer to images. name is what the texts call the fold. related says which images of a class do not find each other,
+// apart from images of one camera.
 func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bool) (flaw, remedy string) {
 	if len(f.Queries) == 0 && f.Copied > 0 {
 		return "every query of the " + name + " has an identical training file", "score other images"
 	}
-	ofClass := map[int][]int{} // the gallery
+	ofClass := map[int][]int{} // gallery images by class
 	for _, g := range f.Gallery {
 		ofClass[images[g].Class] = append(ofClass[images[g].Class], g)
 	}

@@ -3,10 +3,10 @@ package split
 import "slices"
 
 // A head search keeps the features of its images in every worker's memory. Beyond model.search_images, it therefore fits on a sample of
-// classes. Its split is still that of the whole dataset, so a run that fine-tunes its model inherits that and trains on all classes.
+// classes. Its split still covers the whole dataset, so a run that fine-tunes its model inherits that split and trains on all classes.
 
-// sampleForSearch sets Featured if the recipe's head search takes a sample. That has the images of the galleries first, so the classes
-// of known queries are fitted. Only the first fold of validation stays.
+// sampleForSearch sets Featured if the recipe's head search takes a sample. The sample takes the images of the galleries first, so that the
+// classes of known queries are fitted. Only the first validation fold stays.
 func (p *Plan) sampleForSearch() {
 	bound := p.recipe.Model.SearchImages
 	if p.Guessed > 0 || !exceeds(len(p.Test.Train), bound) { // guessing labels takes the whole catalogue
@@ -28,7 +28,7 @@ func (p *Plan) sampleForSearch() {
 	p.fitted = union(inGalleries, others, without(scored, fittable))
 }
 
-// Fitted returns those of some training images on which a head search fits.
+// Fitted filters a list of training images, and keeps those on which a head search fits.
 func (p *Plan) Fitted(images []int) []int {
 	if p.Featured == nil {
 		return images
@@ -39,7 +39,7 @@ func (p *Plan) Fitted(images []int) []int {
 	})
 }
 
-// FeatureRow returns the place of an image among those whose features a head search computes.
+// FeatureRow returns the index of an image among the images whose features a head search computes.
 func (p *Plan) FeatureRow(image int) int {
 	if p.Featured == nil {
 		return image

@@ -17,12 +17,12 @@ const (
 	TrainingStage Stage = "training"
 	SearchStage   Stage = "head search"
 	TestStage     Stage = "test"  // scores the best model
-	RefitStage    Stage = "refit" // fits it again, with the images that were held out
+	RefitStage    Stage = "refit" // fits the best model again, with the images that were held out
 )
 
 // Stages returns what a recipe does with a dataset that is divided by a plan.
 func Stages(r *recipe.Recipe, plan *Plan) []Stage {
-	if plan.stages != nil && r.Data.Refit == plan.storedRefit { // The twin without mixing shares the split, and has no refit.
+	if plan.stages != nil && r.Data.Refit == plan.storedRefit { // The twin run without mixup shares the split, but has no refit.
 		return slices.Clone(plan.stages)
 	}
 	stages, refits := []Stage{BaselineStage, TrainingStage, TestStage}, r.Data.Refit != "no" && (!plan.Given || plan.Inherited)
@@ -45,7 +45,8 @@ func HasStage(stage Stage, r *recipe.Recipe, plan *Plan) bool {
 	return plan != nil && slices.Contains(Stages(r, plan), stage)
 }
 
-// RefitSteps is the length of the refit of a model that was trained for so many steps. It has as many epochs, of more images.
+// RefitSteps returns the number of steps of the refit of a model that was trained for the given steps. The refit has as many epochs, of
+// more images.
 func (p *Plan) RefitSteps(steps int64) int64 {
 	trained := p.Test.Train
 	if p.Folded {
@@ -59,7 +60,7 @@ func HasRefitRun(r *recipe.Recipe, plan *Plan) bool {
 	return HasStage(RefitStage, r, plan) && HasStage(TrainingStage, r, plan)
 }
 
-// NeedsRefit reports whether a second run follows the one that had a result.
+// NeedsRefit reports whether a refit run follows the run with this result. It does only if training has improved on the initial model.
 func NeedsRefit(r *recipe.Recipe, plan *Plan, result *scoring.Result) bool {
 	return HasRefitRun(r, plan) && result.Best != nil && result.Best.Step > 0
 }

@@ -100,7 +100,8 @@ func (f Fold) stored() splitfile.Fold {
 	}
 }
 
-// KnownSums returns the sums of the files of the pool as the run has last read them, with 0 for unknown ones. It is nil if none are known.
+// KnownSums returns the content hashes of the pool's files as the run has last read them, with 0 for an unknown one. It is nil if none
+// are known.
 func (p *Plan) KnownSums() []uint64 {
 	if p.read != nil {
 		return p.read
@@ -108,8 +109,9 @@ func (p *Plan) KnownSums() []uint64 {
 	return p.Sums
 }
 
-// NoteSums takes the sums that a worker has read from the set that Divide returned. They are news if the split was decided without
-// them, or if a broken image was repaired since. The plan must then be stored again, so that it identifies the data that was trained on.
+// NoteSums records the content hashes that a worker has read from the set that Divide returned. They are new if the split was decided
+// without them, or if a broken image was repaired since. The plan must then be stored again, so that it identifies the data that was
+// trained on.
 func (p *Plan) NoteSums(divided *dataset.Set, sums []uint64) {
 	if len(sums) != len(divided.Train.Images)+len(divided.Test.Images) { // the worker was stopped before it had read them
 		return

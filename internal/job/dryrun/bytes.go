@@ -10,23 +10,24 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// sizes is about what a worker needs.
+// sizes has the estimated memory, disk space and network traffic of a worker.
 type sizes struct {
-	MemoryBytes int64    `json:"memory_bytes"` // of a worker, at its peak
+	MemoryBytes int64    `json:"memory_bytes"` // a worker's peak memory
 	Memory      []Bytes  `json:"memory"`
-	GPUFit      []string `json:"gpu_fit,omitempty"`   // a sentence for each kind of card
-	Files       int64    `json:"file_bytes"`          // of a worker during a step, at most
-	Sent        []Bytes  `json:"bytes_sent_per_step"` // by a worker; none if there is one
+	GPUFit      []string `json:"gpu_fit,omitempty"`   // a sentence for each kind of GPU
+	Files       int64    `json:"file_bytes"`          // the most bytes of files that a worker writes during a step
+	Sent        []Bytes  `json:"bytes_sent_per_step"` // bytes that a worker sends; empty for a single worker
 	Checkpoint  int64    `json:"checkpoint_bytes"`
-	Disk        int64    `json:"most_bytes_on_disk"` // of all checkpoints and the best model
+	Disk        int64    `json:"most_bytes_on_disk"` // bytes of all checkpoints and the best model
 }
 
+// Bytes is one named part of an amount of memory or traffic.
 type Bytes struct {
 	What  string `json:"what"`
 	Bytes int64  `json:"bytes"`
 }
 
-// needs looks at the network that steps train. With model.features keep that is a part of the whole one.
+// needs estimates the sizes for n, the network that the steps train. With cached features (model.features keep), n is only the head.
 func (d *Plan) needs(r *recipe.Recipe, n *model.Network, form metrix.Form) sizes {
 	untrained := 4 * int64(d.Parameters-n.NumParams())
 	weights, buffers := int64(n.NumParams()+d.Proxies), int64(n.NumBuffers())
@@ -46,13 +47,13 @@ func moments(r *recipe.Recipe) int64 {
 	return 2
 }
 
-// mixedBytes is what mixing needs for a row: partners, mixes and gradients.
+// mixedBytes is the memory that mixup needs for a row: its partners, the mixes and their gradients.
 func mixedBytes(r *recipe.Recipe, n *model.Network) int64 {
 	images, maps := mixes(r)
 	return 4 * max(2*images*int64(n.Input.Size()), 5*maps*int64(n.Features.Size()))
 }
 
-// mixedInMemory is mixedBytes unless the gradient cache keeps them in files.
+// mixedInMemory is mixedBytes, or 0 if the gradient cache keeps that data in files.
 func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
 	if _, maps := mixes(r); r.Batch.GradientCache == "on" && (maps > 0 || r.Mix.Images == "fetch") {
 		return 0
@@ -60,7 +61,7 @@ func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
 	return mixedBytes(r, n)
 }
 
-// mixes are the mixed images and the mixed feature maps for each row of the batch.
+// mixes returns the numbers of mixed images and of mixed feature maps for each row of the batch.
 func mixes(r *recipe.Recipe) (images, maps int64) {
 	if level := r.Mix.Level; level == metrix.LevelInput || level == metrix.LevelRandom {
 		images = int64(r.Mix.Input.Hardest)
@@ -71,8 +72,8 @@ func mixes(r *recipe.Recipe) (images, maps int64) {
 	return images, maps
 }
 
-// allNegatives is the number of mixes for each row of the batch if feature maps are mixed with all negatives, and the values of a
-// packed feature map, which workers gather in its place. Otherwise both are 0.
+// allNegatives describes mixup of feature maps with all negatives, and returns zeros for any other recipe. mixes is the number of mixes
+// for each row of the batch. packed is the number of values in a packed feature map, which workers gather instead of the whole map.
 func allNegatives(r *recipe.Recipe, n *model.Network) (mixes, packed int64) {
 	pooling, classes := mixpool.Of(n), r.Batch.Classes
 	if level := r.Mix.Level; level != metrix.LevelFeature && level != metrix.LevelRandom || r.Mix.Feature.Hardest > 0 || pooling == nil {
@@ -84,8 +85,8 @@ func allNegatives(r *recipe.Recipe, n *model.Network) (mixes, packed int64) {
 	return int64((classes - 1) * r.Batch.Images), int64(pooling.Width())
 }
 
-// allNegativesBytes is the memory of that mixup: packed feature maps and their exact gradients, own feature maps and their gradients,
-// and the embeddings of the mixes. Of mixes that GPUs fuse, the host has at most the pairs.
+// allNegativesBytes is the memory of mixup with all negatives: packed feature maps and their exact gradients, the worker's own feature
+// maps and their gradients, and the embeddings of the mixes. If the GPUs fuse the mixes, the host holds at most the pairs.
 func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) int64 {
 	mixes, packed := allNegatives(r, n)
 	if mixes == 0 {
@@ -106,7 +107,7 @@ func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) i
 // partnersSent names the traffic of mixup.
 const partnersSent = "images and feature maps"
 
-// sent is what a worker sends in a step. ncclRanks are the GPUs of all workers if they use NCCL, and otherwise 0.
+// sent returns the bytes that a worker sends in a step. ncclRanks is the number of GPUs of all workers with NCCL, and otherwise 0.
 // A fused step keeps the embeddings of mixes on their GPU, and gathers feature maps unpacked, in float32.
 func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks int64) []Bytes {
 	workers, rows := int64(r.Workers), int64(d.Batch.Rows)
@@ -114,7 +115,7 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks in
 		return nil
 	}
 	images, maps := mixes(r)
-	var partners int64 // of a row: the bytes of those it is mixed with, and of what comes back
+	var partners int64 // bytes for each row: its mixup partners, and the data that comes back
 	if r.Mix.Images == "fetch" {
 		partners = 4 * images * int64(n.Input.Size())
 	}
@@ -145,14 +146,15 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks in
 	}
 }
 
-// The bytes with which a sum travels, roughly, and those with which it comes back, by train.wire.
+// The approximate bytes of one value in an all-reduce, for each train.wire: the bytes on the way out plus those on the way back.
 const (
 	exactWireBytes = 8 + 4
 	shortWireBytes = 3 + 2
 	byteWireBytes  = 1 + 1
 )
 
-// gradientBytes is the size of an all-reduce. Frozen weights are left out, proxies are never scaled to a byte, and statistics are exact.
+// gradientBytes is the size of the gradients' all-reduce. It omits frozen weights. The proxies' gradients are never scaled to a byte,
+// and batch norm statistics always use the exact format.
 func (d *Plan) gradientBytes(r *recipe.Recipe, n *model.Network) int64 {
 	weight := int64(exactWireBytes)
 	switch r.Train.Wire {
@@ -164,6 +166,7 @@ func (d *Plan) gradientBytes(r *recipe.Recipe, n *model.Network) int64 {
 	return weight*int64(d.trainable) + max(weight, shortWireBytes)*d.sampled + exactWireBytes*int64(n.NumBuffers())
 }
 
+// Total returns the sum of the parts' bytes.
 func Total(parts []Bytes) (sum int64) {
 	for _, p := range parts {
 		sum += p.Bytes

@@ -30,8 +30,8 @@ func droppedClasses(r *recipe.Recipe, classes [][]int) []string {
 	return []string{fmt.Sprintf("batch.by_size is drop, so the run does not train on the %d images of the %d classes that have fewer than %d", images, dropped, r.Batch.Images)}
 }
 
-// hardNegatives advises against multi-similarity where docs/reference/results.md has measured its loss: a large batch of small classes,
-// whose negatives are not grouped.
+// hardNegatives advises against multi-similarity where it has lost accuracy in docs/reference/results.md: with a large batch of small
+// classes, and without grouped negatives.
 func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 	const largeBatch, enoughImages = 512, 4
 	small := 0
@@ -50,7 +50,7 @@ func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 
 // longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
 func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, all int) []string {
-	drawn := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // of a class in an epoch
+	drawn := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // images that an epoch draws from each class
 	largest, unseen := 0, 0
 	for _, images := range classes {
 		largest = max(largest, len(images))

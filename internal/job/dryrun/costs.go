@@ -12,18 +12,18 @@ import (
 // Search is the cost of the exact searches of evaluations, beside embedding the test images.
 type Search struct {
 	Queries     int     `json:"queries"`
-	Sampled     int     `json:"queries_before_the_last"` // of the other evaluations
+	Sampled     int     `json:"queries_before_the_last"` // queries of every evaluation but the last
 	Gallery     int     `json:"gallery"`
-	CoreSeconds float64 `json:"estimated_core_seconds"` // of all stages together
+	CoreSeconds float64 `json:"estimated_core_seconds"` // CPU time of the searches of all stages
 
-	forGPUs bool // which take most of that from the host
+	forGPUs bool // GPUs would rank, which saves most of CoreSeconds
 }
 
 // pairSeconds is the processor time for a query and a gallery row, as measured on a core with AVX2.
 func pairSeconds(dim int) float64 { return (1 + 0.025*float64(dim)) * 1e-9 }
 
-// searchSeconds is the processor time to rank so many pairs. A single worker whose queries are the gallery computes each similarity
-// once for both of its images.
+// searchSeconds is the processor time to rank the given number of query-gallery pairs. A single worker whose queries are the gallery
+// computes each similarity only once for both of its images.
 func (d *Plan) searchSeconds(pairs int64, dim int) float64 {
 	seconds := float64(pairs) * pairSeconds(dim)
 	if d.Batch.Own == d.Batch.Shards && d.Data.queries == 0 && d.Search.Sampled == d.Search.Queries {
@@ -58,7 +58,7 @@ func (s Search) String() string {
 
 // costlyLoss names the keys that make a loss with many candidates cheaper.
 func (d *Plan) costlyLoss(r *recipe.Recipe, form metrix.Form, dim int) (advice []string) {
-	const many, fewRows = 100_000, 16 // classes; anchors of a shard
+	const many, fewRows = 100_000, 16 // many counts classes, and fewRows the anchors of a shard
 	candidates := int64(d.Batch.Rows)
 	if form.Candidates == metrix.Proxy {
 		candidates = d.sampled / int64(dim)

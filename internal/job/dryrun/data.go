@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Expected returns the numbers of images that a recipe expects, without its dataset.
+// Expected returns the numbers of images that a recipe expects, and a stand-in for its training split. It opens no dataset.
 func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 	if s := r.Data.Synth; s.Classes > 0 {
 		expected := func(classes int) dataset.Count {
@@ -33,7 +33,7 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 	return data, train, err
 }
 
-// Describe counts the images of a divided set.
+// Describe counts the images of a dataset whose split has been decided. It also returns the training images.
 func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe) (Data, *dataset.Split) {
 	count := func(s *dataset.Split) dataset.Count {
 		return dataset.Count{Images: len(s.Images), Classes: len(s.Classes)}
@@ -97,7 +97,7 @@ func heldOut(plan *split.Plan, f split.Fold) *dataset.Split {
 	return plan.Pool.Select(slices.Compact(images))
 }
 
-// photograph is the bytes of a decoded image that cannot be looked at.
+// photograph is the assumed size in bytes of a decoded image, when no image can be read.
 const photograph = 4 * 500 * 375
 
 // decodedSize decodes a few images of a split, and returns their mean size in bytes.
@@ -114,7 +114,7 @@ func decodedSize(s *dataset.Split) int64 {
 	return bytes / n
 }
 
-// assume makes a training split of the given size, its images spread evenly over the classes.
+// assume makes a training split of the given size, with the images spread evenly over the classes. why becomes Data.Assumed.
 func assume(why string, train, test dataset.Count) (Data, *dataset.Split, error) {
 	s := &dataset.Split{Classes: make([]string, train.Classes), Images: make([]dataset.Image, train.Images)}
 	for i := range s.Images {

@@ -5,8 +5,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// GPUDemand describes a run on so many classes for a worker that divides the memory of its GPUs. nccl says that it has --transport nccl.
-// Unlike a Plan, it reads no data.
+// GPUDemand describes a run on the given number of classes, so that a worker can budget the memory of its GPUs. nccl says that the
+// worker has --transport nccl. Unlike a Plan, the result needs no dataset.
 func GPUDemand(r *recipe.Recipe, classes int, nccl bool) (*gpumemory.Demand, error) {
 	n, err := r.NewNetwork()
 	if err != nil {

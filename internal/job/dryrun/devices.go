@@ -14,20 +14,20 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// What XLA's plugin for NVIDIA GPUs takes on the host, measured on the stub driver (internal/standin). The real driver's memory is not
-// included.
+// The host memory that XLA's plugin for NVIDIA GPUs takes, measured on the stub driver (internal/standin). The real driver's memory is
+// not included.
 const (
 	pluginBytes = 310 << 20
-	// XLA's allocator indexes each 256 bytes of a GPU with 8 bytes of the host.
+	// XLA's allocator needs 8 bytes of host memory to index each 256 bytes of GPU memory.
 	gpuBytesPerIndexByte = 256 / 8
-	// Its pool grows in large pieces, and exceeds the peak by about this part.
+	// The allocator's pool grows in large pieces, and exceeds the peak by about 1/unusedPoolPart.
 	unusedPoolPart = 4
-	// extractedWeightBytes is what a GPU that only embeds has of a weight: a float, and its copy in bf16.
+	// extractedWeightBytes is the memory for one weight on a GPU that only extracts features: a float32, and its copy in bf16.
 	extractedWeightBytes = 4 + 2
 )
 
-// pluginMemory is the host memory of the plugin, given the bytes of the images that are on their way to the GPUs at a time. They pass through
-// a page-locked pool, which doubles when it is full and has gaps. Weights and gradients are locked where they are, and need no more.
+// pluginMemory is the host memory of XLA's plugin, given the bytes of the images that are in transit to the GPUs at one time. The images
+// pass through a page-locked pool, which doubles when it is full and has gaps. Weights and gradients are page-locked in place, at no cost.
 func pluginMemory(images int64) []Bytes {
 	return []Bytes{
 		{"XLA's plugin", pluginBytes},
@@ -41,7 +41,7 @@ func (d *Plan) addMemory(parts ...Bytes) {
 	d.MemoryBytes = Total(d.Memory)
 }
 
-// allocatorIndex is the host memory of XLA's allocator, for GPUs that each need so many bytes.
+// allocatorIndex is the host memory of XLA's allocator, for GPUs that each need the given bytes.
 func allocatorIndex(gpus int, bytes int64, card gpumemory.Card) Bytes {
 	return Bytes{"XLA's allocator", int64(gpus) * min(bytes+bytes/unusedPoolPart, card.Limit) / gpuBytesPerIndexByte}
 }
@@ -52,8 +52,8 @@ func extractionMemory(n *model.Network, gpus int, card gpumemory.Card) []Bytes {
 	return append(pluginMemory(images), Bytes{"images of the feature extraction", images}, allocatorIndex(gpus, extractedWeightBytes*int64(n.NumParams()), card))
 }
 
-// OnGPUs completes the plan of r for workers with so many GPUs each. Memory is then the host's alone. The cards go from the smallest to
-// the largest; without any, it plans for common ones.
+// OnGPUs completes the plan of r for workers that have gpus GPUs each. Memory then counts only host memory. cards lists the kinds of GPU
+// from the smallest to the largest; without any, it plans for common GPU models.
 func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error {
 	if len(cards) == 0 {
 		cards = gpumemory.CommonCards()
@@ -92,7 +92,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	run.Recompute = false // a worker skips the gradient cache if it has the room
 	fastest, _ := run.Within(largest.Limit)
 	held := fastest.Bytes()
-	if fastest.Recompute && fastest.MixedImages == 0 && !finishesShards(r) { // it keeps as many shards as fit
+	if fastest.Recompute && fastest.MixedImages == 0 && !finishesShards(r) { // the worker keeps the activations of as many shards as fit
 		held = max(held, run.Usable(largest.Limit))
 	}
 	d.addMemory(allocatorIndex(gpus, held, largest))
@@ -108,8 +108,8 @@ func finishesShards(r *recipe.Recipe) bool {
 // busyRows is the size of a shard that keeps a GPU busy.
 const busyRows = 64
 
-// FewerShards returns a smaller number of shards that fit a card and do not move mixup, or 0 if there is none.
-// The run has gpus in all, and each in a worker.
+// FewerShards returns a smaller number of shards that still fits the card and does not move mixup between the GPUs and the host. It
+// returns 0 if there is none. gpus is the run's total number of GPUs, and each is the number per worker.
 func (d *Plan) FewerShards(r *recipe.Recipe, gpus, each int, card gpumemory.Card) (fewest int) {
 	other := *r
 	for shards := d.Batch.Shards - 1; shards >= gpus && d.Batch.Rows/other.Batch.Shards < busyRows; shards-- {
@@ -124,7 +124,7 @@ func (d *Plan) FewerShards(r *recipe.Recipe, gpus, each int, card gpumemory.Card
 	return fewest
 }
 
-// WouldFit reports whether the plan's recipe with another batch, r, fits a card, even if one worker with so many GPUs has all shards.
+// WouldFit reports whether r, which is the plan's recipe with another batch, fits the card even if one worker with gpus GPUs has all shards.
 func (d *Plan) WouldFit(r *recipe.Recipe, gpus int, card gpumemory.Card) bool {
 	if r.KeepsFeatures() {
 		return true
@@ -143,14 +143,15 @@ func (d *Plan) WouldFit(r *recipe.Recipe, gpus int, card gpumemory.Card) bool {
 type cardFit struct {
 	name   string
 	text   string // plainFit, or what the user should know
-	remedy string // empty if the run is tried
+	remedy string // how to make the run fit; empty if a worker would try it as it is
 }
 
 const plainFit = "fits"
 
 func (f cardFit) String() string { return f.name + ": " + f.text }
 
-// fits says for each card whether the run fits. The first worker begins alone, and the last may end so, so it must fit with all shards.
+// fits says for each kind of GPU whether the run fits. The first worker begins alone and the last may end alone, so the run must fit with
+// all shards on one worker.
 func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) (all []cardFit) {
 	alone := run
 	alone.Shards = (d.Batch.Shards + run.GPUs - 1) / run.GPUs
@@ -181,10 +182,10 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 // GPUBytes is the memory of each GPU at its peak, after OnGPUs.
 func (d *Plan) GPUBytes() int64 { return Total(d.gpu) }
 
-// onGPU describes the steps of the busiest GPU.
+// onGPU describes the work of the busiest GPU, as input for package gpumemory.
 func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run {
 	images, maps := mixes(r)
-	form, _ := r.Loss.NewForm() // Of has reported its error
+	form, _ := r.Loss.NewForm() // Of has already reported any error
 	return gpumemory.Run{
 		Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampled),
 		FusedAttention: r.Engine.Attention == "cudnn" || gpumemory.ForcesFusedAttention(),
@@ -200,7 +201,7 @@ func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run
 	}
 }
 
-// mixup is where the GPUs of a run mix.
+// mixup says where a run on GPUs computes its mixup: on the GPUs or on the host.
 func (d *Plan) mixup(r *recipe.Recipe) mixpool.Placement {
 	return mixpool.Place(r.MixupSetup(d.Data.Train.Classes))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The peaks are those of a worker with NVIDIA's plugin on the stub driver (internal/standin), in runs of two steps.
+// The peaks were measured on a worker with NVIDIA's plugin on the stub driver (internal/standin), in runs of two steps.
 func TestThePlanIsWithin15PercentOfMeasuredPeaksOnGPUs(t *testing.T) {
 	const text = `
 data: {size: 32, resize: 32}

@@ -14,10 +14,10 @@ import (
 // Duration is the expected time of a command on this machine's CPU, or on GPUs.
 type Duration struct {
 	Seconds      float64   `json:"seconds,omitempty"`
-	RefitSeconds float64   `json:"most_seconds_of_the_refit,omitempty"` // which follows; it trains as long as the best model has
-	OnGPUs       *Estimate `json:"on_gpus,omitempty"`                   // if the seconds are those of H100s, with the refit
+	RefitSeconds float64   `json:"most_seconds_of_the_refit,omitempty"` // upper bound for the refit, which trains as long as the best model did
+	OnGPUs       *Estimate `json:"on_gpus,omitempty"`                   // not nil if Seconds is for H100s; Seconds then includes the refit
 
-	cached bool // most of them are saved if the features are cached
+	cached bool // most of Seconds is saved if the features are already cached
 	remedy string
 }
 
@@ -26,19 +26,20 @@ type Speed struct {
 	pace.Pace
 	Cores   int
 	Decoded float64 // CPU seconds to load an image for an evaluation
-	Loaded  float64 // and for training
+	Loaded  float64 // CPU seconds to load an image for training
 }
 
-// What a core computes outside of the engine, in FLOP/s, and how long a head search of the default size takes it for 384 features.
+// hostFlops is the FLOP/s of a core outside the engine. headSearchSeconds is a core's time for a head search of the default size on
+// 384 features.
 const (
 	hostFlops         = 20e9
 	headSearchSeconds = 15
 )
 
-// probeFlops bounds the work of a pass that is timed: about a second on two cores.
+// probeFlops bounds the work of a timed pass to about a second on two cores.
 const probeFlops = 150e9
 
-// ProbeRows returns how many rows a pass should have whose time stands for the run's. A short run gets a short probe.
+// ProbeRows returns the number of rows for the probe, the pass that is timed to predict the run's time. A short run gets a short probe.
 func (d *Plan) ProbeRows(r *recipe.Recipe, n *model.Network) int {
 	image := 3 * 2 * multiplications(n.Backbone, n.Input)
 	images, most := float64(d.Steps)*float64(d.Batch.Rows), d.Batch.Rows/d.Batch.Shards
@@ -48,7 +49,7 @@ func (d *Plan) ProbeRows(r *recipe.Recipe, n *model.Network) int {
 	return max(2, int(min(float64(most), probeFlops/image, images/200)))
 }
 
-// OnCPU returns the time of the plan's runs.
+// OnCPU returns the expected time of the plan's runs on a CPU with the measured speed s.
 func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed) *Duration {
 	embedded := s.Embedded + s.Decoded/float64(s.Cores)
 	if r.KeepsFeatures() {
@@ -135,13 +136,13 @@ func (t *Duration) onCPU() string {
 	return text
 }
 
-// isLong reports whether a time on CPUs is worth its remedy.
+// isLong reports whether a time on CPUs is long enough to suggest the remedy.
 func (t *Duration) isLong() bool { return t.OnGPUs == nil && t.Seconds+t.RefitSeconds >= 3600 }
 
 // Total says how long the command takes with its refit, in few words.
 func (t *Duration) Total() string { return timeText(t.Seconds + t.RefitSeconds) }
 
-// timeText writes a time with two digits at most.
+// timeText formats a time with at most two digits.
 func timeText(seconds float64) string {
 	if seconds < 60 {
 		return "less than a minute"

@@ -8,26 +8,26 @@ import (
 
 // Estimate is how long a command takes on GPUs, with its start, its compilation, its evaluations and its refit.
 type Estimate struct {
-	H100 float64 `json:"h100_hours"`       // in the recipe's precision
-	T4   float64 `json:"t4_hours"`         // in f32
-	Busy int     `json:"gpu_busy_percent"` // of the H100s, in all of that time
+	H100 float64 `json:"h100_hours"`       // hours on H100s, in the recipe's precision
+	T4   float64 `json:"t4_hours"`         // hours on T4s, in f32
+	Busy int     `json:"gpu_busy_percent"` // percent of the whole time in which the H100s compute
 	GPUs int     `json:"gpus"`
 
-	AdvisedCores int     `json:"advised_cores"`         // of a node
-	GivenCores   float64 `json:"given_cores,omitempty"` // of a node; 0 if the estimate assumes the advised ones
+	AdvisedCores int     `json:"advised_cores"`         // cores that a node needs
+	GivenCores   float64 `json:"given_cores,omitempty"` // cores that a node has; 0 if the estimate assumes AdvisedCores
 
 	OmitsNATS bool `json:"omits_nats,omitempty"` // the run has --transport nats, and the estimate is for direct connections
 
-	// These are 0 for a single node.
+	// Gbit and OneNode are 0 for a single node.
 	Gbit    int     `json:"gbit_per_second,omitempty"`
 	OneNode float64 `json:"h100_hours_on_one_node,omitempty"`
 }
 
-// Estimate is that of train, sweep and job, for the plan of r on a layout. Several nodes have a fast common link. It is nil for
-// a recipe that trains on cached features.
+// Estimate returns the GPU time that train, sweep and job report for the plan of r on a layout. For several nodes, it assumes a fast
+// network of a common kind. It is nil for a recipe that trains on cached features.
 func (d *Plan) Estimate(r *recipe.Recipe, at Layout, loading Loading) *Estimate {
 	n, err := r.NewNetwork()
-	if err != nil || r.KeepsFeatures() { // Of has made the same network
+	if err != nil || r.KeepsFeatures() { // Of has already built this network
 		return nil
 	}
 	p := d.place(r, n, at, loading)
@@ -45,7 +45,7 @@ func (d *Plan) Estimate(r *recipe.Recipe, at Layout, loading Loading) *Estimate 
 	return e
 }
 
-// Duration is the estimate as the expected time of a command. That of a nil estimate is nil.
+// Duration converts the estimate to the expected time of a command. It returns nil for a nil estimate.
 func (e *Estimate) Duration() *Duration {
 	if e == nil {
 		return nil
@@ -53,7 +53,7 @@ func (e *Estimate) Duration() *Duration {
 	return &Duration{Seconds: 3600 * e.H100, OnGPUs: e}
 }
 
-// String leaves the cores of several nodes to Nodes.Fields.
+// String describes the estimate. For several nodes it omits the cores, which Nodes.Fields reports.
 func (e *Estimate) String() string {
 	if e.OmitsNATS {
 		return e.hours() + "; " + natsIsOmitted
@@ -61,7 +61,7 @@ func (e *Estimate) String() string {
 	return e.hours()
 }
 
-// natsIsOmitted has the measurement of docs/reference/performance.md.
+// natsIsOmitted is the caveat for --transport nats. Its factor is the measurement in docs/reference/performance.md.
 const natsIsOmitted = "this is for direct connections, and not for --transport nats, which takes 2.7 times their CPU time and sends all bytes through one server"
 
 func (e *Estimate) hours() string {

@@ -11,19 +11,19 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// What an evaluation costs beside GPUs. bench/model/README.md has the source of each.
+// The costs of an evaluation on a worker with GPUs. bench/model/README.md has the source of each.
 const (
-	// blockSeconds is a GPU's thread for a block of images and each parameter tensor of the network.
+	// blockSeconds is the time of a GPU's host thread for one block of images, per parameter tensor of the network.
 	blockSeconds = throughput.DriverMargin * 0.74e-3 / 161
-	// rankingShare is the host's time beside a GPU that ranks, as a share of its own time for the same pairs.
+	// rankingShare is the host's time while a GPU ranks, as a share of the time that the host would need for the same pairs.
 	rankingShare = 0.02
 
-	// The FLOP/s with which a GPU ranks, in float32 and with its counting.
+	// The FLOP/s with which a GPU ranks in float32, including the counting that ranking needs.
 	h100RankingFlops = 20e12
 	t4RankingFlops   = t4Flops
 )
 
-// galleryKind is what decides, beside its size, whether a GPU ranks against a gallery. The zero value is not known.
+// galleryKind has the properties of a gallery, besides its size, that decide whether a GPU ranks against it. The zero value means unknown.
 type galleryKind struct {
 	largestClass int
 	episodes     bool
@@ -51,8 +51,8 @@ func pairsForGPUs(r *recipe.Recipe, queries, gallery int, kind galleryKind) int6
 	return int64(queries) * int64(gallery)
 }
 
-// embedding returns the time for some images, and a GPU's mean share of it. A GPU waits for the copy of each block, and then for its
-// launches if they are slower.
+// embedding returns the time to embed the images, and the mean time for which a GPU is busy in it. A GPU waits for the upload of each
+// block, and then for the kernel launches if they are slower than the computation.
 func (p *placed) embedding(c card, images int64) (whole, busy float64) {
 	n, gpus := p.network, float64(p.at.allGPUs())
 	forward := 2 * multiplications(n.Backbone, n.Input) / c.flops
@@ -62,8 +62,8 @@ func (p *placed) embedding(c card, images int64) (whole, busy float64) {
 	return float64(images) * each, float64(images) * forward / gpus
 }
 
-// ranking is embedding for the pairs of a stage. The GPUs wait while all cores rank what is left to the host, and for a thread each
-// while they rank themselves.
+// ranking is like embedding, for ranking the pairs of a stage. The GPUs wait while all cores rank the host's pairs. While the GPUs rank,
+// each also waits for one host thread.
 func (p *placed) ranking(c card, work Stage) (whole, busy float64) {
 	dim, gpus := p.network.Dim, float64(p.at.allGPUs())
 	onHost := p.plan.searchSeconds(work.Pairs-work.pairsForGPUs, dim) / p.allCores()

@@ -8,29 +8,30 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// What an H100 reaches in whole steps, by the counts in bench/model/README.md, and what the launches of kernels allow a small network.
+// The FLOP/s that an H100 reaches over whole steps, by the counts in bench/model/README.md. mostImages is the limit in images per second
+// that kernel launches impose on a small network.
 const (
 	bf16Flops  = 135e12
 	f32Flops   = bf16Flops / 2.5
 	mostImages = 20000
 )
 
-// t4Flops is assumed for a T4 in f32.
+// t4Flops is the assumed FLOP/s of a T4 in f32.
 const t4Flops = 8.1e12 / 3
 
-// imagesPerSecond estimates the speed of an H100 with its host.
+// imagesPerSecond estimates the training throughput of an H100, including the host's time to launch kernels.
 func imagesPerSecond(r *recipe.Recipe, n *model.Network) float64 {
 	return launchedPerSecond(r, n, float64(r.Batch.Shards)*shardSeconds(r, n))
 }
 
-// launchedPerSecond is the speed of an H100 whose host takes so many seconds for a batch.
+// launchedPerSecond is the images per second of an H100 whose host takes host seconds to launch a batch.
 func launchedPerSecond(r *recipe.Recipe, n *model.Network, host float64) float64 {
 	rate := 1 / imageSeconds(r, n, h100Flops(r))
 	launched := float64(r.Batch.Classes*r.Batch.Images+r.Semi.Unlabelled) / host
 	return math.Ceil(min(rate, launched, mostImages)/100) * 100
 }
 
-// h100Flops is what an H100 reaches in the precision of a recipe.
+// h100Flops is the FLOP/s that an H100 reaches in the recipe's precision.
 func h100Flops(r *recipe.Recipe) float64 {
 	if r.Engine.Precision == "bf16" {
 		return bf16Flops
@@ -50,7 +51,7 @@ func shardSeconds(r *recipe.Recipe, n *model.Network) float64 {
 	return throughput.Launch(len(n.Params)) * float64(1+min(1, images))
 }
 
-// repeatedShare is the part of its forward passes that a device with so many shards repeats, if it has room for one.
+// repeatedShare is the share of forward passes that a device with the given number of shards repeats, if it has room for only one shard.
 func repeatedShare(r *recipe.Recipe, shards int) float64 {
 	images, _ := mixes(r)
 	switch {
@@ -62,7 +63,7 @@ func repeatedShare(r *recipe.Recipe, shards int) float64 {
 	return 1 - 1/float64(shards)
 }
 
-// multiplications counts those of the matrix products and convolutions in the forward pass of one image.
+// multiplications counts the multiplications of the matrix products and convolutions in the forward pass of one image.
 func multiplications(layers []model.Layer, in model.Shape) (sum float64) {
 	for _, l := range layers {
 		out := l.Output(in)

@@ -14,29 +14,29 @@ import (
 
 // Loading is what the data loader costs.
 type Loading struct {
-	Image  time.Duration    // of a core; 0 if it was not timed
+	Image  time.Duration    // one core's time to load an image; 0 if it was not timed
 	Packed bool             // the images are a raw pack
-	Pack   loader.ExactPack // which they could be; it has the decoder that the run will take
+	Pack   loader.ExactPack // the raw pack that the images could become; it has the decoder that the run will use
 
-	pixels float64 // of an image
+	pixels float64 // mean pixels of an image
 }
 
 // typicalPixels is the size of the photographs of Stanford Online Products and Grocery Store.
 const typicalPixels = 123_000
 
-// The seconds of a core for such a photograph. bench/model/README.md says how they were measured.
+// One core's seconds for an image of typicalPixels. bench/model/README.md says how they were measured.
 const (
 	turboSeconds = 0.65e-3
 	goSeconds    = 3.4e-3
-	readSeconds  = 0.15e-3 // of its decoded pixels
+	readSeconds  = 0.15e-3 // to read its decoded pixels
 
-	// These grow with the crop, and are for one of 224 x 224 pixels.
+	// These times grow with the crop, and are for a crop of 224 x 224 pixels.
 	cropSeconds      = 0.2e-3
 	colorSeconds     = 0.7e-3
-	operationSeconds = 1.1e-3 // of RandAugment
+	operationSeconds = 1.1e-3 // for one operation of RandAugment
 )
 
-// LoadingOf describes the images of a run without timing them. The set may be nil; they are then typical photographs.
+// LoadingOf describes the images of a run without timing them. If set is nil, the images are assumed to be typical photographs.
 func LoadingOf(r *recipe.Recipe, data Data, set *dataset.Set) Loading {
 	l := Loading{Pack: loader.ExactPack{Reading: r.Data.Reading(), Delivery: r.Data.Delivery(0)}, pixels: typicalPixels}
 	if set != nil {
@@ -78,7 +78,7 @@ func (l Loading) seconds(r *recipe.Recipe) float64 {
 	return (decoding+readSeconds)*l.pixels/typicalPixels + cropping*float64(crop.X*crop.Y)/(224*224)
 }
 
-// cores is how many load the images of so many H100s that never wait.
+// cores is the number of cores that the data loader needs so that gpus H100s never wait.
 func (l Loading) cores(r *recipe.Recipe, n *model.Network, gpus int) int {
 	return int(math.Ceil(float64(gpus) * imagesPerSecond(r, n) * l.seconds(r)))
 }
@@ -98,11 +98,11 @@ func (l Loading) faster() string {
 type Demand struct {
 	loading Loading
 	gpus    int
-	images  float64 // that all GPUs train on in a second
-	threads int     // that engine.threads leaves the run; 0 without a limit
+	images  float64 // images per second that all GPUs together train on
+	threads int     // threads that engine.threads allows the run; 0 without a limit
 }
 
-// Demand returns that of so many workers on this machine, which have so many busy GPUs in all.
+// Demand returns the demand of the given number of workers on this machine. gpus is their total number of busy GPUs.
 func (l Loading) Demand(r *recipe.Recipe, workers, gpus int) Demand {
 	n, err := r.NewNetwork()
 	if err != nil || l.Image == 0 {
@@ -114,14 +114,14 @@ func (l Loading) Demand(r *recipe.Recipe, workers, gpus int) Demand {
 // Later is the demand of a run that trains at another time. It asks for no cores, but a remedy must suit it too.
 func (d Demand) Later() Demand { return Demand{loading: d.loading} }
 
-// Cores is how many meet the demand. One of them launches the programs of each GPU.
+// Cores is the number of cores that meet the demand. It includes one core for each GPU, to launch its programs.
 func (d Demand) Cores() float64 { return float64(d.gpus) + d.images*d.loading.Image.Seconds() }
 
-// UnknownCores stands for the cores of a machine that is not at hand.
+// UnknownCores stands for the number of cores of another machine, which is not known here.
 const UnknownCores = math.MaxInt32
 
-// LoaderAdvice says so if the cores cannot load the images of some runs that train at the same time. It names what would be faster, if
-// that is the same for all of them. With UnknownCores, it says how many are needed, unless a single core loads all images.
+// LoaderAdvice warns if the cores cannot load the images of some concurrent runs fast enough. It names a remedy if that is the same for
+// all runs. With UnknownCores, it says how many cores are needed, unless a single core can load all images.
 func LoaderAdvice(cores int, runs ...Demand) []string {
 	var needed, images, gpus float64
 	var threads int

@@ -21,13 +21,13 @@ import (
 // Measured constants of a worker with the engine onednn; bench/large/memory.py compares the estimate with the peak of runs.
 const (
 	programBytes = 62 << 20
-	indexBytes   = 260 // of an image: its path and class, the hash of its file, and its place in the sampler's plan
-	openingBytes = 450 // of an image while the dataset is opened, before anything else is there
-	queryBytes   = 100 // of a test image in an evaluation, beside its embedding
-	decodedBytes = 72  // of a cached image, beside its pixels
+	indexBytes   = 260 // per image: its path and class, the hash of its file, and its position in the sampler's plan
+	openingBytes = 450 // per image while the dataset is opened, before anything else is allocated
+	queryBytes   = 100 // per test image in an evaluation, besides its embedding
+	decodedBytes = 72  // per cached image, besides its pixels
 )
 
-// OutOfMemory warns if so many workers need more than the bytes that a machine has; 0 bytes are unknown.
+// OutOfMemory warns if the workers together need more memory than the machine has. has is in bytes, and 0 if it is unknown.
 func (d *Plan) OutOfMemory(workers int, has uint64) []string {
 	needs := int64(workers) * d.MemoryBytes
 	if has == 0 || uint64(needs) <= has {
@@ -53,12 +53,12 @@ func (d *Plan) lessMemory() (largest, remedy string) {
 	return most.What, remedy
 }
 
-// memory lists what a worker holds at its peak. n is the network that steps train, on so many GPUs or none.
+// memory lists a worker's host memory at its peak. n is the network that the steps train, and gpus is 0 on CPUs.
 func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) []Bytes {
 	held, dim := d.held(r), int64(n.Dim)
 	images, _ := mixes(r)
 	pixels, all := 4*int64(n.Input.Size()), int64(d.Data.indexed())
-	perWeight, copied := d.hostWeightBytes(r, gpus), 8+4*moments(r)+averageBytes(r) // the checkpoint and the best model
+	perWeight, copied := d.hostWeightBytes(r, gpus), 8+4*moments(r)+averageBytes(r) // copied is per weight, for the checkpoint and the best model
 	loaded := pixels
 	if !r.KeepsFeatures() && r.Data.Transform().TakesBytes() {
 		loaded /= 4
@@ -67,7 +67,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 	if whole := loaded * int64(d.Batch.Rows/d.Batch.Shards*d.Batch.Own); gpus > 0 && 3*whole <= loader.PrefetchBytes {
 		batch = whole // GPUs would wait for images that are loaded shard by shard
 	}
-	stored := int64(0) // proxies of which steps take samples
+	stored := int64(0) // bytes of all proxies, if a step uses only a sample of them
 	if d.sampled < int64(d.Proxies) {
 		stored = (4 + 4*moments(r)) * int64(d.Proxies)
 	}
@@ -96,9 +96,9 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 	reserved := int64(0) // allocated but not resident; it still raises the garbage collector's heap target
 	if gpus > 0 {
 		heap = append(heap, Bytes{"images of an evaluation", evaluated})
-		reserved = 4 * int64(n.NumParams()) * int64(gpus-1) / 2 // each further GPU has room for gradients, which counts by half
+		reserved = 4 * int64(n.NumParams()) * int64(gpus-1) / 2 // each further GPU has a host buffer for gradients, of which half counts
 	}
-	garbage := (Total(heap) + reserved) * cli.GCPercent / 100 * 2 / 3 // a short run has none, and a long one all
+	garbage := (Total(heap) + reserved) * cli.GCPercent / 100 * 2 / 3 // a short run has no garbage, and a long one all that the collector allows
 	if gpus == 0 {
 		heap = append(heap, Bytes{"activations", held * (1 + images) * activations(r, n)})
 	} else {
@@ -120,6 +120,7 @@ func (d *Plan) hostWeightBytes(r *recipe.Recipe, gpus int) int64 {
 	return state + 4 + 8
 }
 
+// averageBytes is the memory of one weight's exponential moving average (EMA), or 0 if the run keeps none.
 func averageBytes(r *recipe.Recipe) int64 {
 	if r.Optimizer.Average > 0 {
 		return 4
@@ -136,21 +137,21 @@ func (d *Plan) held(r *recipe.Recipe) int64 {
 	return shard * int64(d.Batch.Own)
 }
 
-// activations is the bytes that the backward pass needs of a row.
+// activations is the bytes of one row's activations, which the backward pass needs.
 func activations(r *recipe.Recipe, n *model.Network) int64 {
 	return gpumemory.Run{Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Batch: gpumemory.Batch{Rows: 1}}.SavedOnCPU()
 }
 
-// withFrozen marks the weights that steps do not train.
+// withFrozen returns the network with the weights marked as frozen that the steps do not train.
 func withFrozen(r *recipe.Recipe, n *model.Network) *model.Network {
-	rate, _ := r.NewRate() // Of has reported its error
+	rate, _ := r.NewRate() // Of has already reported any error
 	if rate == nil || r.KeepsFeatures() {
 		return n
 	}
 	return n.Freeze(func(p model.Param) bool { return rate(p) == 0 })
 }
 
-// loss is the memory of the rows of the global batch, and of the similarities of one shard of the loss.
+// loss is the memory of the loss: the embeddings of the global batch, and the similarities of one shard of the loss.
 func (d *Plan) loss(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
 	rows, memory, shards := int64(d.Batch.Rows), int64(r.Memory.Size), int64(r.LossShards())
 	images, maps := mixes(r)
@@ -172,7 +173,7 @@ func (d *Plan) loss(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
 	return 24*rows*(1+max(images, maps))*dim + 4*memory*dim + 8*anchors*dim + pair*anchors*candidates + further
 }
 
-// innerFeatureBytes is what a head search holds for an image only because it tries inner blocks: all its features, and a fit's copy of them.
+// innerFeatureBytes is the extra memory per image of a head search that tries inner blocks: all the image's features, and one fit's copy.
 func innerFeatureBytes(r *recipe.Recipe) int64 {
 	if r.Model.InnerBlocks != "auto" {
 		return 0

@@ -10,34 +10,34 @@ import (
 
 // Nodes is an estimate for a run on several nodes with H100s, by package throughput.
 type Nodes struct {
-	Cores          int     `json:"cores"` // that a node needs, the sum of the next three
+	Cores          int     `json:"cores"` // cores that a node needs: the sum of the next three fields
 	LaunchCores    int     `json:"launch_cores"`
 	LoaderCores    int     `json:"loader_cores"`
-	AllReduceCores int     `json:"all_reduce_cores"`        // on the fastest link
+	AllReduceCores int     `json:"all_reduce_cores"`        // cores for the all-reduce on the fastest link
 	FasterLoader   string  `json:"faster_loader,omitempty"` // a clause, if the loader needs many cores
 	MoreCores      string  `json:"more_cores,omitempty"`    // a sentence, if the launcher gives too few
 	OnHost         string  `json:"on_host,omitempty"`       // what makes the GPUs wait for the host beyond the estimate, as a clause
-	GivenCores     float64 `json:"given_cores,omitempty"`   // of a node, for which Links are; 0 if they assume Cores
+	GivenCores     float64 `json:"given_cores,omitempty"`   // cores of a node that Links assume; 0 if they assume Cores
 	Links          []Link  `json:"links"`
 
-	Fabrics []Fabric `json:"fabrics,omitempty"` // none if the run cannot use NCCL
-	NoNCCL  string   `json:"no_nccl,omitempty"` // why it cannot, as a clause, if the command asks for it
+	Fabrics []Fabric `json:"fabrics,omitempty"` // empty if the run cannot use NCCL
+	NoNCCL  string   `json:"no_nccl,omitempty"` // why the run cannot use NCCL, as a clause, if the command asks for it
 
 	OmitsNATS bool `json:"omits_nats,omitempty"` // see Estimate
 
-	usesNCCL bool // Links are for that transport
+	usesNCCL bool // Links are estimated for NCCL
 }
 
-// Link is the estimate for a speed of the network.
+// Link is the estimate for one network bandwidth.
 type Link struct {
 	Gbit   int     `json:"gbit_per_second"`
-	Busy   int     `json:"gpu_busy_percent"`           // in a step
-	Speed  float64 `json:"speed_relative_to_one_node"` // of a step
-	Hours  float64 `json:"h100_hours"`                 // of the whole command
-	Remedy *Remedy `json:"remedy,omitempty"`           // that helps most, if the GPUs would wait
+	Busy   int     `json:"gpu_busy_percent"`           // percent of a step in which the GPUs compute
+	Speed  float64 `json:"speed_relative_to_one_node"` // speed-up of a step over one node
+	Hours  float64 `json:"h100_hours"`                 // hours of the whole command
+	Remedy *Remedy `json:"remedy,omitempty"`           // the remedy that helps most, if the GPUs would wait
 }
 
-// Remedy is a change of the command.
+// Remedy is a change of the command that keeps the GPUs busier.
 type Remedy struct {
 	Flags         string `json:"flags"`
 	Busy          int    `json:"gpu_busy_percent"`
@@ -57,7 +57,7 @@ const (
 	leastGain  = 1.02 // a smaller speed-up is not worth a remedy
 )
 
-// linkSpeeds are common ones in Gbit/s, from the fastest. A dry run cannot know that of the cluster.
+// linkSpeeds are common network bandwidths in Gbit/s, fastest first. A dry run cannot know the cluster's bandwidth.
 var linkSpeeds = [...]int{100, 25, 10}
 
 // OnNodes estimates the plan of r for each link, and names the alternative that helps most.
@@ -95,7 +95,7 @@ func (d *Plan) OnNodes(r *recipe.Recipe, at Layout, loading Loading, alternative
 	return e, nil
 }
 
-// consider takes a remedy if the GPUs wait, and if it helps more than those before.
+// consider adopts a remedy if the GPUs wait, and if it helps more than the earlier remedies.
 func (l *Link) consider(r Remedy) {
 	helps := float64(r.Busy) > leastGain*float64(l.Busy)
 	if l.Busy < busyEnough && helps && (l.Remedy == nil || r.Busy > l.Remedy.Busy) {
@@ -103,7 +103,7 @@ func (l *Link) consider(r Remedy) {
 	}
 }
 
-// onHost names the work of a step that the GPUs leave to the host, and whose time the model lacks. It is empty if there is none.
+// onHost names the work of a step that the GPUs leave to the host, and that the throughput model omits. It is empty if there is none.
 func (d *Plan) onHost(r *recipe.Recipe) string {
 	switch p := d.mixup(r); {
 	case p.OnHost() && p.Setting != "":
@@ -116,8 +116,8 @@ func (d *Plan) onHost(r *recipe.Recipe) string {
 	return ""
 }
 
-// HasNewFlaw reports whether another plan has too few steps, leaves work to the host, or has live batch norm over shards of whole classes,
-// although this one does not.
+// HasNewFlaw reports whether the plan other, of the recipe with, has a flaw that this plan lacks: too few steps, work left to the host,
+// or live batch norm over shards of whole classes.
 func (d *Plan) HasNewFlaw(r *recipe.Recipe, other *Plan, with *recipe.Recipe) bool {
 	if r.Batch.Spread == "yes" && with.Batch.Spread != "yes" && with.Model.BatchNorm == "live" && with.Batch.Shards > 1 {
 		return true
@@ -153,7 +153,7 @@ func (e *Nodes) Fields() (fields [][2]string) {
 		add("GPU busy", "less than that, since the GPUs also wait for %s", e.OnHost)
 	}
 	for _, l := range e.Links {
-		if l.Speed > 0 { // the image that has planned a Job may be too old to know it
+		if l.Speed > 0 { // the container image that has planned a Job may be too old to report the speed
 			add("speed", "an estimated %.2f times that of one node at %d Gbit/s%s", l.Speed, l.Gbit, l.verdict())
 		}
 	}

@@ -17,7 +17,7 @@ func (d *Plan) UnreachedPhases(r *recipe.Recipe) []string {
 	schedule := r.NewSchedule()
 	firstRead := r.Memory.StartStep
 	if r.Memory.Start == "empty" {
-		firstRead++ // its first step only stores
+		firstRead++ // the memory's first step only stores embeddings
 	}
 	if r.Memory.Size > 0 && firstRead >= d.Steps {
 		missed = append(missed, fmt.Sprintf("the memory is used (memory.start_step is %d)", r.Memory.StartStep))
@@ -48,7 +48,7 @@ func (d *Plan) UnreachedPhases(r *recipe.Recipe) []string {
 		d.Steps, strings.Join(missed, ", and before "))}
 }
 
-// LongWarmup warns of a warm-up that passes a drop of the learning rate, and advises one of half the steps before that drop.
+// LongWarmup warns if the learning rate drops before the warm-up has ended. It advises a warm-up of half the steps up to that drop.
 func (d *Plan) LongWarmup(r *recipe.Recipe) []string {
 	schedule := r.NewSchedule()
 	start, drop, found := schedule.DropInWarmup(d.PerEpoch)

@@ -14,17 +14,17 @@ import (
 // Layout is where the GPUs of a run are.
 type Layout struct {
 	Nodes   int
-	Workers int     // of a node
-	GPUs    int     // of a worker
-	Cores   float64 // that a flag or a launcher gives each node; 0 if none does
+	Workers int     // workers of each node
+	GPUs    int     // GPUs of each worker
+	Cores   float64 // cores that a flag or a launcher gives each node; 0 if none does
 	NCCL    bool    // the command has --transport nccl
-	NATS    bool    // it has --transport nats
+	NATS    bool    // the command has --transport nats
 }
 
 func (at Layout) allGPUs() int { return at.Nodes * at.Workers * at.GPUs }
 
-// placed is a run on a layout. Every estimate for GPUs comes from it. bench/model/README.md has its inputs, none of which was measured
-// on a GPU.
+// placed is a run on a particular layout. Every estimate for GPUs comes from it. bench/model/README.md lists the inputs of the
+// estimates; none of them was measured on a GPU.
 type placed struct {
 	plan    Plan
 	recipe  recipe.Recipe
@@ -33,30 +33,30 @@ type placed struct {
 	loading Loading
 
 	h100, t4 card
-	noNCCL   string // why steps take the ring whatever the transport
+	noNCCL   string // why the steps cannot use NCCL, whatever the transport; empty if they can
 
 	// The cores of a node.
-	launchCores, loaderCores, allReduceCores int     // that it needs with H100s
-	given                                    float64 // that it has; 0 if nothing says so
+	launchCores, loaderCores, allReduceCores int     // cores that the node needs with H100s
+	given                                    float64 // cores that the node has; 0 if unknown
 }
 
-// card is a run's work for a kind of GPU.
+// card has the speed of a kind of GPU, and a run's steps on it.
 type card struct {
 	flops, rankingFlops float64
 	step                throughput.Work
 	headOnly            throughput.Work // a step in which the backbone has no backward pass
 }
 
-// startSeconds is what a run takes to start, to compile its programs and to write its report.
+// startSeconds is the time that a run takes to start, to compile its programs and to write its report.
 const startSeconds = 30
 
 // place puts the plan of r on a layout, whatever number of workers it was made for.
 func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Loading) *placed {
 	p := &placed{plan: *d, recipe: *r, network: n, at: at, loading: loading, given: at.Cores}
 	d, r = &p.plan, &p.recipe
-	r.Workers = min(at.Nodes*at.Workers, d.Batch.Shards) // the others are spares
+	r.Workers = min(at.Nodes*at.Workers, d.Batch.Shards) // further workers are spares
 	d.Batch.Own = (d.Batch.Shards + r.Workers - 1) / r.Workers
-	d.mixesSent = 0 // until stepOf finds any
+	d.mixesSent = 0 // stepOf sets it again
 
 	run := d.onGPU(r, n, at.GPUs)
 	run.Recompute = false // a worker skips the gradient cache if it has the room
@@ -85,7 +85,7 @@ func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Load
 	return p
 }
 
-// card describes the steps on GPUs that reach so many FLOP/s, and that may lack the memory to keep all activations.
+// card describes the steps on GPUs that reach the given FLOP/s. recomputes says that they lack the memory to keep all activations.
 func (p *placed) card(flops float64, recomputes bool) card {
 	const forward = 1 - throughput.Backward
 	w := p.plan.stepOf(&p.recipe, p.network, flops)
@@ -102,18 +102,18 @@ func (p *placed) card(flops float64, recomputes bool) card {
 	return c
 }
 
-// omitsNATS reports whether gradients pass through NATS, which the model does not know.
+// omitsNATS reports whether gradients pass through NATS, which the throughput model does not cover.
 func (p *placed) omitsNATS() bool { return p.at.NATS && p.recipe.Workers > 1 }
 
-// onOneNode is the same batch on one of the nodes, with the same cores. One worker has its GPUs if the engine allows that, and so has
-// nothing to compress.
+// onOneNode places the same batch on one of the nodes, with the same cores. If the engine allows it, one worker gets all the node's GPUs,
+// and then has no gradients to compress.
 func (p *placed) onOneNode() *placed {
 	r := p.recipe
 	at := Layout{Nodes: 1, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.cores()}
 	if engine.HasOnGPUs(r.Engine.Name, engine.SeveralDevices) {
 		at.Workers, at.GPUs = 1, at.Workers*at.GPUs
 		r.Train.Wire = "exact"
-		r.Engine.Threads = 0 // at.Cores has those of all workers
+		r.Engine.Threads = 0 // at.Cores already counts the threads of all workers
 	}
 	return p.plan.place(&r, p.network, at, p.loading)
 }
@@ -121,7 +121,7 @@ func (p *placed) onOneNode() *placed {
 // advised is the number of cores that a node needs.
 func (p *placed) advised() int { return p.launchCores + p.loaderCores + p.allReduceCores }
 
-// cores are those of a node, for which the estimates are.
+// cores is the number of cores per node that the estimates assume.
 func (p *placed) cores() float64 { return cmp.Or(p.given, float64(p.advised())) }
 
 func (p *placed) cluster(gbit int) throughput.Cluster {
@@ -139,7 +139,7 @@ func (p *placed) computing(w throughput.Work) float64 {
 	return float64(w.Shards) * w.Compute / float64(p.at.allGPUs())
 }
 
-// busyInSteps is the H100s' share of a step, in percent.
+// busyInSteps is the percentage of a step in which the H100s compute.
 func (p *placed) busyInSteps(gbit int) int {
 	return percent(p.computing(p.h100.step) / p.stepSeconds(p.h100.step, gbit))
 }

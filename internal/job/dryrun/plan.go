@@ -19,13 +19,13 @@ type Plan struct {
 	Recipe      string          `json:"recipe"`
 	Settings    string          `json:"settings"` // the whole recipe, as YAML
 	Hash        string          `json:"recipe_hash"`
-	Runs        []string        `json:"runs"` // titles; two if the recipe compares with its twin without mixing
+	Runs        []string        `json:"runs"` // titles of the runs; two if the recipe compares with its twin without mixup
 	Data        Data            `json:"data"`
 	Network     string          `json:"network"`
 	Parameters  int             `json:"parameters"`
 	Proxies     int             `json:"proxy_parameters"`
 	Batch       Batch           `json:"batch"`
-	Loss        string          `json:"loss,omitempty"`  // its terms if it is a sum, and why the host computes it in a run on GPUs
+	Loss        string          `json:"loss,omitempty"`  // the loss's terms if it is a sum, and why the host computes it in a run on GPUs
 	Mixup       string          `json:"mixup,omitempty"` // where a run on GPUs mixes
 	PerEpoch    int             `json:"steps_per_epoch"`
 	Steps       int64           `json:"steps"`
@@ -36,60 +36,62 @@ type Plan struct {
 	Time        *Duration       `json:"expected_time,omitempty"`
 	Nodes       *Nodes          `json:"nodes,omitempty"`   // if GPUs of several nodes train
 	Advice      []string        `json:"advice,omitempty"`  // settings with which the run is worse than it could be
-	Origins     []recipe.Origin `json:"origins,omitempty"` // of all keys, if they were asked for
+	Origins     []recipe.Origin `json:"origins,omitempty"` // where each key's value came from, if that was asked for
 	sizes
 	Selection
 
-	// Warnings are those of Advice that concern the run's result. A run that trains tells them too.
+	// Warnings are the items of Advice that concern the run's result. A run that trains tells them too.
 	Warnings []event.Event `json:"-"`
-	// BeginsTogether says that the run waits for all its workers, and goes on only as long as it fits those that are left.
+	// BeginsTogether says that the run waits for all its workers, and continues only as long as it fits the remaining workers.
 	BeginsTogether bool `json:"-"`
 	// AsksForNCCL says that the workers get --transport nccl.
 	AsksForNCCL bool `json:"-"`
-	// ForIdleGPUs would use the GPUs that have no shard. It is nil if there are none, or no known change gives them work.
+	// ForIdleGPUs is the change that would use the GPUs that have no shard. It is nil if no GPU is idle, or no known change helps.
 	ForIdleGPUs *Remedy `json:"-"`
 
-	sampled         int64   // of Proxies, in a step
+	sampled         int64   // proxy parameters that one step uses
 	whiteningImages int     // the number of training images that a whitening embeds
 	classMeanImages int     // the number of training images that are embedded to compute the class means
-	trainable       int     // of Parameters
+	trainable       int     // number of trainable parameters
 	elastic         bool    // further workers may join at any time
 	searches        bool    // the run is a head search
-	usesNCCL        bool    // Sent goes from GPU to GPU
+	usesNCCL        bool    // the traffic in Sent goes from GPU to GPU
 	mixesSent       int64   // mixed embeddings that workers gather for each row
 	gpu             []Bytes // memory of each GPU; none on CPUs
 
-	cards []cardFit // GPUFit, from the smallest card to the largest
+	cards []cardFit // the source of GPUFit, from the smallest GPU to the largest
 
 	firstEvaluation string // ends the line of the evaluations
 }
 
+// Data describes the dataset of a plan: the counts of its images and classes, and how it is split.
 type Data struct {
 	Folder   string        `json:"folder,omitempty"`
-	Assumed  string        `json:"assumed,omitempty"`  // why counts are not those of a folder
-	Contents string        `json:"contents,omitempty"` // for people, as the next two
+	Assumed  string        `json:"assumed,omitempty"`  // why the counts are assumed, and not read from a dataset
+	Contents string        `json:"contents,omitempty"` // text for people, like Protocol and Notes
 	Protocol string        `json:"protocol,omitempty"`
 	Notes    []string      `json:"notes,omitempty"`
-	Sampled  []string      `json:"sampled,omitempty"` // what the bounds of evaluation change
+	Sampled  []string      `json:"sampled,omitempty"` // what the size limits of evaluation change
 	Train    dataset.Count `json:"train"`
 	Test     dataset.Count `json:"test"`
 
-	// Test is what evaluations embed, which can include training images as the gallery. These are the parts of the split.
+	// Test counts what the evaluations embed, which can include training images as the gallery. The next fields count the parts of the split.
 	folded, validated, tested dataset.Count // folded is what a head search cross-validates on
 
 	plan    *split.Plan // nil if the counts are assumed, and in a Plan
-	gallery int         // of a head search, whose Test has only the queries
-	queries int         // of the test images, if the others are the gallery
-	decoded int64       // bytes of a training image in the loader's cache, on average; 0 for a pack, which has none
+	gallery int         // gallery images of a head search, whose Test has only the queries
+	queries int         // number of queries among the test images, if the rest are the gallery
+	decoded int64       // mean bytes of a training image in the loader's cache; 0 for a raw pack, which needs no cache
 
-	pooled, chosen, guessed int // the sizes of Pool and Featured in plan, and its Guessed
+	pooled, chosen, guessed int // len(plan.Pool.Images), len(plan.Featured) and plan.Guessed
 
-	kind galleryKind // of the evaluations
+	kind galleryKind // properties of the evaluations' gallery
 
 	singleBySplit   int // training classes that have one image because their others are held out
 	duplicateImages int // the number of images in Test that occur a second time, and are not embedded again
 }
 
+// Batch is the shape of the global batch. Own is the largest number of shards that one worker owns.
 type Batch struct {
 	Classes int `json:"classes"`
 	Images  int `json:"images_of_a_class"`
@@ -98,7 +100,7 @@ type Batch struct {
 	Own     int `json:"most_shards_of_a_worker"`
 }
 
-// Of finds out what the runs with these titles would do.
+// Of plans the runs of the recipe r on the given data, for CPUs. titles names the runs, and train has the training images.
 func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Plan, error) {
 	form, err := r.Loss.NewForm()
 	if err != nil {
@@ -137,7 +139,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 		d.firstEvaluation = ""
 	}
 	if _, last := r.Whitening(); last && !r.DeliversLast() {
-		d.Evaluations++ // of the trained head, before the whitening
+		d.Evaluations++ // the trained head is evaluated before the whitening
 	}
 	d.Evaluations += periodicEvaluations(r, d.Steps, d.PerEpoch)
 	if d.trainable, err = trainable(r, network); err != nil {
@@ -164,7 +166,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	return d, nil
 }
 
-// warnings returns what Warnings has.
+// warnings computes Plan.Warnings.
 func (d *Plan) warnings(r *recipe.Recipe, train *dataset.Split) []event.Event {
 	advice := event.Advice("")
 	ofSteps := slices.Concat(d.FewSteps(r), d.UnreachedPhases(r), d.LongWarmup(r))

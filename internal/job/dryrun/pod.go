@@ -8,28 +8,28 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Pod is about what a worker in a container needs. Only Share and what is said of GPUs depend on the number of workers.
+// Pod estimates the resources of a worker in a container. Only Share, GPU and GPUFit depend on the number of workers.
 type Pod struct {
-	Cores        int    // to request, which common nodes have
-	MostCores    int    // to use where they are idle
-	BusyCores    int    // with which the data loader keeps its GPUs busy
-	FasterLoader string // a clause that says how to need fewer, or empty
+	Cores        int    // cores to request; common nodes have that many
+	MostCores    int    // cores that the pod may use if they are idle
+	BusyCores    int    // cores with which the data loader keeps the pod's GPUs busy
+	FasterLoader string // a clause that says how to need fewer cores, or empty
 
-	Alone int64 // bytes of host memory while it owns all shards, as the first worker of a run does
-	Share int64 // and once all workers have joined
-	Sized int64 // and among as many GPUs as batch.gpus has sized the batch for
-	Disk  int64 // bytes, without cached images
+	Alone int64 // bytes of host memory while the worker owns all shards, as the first worker of a run does
+	Share int64 // bytes of host memory once all workers have joined
+	Sized int64 // bytes of host memory if the run has as many GPUs as batch.gpus says
+	Disk  int64 // bytes of disk, without cached images
 
-	Checkpoint int64 // bytes
+	Checkpoint int64 // bytes of one checkpoint
 
-	GPU    int64    // bytes of each
+	GPU    int64    // bytes of memory on each GPU
 	GPUFit []string // see Plan
 }
 
-// The pods of a Job cannot change, and a repeated command must describe the same ones. So their cores follow from these figures, which
-// stay whatever the estimates become.
+// The pods of a Kubernetes Job cannot change, and a repeated command must describe the same pods. So their cores follow from these
+// constants, which must stay fixed even when the other estimates change.
 const (
-	// What a core loads in a second.
+	// The pixels that a core loads in a second.
 	packedPixels  = 3450 * 224 * 224
 	turboPixels   = 417 * 224 * 224
 	decodedPixels = 177 * 224 * 224
@@ -55,7 +55,7 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 		data.decoded = 0
 	}
 	p := Pod{Cores: 1}
-	sizedFor := 1 // workers
+	sizedFor := 1 // number of workers that the batch was sized for
 	if gpus > 0 {
 		sizedFor = max(1, r.Batch.GPUs/gpus)
 	}
@@ -74,7 +74,7 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 	p.Alone, p.Share, p.Sized = alone.MemoryBytes, plans[r.Workers].MemoryBytes, plans[sizedFor].MemoryBytes
 	p.Checkpoint, p.Disk = alone.Checkpoint, alone.Disk+alone.Files+4*int64(alone.Parameters)
 	if r.KeepsFeatures() {
-		p.Disk += p.Alone // at most, for the cached features
+		p.Disk += p.Alone // an upper bound for the cached features
 	}
 	p.GPU, p.GPUFit = plans[r.Workers].GPUBytes(), plans[r.Workers].GPUFit
 	network, err := r.NewNetwork()
@@ -91,7 +91,7 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 	return p, nil
 }
 
-// requestedCores is what a pod would request for each GPU, if nodes had any number. One of them launches the GPU's kernels.
+// requestedCores is the number of cores that a pod would request for each GPU, if nodes had no limit. One core launches the GPU's kernels.
 func requestedCores(r *recipe.Recipe, n *model.Network, packed bool) float64 {
 	mixed, _ := mixes(r)
 	shard := tensorSeconds * float64(len(n.Params)) * float64(1+min(1, mixed))
@@ -106,7 +106,7 @@ func requestedCores(r *recipe.Recipe, n *model.Network, packed bool) float64 {
 	return 1 + images*float64(n.Input.Size()/3)/loaded
 }
 
-// planOfPod is that of one of so many workers.
+// planOfPod returns the plan for one worker, in a run with the given number of workers.
 func planOfPod(r recipe.Recipe, data Data, train *dataset.Split, workers, gpus int) (*Plan, error) {
 	r.Workers = workers
 	d, err := Of(&r, nil, data, train)
@@ -116,7 +116,7 @@ func planOfPod(r recipe.Recipe, data Data, train *dataset.Split, workers, gpus i
 	return d, d.InPods(&r, gpus)
 }
 
-// InPods is OnGPUs for the pods of a Job, whose cards are unknown, and which more pods may join.
+// InPods is OnGPUs for the pods of a Kubernetes Job, whose kind of GPU is unknown, and which more pods may join.
 func (d *Plan) InPods(r *recipe.Recipe, gpus int) error {
 	d.elastic = true
 	return d.OnGPUs(r, gpus)

@@ -16,10 +16,10 @@ type Rates struct {
 	Backbone    float64 `json:"trunk"` // before any layer-wise decay; 0 with cached features
 	Proxies     float64 `json:"proxies,omitempty"`
 	WarmupSteps int64   `json:"warmup_steps"`
-	Scaling     string  `json:"scaling,omitempty"` // for people
+	Scaling     string  `json:"scaling,omitempty"` // how the learning rate was scaled, for people
 
-	drops  string // the steps at which the rates change
-	others string // the further hyperparameters that follow the batch size
+	drops  string // text on the steps at which the learning rates change
+	others string // text on the other hyperparameters that follow the batch size
 }
 
 func (d *Plan) rates(r *recipe.Recipe) Rates {
@@ -41,10 +41,10 @@ func (d *Plan) rates(r *recipe.Recipe) Rates {
 	return rates
 }
 
-// mostDrops is how many steps of the schedule "step" are listed.
+// mostDrops is the largest number of learning rate drops that are listed for the schedule "step".
 const mostDrops = 5
 
-// drops states, after a semicolon, the steps of the run at which a schedule multiplies the rate. It is empty if there are none.
+// drops states, after a semicolon, the steps at which the schedule multiplies the learning rate. It is empty if the run reaches none.
 func (d *Plan) drops(s optim.Schedule) string {
 	verb := "drops"
 	if s.Factor > 1 {
@@ -82,7 +82,7 @@ func followers(r *recipe.Recipe) (text string) {
 	if o.Average > 0 {
 		text += fmt.Sprintf("; EMA decay %v", o.Average)
 	}
-	form, _ := r.Loss.NewForm() // Of has reported its error
+	form, _ := r.Loss.NewForm() // Of has already reported any error
 	if groups := classorder.GroupCount(r.Batch.Classes, form.GroupClasses); groups > 1 {
 		text += fmt.Sprintf("; negatives in %d groups", groups)
 	}

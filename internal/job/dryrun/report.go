@@ -144,7 +144,7 @@ func (d *Plan) speedLines() (lines output.Report) {
 	return lines
 }
 
-// FitCaveats is GPUFit without the cards that simply fit.
+// FitCaveats is GPUFit without the kinds of GPU that the run simply fits.
 func (d *Plan) FitCaveats() (all []string) {
 	for _, card := range d.cards {
 		if card.text != plainFit {
@@ -154,7 +154,7 @@ func (d *Plan) FitCaveats() (all []string) {
 	return all
 }
 
-// cores says how many a node needs, and for how many the table is.
+// cores says how many cores a node needs, and how many the table assumes.
 func (e *Nodes) cores() string {
 	text := fmt.Sprintf("a node with H100s needs about %d", e.Cores)
 	switch {

@@ -13,7 +13,7 @@ func selectionOf(r *recipe.Recipe, data Data) Selection {
 	return Selection{DeliversLast: !r.Selects(validates), SelectedOnTest: r.SelectsOnTest(validates)}
 }
 
-// Delivers names the model of a run that is no head search.
+// Delivers names the checkpoint that the run delivers. It does not apply to a head search.
 func (s Selection) Delivers() string {
 	switch {
 	case s.DeliversLast:

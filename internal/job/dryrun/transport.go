@@ -10,10 +10,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// fabricSpeeds are common ones of a node's InfiniBand or RoCE in Gbit/s, from the fastest.
+// fabricSpeeds are common bandwidths of a node's InfiniBand or RoCE in Gbit/s, fastest first.
 var fabricSpeeds = []int{3200, 400, 100}
 
-// usualFabric is the speed for the hours of a run with NCCL.
+// usualFabric is the bandwidth in Gbit/s that the total time of a run with NCCL assumes.
 const usualFabric = 400
 
 // Fabric compares the transports on InfiniBand or RoCE of one speed.
@@ -23,8 +23,8 @@ type Fabric struct {
 	NCCL    int `json:"gpu_busy_percent_nccl"`
 }
 
-// WhyNoNCCL says why steps of the plan take the ring whatever the transport, as a clause. It is empty if none does on GPUs with enough
-// memory.
+// WhyNoNCCL says, as a clause, why the plan's steps use the ring (the all-reduce through the hosts) even with --transport nccl.
+// It is empty if all steps can use NCCL, given enough GPU memory.
 func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 	n = withFrozen(r, n)
 	mixup := d.mixup(r)
@@ -46,7 +46,7 @@ func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 	return ""
 }
 
-// whyTheRing is WhyNoNCCL for a run on a card, whose memory can be a further reason.
+// whyTheRing is WhyNoNCCL for a particular kind of GPU, whose memory can be a further reason.
 func (d *Plan) whyTheRing(r *recipe.Recipe, n *model.Network, run gpumemory.Run, card gpumemory.Card) string {
 	if reason := d.WhyNoNCCL(r, n); reason != "" {
 		return reason
@@ -70,7 +70,7 @@ func (d *Plan) way() string {
 	return ""
 }
 
-// links are the speeds of the network for which a run is estimated, and the one for its hours.
+// links returns the network bandwidths in Gbit/s for which a run is estimated, and the bandwidth that its total time assumes.
 func (p *placed) links() (all []int, usual int) {
 	if p.at.NCCL {
 		return fabricSpeeds, usualFabric
@@ -78,7 +78,7 @@ func (p *placed) links() (all []int, usual int) {
 	return linkSpeeds[:], linkSpeeds[0]
 }
 
-// fabrics is empty if the run cannot use NCCL. The cores are the same for both transports.
+// fabrics compares the transports at each of fabricSpeeds, with the same cores for both. It is empty if the run cannot use NCCL.
 func (p *placed) fabrics() (all []Fabric) {
 	if p.noNCCL != "" {
 		return nil
@@ -91,7 +91,7 @@ func (p *placed) fabrics() (all []Fabric) {
 	return all
 }
 
-// isFaster reports whether NCCL is. Only a clear gain is worth the transport that is not the default.
+// isFaster reports whether NCCL is faster than the default transport. Only a clear gain is worth leaving the default.
 func (f Fabric) isFaster() bool { return float64(f.NCCL) > leastGain*float64(f.Default) }
 
 // String names the faster transport.

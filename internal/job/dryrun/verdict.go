@@ -11,7 +11,7 @@ import (
 // Host is the machine on whose CPU a plan's workers run. Its zero value stands for an unknown one.
 type Host struct {
 	Workers int
-	Bytes   uint64 // of memory
+	Bytes   uint64 // bytes of memory
 }
 
 // Verdict says whether the run fits, how long it takes, and which change helps most, if the plan knows one.
@@ -32,7 +32,7 @@ func (d *Plan) Verdict(host Host) string {
 	return strings.Join(sentences, " ")
 }
 
-// fitOn says as a predicate whether the run fits, and gives a remedy if it fits nowhere.
+// fitOn says whether the run fits, as a verb phrase such as "fits this machine's memory". It gives a remedy if the run fits nowhere.
 func (d *Plan) fitOn(host Host) (fit, remedy string) {
 	switch {
 	case len(d.cards) > 0:
@@ -46,7 +46,7 @@ func (d *Plan) fitOn(host Host) (fit, remedy string) {
 	return "fits this machine's memory", ""
 }
 
-// FitOnGPUs says as a predicate which kinds of GPU all the plans fit. It is empty if none is for GPUs.
+// FitOnGPUs says, as a verb phrase, which kinds of GPU all the plans fit. It is empty if no plan is for GPUs.
 func FitOnGPUs(plans ...*Plan) string {
 	var kinds, tooSmall []string
 	for _, d := range plans {
@@ -110,7 +110,7 @@ func (d *Plan) faster() []string {
 	return nil
 }
 
-// remedyOfLink is that of several nodes, for the link of the hours. It is nil if there is none.
+// remedyOfLink returns the remedy of a run on several nodes, for the bandwidth that its total time assumes. It is nil if there is none.
 func (d *Plan) remedyOfLink() *Remedy {
 	if d.Nodes == nil {
 		return nil

@@ -8,13 +8,14 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The engine xla ends a leg of the backward pass at so many gradients, and gives the first layers one of their own.
+// The xla engine ends a leg of the backward pass (see package throughput) once it has leastLeg gradients. The first layers, with about
+// lastLeg parameters, get their own leg.
 const (
 	leastLeg = 2 << 20
 	lastLeg  = 1 << 19
 )
 
-// stepOf describes a step of the plan for the model of package throughput, on GPUs that reach so many FLOP/s.
+// stepOf describes a step of the plan for the model of package throughput, on GPUs that reach the given FLOP/s.
 func (d *Plan) stepOf(r *recipe.Recipe, n *model.Network, flops float64) throughput.Work {
 	rows := float64(d.Batch.Rows) / float64(d.Batch.Shards)
 	w := throughput.Work{
@@ -64,7 +65,7 @@ func legs(n *model.Network) (all []throughput.Leg) {
 
 // block is an outermost layer of the backbone that has matrix products or convolutions, with the layers up to the next such one.
 type block struct {
-	first                        int // of its parameters, in Network.Params
+	first                        int // index of the block's first parameter in Network.Params
 	multiplications, activations float64
 }
 
@@ -92,7 +93,7 @@ func blocksOf(n *model.Network) (blocks []block, whole block) {
 	return blocks, whole
 }
 
-// firstWeight returns that of the first matrix product or convolution in some layers.
+// firstWeight returns the weight of the first matrix product or convolution in some layers.
 func firstWeight(layers ...model.Layer) (model.Ref, bool) {
 	for _, l := range layers {
 		switch l := l.(type) {

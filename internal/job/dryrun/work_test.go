@@ -9,7 +9,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The legs of a ResNet-50 are those that the engine xla makes, and that bench/model has. Any network's legs share its whole backward pass.
+// The legs of a ResNet-50 match the xla engine's and bench/model's. The legs of any network add up to its whole backward pass.
 func TestLegsCoverTheBackbone(t *testing.T) {
 	for _, arch := range []string{"resnet50", "vit_s14", "convnext_tiny", "conv4"} {
 		r, err := recipe.Parse("r.yaml", []byte("model: {arch: "+arch+"}"), nil)

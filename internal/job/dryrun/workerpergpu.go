@@ -5,8 +5,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// NeedsWorkerPerGPU reports whether the run fits a card with a worker for each GPU, but not if each of so many tasks gives its GPUs to
-// one worker. GPUs that sum among themselves hold their share of the exact sums, and NCCL's buffers.
+// NeedsWorkerPerGPU reports whether the run fits the card with a worker for each GPU, but not if each task gives all its GPUs to one
+// worker. The GPUs of one worker sum gradients among themselves, and need memory for their share of the exact sums and for NCCL's buffers.
 func (d *Plan) NeedsWorkerPerGPU(r *recipe.Recipe, tasks, gpus int, card gpumemory.Card) bool {
 	n, err := r.NewNetwork()
 	if err != nil || r.KeepsFeatures() {
@@ -14,10 +14,10 @@ func (d *Plan) NeedsWorkerPerGPU(r *recipe.Recipe, tasks, gpus int, card gpumemo
 	}
 	fits := func(workers, each int) bool {
 		plan, placed := *d, *r
-		placed.Workers = min(workers, d.Batch.Shards) // the others are spares
+		placed.Workers = min(workers, d.Batch.Shards) // further workers are spares
 		plan.Batch.Own = (d.Batch.Shards + placed.Workers - 1) / placed.Workers
 		run := plan.onGPU(&placed, n, each)
-		run.GPUs = each // they sum among themselves also if some have no shard
+		run.GPUs = each // the GPUs sum among themselves even if some have no shard
 		_, fits := run.Within(card.Limit)
 		return fits
 	}

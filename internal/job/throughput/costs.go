@@ -1,30 +1,30 @@
 package throughput
 
-// Costs are the inputs that depend on metrix's code. Times are in seconds.
+// Costs are the inputs of the model that depend on metrix's code. Times are in seconds.
 type Costs struct {
-	// AllReduce is a node's CPU time for a value, by train.wire, among four nodes with TLS and one connection to each peer.
+	// AllReduce is a node's CPU time per value, by train.wire, among four nodes with TLS and one connection to each peer.
 	AllReduce map[string]float64
-	// Packing is the time of a core for an integer of a chunk, which one rank packs and another sums.
+	// Packing is a core's time for one integer of a chunk, which one rank packs and another sums.
 	Packing float64
 
-	// The rest happens while the GPUs' queues are empty.
+	// The next costs arise while the GPUs' queues are empty.
 
 	Exposed           float64 // the time of each GPU's thread, between the passes and after the all-reduce
 	Serial            float64 // the time of the step's own goroutine
-	SerialPerProxy    float64 // its further time for each value of the proxies
-	UploadedGradients float64 // of embeddings, as a multiple of those that a GPU uses
-	LateSums          float64 // the most summed gradients that are uploaded after the all-reduce
-	LateMessages      float64 // that follow the all-reduce, for the step's statistics
-	EarlyProxies      bool    // their gradients are summed during the backward pass, and not after it
+	SerialPerProxy    float64 // that goroutine's further time for each value of the proxies
+	UploadedGradients float64 // gradients of embeddings that a GPU receives, as a multiple of those that it uses
+	LateSums          float64 // the largest number of summed gradients that are uploaded after the all-reduce
+	LateMessages      float64 // number of messages that follow the all-reduce, for the step's statistics
+	EarlyProxies      bool    // the proxies' gradients are summed during the backward pass, and not after it
 
-	// With NCCL.
+	// These costs apply with NCCL.
 
 	LinkedLoss   float64 // the time of each GPU's thread between the passes, during which the GPUs work
-	LinkedSum    float64 // that of one further thread to queue a sum, for each GPU
-	LinkedUpdate float64 // that of each GPU's thread after the sums, while the queues are empty
+	LinkedSum    float64 // the time of one further thread to queue a sum, for each GPU
+	LinkedUpdate float64 // the time of each GPU's thread after the sums, while the queues are empty
 }
 
-// Measured returns the costs of this release. bench/model/README.md has the command of each.
+// Measured returns the costs of this release. bench/model/README.md has the command that measures each.
 func Measured() Costs {
 	return Costs{
 		AllReduce: map[string]float64{"exact": 18.7e-9, "short": 13.5e-9, "byte": 8.0e-9},
@@ -43,9 +43,9 @@ func Measured() Costs {
 	}
 }
 
-// DriverMargin is what launches are charged as a multiple of their measured cost. That is of a stub driver, which costs nothing.
+// DriverMargin multiplies the measured cost of kernel launches. They were measured on a stub driver, which itself costs nothing.
 const DriverMargin = 1.25
 
-// Launch is the time of a GPU's thread for a shard of a network with so many parameter tensors, with DriverMargin. It was measured for the
-// 161 of a ResNet-50, by BenchmarkLaunch of the xla engine.
+// Launch is the time of a GPU's host thread for one shard of a network with the given number of parameter tensors, including DriverMargin.
+// BenchmarkLaunch of the xla engine measured it for the 161 tensors of a ResNet-50.
 func Launch(tensors int) float64 { return DriverMargin * 7.4e-3 * float64(tensors) / 161 }

@@ -5,19 +5,20 @@ package throughput
 //	GPUs     forward |    | backward, leg by leg |    | update
 //	NCCL             |rows|    sums of the legs ......|
 //
-// Its kernels take some of the GPUs' multiprocessors and memory bandwidth, so the backward pass is slower beside them.
+// NCCL's kernels take some of the GPUs' multiprocessors and memory bandwidth, so the backward pass is slower while they run.
 
 // NCCL over InfiniBand or RoCE, as assumed from published figures.
 const (
-	fabricEfficiency = 0.8    // of a node's links, as bus bandwidth
-	fabricLatency    = 0.1e-3 // of a sum
-	fabricSlowdown   = 0.15   // the share of their speed that kernels lose beside a sum
+	fabricEfficiency = 0.8    // bus bandwidth, as a share of a node's link speed
+	fabricLatency    = 0.1e-3 // seconds for each all-reduce
+	fabricSlowdown   = 0.15   // the share of their speed that kernels lose during an all-reduce
 )
 
-// usesNCCL reports whether the GPUs sum among themselves.
+// usesNCCL reports whether the GPUs of all workers sum their gradients with NCCL.
 func (s step) usesNCCL() bool { return s.NCCL && s.world() > 1 && s.Wire == "exact" }
 
-// secondsWithNCCL follows the launches, the programs and the sums of a step. Each can only follow the one before.
+// secondsWithNCCL is the time of a step with NCCL. It simulates the launches, the programs and the sums, each of which waits for
+// the one before.
 func (s step) secondsWithNCCL() float64 {
 	const forward = 1 - Backward
 	rows := float64(s.Shards) * s.Embeddings
@@ -50,15 +51,15 @@ func (s step) secondsWithNCCL() float64 {
 	return max(e.computed, e.summed) + commit + s.LinkedUpdate + s.Serial + s.Proxies*s.SerialPerProxy
 }
 
-// besideSums returns when kernels end that begin at some time and would take so long, if sums run from one time to another.
+// besideSums returns the end time of kernels that start at begin and need work seconds alone, if sums slow them down between from and to.
 func besideSums(begin, work, from, to float64) float64 {
 	from = max(from, begin)
-	left := max(0, begin+work-from) // when the sums begin
+	left := max(0, begin+work-from) // the work that remains when the sums begin
 	overlap := min(max(0, to-from), left/(1-fabricSlowdown))
 	return begin + work + fabricSlowdown*overlap
 }
 
-// overFabric is the time of an all-reduce of so many bytes, in one ring of all GPUs.
+// overFabric is the time of an all-reduce of the given bytes, in one ring of all GPUs.
 func (s step) overFabric(bytes float64) float64 {
 	gpus, rate := float64(s.allGPUs()), nvlink
 	if s.Nodes > 1 {
@@ -67,5 +68,5 @@ func (s step) overFabric(bytes float64) float64 {
 	return fabricLatency + 2*bytes*(gpus-1)/gpus/rate
 }
 
-// proxyCores are those of a node on which NCCL drives the network: it has a thread for each GPU.
+// proxyCores is the number of cores that NCCL's proxy threads take on a node: one for each GPU.
 func (c Cluster) proxyCores() int { return c.Workers * c.GPUs }

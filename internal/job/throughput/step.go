@@ -8,18 +8,18 @@ import (
 
 // The network, as measured.
 const (
-	efficiency = 0.95    // of the all-reduce on a slow link
-	message    = 61e-6   // seconds from a node to another one
-	connection = 0.9e9   // bytes in a second, with a core at either end
-	striping   = 1.15    // CPU time with several connections to a peer, as a multiple of that with one
-	sharing    = 2       // CPU time of a node with several workers, as a multiple of that with one
-	chunk      = 1 << 17 // integers of a frame
+	efficiency = 0.95    // share of a slow link's bandwidth that the all-reduce reaches
+	message    = 61e-6   // seconds for a message from one node to another
+	connection = 0.9e9   // bytes per second of one connection, with a core at either end
+	striping   = 1.15    // CPU time with several connections to a peer, relative to one connection
+	sharing    = 2       // CPU time of a node with several workers, relative to one worker
+	chunk      = 1 << 17 // integers in a frame
 )
 
-// wireBytes is what a value takes to its owner and back, for each train.wire.
+// wireBytes is the bytes that a value takes to the rank that sums it and back, for each train.wire.
 var wireBytes = map[string]float64{"exact": 9, "short": 5, "byte": 2.1}
 
-// step is some work on a cluster.
+// step is a training step on a cluster: all inputs of the model.
 type step struct {
 	Costs
 	Work
@@ -50,13 +50,14 @@ func (s step) loss() float64 {
 	return copies + network + s.within(all)/2 + s.within(s.Proxies)/2
 }
 
-// ends are the times at which the parts of the last shard's backward pass are over, from its beginning.
+// ends has the times at which the parts of the last shard's backward pass end, counted from the start of that pass.
 type ends struct {
-	launched float64 // on the host
-	computed float64 // on the GPUs
-	summed   float64 // across the nodes
+	launched float64 // the host has launched all programs
+	computed float64 // the GPUs have computed the gradients
+	summed   float64 // the nodes have summed the gradients
 }
 
+// lastBackward simulates the last shard's backward pass leg by leg, and the all-reduce that overlaps with it.
 func (s step) lastBackward() (e ends) {
 	proxies := s.across(s.Proxies, s.proxyWire())
 	if s.EarlyProxies {
@@ -95,7 +96,7 @@ func (s step) update(e ends) float64 {
 	largest := math.Floor(early / largestPiece)
 	overlapped := min(s.upload(max(0, early-largestPiece)), s.within(largest*largestPiece)/4)
 	ready = max(ready, max(e.computed, e.launched+(smallerPieces+largest)*s.collective())+s.deliver(early)-overlapped)
-	return ready + scaling + 4*late/Bus // a small program inserts them, as one scales a leg
+	return ready + scaling + 4*late/Bus // a small program inserts the late sums, and costs as much as scaling a leg
 }
 
 // weights is the number of gradients.
@@ -107,12 +108,12 @@ func (s step) weights() float64 {
 	return weights
 }
 
-// deliver is the time in which sums reach the GPUs. Each gets its part from the host, and the others from its neighbours.
+// deliver is the time in which sums reach the GPUs. Each GPU gets its part from the host, and the other parts from its neighbours.
 func (s step) deliver(sums float64) float64 { return s.upload(sums) + s.within(sums)/4 }
 
 func (s step) upload(sums float64) float64 { return 4 * sums / float64(s.GPUs) / Bus }
 
-// proxyWire is how the proxies' gradients travel. They are never scaled to a byte.
+// proxyWire is the wire format of the proxies' gradients. They are never scaled to a byte.
 func (s step) proxyWire() string {
 	if s.Wire == "byte" {
 		return "short"
@@ -129,7 +130,7 @@ func (s step) collective() float64 {
 	return collective
 }
 
-// across is how long an all-reduce occupies the link, the connections or the cores, whichever is slowest.
+// across is the time of an all-reduce across workers: how long it occupies the link, the connections or the cores, whichever is slowest.
 func (s step) across(values float64, wire string) float64 {
 	const sentOfFour = 3. / 4 // the share of the values that each of the four measured ranks sends
 	sent := values * float64(s.world()-1) / float64(s.world())
@@ -138,7 +139,7 @@ func (s step) across(values float64, wire string) float64 {
 		cpu *= striping
 	}
 	cores := s.Cluster.Cores
-	if s.Workers > 1 { // they form a ring, in which each sums on one goroutine
+	if s.Workers > 1 { // the workers form a ring, in which each sums on one goroutine
 		cores = min(cores, float64(s.Workers))
 	}
 	if s.Workers > 1 && s.Nodes > 1 {
@@ -149,7 +150,7 @@ func (s step) across(values float64, wire string) float64 {
 
 // bandwidth is the bytes that a node sends in a second. Workers that share nodes, or are very many, form a ring, and so send to one peer.
 func (s step) bandwidth() float64 {
-	if s.Nodes == 1 { // its workers share memory
+	if s.Nodes == 1 { // the workers of one node share memory
 		return math.Inf(1)
 	}
 	peers := 1
@@ -161,7 +162,7 @@ func (s step) bandwidth() float64 {
 
 func (s step) world() int { return s.Nodes * s.Workers }
 
-// stripes is the number of connections to a peer. A worker opens them by all of its cores, whatever these do.
+// stripes is the number of connections to a peer. It depends on all cores of a worker, including those that do other work.
 func (s step) stripes() int {
 	return allreduce.ConnectionsPerPeer(s.world(), int(math.Round(s.Cluster.Cores+s.OtherCores))/s.Workers)
 }

@@ -12,46 +12,46 @@ package throughput
 
 // The hardware, in seconds and bytes. All of it is assumed.
 const (
-	Bus      = 50e9   // between the host and a GPU
-	Backward = 2. / 3 // the backward pass's share of a shard
+	Bus      = 50e9   // bytes per second between the host and a GPU
+	Backward = 2. / 3 // the backward pass's share of a shard's time
 
 	nvlink     = 300e9
-	collective = 0.5e-3 // to launch one, while the threads of all GPUs wait
-	scaling    = 0.1e-3 // to launch the program that scales a leg for the wire byte
+	collective = 0.5e-3 // seconds to launch a collective, while the threads of all GPUs wait
+	scaling    = 0.1e-3 // seconds to launch the program that scales a leg's gradients for train.wire byte
 )
 
 // Work is a training step. Times are in seconds, and sizes are numbers of values.
 type Work struct {
-	Shards        int     // of the global batch
+	Shards        int     // shards of the global batch
 	Compute       float64 // a GPU's time for a shard
-	Launch        float64 // its thread's time on the host for a shard
-	Embeddings    float64 // that the workers gather of a shard
+	Launch        float64 // the time of the GPU's host thread for a shard
+	Embeddings    float64 // values of a shard's embeddings, which the workers gather
 	Exchanged     float64 // bytes of images and feature maps that a worker sends for mixup
-	Head, Proxies float64 // gradients
-	Legs          []Leg   // of the backbone, from its last layer to its first
+	Head, Proxies float64 // numbers of gradients of the head and of the proxies
+	Legs          []Leg   // the backbone's backward pass, from its last layer to its first
 	Wire          string  // train.wire
 }
 
 // Leg is a part of the backward pass.
 type Leg struct {
 	Gradients       float64
-	Compute, Launch float64 // its shares of the pass
+	Compute, Launch float64 // the leg's shares of the backward pass's GPU time and launch time
 }
 
-// Cluster is equal nodes.
+// Cluster is a set of identical nodes.
 type Cluster struct {
 	Nodes      int
-	Workers    int     // of a node
-	GPUs       int     // of a worker
-	Cores      float64 // of a node, which are free for the all-reduce
-	OtherCores float64 // of a node, which launch kernels and load images
-	Gbit       float64 // that a node sends in a second
+	Workers    int     // workers of each node
+	GPUs       int     // GPUs of each worker
+	Cores      float64 // cores of a node that are free for the all-reduce
+	OtherCores float64 // cores of a node that launch kernels and load images
+	Gbit       float64 // Gbit/s that a node sends
 	NCCL       bool    // the link is InfiniBand or RoCE, and steps use --transport nccl if their wire is exact
 }
 
 func (c Cluster) allGPUs() int { return c.Nodes * c.Workers * c.GPUs }
 
-// Within is the time in which the GPUs of a worker all-reduce so many integers.
+// Within is the time in which the GPUs of one worker all-reduce the given number of integers.
 func Within(gpus int, values float64) float64 {
 	return 2 * 8 * values * float64(gpus-1) / float64(gpus) / nvlink
 }
@@ -68,8 +68,8 @@ func OneNode(gpus int, compute, values, host float64) float64 {
 // Seconds is the time of a step, if the data loader keeps up.
 func (k Costs) Seconds(w Work, c Cluster) float64 { return step{k, w, c}.seconds() }
 
-// Loaded is the time of a step whose images take so many CPU seconds to load, on all nodes together. The cluster's Cores are then all
-// that a node has. The data loader and the launches take as many of them as they need to keep up, and the all-reduce has the rest.
+// Loaded is the time of a step including the data loader. loading is the CPU seconds for the step's images, on all nodes together.
+// Here c.Cores counts all cores of a node. The loader and the launches take as many as they need, and the all-reduce gets the rest.
 func (k Costs) Loaded(w Work, c Cluster, loading float64) float64 {
 	const bisections = 40
 	all := c.Cores
@@ -80,7 +80,7 @@ func (k Costs) Loaded(w Work, c Cluster, loading float64) float64 {
 	if (step{k, w, c}).usesNCCL() {
 		return max(k.Seconds(w, c), other/max(all/2, all-float64(c.proxyCores())))
 	}
-	few, many := 0.0, all // for the all-reduce
+	few, many := 0.0, all // bounds on the cores for the all-reduce
 	for range bisections {
 		c.Cores = (few + many) / 2
 		c.OtherCores = all - c.Cores
@@ -98,7 +98,7 @@ func (k Costs) Busy(w Work, c Cluster) float64 {
 	return float64(w.Shards) * w.Compute / float64(c.allGPUs()) / k.Seconds(w, c)
 }
 
-// Cores is the least number of a node's cores for the all-reduce with which a step is about as fast as with any number.
+// Cores is the smallest number of cores per node for the all-reduce with which a step is about as fast as with unlimited cores.
 func (k Costs) Cores(w Work, c Cluster) int {
 	const most, tolerance = 1024, 0.02
 	if (step{k, w, c}).usesNCCL() {

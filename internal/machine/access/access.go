@@ -22,7 +22,8 @@ func CleanToken(given string) (string, error) {
 	return token, nil
 }
 
-// HasToken reports whether a request has the token as a bearer, or as the password of a browser's dialog. None has the empty token.
+// HasToken reports whether a request carries the token, as a bearer token or as the password of basic authentication. The empty token
+// matches no request.
 func HasToken(r *http.Request, token string) bool {
 	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {

@@ -13,10 +13,10 @@ type Caller int
 
 // The kinds of callers.
 const (
-	Remote       Caller = iota // It has not come through the loopback.
-	Unidentified               // It has, but the system does not tell its user.
+	Remote       Caller = iota // The request has not come through the loopback.
+	Unidentified               // The request has come through the loopback, but the system does not name its user.
 	OtherUser
-	Owner // It is this process's user, or root.
+	Owner // The caller is this process's user, or root.
 )
 
 // CallerOf tells who holds the other end of a request's connection.

@@ -35,7 +35,7 @@ type diagResponse struct {
 }
 
 const (
-	loopbackIndex = 1 // It is the same in every network namespace.
+	loopbackIndex = 1 // The loopback has this index in every network namespace.
 	anyCookie     = math.MaxUint64
 	// overflowUser stands for all users that have no id in this process's user namespace.
 	overflowUser = 65534
@@ -69,7 +69,7 @@ func userOf(client, server netip.AddrPort) (user int, known bool) {
 	return int(found.User), found.User != overflowUser || mapsAllUsers()
 }
 
-// askKernel does not wait, since the kernel responds while it takes the request.
+// askKernel sends a sock_diag request and returns the response. It never blocks, since the kernel responds while it takes the request.
 func askKernel(request diagRequest) (response diagResponse, err error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
@@ -91,6 +91,6 @@ func askKernel(request diagRequest) (response diagResponse, err error) {
 
 // mapsAllUsers reports whether every user of the machine has an id in this process's user namespace.
 func mapsAllUsers() bool {
-	ranges, _ := os.ReadFile("/proc/self/uid_map") // Without the file, that is not certain.
+	ranges, _ := os.ReadFile("/proc/self/uid_map") // Without the file, the answer is false.
 	return strings.Join(strings.Fields(string(ranges)), " ") == "0 0 4294967295"
 }

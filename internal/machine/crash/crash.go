@@ -20,14 +20,15 @@ const (
 	recent      = 3 // lines for which a logged error counts as the cause of what follows
 )
 
-// Cause is a writer for the standard error of a process. Its zero value is ready, and several goroutines may use it.
+// Cause is a writer for the standard error of a process, and keeps the line that best explains its end. The zero value is ready, and
+// several goroutines may use it.
 type Cause struct {
 	mu      sync.Mutex
-	partial []byte // of the line in progress
-	last    string // line, or the cause of the crash
+	partial []byte // the unfinished line
+	last    string // the last line, or the cause of the crash
 	crashed bool
 	logged  string
-	age     int // of logged, in lines
+	age     int // lines since the error in logged
 }
 
 // Write implements io.Writer.

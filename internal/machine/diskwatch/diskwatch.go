@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// failureLasts is how long a failed write counts at least. On a full disk, some small writes succeed between others.
+// failureLasts is the least time for which a failed write is reported. On a full disk, some small writes succeed between failures.
 const failureLasts = 5 * time.Second
 
 // Watch runs writes one at a time, so that the duration of one does not include the wait for another.
 type Watch struct {
-	turn      chan struct{} // unlike a mutex, a channel lets virtual time pass
+	turn      chan struct{} // a lock; unlike a mutex, a channel lets virtual time pass
 	simulated *Simulated    // nil outside tests
 
 	mu        sync.Mutex
 	writing   bool
 	changed   time.Time        // when a write last began or ended
-	durations [3]time.Duration // of the last successful writes
+	durations [3]time.Duration // durations of the last successful writes
 	failure   error
 	failed    time.Time
 }
@@ -29,7 +29,7 @@ type Health struct {
 	Typical time.Duration // the median of the last three writes, which ignores a single slow one
 	Pending time.Duration // how long the current write has taken so far, or 0
 	Idle    time.Duration // how long there has been no write, or 0
-	Failure error         // of a recent write, or nil
+	Failure error         // error of a recent write, or nil
 }
 
 // New returns a Watch that has seen no write.
@@ -77,7 +77,7 @@ func (w *Watch) end(err error) {
 	}
 }
 
-// Health never waits for the disk.
+// Health returns the state of the disk. It never waits for the disk.
 func (w *Watch) Health() Health {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// syncsPerWrite is that of a bbolt transaction: one fsync for its pages, and one for its header.
+// syncsPerWrite is the number of fsyncs in a bbolt transaction: one for its pages, and one for its header.
 const syncsPerWrite = 2
 
 // Simulated gives a disk faults, for tests in virtual time. The zero value has none.

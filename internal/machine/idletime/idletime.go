@@ -13,18 +13,18 @@ import (
 // Clock is a reading of a process's times. Without Linux's /proc, all of its time counts as idle.
 type Clock struct {
 	at        time.Time
-	wanted    time.Duration // in which its threads ran or waited for a core, summed over the threads
-	throttled time.Duration // in which its cgroup had used up its quota
+	wanted    time.Duration // time in which the threads ran or waited for a core, summed over the threads
+	throttled time.Duration // time in which the cgroup had used up its quota
 }
 
-// Now reads those of this process.
+// Now reads the times of this process.
 func Now() Clock { return read(os.DirFS("/"), time.Now()) }
 
 func read(root fs.FS, now time.Time) Clock {
 	c := Clock{at: now}
 	threads, _ := fs.Glob(root, "proc/self/task/*/schedstat") // the pattern is valid
 	for _, thread := range threads {
-		text, _ := fs.ReadFile(root, thread) // it may have ended
+		text, _ := fs.ReadFile(root, thread) // the thread may have ended
 		fields := strings.Fields(string(text))
 		for _, nanoseconds := range fields[:min(2, len(fields))] {
 			c.wanted += count(nanoseconds)
@@ -46,7 +46,7 @@ func counter(root fs.FS, file, key string) time.Duration {
 }
 
 func count(text string) time.Duration {
-	n, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 62) // what is no number counts as 0
+	n, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 62) // an invalid number counts as 0
 	return time.Duration(n)
 }
 

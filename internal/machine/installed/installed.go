@@ -1,5 +1,5 @@
-// Package installed says where the native libraries of a metrix installation may be. A program that extends metrix is in a folder
-// of its own, and uses those of the metrix in PATH. What another user has put into a shared temporary folder is part of no installation.
+// Package installed says where the native libraries of a metrix installation may be. A program that extends metrix is in a folder of
+// its own, and uses the libraries of the metrix in PATH. Files that another user has put into a shared temporary folder are ignored.
 package installed
 
 import (
@@ -20,7 +20,8 @@ func BesideProgram(name string) []string {
 	return beside(program, name)
 }
 
-// beside returns the path of a name in a program's folder. In a shared one, that must exist, and be of the user or the program's owner.
+// beside returns the path of a name in a program's folder. If the folder is shared, the file must exist and belong to this user or to
+// the program's owner.
 func beside(program, name string) []string {
 	path := filepath.Join(filepath.Dir(program), name)
 	if owner.Shared(filepath.Dir(program)) && !owner.Same(path, program) && !owner.Mine(path) {
@@ -47,7 +48,8 @@ func BesideMetrix(name string) []string {
 	return paths
 }
 
-// PythonPackages returns the folders of packages below the prefix of a Python. Some systems have those with libraries in lib64.
+// PythonPackages returns the package folders below the prefix of a Python installation. Some systems keep packages with native
+// libraries in lib64.
 func PythonPackages(prefix string) []string {
 	found, _ := filepath.Glob(filepath.Join(prefix, "lib*", "python3*", "*-packages")) // a malformed pattern finds nothing
 	return slices.DeleteFunc(found, func(packages string) bool { return owner.Stranger(filepath.Dir(filepath.Dir(packages))) })

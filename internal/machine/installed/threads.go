@@ -8,11 +8,11 @@ import (
 // environment is held while WithoutThreads has changed variables.
 var environment sync.Mutex
 
-// WithoutThreads calls load, which loads and starts a numerical library, so that this neither starts threads nor pins any.
+// WithoutThreads calls load, which loads and starts a numerical library, in such a way that the library neither starts nor pins threads.
 //
-// metrix calls such libraries from threads of its own. But OpenBLAS starts one for each core when it is loaded. And with OMP_PROC_BIND
-// or OMP_PLACES, an OpenMP runtime pins each thread that calls it to the first core, with all threads that this one starts later.
-// The libraries read their variables once, so these have their old values again afterwards.
+// metrix calls such libraries from threads of its own. But OpenBLAS starts a thread for each core when it is loaded. And with
+// OMP_PROC_BIND or OMP_PLACES, an OpenMP runtime pins each calling thread to the first core, along with all threads that this thread
+// starts later. The libraries read their environment variables once, so WithoutThreads restores the old values afterwards.
 func WithoutThreads(load func()) {
 	environment.Lock()
 	defer environment.Unlock()

@@ -1,6 +1,6 @@
 // Package netdevice describes the network interface that a worker uses, and finds a faster one.
 //
-// Speeds come from the kernel, and only those of hardware count: a virtual interface reports one that says nothing of the wire.
+// Speeds come from the kernel, and only the speeds of hardware count: the speed of a virtual interface says nothing about the wire.
 package netdevice
 
 import (
@@ -20,16 +20,16 @@ import (
 type Device struct {
 	Name      string
 	Addresses []netip.Addr
-	Mbit      int // of its hardware; 0 if that is unknown
+	Mbit      int // speed of the hardware in Mbit/s; 0 if it is unknown
 }
 
-// All lists those of this machine.
+// All lists the devices of this machine.
 func All() (devices []Device) {
-	interfaces, _ := net.Interfaces() // then none is described
+	interfaces, _ := net.Interfaces() // after an error, no device is listed
 	for _, i := range interfaces {
 		const up = net.FlagUp | net.FlagRunning
 		d := Device{Name: i.Name, Mbit: speed(os.DirFS("/sys/class/net"), i.Name, mostLayers)}
-		addresses, _ := i.Addrs() // then it is left out
+		addresses, _ := i.Addrs() // after an error, the interface is left out
 		for _, a := range addresses {
 			prefix, err := netip.ParsePrefix(a.String())
 			if err == nil && prefix.Addr().IsGlobalUnicast() {
@@ -43,11 +43,11 @@ func All() (devices []Device) {
 	return devices
 }
 
-// NameOf returns the interface that has an address, or is empty.
+// NameOf returns the name of the interface that has an address, or "".
 func NameOf(address netip.Addr) string {
-	interfaces, _ := net.Interfaces() // then none has it
+	interfaces, _ := net.Interfaces() // after an error, no interface is found
 	for _, i := range interfaces {
-		addresses, _ := i.Addrs() // likewise
+		addresses, _ := i.Addrs() // after an error, the interface is skipped
 		for _, a := range addresses {
 			prefix, err := netip.ParsePrefix(a.String())
 			if err == nil && prefix.Addr() == address {
@@ -74,7 +74,7 @@ func speed(sys fs.FS, name string, layers int) (mbit int) {
 		return err == nil
 	}
 	if !has("device") && layers > 0 {
-		entries, _ := fs.ReadDir(sys, name) // then nothing is below it
+		entries, _ := fs.ReadDir(sys, name) // after an error, no lower interface is found
 		for _, e := range entries {
 			if lower, found := strings.CutPrefix(e.Name(), "lower_"); found {
 				mbit = max(mbit, speed(sys, lower, layers-1))
@@ -82,14 +82,14 @@ func speed(sys fs.FS, name string, layers int) (mbit int) {
 		}
 	}
 	if has("device") || has("bonding") && mbit > 0 {
-		text, _ := fs.ReadFile(sys, path.Join(name, "speed")) // a driver may not know it
+		text, _ := fs.ReadFile(sys, path.Join(name, "speed")) // a driver may not know the speed
 		mbit, _ = strconv.Atoi(strings.TrimSpace(string(text)))
 	}
 	return max(0, mbit)
 }
 
-// Describe names the device that has an address, and advises a faster one. Either is empty if there is none. No device counts as faster
-// than one whose speed is unknown.
+// Describe returns a sentence that names the device with the address own, and advice if another device is faster. Either is empty if
+// there is no such device. If the device's speed is unknown, no other counts as faster.
 func Describe(devices []Device, own netip.Addr) (used, advice string) {
 	var current, fastest Device
 	for _, d := range devices {
@@ -119,7 +119,7 @@ func Describe(devices []Device, own netip.Addr) (used, advice string) {
 
 func gbit(mbit int) string { return fmt.Sprintf("%g Gbit/s", float64(mbit)/1000) }
 
-// Source is the address of this machine from which packets to another go out, or the zero address. It sends nothing.
+// Source returns the local address from which packets to address (host:port) would go out, or the zero address. It sends nothing.
 func Source(address string) netip.Addr {
 	c, err := net.Dial("udp", address)
 	if err != nil {

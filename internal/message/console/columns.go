@@ -11,11 +11,11 @@ import (
 
 const (
 	columnGap   = 2
-	leastColumn = 10 // columns to which a cell is shortened, however narrow the terminal is
+	leastColumn = 10 // least width to which a cell is shortened, however narrow the terminal is
 )
 
-// Columns writes rows of equal length as left-aligned columns beside a label. Where they do not fit, the widest cells lose their beginning,
-// which says least in a path.
+// Columns writes rows of equal length as left-aligned columns beside a label. If the columns do not fit, the widest cells
+// lose their beginning, which is the least informative part of a path.
 func (c *Console) Columns(style Style, label string, rows [][]string) {
 	widths := c.narrowed(widthsOf(rows))
 	lines := make([]string, len(rows))
@@ -40,7 +40,7 @@ func widthsOf(rows [][]string) []int {
 	return widths
 }
 
-// excess is by how much columns are too wide for the terminal.
+// excess returns the number of characters by which columns of these widths are too wide for the terminal.
 func (c *Console) excess(widths []int) int {
 	excess := margin + 1 + columnGap*(len(widths)-1) - c.width()
 	for _, width := range widths {
@@ -49,7 +49,7 @@ func (c *Console) excess(widths []int) int {
 	return excess
 }
 
-// narrowed takes the excess from the widest columns.
+// narrowed shrinks the widest columns until all fit the terminal, or none is wider than leastColumn.
 func (c *Console) narrowed(widths []int) []int {
 	for excess := c.excess(widths); excess > 0 && slices.Max(widths) > leastColumn; excess-- {
 		widths[slices.Index(widths, slices.Max(widths))]--

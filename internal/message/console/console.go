@@ -1,7 +1,8 @@
 // Package console draws on a terminal: labelled paragraphs, and one live line below them.
 //
-// The live line is drawn only when it is set, never by a timer, so it cannot reappear after it was cleared. It uses only carriage returns and
-// spaces, which notebooks understand, too. Control characters in all texts are escaped.
+// The live line shows progress, and is redrawn in place. It is drawn only when it is set, never by a timer, so it cannot
+// reappear after it was cleared. It uses only carriage returns and spaces, which notebooks understand, too. Control characters
+// in all texts are escaped.
 package console
 
 import (
@@ -35,8 +36,8 @@ const LabelWidth = margin - 1
 
 const (
 	margin       = 10  // columns before the text of a paragraph
-	assumedWidth = 100 // of a terminal that does not tell its own
-	leastText    = 20  // columns to which a paragraph is wrapped, however narrow the terminal is
+	assumedWidth = 100 // width of a terminal that does not report its size
+	leastText    = 20  // least width to which a paragraph is wrapped, however narrow the terminal is
 )
 
 // Console is a terminal. Several goroutines may use it.
@@ -46,7 +47,7 @@ type Console struct {
 	colour bool
 
 	mu   sync.Mutex
-	live string // the line that is drawn; the cursor is at its start
+	live string // the live line as it is drawn; the cursor is at its start
 }
 
 // file is an *os.File, or a wrapper of one.
@@ -57,14 +58,14 @@ type file interface {
 
 // Open returns nil unless w is a terminal. NO_COLOR turns colours off.
 //
-// Open MPI gives each task a pseudo-terminal, wherever its own output goes. That counts as none.
+// Open MPI gives each task a pseudo-terminal, wherever the launcher's own output goes. That does not count as a terminal.
 func Open(w io.Writer) *Console {
 	f, ok := usertext.Raw(w).(file)
 	if !ok || !term.IsTerminal(int(f.Fd())) || os.Getenv("OMPI_COMM_WORLD_SIZE") != "" {
 		return nil
 	}
 	width := func() int {
-		columns, _, _ := term.GetSize(int(f.Fd())) // 0 with an error
+		columns, _, _ := term.GetSize(int(f.Fd())) // 0 if there is an error
 		return cmp.Or(columns, assumedWidth)
 	}
 	return &Console{out: f, width: width, colour: os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
@@ -118,7 +119,7 @@ func (c *Console) paint(style Style, text string) string {
 	return "\x1b[" + string(style) + "m" + text + "\x1b[0m"
 }
 
-// wrap breaks a text at spaces. A longer word, such as a path, stays whole.
+// wrap breaks a text into lines at spaces. A word that is longer than width, such as a path, stays whole.
 func wrap(text string, width int) (lines []string) {
 	for word := range strings.SplitSeq(text, " ") {
 		last := len(lines) - 1

@@ -10,8 +10,10 @@ import (
 )
 
 const (
-	leastDescription = 36 // columns beside a table's names; with fewer, descriptions go below their names
-	stackedIndent    = 4  // of such a description, and of a command's further lines
+	// leastDescription is the least width beside a table's names. With less room, descriptions go below their names.
+	leastDescription = 36
+	// stackedIndent is the indentation of a description below its name, and of a command's continuation lines.
+	stackedIndent = 4
 )
 
 var (
@@ -27,7 +29,7 @@ func (c *Console) Help(text string) error {
 	return err
 }
 
-// wrapHelp fits a help text to a width. Empty lines separate its blocks, and those under "Usage:" and "Examples:" are commands.
+// wrapHelp fits a help text to a width. Empty lines separate its blocks. The blocks "Usage:" and "Examples:" hold commands.
 func wrapHelp(text string, width int) (lines []string) {
 	for i, block := range strings.Split(strings.TrimRight(text, "\n"), "\n\n") {
 		if i > 0 {
@@ -97,7 +99,7 @@ func wrapEntries(entries []entry, width int) (lines []string) {
 	return lines
 }
 
-// nameIndent is the column at which a row's name begins. That of a flag is where its long form begins.
+// nameIndent returns the column at which a row's name begins. For a flag, it is the column of the long form.
 func nameIndent(name string) int {
 	text := strings.TrimLeft(name, " ")
 	if strings.HasPrefix(text, "-") {

@@ -12,10 +12,10 @@ import (
 
 const (
 	barCells = 12
-	barFrom  = 80 // columns; a narrower terminal needs them for the text
+	barFrom  = 80 // least terminal width for a progress bar; a narrower terminal needs the room for the text
 )
 
-// Live draws the live line: stage, bar, count and time left, and then as many of some figures as fit.
+// Live draws the live line: stage, progress bar, count and time left, followed by the figures that fit.
 func (c *Console) Live(s progress.Status, figures ...string) {
 	width := c.width() - 1 // some terminals wrap at the last column
 	label, text := "", usertext.Line(s.String())

@@ -21,9 +21,9 @@ func (c *Console) Page(markdown string) error {
 	if command := strings.Fields(cmp.Or(os.Getenv("PAGER"), "less")); len(command) > 0 && os.Getenv("TERM") != "dumb" {
 		pager := exec.Command(command[0], command[1:]...)
 		pager.Stdin, pager.Stdout, pager.Stderr = strings.NewReader(text), c.out, os.Stderr
-		pager.Env = append([]string{"LESS=FX"}, os.Environ()...) // unless the user has options: less ends at once if the text fits
+		pager.Env = append([]string{"LESS=FX"}, os.Environ()...) // less exits at once if the text fits, unless the user has set LESS
 		if pager.Start() == nil {
-			signal.Ignore(os.Interrupt) // which is the pager's to handle
+			signal.Ignore(os.Interrupt) // the pager handles Ctrl-C
 			defer signal.Reset(os.Interrupt)
 			return pager.Wait()
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// Table is Columns for cells that must stay whole. Where they do not fit, it leaves out the columns with the minor headings, in that
-// order, and then continues the widest cells on further lines.
+// Table is like Columns, but for cells that must stay whole. If the columns do not fit, it leaves out the columns whose
+// headings are in minor, in that order, and then wraps the widest cells onto further lines.
 func (c *Console) Table(style Style, label string, rows [][]string, minor ...string) {
 	for _, heading := range minor {
 		column := slices.Index(rows[0], heading)
@@ -21,7 +21,7 @@ func (c *Console) Table(style Style, label string, rows [][]string, minor ...str
 	widths := c.narrowed(widthsOf(rows))
 	var lines []string
 	for _, row := range rows {
-		var parts [][]string // of the row, line by line
+		var parts [][]string // the row's cells, line by line
 		for column, cell := range row {
 			for i, part := range pieces(usertext.Line(cell), widths[column]) {
 				if i == len(parts) {

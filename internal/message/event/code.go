@@ -14,45 +14,45 @@ type Code string
 
 // The codes of errors.
 const (
-	TimedOut          Code = "timed_out"          // a worker has waited for --timeout, and a new one would wait alike
+	TimedOut          Code = "timed_out"          // a worker has waited for --timeout, and a new worker would do the same
 	OtherRun          Code = "other_run"          // the output folder has a run of another recipe, or of other images
 	ModelUnreachable  Code = "model_unreachable"  // Subject names a model that cannot be downloaded
 	LeaderUnreachable Code = "leader_unreachable" // a run is active, but does not answer on this machine
-	SumHung           Code = "sum_hung"           // the first sum or copy among a worker's GPUs has not ended
+	SumHung           Code = "sum_hung"           // the first all-reduce or copy among a worker's GPUs has not finished
 	WholeShards       Code = "whole_shards"       // a task has found that shards cannot be embedded one by one
 	NoImages          Code = "no_images"          // a worker has left because it cannot read its images
 )
 
 // The codes of what a worker tells its supervisor.
 const (
-	Device        Code = "device"          // where it computes
-	GPUProblem    Code = "gpu_problem"     // why it uses no GPU, or should not
-	WrongPeerCopy Code = "wrong_peer_copy" // copies and sums between its GPUs go through the host
-	WrongSum      Code = "wrong_sum"       // the sums among its GPUs go through the host
+	Device        Code = "device"          // the device on which the worker computes
+	GPUProblem    Code = "gpu_problem"     // why the worker uses no GPU, or should use none
+	WrongPeerCopy Code = "wrong_peer_copy" // copies and sums between the worker's GPUs go through the host
+	WrongSum      Code = "wrong_sum"       // sums among the worker's GPUs go through the host
 	CacheFreed    Code = "cache_freed"     // what it has deleted from its cache, and why
 	Telemetry     Code = "telemetry"       // why metrics or spans are lost
-	Network       Code = "network"         // the interface that its gradients take
-	FasterNetwork Code = "faster_network"  // another interface is faster
-	SlowTransport Code = "slow_transport"  // why gradients do not go from GPU to GPU, as was asked
-	Bandwidth     Code = "bandwidth"       // that NCCL has reached
-	Unsaved       Code = "unsaved"         // Subject is the step at which it stops without a checkpoint
-	OtherHardware Code = "other_hardware"  // it was refused, because its CPU or GPU rounds differently
+	Network       Code = "network"         // the network interface that carries the worker's gradients
+	FasterNetwork Code = "faster_network"  // another network interface is faster
+	SlowTransport Code = "slow_transport"  // why gradients do not go from GPU to GPU, although that was asked for
+	Bandwidth     Code = "bandwidth"       // the bus bandwidth that NCCL has reached
+	Unsaved       Code = "unsaved"         // Subject is the step at which the worker stops without a checkpoint
+	OtherHardware Code = "other_hardware"  // the worker was refused, because its CPU or GPU rounds differently
 )
 
 // The codes of what a pod tells metrix job.
 const (
 	RunBegins   Code = "run"
-	TwinBegins  Code = "twin" // the run without mixup
+	TwinBegins  Code = "twin" // the twin is the same run without mixup
 	RefitBegins Code = "refit"
 	Progress    Code = "progress"
-	SetupNote   Code = "setup" // about the data or the recipe, so the runs of a sweep have the same
+	SetupNote   Code = "setup" // a note on the data or the recipe, which the runs of a sweep have in common
 	Incident    Code = "incident"
 )
 
 // The codes of notes about a threshold that was calibrated after training.
 const (
-	Calibrated      Code = "calibrated"       // a resumed run had one
-	CalibrationLost Code = "calibration_lost" // its model no longer has it
+	Calibrated      Code = "calibrated"       // the model of a resumed run had a calibrated threshold
+	CalibrationLost Code = "calibration_lost" // that threshold no longer applies to the run's model
 )
 
 // The codes of notes on a dataset.
@@ -130,7 +130,7 @@ func (c Code) MarkAbout(subject string, err error) error {
 	return codedError{err, c, subject}
 }
 
-// OfError returns an error as one line, with the outermost code that it has.
+// OfError returns an error as an event of one line, with the outermost code in the error's chain.
 func OfError(err error) Event {
 	var coded codedError
 	errors.As(err, &coded)

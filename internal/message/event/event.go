@@ -16,21 +16,22 @@ type Kind string
 // The kinds. The detailed output has all of them.
 const (
 	Detail  Kind = ""
-	Remark  Kind = "remark"  // asks for nothing, and is kept for the report
+	Remark  Kind = "remark"  // needs no action, and is kept for the report
 	Warning Kind = "warning" // says what to do, on the terminal and in the report
 )
 
-// Event is something that a run tells.
+// Event is a message of a run for the user. The detailed output, which scripts read, has a line for every event. A terminal
+// shows warnings, and other events only if they have a Topic.
 type Event struct {
 	Kind    Kind   `json:"kind"`
 	Code    Code   `json:"code,omitempty"`
 	Subject string `json:"subject,omitempty"` // the value that goes with Code
 	Text    string `json:"text"`
 	Remedy  string `json:"remedy,omitempty"`  // what to do, unless Text says it; for the terminal and the report
-	Lasting bool   `json:"lasting,omitempty"` // it holds after a resume, which does not tell it again
+	Lasting bool   `json:"lasting,omitempty"` // the event still holds after a resume, which does not repeat it
 
-	Prefix string `json:"-"` // of its line in the detailed output
-	Topic  string `json:"-"` // if not empty, a terminal shows it under this word, although it is no warning
+	Prefix string `json:"-"` // beginning of the event's line in the detailed output
+	Topic  string `json:"-"` // if not empty, a terminal shows the event under this label, even if it is no warning
 	Always bool   `json:"-"` // Always makes a terminal show the event even without a topic, and each time that it is sent.
 }
 
@@ -53,7 +54,7 @@ func Field(name, value string) Event {
 // Note returns a remark.
 func Note(text string) Event { return Event{Kind: Remark, Prefix: "Note: ", Text: text} }
 
-// Advice returns a warning that the detailed output calls a note.
+// Advice returns a warning whose line in the detailed output begins with "Note: ".
 func Advice(text string) Event { return Event{Kind: Warning, Prefix: "Note: ", Text: text} }
 
 // Warn returns a warning.
@@ -64,7 +65,7 @@ func Mishap(text string) Event {
 	return Event{Kind: Remark, Code: Incident, Topic: "recovery", Text: text, Lasting: true}
 }
 
-// About returns a detail that a terminal shows, too.
+// About returns a detail that a terminal shows, too, under the label topic.
 func About(topic, text string) Event { return Event{Topic: topic, Text: text} }
 
 // Each returns an event like e for each text that is not empty.
@@ -85,5 +86,5 @@ func (e Event) Sentence() string {
 	return strings.TrimSuffix(e.Text, ".") + ". " + e.Remedy
 }
 
-// Line is the event in the detailed output, on which scripts rely.
+// Line returns the event's line in the detailed output, on which scripts rely.
 func (e Event) Line() string { return e.Prefix + e.Text }

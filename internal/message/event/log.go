@@ -28,7 +28,7 @@ type quiet logged
 // LogValue returns an empty group, which handlers leave out.
 func (quiet) LogValue() slog.Value { return slog.GroupValue() }
 
-// Forward returns a handler that passes all records to next, and also writes those with an Attr to w, each as one tagged line.
+// Forward returns a handler that passes all records to next. It also writes each record with a Code.Attr to w, as a tagged line.
 func Forward(next slog.Handler, w io.Writer) slog.Handler { return forwarder{next, w} }
 
 // ForwardDefault makes the default logger forward its events too, for code that has no logger of its own. Its lines keep their form.

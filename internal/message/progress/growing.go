@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Growing is a phase that finds its total on the way. It is safe for concurrent use.
+// Growing is a phase whose total is discovered while it runs. It is safe for concurrent use.
 type Growing struct {
 	show  func(Status)
 	began time.Time
@@ -14,12 +14,12 @@ type Growing struct {
 	status Status // status has the elapsed time at which it was last shown.
 }
 
-// LoggedGrowing is Logged for such a phase, which the caller ends.
+// LoggedGrowing is Logged for a Growing phase. The caller must call End.
 func LoggedGrowing(what string) *Growing {
 	return &Growing{show: logged(), began: time.Now(), status: Status{What: what}}
 }
 
-// Add counts some things as done, and some more as due. With neither, it is a sign of life.
+// Add adds done to the count of finished items, and due to the total. If both are 0, the call is only a sign of life.
 func (g *Growing) Add(done, due int) {
 	advanceBy(done)
 	g.mu.Lock()

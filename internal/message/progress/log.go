@@ -9,14 +9,14 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// A phase gets its first line after firstLine, and further ones every logEvery. A supervisor takes these lines for a sign of life, for
-// which it waits at least a minute.
+// A phase gets its first log line after firstLine, and further lines every logEvery. A supervisor takes these lines as a
+// sign of life, and waits at least a minute for one.
 const (
 	firstLine = 5 * time.Second
 	logEvery  = 30 * time.Second
 )
 
-// Log returns what writes the progress of long phases to a log.
+// Log returns a function that writes the progress of long phases to a log.
 func Log(log *slog.Logger) func(Status) {
 	var last time.Time
 	return func(s Status) {
@@ -39,13 +39,13 @@ func logged() func(Status) {
 	return Log(slog.Default())
 }
 
-// Display is a log handler that shows phases in another way.
+// Display is a log handler whose Show receives the progress of phases, which is then not logged.
 type Display struct {
 	slog.Handler
 	Show func(Status)
 }
 
-// Reading returns r, a file of a size, and logs how far it has been read if that takes long.
+// Reading wraps r, a file of size bytes, and logs how much of it has been read if that takes long.
 func Reading(r io.Reader, name string, size int64) io.Reader {
 	return io.TeeReader(r, Mebibytes(Logged("MiB of "+name+" read", int(size>>20))))
 }

@@ -1,4 +1,7 @@
-// Package progress lets long work report how far it is to whoever has started it, through the context.
+// Package progress lets long work report its progress to whoever has started it, through the context.
+//
+// A phase is a piece of work that counts items, such as images embedded, up to a total. A stage is a part of a run, such as
+// the head search, and has any number of phases.
 package progress
 
 import (
@@ -10,17 +13,17 @@ import (
 	"time"
 )
 
-// Status is how far a phase is.
+// Status is the progress of a phase.
 type Status struct {
-	Stage       string // of the run; empty if it stays the same
-	What        string // is counted, such as "images embedded"
+	Stage       string // the run's stage; empty if it has not changed
+	What        string // what is counted, such as "images embedded"
 	Done, Total int    // both 0 if nothing is counted
 	Elapsed     time.Duration
-	Estimate    time.Duration // of the time left, where that does not follow from Elapsed
-	Shared      bool          // it counts only this worker's share
+	Estimate    time.Duration // time left, where that does not follow from Elapsed
+	Shared      bool          // the counts cover only this worker's share
 
 	OfRun   bool          // the phase is one stage of a run
-	RunLeft time.Duration // the time left of that run; 0 if that is not known
+	RunLeft time.Duration // time left of the whole run; 0 if unknown
 }
 
 // Finished reports whether this is the last status of its phase.
@@ -34,7 +37,7 @@ func (s Status) Left() time.Duration {
 	return cmp.Or(s.Estimate, time.Duration(float64(s.Elapsed)*float64(s.Total-s.Done)/float64(s.Done)))
 }
 
-// String writes it for people, without the stage.
+// String formats the status for people, without the stage.
 func (s Status) String() string {
 	text := s.What
 	if s.Total > 0 {
@@ -64,22 +67,22 @@ func With(ctx context.Context, show func(Status)) context.Context {
 	return context.WithValue(ctx, key{}, show)
 }
 
-// Begin begins a phase. The function that it returns counts n more things as done; several goroutines may call it.
+// Begin begins a phase. The function that it returns counts n more items as done; several goroutines may call it.
 func Begin(ctx context.Context, what string, total int) (add func(n int)) {
-	return begin(shower(ctx), Status{What: what, Total: total})
+	return begin(showFunc(ctx), Status{What: what, Total: total})
 }
 
 // BeginShare is Begin for one worker's share of a phase. It shows the total at once, so that the sum over the workers is right.
 func BeginShare(ctx context.Context, what string, total int) (add func(n int)) {
-	show, s := shower(ctx), Status{What: what, Total: total, Shared: true}
+	show, s := showFunc(ctx), Status{What: what, Total: total, Shared: true}
 	if show != nil {
 		show(s)
 	}
 	return begin(show, s)
 }
 
-// Part returns a context for work that is n things of a larger phase, which add counts. A phase of that context is not shown itself, but
-// counts them in proportion. end counts the rest.
+// Part returns a context for work that makes up n items of a larger phase, which add counts. A phase begun in that context
+// is not shown itself, but advances the n items in proportion. end counts the items that remain.
 func Part(ctx context.Context, add func(n int), n int) (part context.Context, end func()) {
 	var mu sync.Mutex
 	counted := 0
@@ -94,7 +97,8 @@ func Part(ctx context.Context, add func(n int), n int) (part context.Context, en
 	return With(ctx, show), func() { reach(n) }
 }
 
-func shower(ctx context.Context) func(Status) {
+// showFunc returns the function that With has stored in the context, or nil.
+func showFunc(ctx context.Context) func(Status) {
 	show, _ := ctx.Value(key{}).(func(Status))
 	return show
 }

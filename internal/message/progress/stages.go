@@ -18,9 +18,9 @@ const (
 // Steps is what the stage Training counts.
 const Steps = "steps"
 
-// Enter tells that a stage begins, with a status that counts nothing. The phases that follow belong to it.
+// Enter reports that a stage begins, with a status that counts nothing. The phases that follow belong to that stage.
 func Enter(ctx context.Context, stage string) {
-	if show := shower(ctx); show != nil {
+	if show := showFunc(ctx); show != nil {
 		show(Status{Stage: stage})
 	}
 }

@@ -1,4 +1,4 @@
-// Package usererror marks errors that trying again cannot mend, and words errors for people.
+// Package usererror marks errors that a retry cannot fix, and formats errors for people.
 package usererror
 
 import (
@@ -10,7 +10,7 @@ type mistake struct{ error }
 
 func (m mistake) Unwrap() error { return m.error }
 
-// Mark marks err as one that the user must mend: a wrong flag, recipe or data set. nil stays nil.
+// Mark marks err as an error that the user must fix: a wrong flag, recipe or dataset. nil stays nil.
 func Mark(err error) error {
 	if err == nil {
 		return nil
@@ -21,7 +21,7 @@ func Mark(err error) error {
 // Is reports whether an error, or one that it wraps, is marked.
 func Is(err error) bool { return errors.As(err, new(mistake)) }
 
-// Sentence is an error on one line.
+// Sentence returns an error's message on one line.
 func Sentence(err error) string {
 	var lines []string
 	for line := range strings.Lines(err.Error()) {

@@ -8,21 +8,22 @@ import (
 	"strings"
 )
 
-// mark makes text of a cell that a spreadsheet would compute. The blank tells it from an apostrophe that is part of a label.
+// mark is the prefix that makes a spreadsheet treat a cell as text instead of computing it. The space distinguishes it from
+// an apostrophe that is part of a label.
 const mark = "' "
 
 // The page of metrix audit has the same two patterns in its script.
 var (
-	formula  = regexp.MustCompile(`^(' |\s)*[-=+@－＝＋＠]`) // also with marks, so that a text that starts with one reads back
+	formula  = regexp.MustCompile(`^(' |\s)*[-=+@－＝＋＠]`) // skips marks, so that a text that starts with one reads back unchanged
 	negative = regexp.MustCompile(`^-\d+(\.\d+)?$`)
 )
 
 const months = `jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t|tember)?|oct(ober)?|nov(ember)?|dec(ember)?`
 
 var (
-	// numeric has no other letters than those of an exponent, a date or a time.
+	// numeric matches a text with no letters other than those of an exponent, a date or a time.
 	numeric = regexp.MustCompile(`(?i)^(\PL|[\d.]e[-+]?\d|\dt\d|\d ?[ap]m|` + months + `)+$`)
-	// plainInteger is shown and saved by a spreadsheet as it was written.
+	// plainInteger matches an integer that a spreadsheet shows and saves as it was written.
 	plainInteger = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`)
 	constant     = regexp.MustCompile(`(?i)^\s*(true|false|#n/a)\s*$`)
 )
@@ -35,8 +36,8 @@ func isConverted(text string) bool {
 
 // CSV writes rows as a file in which no cell is a formula. Cell reads its cells back.
 //
-// In the columns with the indices names, such texts as 007, 1e-3 and 1-2 get the mark too, which Cell leaves there. Labels are no such
-// columns: they are often numbers, and scripts join them with other tables.
+// names lists the indices of the columns that hold names. In those, texts such as 007, 1e-3 and 1-2 get the mark too, and Cell
+// does not remove it. Columns of labels are not listed: labels are often numbers, and scripts join them with other tables.
 func CSV(rows [][]string, names ...int) ([]byte, error) {
 	var b bytes.Buffer
 	w := csv.NewWriter(&b)

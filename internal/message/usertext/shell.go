@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// plainWord needs no quotes in a shell. zsh expands a word that starts with =.
+// plainWord matches a word that needs no quotes in a shell. zsh expands a word that starts with =.
 var plainWord = regexp.MustCompile(`^[\pL\pN_@%+:,./-][\pL\pN_@%+=:,./-]*$`)
 
 // Quote writes an argument of a command that users paste into a shell. The name of a file that starts with a dash gets ./
@@ -24,7 +24,7 @@ func Quote(word string) string {
 	case Line(word) == word:
 		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}
-	var b strings.Builder // only $'...' can spell what a terminal must not get
+	var b strings.Builder // only $'...' can spell characters that must not reach a terminal
 	for _, c := range []byte(word) {
 		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
 			fmt.Fprintf(&b, `\%03o`, c)

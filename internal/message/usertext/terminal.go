@@ -16,8 +16,8 @@ func control(r rune) bool {
 	return unicode.IsControl(r) || r >= '\u2028' && r <= '\u202e' || r >= '\u2066' && r <= '\u2069'
 }
 
-// escape writes control characters other than those in keep as JSON and YAML do in quotes, so that these formats keep their
-// meaning, and bytes that are not UTF-8 as \xfc.
+// escape writes control characters, except those in keep, as JSON and YAML do inside quotes, so that these formats keep
+// their meaning. It writes bytes that are not UTF-8 in the form \xfc.
 func escape(text, keep string) string {
 	var b strings.Builder
 	for len(text) > 0 {
@@ -42,7 +42,7 @@ func escape(text, keep string) string {
 // Line escapes all control characters of a text that must stay on its line, or in its column.
 func Line(text string) string { return escape(text, "") }
 
-// writer escapes what is written to another one.
+// writer escapes control characters and passes the text on to out.
 type writer struct{ out io.Writer }
 
 // NewWriter returns a writer that escapes all control characters but newlines and tabs. A character must not be split

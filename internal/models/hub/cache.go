@@ -15,32 +15,33 @@ import (
 // The umask alone limits who may write, so that a group can share the cache.
 const folderMode, fileMode = 0o777, 0o666
 
-// folder is that of the network in the cache.
+// folder returns the model's folder in the cache.
 func (c *Client) folder() string {
 	return filepath.Join(c.cache, "models--"+strings.ReplaceAll(c.name.Repo, "/", "--"))
 }
 
-// ref is the file that remembers the commit of a branch or tag.
+// ref returns the path of the file that records the commit of the client's branch or tag.
 func (c *Client) ref() string {
 	return filepath.Join(c.folder(), "refs", filepath.FromSlash(cmp.Or(c.name.Revision, "main")))
 }
 
-// absence is the file that remembers that a commit has no file of a name.
+// absence returns the path of the marker which records that a commit does not have a file.
 func (c *Client) absence(commit, file string) string {
 	return filepath.Join(c.folder(), ".no_exist", commit, file)
 }
 
-// lastCommit is the commit of this client, or else the last one that is known here, or "".
+// lastCommit returns the client's commit, or else the last commit that the cache has recorded, or "".
 func (c *Client) lastCommit() string {
 	if c.commit != "" {
 		return c.commit
 	}
-	text, _ := os.ReadFile(disk.Fresh(c.ref())) // without it the server must be asked
+	text, _ := os.ReadFile(disk.Fresh(c.ref())) // without this file the server must be asked
 	return strings.TrimSpace(string(text))
 }
 
-// kept returns the path of a file of a commit if it is in the cache, or an fs.ErrNotExist if it is known that there is none.
-func (c *Client) kept(commit, file string) (string, error) {
+// cached returns the path of a commit's file if the cache has it, and an fs.ErrNotExist if the cache knows that there is no
+// such file. Otherwise it returns "" and nil.
+func (c *Client) cached(commit, file string) (string, error) {
 	if commit == "" {
 		return "", nil
 	}
@@ -66,10 +67,11 @@ func remember(path, text string) {
 	}
 }
 
-// private is a name beside path that no other process has, on any machine.
+// private returns a temporary name beside path that no other process uses, on any machine.
 func private(path string) string { return path + "." + rand.Text() + incomplete }
 
-// unwritable says so of the cache. It is no fs.ErrNotExist, which would be one of the network.
+// unwritable returns the error of a cache that cannot be written. It does not wrap err, because callers would take an
+// fs.ErrNotExist to mean that the model lacks the file.
 func unwritable(err error) error {
 	return fmt.Errorf("the cache of Hugging Face: %v; set HF_HOME to a folder that can be written, or HF_HUB_OFFLINE=1 to use only what is cached", err)
 }

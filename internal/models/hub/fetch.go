@@ -23,22 +23,22 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// ErrAway says that a server does not give a file now, or not to this machine. It may later.
+// ErrAway says that a server does not deliver a file now, or not to this machine. A later attempt may succeed.
 var ErrAway = errors.New("the server is away")
 
-// unreachable is the error of a server that did not answer, or not as one that works. It is an ErrAway.
+// unreachable is the error of a server that gave no answer, or a faulty one. It is an ErrAway.
 type unreachable struct{ error }
 
 func (e *unreachable) Is(target error) bool { return target == ErrAway }
 
 func (e *unreachable) Unwrap() error { return e.error }
 
-// about is what a server says of a file.
-type about struct {
+// metadata is what a server says about a file.
+type metadata struct {
 	commit string
-	etag   string // SHA-256 of large files, git's name of small ones
+	etag   string // SHA-256 of a large file, git's blob hash of a small one
 	size   int64
-	url    string // where its contents are
+	url    string // where the contents can be downloaded
 	absent bool   // the server says expressly that the commit has no such file
 }
 
@@ -65,10 +65,10 @@ func (c *Client) request(ctx context.Context, method, address string) (*http.Req
 	return r, nil
 }
 
-// look asks for a file without its contents. Large files are on another server, to which the answer leads; networks that
-// have another name by now are found.
-func (c *Client) look(ctx context.Context, file string) (a about, err error) {
-	waiting, cancel := context.WithTimeout(ctx, c.ask)
+// headRequest asks for a file's metadata. It follows redirects on the same host, so that renamed models are found. A redirect
+// to another host, where large files are stored, is not followed but becomes the URL of the contents.
+func (c *Client) headRequest(ctx context.Context, file string) (a metadata, err error) {
+	waiting, cancel := context.WithTimeout(ctx, c.headTimeout)
 	defer cancel()
 	client := http.Client{CheckRedirect: func(r *http.Request, via []*http.Request) error {
 		if len(via) > 5 || r.URL.Host != via[0].URL.Host {
@@ -80,7 +80,7 @@ func (c *Client) look(ctx context.Context, file string) (a about, err error) {
 	if err != nil {
 		return a, err
 	}
-	r.Header.Set("Accept-Encoding", "identity") // for the size
+	r.Header.Set("Accept-Encoding", "identity") // so that Content-Length is the file's size
 	answer, err := client.Do(r)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -90,8 +90,8 @@ func (c *Client) look(ctx context.Context, file string) (a about, err error) {
 		return a, event.ModelUnreachable.MarkAbout(c.name.String(), err)
 	}
 	_ = answer.Body.Close()
-	a = about{size: answer.ContentLength, url: answer.Request.URL.String(), absent: answer.Header.Get("X-Error-Code") == "EntryNotFound"}
-	for r := answer; r != nil && a.commit == ""; r = r.Request.Response { // the one that led to this one
+	a = metadata{size: answer.ContentLength, url: answer.Request.URL.String(), absent: answer.Header.Get("X-Error-Code") == "EntryNotFound"}
+	for r := answer; r != nil && a.commit == ""; r = r.Request.Response { // goes back through the redirects
 		a.commit = r.Header.Get("X-Repo-Commit")
 	}
 	a.etag = answer.Header.Get("X-Linked-Etag")
@@ -110,8 +110,8 @@ func (c *Client) look(ctx context.Context, file string) (a about, err error) {
 
 var hashForm = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
-// refusal says in a sentence why an answer is of no use.
-func (c *Client) refusal(answer *http.Response, file string, a about) error {
+// refusal returns an error that explains why an answer is unusable, or nil if it is usable.
+func (c *Client) refusal(answer *http.Response, file string, a metadata) error {
 	if err := c.overloaded(answer, file); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (c *Client) refusal(answer *http.Response, file string, a about) error {
 }
 
 // fetch brings a file into the cache.
-func (c *Client) fetch(ctx context.Context, file string, a about) error {
+func (c *Client) fetch(ctx context.Context, file string, a metadata) error {
 	blob := filepath.Join(c.folder(), "blobs", a.etag)
 	link := filepath.Join(c.folder(), "snapshots", c.commit, file)
 	for _, path := range []string{blob, link} {
@@ -146,7 +146,7 @@ func (c *Client) fetch(ctx context.Context, file string, a about) error {
 		return err
 	}
 	partial := partialOfHost(blob)
-	if release == nil { // others may be downloading the same file
+	if release == nil { // without a lock, other processes may be downloading the same file
 		partial = private(blob)
 		release = func() { _ = os.Remove(partial) }
 	}
@@ -171,11 +171,11 @@ func (c *Client) fetch(ctx context.Context, file string, a about) error {
 	return nil
 }
 
-// download writes the contents of a file to path, and goes on with what has arrived in partial. A connection that breaks
-// is opened again as long as it has brought something.
-func (c *Client) download(ctx context.Context, file string, a about, partial, path string) error {
+// download writes the contents of a file to path, resuming from what is already in the file partial. A connection that
+// breaks is opened again as long as it has delivered some bytes.
+func (c *Client) download(ctx context.Context, file string, a metadata, partial, path string) error {
 	part, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
-	if errors.Is(err, fs.ErrPermission) && os.Remove(partial) == nil { // another user has left it
+	if errors.Is(err, fs.ErrPermission) && os.Remove(partial) == nil { // the file is left over from another user
 		part, err = os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
 	}
 	if err != nil {
@@ -202,11 +202,11 @@ func (c *Client) download(ctx context.Context, file string, a about, partial, pa
 	}
 }
 
-// receive appends what is missing of a file to part, which has begin bytes.
-func (c *Client) receive(ctx context.Context, file string, a about, part *os.File, begin int64) error {
+// receive appends the missing bytes of a file to part, which already has begin bytes.
+func (c *Client) receive(ctx context.Context, file string, a metadata, part *os.File, begin int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silent := time.AfterFunc(c.silence, func() { cancel(fmt.Errorf("nothing arrived for %v", c.silence)) })
+	silent := time.AfterFunc(c.idleTimeout, func() { cancel(fmt.Errorf("nothing arrived for %v", c.idleTimeout)) })
 	defer silent.Stop()
 	r, err := c.request(ctx, http.MethodGet, a.url)
 	if err != nil {
@@ -225,7 +225,7 @@ func (c *Client) receive(ctx context.Context, file string, a about, part *os.Fil
 		return err
 	}
 	switch answer.StatusCode {
-	case http.StatusOK: // from the beginning
+	case http.StatusOK: // the server sends the file from its beginning
 		if begin, err = 0, part.Truncate(0); err != nil {
 			return err
 		}
@@ -238,7 +238,7 @@ func (c *Client) receive(ctx context.Context, file string, a about, part *os.Fil
 	}
 	_, err = io.Copy(part, reader(func(b []byte) (int, error) {
 		n, err := answer.Body.Read(b)
-		silent.Reset(c.silence)
+		silent.Reset(c.idleTimeout)
 		if n > 0 {
 			progress.Advance()
 		}
@@ -268,8 +268,8 @@ type reader func(b []byte) (int, error)
 
 func (r reader) Read(b []byte) (int, error) { return r(b) }
 
-// finish gives a file that has arrived its name, if it is what the server has announced.
-func (c *Client) finish(file string, a about, part *os.File, path string) error {
+// finish renames a downloaded file to path, if its hash is the one that the server has announced.
+func (c *Client) finish(file string, a metadata, part *os.File, path string) error {
 	size, err := part.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err

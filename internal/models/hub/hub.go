@@ -1,4 +1,4 @@
-// Package hub fetches files of networks that others have published on huggingface.co, or on a server that speaks like it.
+// Package hub downloads the files of pretrained models from huggingface.co, or from a server with the same API.
 //
 // Files are kept in Hugging Face's own cache, so that Python's libraries and this package share them:
 //
@@ -9,8 +9,8 @@
 //	  .no_exist/COMMIT/FILE        the server has said that the commit has no such file
 //	HF_HUB_CACHE/.locks/...        held by whoever writes a blob
 //
-// A blob is there whole or not at all: its hash is checked before it gets its name. What is there is never fetched
-// again, and a commit that is there needs no network and no permission to write.
+// A blob is either complete or absent: its hash is checked before it gets its name. A cached file is never fetched
+// again, and a cached commit needs neither a network connection nor permission to write.
 package hub
 
 import (
@@ -24,19 +24,19 @@ import (
 
 // Progress is told what users should know while a pretrained model is opened.
 type Progress interface {
-	// Arrived says how many bytes of a file are there.
+	// Arrived says how many bytes of a file have been downloaded.
 	Arrived(file string, done, total int64)
 	// Note gives a sentence, such as why the client waits or what had to be guessed.
 	Note(text string)
 }
 
-// Client reads one network. Its methods may be called one after the other.
+// Client reads the files of one model. Its methods must not be called concurrently.
 type Client struct {
 	settings
 	name     Name
 	commit   string        // empty until it is known
 	failed   error         // why only the cache is used from now on
-	backoff  time.Duration // before the first retry
+	backoff  time.Duration // wait before the first retry
 	progress Progress
 }
 
@@ -49,7 +49,7 @@ func New(name Name, progress Progress) *Client {
 	return c
 }
 
-// Name is the name with the commit from which files have come, once File has returned one.
+// Name returns the model's name. Once File has returned a path, the name has the commit that the files come from.
 func (c *Client) Name() Name { return Name{c.name.Repo, cmp.Or(c.commit, c.name.Revision)} }
 
 // ErrNotCached says that a file is not in the cache and cannot be brought there, if it exists at all. Other files of the model
@@ -62,17 +62,17 @@ func (e notCached) Is(target error) bool { return target == ErrNotCached }
 
 func (e notCached) Unwrap() error { return e.error }
 
-// File returns the path of a file of the network on this machine, and fetches it if it is not there. All files come from
-// one commit. If the server cannot be reached or refuses, it is the last commit that is known here. The error is an
-// fs.ErrNotExist if the network has no file of that name.
+// File returns the local path of one of the model's files, and fetches the file if it is not cached. All files come from one
+// commit. If the server cannot be reached or refuses, that is the last commit that the cache knows. The error is an
+// fs.ErrNotExist if the model has no file of that name.
 func (c *Client) File(ctx context.Context, file string) (string, error) {
-	if path, err := c.kept(c.commit, file); path != "" || err != nil {
+	if path, err := c.cached(c.commit, file); path != "" || err != nil {
 		return path, err
 	}
 	return c.Recheck(ctx, file)
 }
 
-// Recheck is File that asks the server again if the cache says that there is no such file: a faulty mirror may have said so.
+// Recheck is like File, but asks the server again if the cache says that there is no such file. A faulty mirror may have said so.
 func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 	why := c.failed
 	if c.offline {
@@ -81,7 +81,7 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 	if why == nil {
 		why = c.retry(ctx, func() error {
 			err := c.bring(ctx, file)
-			if path, _ := c.kept(c.lastCommit(), file); path != "" && errors.Is(err, ErrAway) { // no reason to wait
+			if path, _ := c.cached(c.lastCommit(), file); path != "" && errors.Is(err, ErrAway) { // a cached file needs no retry
 				c.commit = c.lastCommit()
 				return nil
 			}
@@ -92,7 +92,7 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 		return "", why
 	}
 	commit := c.lastCommit()
-	path, err := c.kept(commit, file)
+	path, err := c.cached(commit, file)
 	switch {
 	case path != "":
 		c.commit = commit
@@ -110,7 +110,7 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 
 // bring asks the server for a file, and fetches it unless it is cached.
 func (c *Client) bring(ctx context.Context, file string) error {
-	head, err := c.look(ctx, file)
+	head, err := c.headRequest(ctx, file)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !missing {
 		return err
@@ -125,7 +125,7 @@ func (c *Client) bring(ctx context.Context, file string) error {
 		}
 		return err
 	}
-	if path, _ := c.kept(c.commit, file); path != "" {
+	if path, _ := c.cached(c.commit, file); path != "" {
 		return nil
 	}
 	return c.fetch(ctx, file, head)

@@ -150,7 +150,7 @@ func content(t *testing.T, path string, err error) string {
 	return string(text)
 }
 
-// The cache is that of Hugging Face's libraries, and what is in it needs one question, or none for a commit.
+// The cache is shared with Hugging Face's libraries. A cached file needs one request, or none if the name has a commit.
 func TestFilesAreKeptAsHuggingFaceKeepsThem(t *testing.T) {
 	weights := strings.Repeat("weights ", 1000)
 	p := serve(t, map[string]string{"config.json": "{}", "model.safetensors": weights})

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// lock waits until no other process, Python's libraries included, holds the file, and holds it until it is released. Where there
-// is no lock to be had, as on Lustre that is mounted without them or for another user's file, release is nil.
+// lock waits until no other process, Python's libraries included, holds the lock file, and then holds it until release is
+// called. release is nil if locking is impossible, as on Lustre that is mounted without locks or for another user's file.
 func lock(ctx context.Context, path string) (release func(), err error) {
 	if os.MkdirAll(filepath.Dir(path), folderMode) != nil {
 		return nil, nil

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Name is a published network: OWNER/NAME, optionally with @REVISION, which is a branch, a tag or a commit.
+// Name names a pretrained model: OWNER/NAME, optionally with @REVISION, which is a branch, a tag or a commit.
 type Name struct{ Repo, Revision string }
 
 var (
@@ -14,7 +14,7 @@ var (
 	commitForm = regexp.MustCompile(`^[0-9a-f]{40}$`)
 )
 
-// Parse reads a name, also with timm's prefix hf-hub: or as the URL of the model's page; ok is false for what cannot be one.
+// Parse reads a name, also with timm's prefix hf-hub: or as the URL of the model's page. ok is false if text cannot be a name.
 func Parse(text string) (n Name, ok bool) {
 	if m := pageForm.FindStringSubmatch(text); m != nil {
 		text = Name{m[1], strings.ReplaceAll(m[2], "%2F", "/")}.String()

@@ -15,7 +15,7 @@ import (
 // The cache's lock may hold only within one machine, as on NFS with nolock or Lustre with localflock. So each machine downloads into a
 // file of its own, and the first complete one becomes the blob.
 
-// incomplete ends the name of such a file.
+// incomplete is the suffix of a partial file, which holds a download in progress.
 const incomplete = ".incomplete"
 
 var errDamaged = errors.New("arrived damaged")
@@ -31,7 +31,7 @@ func exists(path string) bool {
 }
 
 // obtain downloads a blob by way of a partial file, unless another process is faster.
-func (c *Client) obtain(ctx context.Context, file string, a about, partial, blob string) error {
+func (c *Client) obtain(ctx context.Context, file string, a metadata, partial, blob string) error {
 	if exists(blob) {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (c *Client) obtain(ctx context.Context, file string, a about, partial, blob
 		return err
 	}
 	for other := range partialsOf(blob) {
-		_ = os.Remove(other) // a node that still writes it finds the blob
+		_ = os.Remove(other) // a node that is still writing this file will find the blob
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (c *Client) obtain(ctx context.Context, file string, a about, partial, blob
 // partialsOf returns the sizes of all partial files of a blob, by their paths.
 func partialsOf(blob string) map[string]int64 {
 	sizes := map[string]int64{}
-	entries, _ := os.ReadDir(filepath.Dir(blob)) // the download says what is wrong
+	entries, _ := os.ReadDir(filepath.Dir(blob)) // the download reports any problem with the folder
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), filepath.Base(blob)+".") || !strings.HasSuffix(e.Name(), incomplete) {
 			continue
@@ -64,7 +64,8 @@ func partialsOf(blob string) map[string]int64 {
 	return sizes
 }
 
-// copyLongest lets a download continue where that of another machine or program has stopped, and reports whether it does.
+// copyLongest copies the longest partial file of a blob to partial, so that the download resumes where another machine or
+// program has stopped. It reports whether it has copied a file.
 func copyLongest(blob, partial string) bool {
 	sizes, longest := partialsOf(blob), partial
 	for other, size := range sizes {

@@ -23,7 +23,7 @@ const (
 type busy struct {
 	error
 	status string
-	wait   time.Duration // that the server asks for; negative if it does not
+	wait   time.Duration // the wait that the server asks for; negative if it asks for none
 }
 
 func (e *busy) Is(target error) bool { return target == ErrAway }
@@ -39,7 +39,7 @@ func (e *busy) Unwrap() error {
 // untilReset finds the seconds in the header RateLimit, such as "resolvers";r=0;t=55.
 var untilReset = regexp.MustCompile(`;\s*r=0;\s*t=(\d+)`)
 
-// overloaded returns the error of an answer that is a busy, or nil.
+// overloaded returns a *busy error for an answer with the status 429 or 5xx, and otherwise nil.
 func (c *Client) overloaded(answer *http.Response, file string) error {
 	if answer.StatusCode < 500 && answer.StatusCode != http.StatusTooManyRequests {
 		return nil

@@ -15,22 +15,22 @@ import (
 // settings are what Hugging Face's libraries take from the environment: HF_HOME, HF_HUB_CACHE, HF_HUB_OFFLINE, HF_ENDPOINT,
 // and HF_TOKEN or the file that `hf auth login` writes. Package http reads HTTPS_PROXY.
 type settings struct {
-	cache    string // folder of all networks
-	endpoint string
-	token    string
-	offline  bool
-	ask      time.Duration // how long an answer may take
-	silence  time.Duration // how long nothing may arrive
+	cache       string // the cache folder of all models
+	endpoint    string
+	token       string
+	offline     bool
+	headTimeout time.Duration // timeout of a request for metadata
+	idleTimeout time.Duration // longest time without data during a download
 }
 
 func environment() settings {
 	home := cmp.Or(os.Getenv("HF_HOME"), filepath.Join(cmp.Or(os.Getenv("XDG_CACHE_HOME"), "~/.cache"), "huggingface"))
 	s := settings{
-		cache:    expand(cmp.Or(os.Getenv("HF_HUB_CACHE"), os.Getenv("HUGGINGFACE_HUB_CACHE"), filepath.Join(home, "hub"))),
-		endpoint: strings.TrimRight(cmp.Or(os.Getenv("HF_ENDPOINT"), "https://huggingface.co"), "/"),
-		token:    cmp.Or(os.Getenv("HF_TOKEN"), os.Getenv("HUGGING_FACE_HUB_TOKEN")),
-		offline:  on("HF_HUB_OFFLINE") || on("TRANSFORMERS_OFFLINE"),
-		ask:      seconds("HF_HUB_ETAG_TIMEOUT", 10), silence: seconds("HF_HUB_DOWNLOAD_TIMEOUT", 30),
+		cache:       expand(cmp.Or(os.Getenv("HF_HUB_CACHE"), os.Getenv("HUGGINGFACE_HUB_CACHE"), filepath.Join(home, "hub"))),
+		endpoint:    strings.TrimRight(cmp.Or(os.Getenv("HF_ENDPOINT"), "https://huggingface.co"), "/"),
+		token:       cmp.Or(os.Getenv("HF_TOKEN"), os.Getenv("HUGGING_FACE_HUB_TOKEN")),
+		offline:     on("HF_HUB_OFFLINE") || on("TRANSFORMERS_OFFLINE"),
+		headTimeout: seconds("HF_HUB_ETAG_TIMEOUT", 10), idleTimeout: seconds("HF_HUB_DOWNLOAD_TIMEOUT", 30),
 	}
 	if s.token == "" && !on("HF_HUB_DISABLE_IMPLICIT_TOKEN") {
 		if text, err := os.ReadFile(expand(cmp.Or(os.Getenv("HF_TOKEN_PATH"), filepath.Join(home, "token")))); err == nil {
@@ -43,8 +43,8 @@ func environment() settings {
 
 var variableForm = regexp.MustCompile(`\$(\w+|\{\w+\})`)
 
-// expand replaces a leading ~ or ~USER and the variables that are set, which no shell has done if a path comes from a Dockerfile
-// or a manifest.
+// expand replaces a leading ~ or ~USER, and the environment variables that are set. No shell has expanded a path that comes
+// from a Dockerfile or a manifest.
 func expand(path string) string {
 	switch first, rest, _ := strings.Cut(filepath.ToSlash(path), "/"); {
 	case first == "~":

@@ -28,7 +28,7 @@ import (
 //go:embed card.md.tmpl
 var cardTemplate string
 
-// card is the model card: how to use the model, and what its checkpoint and its run say of it.
+// card returns the model card: how to use the model, and what its checkpoint and its run say about it.
 func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error) {
 	r := n.Recipe
 	pixels := r.Data
@@ -70,7 +70,7 @@ func code(text string) string {
 	return "    " + strings.NewReplacer("\n", "\n    ", "\r", " ").Replace(strings.TrimSpace(text))
 }
 
-// parameterHash is that of result.json, for the step of a checkpoint: the SHA-256 of parameters and proxies.
+// parameterHash returns the checkpoint's parameter hash as result.json defines it: the SHA-256 of parameters and proxies.
 func parameterHash(n *trained.Network) (string, error) {
 	network, err := n.Recipe.NewNetwork()
 	if err != nil {
@@ -92,7 +92,8 @@ func parameterHash(n *trained.Network) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// scores returns a table in percent, and says what was scored. Those of a refit are of its training images, so the run before it tells more.
+// scores returns a table of scores in percent, and a text that says what was scored. A refitted model was scored on its
+// training images, so the scores of the run before the refit are used instead.
 func scores(ctx context.Context, n *trained.Network) (table [][]string, of string) {
 	out := filepath.Dir(filepath.Dir(n.Path))
 	refit := out == rundir.Refit(filepath.Dir(out))
@@ -116,6 +117,7 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, of strin
 	return table, cmp.Or(of, "The checkpoint was not evaluated; `metrix eval` scores it.")
 }
 
+// scored says which images a checkpoint's own scores were measured on, and whether the scores are optimistic.
 func scored(r *recipe.Recipe) string {
 	switch {
 	case r.Data.Protocol == recipe.ProtocolAll:

@@ -27,7 +27,7 @@ import (
 // Format is the value of metrix export --format.
 const Format = "huggingface"
 
-// The files of a folder, beside pretrained.OriginalsFile.
+// The files of an exported folder, in addition to pretrained.OriginalsFile.
 const (
 	weightsFile   = "model.safetensors"
 	processorFile = "preprocessor_config.json"
@@ -35,8 +35,8 @@ const (
 	configFile    = "config.json"
 )
 
-// Export writes a folder that is missing or empty; with overwrite it replaces the files of an earlier export, and leaves others alone. It
-// returns notes on loading it in Python. On an error nothing has changed.
+// Export writes the model to a folder that is missing or empty. With overwrite it replaces the files of an earlier export,
+// and leaves other files alone. It returns notes on loading the model in Python. On an error nothing has changed.
 func Export(ctx context.Context, folder string, n *trained.Network, m weights.Model, overwrite bool) (notes []string, err error) {
 	t, err := convert(m, n.Recipe.Model)
 	var cfg map[string]any
@@ -135,7 +135,7 @@ func writeJSON(path string, v any) error {
 	return disk.WriteFile(path, append(text, '\n'))
 }
 
-// publish moves the files to their folder, the configuration last, and removes those that only an earlier export had.
+// publish moves the files from temp to folder, the configuration last, and removes files that only an earlier export had.
 func publish(temp, folder string) error {
 	names := slices.Concat([]string{weightsFile}, pretrained.OriginalsFiles(),
 		[]string{processorFile, denseWeightsFile, denseConfigFile, transformerFile, modulesFile, timmCodeFile, wrapperCodeFile, cardFile, configFile})
@@ -147,7 +147,7 @@ func publish(temp, folder string) error {
 	return nil
 }
 
-// moveOrRemove moves a file to its place. If there is no such file, it removes what is in that place.
+// moveOrRemove moves the file from to the path to. If from does not exist, it removes to.
 func moveOrRemove(from, to string) error {
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		if err := os.Remove(to); !errors.Is(err, fs.ErrNotExist) {

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// timm has no head on inner blocks, so such a folder has the code of its own architecture. A loader that ignores the code does not know
-// that name and fails, rather than compute other embeddings.
+// timm has no head on inner blocks, so the folder of such a model includes the code of its own architecture. A loader that
+// ignores the code does not know the architecture's name, and fails instead of computing wrong embeddings.
 
 const (
 	innerArchitecture = "metrix_inner_blocks"
@@ -50,7 +50,7 @@ func writeCode(folder string, t *timmModel, config map[string]any) error {
 	return errors.Join(disk.WriteFile(filepath.Join(folder, timmCodeFile), timmCode), disk.WriteFile(filepath.Join(folder, wrapperCodeFile), wrapperCode))
 }
 
-// notesOnCode say how a folder with code is loaded, and how to do without.
+// notesOnCode returns notes on how to load a folder that has code, and how to get a model without code.
 func notesOnCode(folder string) []string {
 	return []string{
 		fmt.Sprintf("The head takes inner blocks, so the folder has model code. Pass trust_remote_code=True to transformers and sentence-transformers; "+

@@ -16,8 +16,8 @@ const (
 	denseWeightsFile = denseFolder + "/" + weightsFile
 )
 
-// writeModules describes the model to sentence-transformers, which loads it with AutoModel and so without its classifier. A Dense module
-// has a copy of that.
+// writeModules describes the model to sentence-transformers, which loads it with AutoModel and so without its classifier.
+// A Dense module therefore has a copy of the classifier.
 func writeModules(folder string, t *timmModel) error {
 	weight, bias := t.tensors[t.index(t.classifier+".weight")], t.tensors[t.index(t.classifier+".bias")]
 	weight.Name, bias.Name = "linear.weight", "linear.bias"

@@ -17,7 +17,7 @@ var filters = map[string]struct {
 	dataset.FilterBilinear: {"bilinear", 2}, dataset.FilterExact: {"bilinear", 2}, dataset.FilterBicubic: {"bicubic", 3}, dataset.FilterLanczos: {"lanczos", 1},
 }
 
-// pretrainedConfig is timm's pretrained_cfg, from which both libraries make the transform.
+// pretrainedConfig returns timm's pretrained_cfg, from which timm and transformers build the image transform.
 func pretrainedConfig(d *recipe.Data, t *timmModel, dim int) (map[string]any, error) {
 	size, resized := d.Transform().Bounds(), d.Transform().Resized()
 	mode := "center"
@@ -40,7 +40,8 @@ func pretrainedConfig(d *recipe.Data, t *timmModel, dim int) (map[string]any, er
 	}, nil
 }
 
-// processorConfig is an image processor of transformers for a crop that timm's transform cannot make; nil if that can.
+// processorConfig returns the configuration of a transformers image processor, for a crop that timm's transform cannot
+// reproduce. It returns nil if timm's transform suffices.
 func processorConfig(d *recipe.Data) map[string]any {
 	if d.Fit != dataset.FitCropDown {
 		return nil
@@ -54,7 +55,7 @@ func processorConfig(d *recipe.Data) map[string]any {
 	}
 }
 
-// differences says what it takes for Python and metrix to get the same embeddings.
+// differences returns notes on what it takes for Python and metrix to compute the same embeddings.
 func differences(r *recipe.Recipe) (notes []string) {
 	d := &r.Data
 	if d.Fit == dataset.FitCropDown {

@@ -15,19 +15,19 @@ import (
 // timmModel is a network as timm.create_model builds it, with the embedding head as its classifier.
 type timmModel struct {
 	architecture string
-	since        string // the first version of timm that loads it
+	since        string // the first version of timm that loads the model
 	args         map[string]any
-	pool         string  // global_pool
-	poolScale    float64 // our pooled features are so many times timm's
+	pool         string  // timm's global_pool
+	poolScale    float64 // the ratio of metrix's pooled features to timm's
 	firstConv    string
 	classifier   string
 	fixedSize    bool
 	features     int
-	inner        int // of the features, the last ones, are means of inner blocks
+	inner        int // number of features, at the end, that are means of inner blocks
 
 	tensors   []checkpoint.Tensor
-	originals []checkpoint.Tensor // ours that are not among tensors as they are
-	converted []string            // names of those that are not ours
+	originals []checkpoint.Tensor // metrix's tensors that are not in tensors unchanged
+	converted []string            // names of the tensors that exist only in timm's form
 }
 
 // convert returns timm's form of a model without LoRA, or says why there is none.
@@ -80,7 +80,7 @@ func (t *timmModel) resnet(r recipe.Model) error {
 	case "mean":
 	case "max":
 		t.pool = "max"
-	default: // we add average and maximum, and timm takes their mean
+	default: // metrix adds average and maximum, and timm takes their mean
 		t.pool, t.poolScale = "avgmax", 2
 	}
 	return nil
@@ -102,7 +102,7 @@ func (t *timmModel) convnext(r recipe.Model) error {
 	return nil
 }
 
-// transformer names timm's model of the family that is nearest in size. Its arguments say the rest.
+// transformer chooses timm's vision transformer of the family that is nearest in size. t.args gives the exact dimensions.
 func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string, patch int) {
 	depth := 0
 	for t.has(fmt.Sprintf("blocks.%d.norm1.weight", depth)) {
@@ -124,7 +124,7 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 		suffix = "clip_224"
 	case "siglip":
 		suffix, own, t.args["act_layer"] = "siglip_256", "map", "gelu_tanh"
-	case "dinov3": // timm's class Eva has other names
+	case "dinov3": // timm's class Eva has other names for arguments and tensors
 		suffix, t.args["num_reg_tokens"] = "dinov3", r.Registers
 		t.since = "1.0.23" // With earlier versions, transformers leaves the rotary frequencies uninitialised.
 		delete(t.args, "reg_tokens")
@@ -140,7 +140,7 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 		t.pool = own
 	}
 	t.architecture = fmt.Sprintf("vit_%s_patch%d_%s", size, patch, suffix)
-	if r.Registers > 0 && t.has("pos_embed") { // timm's registers have position embeddings, and ours have none
+	if r.Registers > 0 && t.has("pos_embed") { // timm's registers have position embeddings, and metrix's have none
 		p, class := t.take("pos_embed"), 0
 		if t.has("cls_token") {
 			class = r.Width
@@ -164,8 +164,8 @@ func heads(layers []model.Layer) int {
 	return 0
 }
 
-// foldHead makes the classifier of all that is linear behind the pooling. With the head H (plus the identity if it is residual, or only
-// that if there is none), its bias b and CLIP's projection P, that is
+// foldHead folds all linear operations after the pooling into timm's classifier. Let H be the head's matrix (plus the identity
+// for a residual head, or the identity alone without a head), b its bias, and P CLIP's projection. The classifier computes
 //
 //	poolScale H P x + b
 //
@@ -180,7 +180,7 @@ func (t *timmModel) foldHead(r recipe.Model, dim int) {
 			w[i] = float64(v)
 		}
 	}
-	if r.Head == "none" || r.Head == "residual" && in == dim { // a shorter one is a linear layer
+	if r.Head == "none" || r.Head == "residual" && in == dim { // a residual head with fewer outputs is a plain linear layer
 		for i := range dim {
 			w[i*dim+i]++
 		}
@@ -208,7 +208,7 @@ func (t *timmModel) foldHead(r recipe.Model, dim int) {
 	t.add(t.classifier+".bias", bias, dim)
 }
 
-// product multiplies a matrix of so many columns by one of as many rows.
+// product multiplies the matrix a, which has inner columns, by the matrix b, which has inner rows.
 func product(a []float64, b []float32, inner int) []float64 {
 	rows, columns := len(a)/inner, len(b)/inner
 	c := make([]float64, rows*columns)
@@ -240,7 +240,7 @@ func (t *timmModel) add(name string, data []float32, shape ...int) {
 	t.tensors, t.converted = append(t.tensors, checkpoint.Tensor{Name: name, Shape: shape, Data: data}), append(t.converted, name)
 }
 
-// rename replaces a part of the names that have it.
+// rename replaces the substring ours by timms in the names of all tensors.
 func (t *timmModel) rename(ours, timms string) {
 	for _, x := range slices.Clone(t.tensors) {
 		if strings.Contains(x.Name, ours) {

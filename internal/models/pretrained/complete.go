@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Recipe is that of the pretrained model, whose pooled features are the embedding.
+// Recipe returns a recipe for the pretrained model. Its pooled features are the embedding, unless it is an export with a head.
 func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 	m, err := n.Describe(ctx)
 	if err != nil {
@@ -54,10 +54,10 @@ func overrides(settings map[string]string) (all []string) {
 	return all
 }
 
-// recipeOf is a recipe of the network with some settings.
+// recipeOf returns a recipe of the network with the given key=value settings.
 func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	settings = append(settings, "model.pretrained="+strconv.Quote(n.Name), "model.parent="+n.SHA256)
-	rule := "nearest" // the thresholds that users have found for published models hold for this one
+	rule := "nearest" // the thresholds that users have found for pretrained models hold for this rule
 	if n.export != nil {
 		rule = n.export.recipe.Eval.Prediction
 	}
@@ -66,10 +66,10 @@ func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	}, n.Name, []byte("{name: "+strconv.Quote(n.short())+", model: {head: none}, eval: {prediction: "+rule+"}}"), nil)
 }
 
-// Describe returns what the network's files say: what it is, and the pixels that it was trained with. The weights of a model with gaps
-// are fetched only when their hash is asked for.
+// Describe returns what the network's files say: its architecture, and the preprocessing that it was trained with. The
+// weights of a model with gaps (see gap) are fetched only when their hash is asked for.
 func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
-	if err := n.look(ctx); err != nil {
+	if err := n.loadConfig(ctx); err != nil {
 		return nil, err
 	}
 	m := &recipe.ModelFacts{Name: n.Name, Recipe: n.Exported(), Settings: map[string]string{}}
@@ -114,7 +114,7 @@ func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 	return m, nil
 }
 
-// gap is a part of the configuration that is refused, unless a recipe sets some keys in its place.
+// gap describes a part of the configuration that is refused, unless a recipe sets the given keys in its place.
 func (n *Network) gap(refusal error, help string, keys ...string) recipe.ModelGap {
 	return recipe.ModelGap{
 		Keys: keys,
@@ -123,7 +123,7 @@ func (n *Network) gap(refusal error, help string, keys ...string) recipe.ModelGa
 	}
 }
 
-// backboneSettings are the keys of model that the configuration gives.
+// backboneSettings returns the recipe's model.* settings that follow from the configuration.
 func (n *Network) backboneSettings() map[string]string {
 	spec := n.spec
 	if spec.Arch == "" {
@@ -160,7 +160,7 @@ func (n *Network) note(format string, args ...any) {
 	}
 }
 
-// settings are the keys of data that give the preprocessing.
+// settings returns the preprocessing as a recipe's data.* settings.
 func (p *pixels) settings() map[string]string {
 	return map[string]string{
 		"data.size": strconv.Itoa(p.size), "data.resize": strconv.Itoa(p.resize), "data.fit": p.fit, "data.filter": p.filter,
@@ -170,7 +170,7 @@ func (p *pixels) settings() map[string]string {
 
 func list(x []float64) string { return strings.ReplaceAll(fmt.Sprint(x), " ", ", ") }
 
-// recognise finds out which of our architectures the weights are of, if nothing but the file is there.
+// recognise finds the architecture that the weights fit, for a model that has no configuration file.
 func (n *Network) recognise(ctx context.Context) (model.Spec, error) {
 	tensors, err := n.Tensors(ctx, "")
 	if err != nil {

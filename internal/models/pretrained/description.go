@@ -12,21 +12,22 @@ import (
 
 // description is what the configuration files of a pretrained model say.
 type description struct {
-	spec      model.Spec // Arch is empty if it is none of ours
-	modelType string     // of transformers
-	side      int        // of the input that a transformer was trained with, or 0
-	positions string     // see recipe.Model
-	notes     []string   // on the architecture
+	spec      model.Spec // Arch is empty if metrix does not have the architecture
+	modelType string     // model_type of transformers
+	side      int        // side of the input that a transformer was trained with, or 0
+	positions string     // the value of model.positions, see recipe.Model
+	notes     []string   // notes on the architecture
 	badModel  error      // why metrix cannot compute the model as it is described
 
-	pixels    *pixels // nil if the files do not say
+	pixels    *pixels // the preprocessing; nil if the files do not give it
 	badPixels error
 }
 
-// look reads the configuration once. An error is one of getting the files; what they say and metrix refuses is in the description.
-func (n *Network) look(ctx context.Context) error {
-	if !n.looked {
-		n.looked = true
+// loadConfig reads the configuration files once. It returns only errors in getting the files. Settings that metrix refuses are
+// recorded in the description, as badModel and badPixels.
+func (n *Network) loadConfig(ctx context.Context) error {
+	if !n.configLoaded {
+		n.configLoaded = true
 		n.description, n.err = n.describe(ctx)
 		switch {
 		case n.err != nil, n.OwnPixels():
@@ -39,7 +40,7 @@ func (n *Network) look(ctx context.Context) error {
 	return n.err
 }
 
-// describe reads config.json, or OpenCLIP's file where that is of more use.
+// describe reads config.json, or open_clip_config.json where that is more useful.
 func (n *Network) describe(ctx context.Context) (d description, err error) {
 	config, err := n.read(ctx, n.file, "config.json")
 	if err != nil && !unavailable(err) {
@@ -84,8 +85,8 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	return d, nil
 }
 
-// describeConfig reads config.json: that of timm has an architecture, that of transformers a model_type. ok is false for a file
-// that has neither.
+// describeConfig reads config.json. timm's file has the field architecture, and that of transformers has model_type. ok is
+// false for a file that has neither.
 func describeConfig(text []byte) (d description, ok bool) {
 	f, err := parseFields("config.json", text)
 	switch {
@@ -99,10 +100,11 @@ func describeConfig(text []byte) (d description, ok bool) {
 	return description{badModel: errors.New("config.json has neither a model_type nor an architecture; give the file of weights itself")}, false
 }
 
-// sizes are the letters of sizes in our names by the channels of a token. A tiny model is a small one with another model.width.
+// sizes maps the channels of a token to the size letter in an architecture's name. A tiny model is a small one with another
+// model.width.
 var sizes = map[int]string{192: "s", 384: "s", 768: "b", 1024: "l"}
 
-// projections are the channels of CLIP's space by those of a token.
+// projections maps the channels of a token to the dimension of CLIP's embedding space.
 var projections = map[int]int{768: 512, 1024: 768}
 
 // depth is the number of blocks of a vision transformer.
@@ -113,7 +115,7 @@ func depth(width int) int {
 	return 12
 }
 
-// ofFamily is a vision transformer of a family, whether metrix has it or not.
+// ofFamily returns the spec of a family's vision transformer, whether metrix has that architecture or not.
 func ofFamily(name string, patch, width int) model.Spec {
 	return model.Spec{Arch: fmt.Sprintf("%s_%s%d", name, sizes[width], patch), Width: width}
 }

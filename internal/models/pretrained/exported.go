@@ -14,15 +14,16 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// What metrix export adds to a folder for timm. timm has one linear classifier where metrix may have a projection and a residual head, so
-// those tensors are converted. Their originals are kept beside the others, and metrix loads the same weights as before.
+// These constants name what metrix export adds to a folder for timm. timm has one linear classifier where metrix may have a
+// projection and a residual head, so those tensors are converted. The unconverted tensors, the "originals", are stored too, so
+// that metrix loads the same weights as before the export.
 const (
-	ExportKey    = "metrix" // in config.json, for an Export
+	ExportKey    = "metrix" // the key of the Export in config.json
 	ExportFormat = 2
 
 	// OriginalsFile is in a subfolder, since timm before 1.0.29 fails on a folder with two safetensors files.
 	OriginalsFile = "metrix/originals.safetensors"
-	// FlatOriginalsFile takes its place in the folders of format 1.
+	// FlatOriginalsFile replaces OriginalsFile in the folders of format 1.
 	FlatOriginalsFile = "metrix.safetensors"
 
 	// UnmergedPrefix begins the names of LoRA's adapters, and of the weights from before they were merged. An exported file has these
@@ -38,7 +39,7 @@ type Export struct {
 	Format    int     `json:"format"`
 	Recipe    string  `json:"recipe"` // has the architecture, the head and the preprocessing
 	Threshold float64 `json:"threshold,omitempty"`
-	// Classes are those that it was trained on, as a checkpoint's manifest has them; nil if that is unknown.
+	// Classes has the classes that the model was trained on, encoded as in a checkpoint's manifest; nil if they are unknown.
 	Classes *string `json:"class_hashes,omitempty"`
 	// Origin is nil in the exports of earlier releases.
 	Origin *Origin `json:"origin,omitempty"`
@@ -47,25 +48,25 @@ type Export struct {
 	Arithmetic bool `json:"arithmetic_of_recipe,omitempty"`
 	// Unmerged says that the export has the tensors with UnmergedPrefix.
 	Unmerged bool `json:"unmerged,omitempty"`
-	// Converted are the tensors that only other programs use. In a folder, those of OriginalsFile count in their place.
+	// Converted names the tensors that only other programs use. In a folder, the tensors of OriginalsFile replace them.
 	Converted []string `json:"converted"`
 
-	// These are of a folder.
+	// Weights and Originals are the hashes of the two tensor files of an exported folder.
 	Weights   string `json:"weights_sha256"`
 	Originals string `json:"originals_sha256"`
 
-	// Diagonal is of a file, and has the bits of float32 values: see FoldIdentity.
+	// Diagonal is set only in an exported file. It has the bits of float32 values: see FoldIdentity.
 	Diagonal []uint32 `json:"residual_diagonal,omitempty"`
 
 	recipe *recipe.Recipe
-	rank   int  // of the adapters that the export has unmerged
-	inFile bool // it comes from the metadata of the weights
+	rank   int  // rank of the LoRA adapters that the export has unmerged
+	inFile bool // the Export comes from the metadata of the weights file
 }
 
 // Origin identifies the model that was exported, so that the export can search that model's indexes.
 type Origin struct {
-	Network string `json:"network"` // the hash that those indexes have
-	Seal    string `json:"seal"`    // a hash of the exported tensors, for which alone it holds
+	Network string `json:"network"` // the model hash that those indexes record
+	Seal    string `json:"seal"`    // a hash of the exported tensors; the origin holds only while they match it
 }
 
 // parseExport returns nil for a config.json that metrix has not written.
@@ -77,7 +78,7 @@ func parseExport(config []byte) (*Export, error) {
 	return decodeExport(keys[ExportKey], "config.json")
 }
 
-// decodeExport reads the value of ExportKey in some place.
+// decodeExport decodes the value of ExportKey. place says where the value was found, for error messages.
 func decodeExport(text []byte, place string) (*Export, error) {
 	e := new(Export)
 	err := json.Unmarshal(text, e)
@@ -100,7 +101,7 @@ func decodeExport(text []byte, place string) (*Export, error) {
 	return e, nil
 }
 
-// Export returns what the network says of itself if metrix has exported it, or nil. It is known when Exported is.
+// Export returns the description that metrix export has given the network, or nil. It is known as soon as Exported is.
 func (n *Network) Export() *Export { return n.export }
 
 // Exported returns the recipe of the run that metrix has exported as this network, or nil. It is known once Describe, Recipe or Tensors has succeeded.
@@ -111,7 +112,7 @@ func (n *Network) Exported() *recipe.Recipe {
 	return n.export.recipe
 }
 
-// findOriginals makes sure that weights and originals are those that were exported together.
+// findOriginals returns the path of the file of originals, and checks that it was exported together with the weights.
 func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
 	name := OriginalsFile
 	if n.export.Format < 2 {
@@ -143,7 +144,8 @@ func (n *Network) restore(e *Export, tensors []checkpoint.Tensor) ([]checkpoint.
 	return append(slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(e.Converted, t.Name) }), originals...), err
 }
 
-// exportedRecipe is that of the pretrained model with its head. A folder has Pillow's pixels, so that all who load it agree.
+// exportedRecipe returns the recipe of an exported model, with its head. An exported folder gets Pillow's preprocessing, so
+// that all programs that load it agree.
 func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 	begun := n.export.recipe
 	var keys []string

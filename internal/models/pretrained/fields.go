@@ -32,7 +32,7 @@ func parseFields(file string, text []byte) (fields, error) {
 	return f, nil
 }
 
-// fresh is the same object with no refusal so far.
+// fresh returns the same object with a refusal of its own, which is still empty.
 func (f fields) fresh() fields {
 	f.refusal = new(error)
 	return f
@@ -59,7 +59,7 @@ func show(value any) string {
 	return string(text)
 }
 
-// typed returns a field of one of the types of JSON.
+// typed returns a field that must have the JSON type T, which kind names in the refusal. A missing field gives otherwise.
 func typed[T any](f fields, key, kind string, otherwise T) T {
 	v, ok := f.get(key).(T)
 	if ok {
@@ -82,7 +82,7 @@ func (f fields) object(key string) fields {
 	return fields{f.where + key + ".", typed(f, key, "an object", map[string]any{}), map[string]bool{}, f.refusal}
 }
 
-// numbers returns a list of n numbers, for which a single one can stand.
+// numbers returns a list of n numbers. A single number stands for n equal ones.
 func (f fields) numbers(key string, n int, otherwise []float64) []float64 {
 	if !f.has(key) {
 		return otherwise
@@ -104,7 +104,7 @@ func (f fields) numbers(key string, n int, otherwise []float64) []float64 {
 	return all
 }
 
-// integers returns as many counts as otherwise has.
+// integers returns a list of non-negative integers that is as long as its default, otherwise.
 func (f fields) integers(key string, otherwise ...int) (all []int) {
 	for _, x := range f.numbers(key, len(otherwise), nil) {
 		if x != math.Trunc(x) || x < 0 || x > 1<<24 {
@@ -130,14 +130,14 @@ func (f fields) side(key string, otherwise int) int {
 	return pair[0]
 }
 
-// expect refuses a field that is there with none of the values that metrix computes with.
+// expect refuses a field that is present and has none of the values that metrix supports.
 func (f fields) expect(key string, values ...any) {
 	if got := f.get(key); got != nil && !slices.ContainsFunc(values, func(v any) bool { return show(v) == show(got) }) {
 		f.refuse(key, "metrix computes with %s", show(values[0]))
 	}
 }
 
-// expectOr is expect for a field whose default need not be the right value.
+// expectOr is expect for a field whose default, otherwise, may itself be unsupported.
 func (f fields) expectOr(key string, otherwise any, values ...any) {
 	if !f.has(key) {
 		f.values[key] = otherwise
@@ -145,7 +145,7 @@ func (f fields) expectOr(key string, otherwise any, values ...any) {
 	f.expect(key, values...)
 }
 
-// unset refuses those of the fields that ask for anything: that are not false, 0 or empty.
+// unset refuses each of the fields that is set to anything but false, 0 or an empty value.
 func (f fields) unset(keys ...string) {
 	for _, key := range keys {
 		if v := f.get(key); v != nil && !reflect.ValueOf(v).IsZero() && show(v) != "{}" && show(v) != "[]" {
@@ -154,7 +154,7 @@ func (f fields) unset(keys ...string) {
 	}
 }
 
-// unread lists the fields that nobody has read, apart from those that do not affect an embedding.
+// unread lists the fields that have not been read, except the harmless ones, which do not affect an embedding.
 func (f fields) unread(harmless ...string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.values)), func(key string) bool {
 		return f.used[key] || !f.has(key) || slices.Contains(harmless, key)

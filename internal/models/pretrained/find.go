@@ -1,9 +1,9 @@
-// Package pretrained finds networks that others have trained and published, and says what they are and which pixels they
-// want: by a name on huggingface.co, or as files of this machine or of an object store.
+// Package pretrained finds pretrained models, by a name on huggingface.co or as files on this machine or in an object store.
+// It works out their architecture and their image preprocessing, which the code calls "pixels".
 //
-// What a network is comes from its own files: those of Hugging Face's transformers, of timm or of OpenCLIP. Every field of them
-// that affects the embedding is honoured or refused by name, and what they do not say is guessed with a note. It becomes keys of a
-// recipe (Network.Describe, Network.Recipe), so that nothing else needs to know where a network is from.
+// Both come from a model's own configuration files, in the formats of Hugging Face's transformers, timm or OpenCLIP. Every
+// field that affects the embedding is honoured or refused by name, and what the files do not say is guessed with a note. The
+// result becomes keys of a recipe (Network.Describe, Network.Recipe), so that no other code needs to know where a model is from.
 package pretrained
 
 import (
@@ -22,32 +22,32 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Network is a network that others have published.
+// Network is a pretrained model, or a model that metrix has exported.
 type Network struct {
-	Name   string // as recipes name it, with the commit if it has one
-	SHA256 string // of the weights; known at the latest when Recipe has succeeded
+	Name   string // the model's name in recipes, with the commit if it has one
+	SHA256 string // hash of the weights; known at the latest when Recipe has succeeded
 
 	file     opener
-	client   *hub.Client // nil for files
+	client   *hub.Client // nil unless the model is on the Hub
 	single   string      // the file of weights, if the user has named one
-	shards   []string    // the weights on this machine
+	shards   []string    // local paths of the weights files
 	skipped  error       // why a better file of weights, if there is one, was not taken
 	progress hub.Progress
 
-	// What look has found out.
-	looked    bool
-	err       error
-	export    *Export // nil unless metrix has exported it
-	hasHead   bool    // its weights have an embedding layer, and nothing describes them
-	originals string  // the path of its OriginalsFile
+	// loadConfig sets the following fields.
+	configLoaded bool
+	err          error
+	export       *Export // nil unless metrix has exported the model
+	hasHead      bool    // the weights have an embedding layer, and no configuration describes them
+	originals    string  // local path of the export's OriginalsFile
 	description
 }
 
-// opener returns the path on this machine of a file of a network; the error is an fs.ErrNotExist if it has none of that name.
+// opener returns the local path of one of a model's files. The error is an fs.ErrNotExist if there is no file of that name.
 type opener func(ctx context.Context, name string) (string, error)
 
-// unavailable reports whether a file cannot be had although it may exist, while others of the network may be at hand. An object
-// store refuses a missing object to those who may not list it.
+// unavailable reports whether err means that a file cannot be fetched but may exist. The model's other files may still be
+// available. An object store answers with a refusal for a missing object if the caller may not list the bucket.
 func unavailable(err error) bool {
 	return errors.Is(err, hub.ErrNotCached) || errors.Is(err, bucket.ErrRefused)
 }
@@ -63,11 +63,11 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 		n.file, n.single = local(filepath.Dir(text)), filepath.Base(text)
 	case err == nil:
 		n.file = local(text)
-	case named && !weightsOf(text) && (text != name.Repo || !isFolder(filepath.Dir(text))): // otherwise what is missing is meant
+	case named && !isWeightsFile(text) && (text != name.Repo || !isFolder(filepath.Dir(text))): // otherwise text is a missing path
 		return n, n.open(ctx, name)
 	case bucket.Is(text):
 		folder := text
-		if weightsOf(text) {
+		if isWeightsFile(text) {
 			folder, n.single = text[:len(text)-len(path.Base(text))-1], path.Base(text)
 		}
 		store, err := bucket.Open(ctx, folder)
@@ -94,16 +94,16 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 		return nil, err
 	}
 	if bucket.Is(text) {
-		_ = n.look(ctx) // while the store is open; Describe returns the error
+		_ = n.loadConfig(ctx) // while the store is open; Describe returns the error
 	}
 	return n, nil
 }
 
-// open gets a network by its name. The weights are large, so those of a model that is refused are fetched only if somebody insists.
+// open gets a model from the Hub. Weights are large, so for a model whose configuration is refused they are fetched only on demand.
 func (n *Network) open(ctx context.Context, name hub.Name) error {
 	n.client = hub.New(name, n.progress)
 	n.Name, n.file = name.String(), n.client.File
-	if err := n.look(ctx); err != nil {
+	if err := n.loadConfig(ctx); err != nil {
 		return err
 	}
 	n.Name = n.client.Name().String()
@@ -118,7 +118,7 @@ const nameForm = "a pretrained model on huggingface.co is named OWNER/NAME, such
 // missing says that text names nothing, and what may have been meant.
 func missing(text string) error {
 	switch _, named := hub.Parse(text); {
-	case weightsOf(text):
+	case isWeightsFile(text):
 	case named:
 		return fmt.Errorf("%s is missing (%[1]s@main would be the model of that name on huggingface.co): %w", text, fs.ErrNotExist)
 	case filepath.Base(text) == text:
@@ -127,7 +127,7 @@ func missing(text string) error {
 	return fmt.Errorf("%s is missing: %w", text, fs.ErrNotExist)
 }
 
-// cacheFolder is an error if a folder without weights is that of a model in Hugging Face's cache.
+// cacheFolder returns an error if text, a folder without weights, is a model's folder in Hugging Face's cache.
 func cacheFolder(text string) error {
 	if repo, ok := strings.CutPrefix(filepath.Base(text), "models--"); ok && isFolder(filepath.Join(text, "snapshots")) {
 		return fmt.Errorf("%s is a folder of Hugging Face's cache; give the name %s, or a folder in its snapshots", text, strings.Replace(repo, "--", "/", 1))
@@ -140,14 +140,15 @@ func (n *Network) has(ctx context.Context, name string) bool {
 	return err == nil
 }
 
-// Shared reports whether other machines find what a recipe names, too.
+// Shared reports whether other machines can find the model that text names, too: on the Hub or in an object store.
+// It is also true for an empty text.
 func Shared(text string) bool {
 	_, err := os.Stat(text)
 	_, named := hub.Parse(text)
-	return text == "" || bucket.Is(text) || named && err != nil && !weightsOf(text)
+	return text == "" || bucket.Is(text) || named && err != nil && !isWeightsFile(text)
 }
 
-func weightsOf(name string) bool {
+func isWeightsFile(name string) bool {
 	switch path.Ext(name) {
 	case ".safetensors", ".bin", ".pth", ".pt":
 		return true
@@ -168,7 +169,7 @@ func local(folder string) opener {
 	}
 }
 
-// read returns the contents of a small file, or nothing if there is none.
+// read returns the contents of a small file, or nil if the file does not exist.
 func (n *Network) read(ctx context.Context, open opener, name string) ([]byte, error) {
 	path, err := open(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -188,10 +189,10 @@ func (n *Network) read(ctx context.Context, open opener, name string) ([]byte, e
 	return io.ReadAll(f)
 }
 
-// short is the name without folders, commit and ending, for a run.
+// short returns the model's name without folders, commit and extension, for use as the name of a run.
 func (n *Network) short() string {
 	name, _, _ := strings.Cut(path.Base(filepath.ToSlash(n.Name)), "@")
-	if name = strings.TrimSuffix(name, indexEnding); weightsOf(name) {
+	if name = strings.TrimSuffix(name, indexEnding); isWeightsFile(name) {
 		name = strings.TrimSuffix(name, path.Ext(name))
 	}
 	name = strings.Map(func(c rune) rune {

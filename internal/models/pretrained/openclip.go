@@ -5,7 +5,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// describeOpenCLIP reads open_clip_config.json. Defaults are those of OpenCLIP.
+// describeOpenCLIP reads open_clip_config.json. Missing fields have OpenCLIP's defaults.
 func describeOpenCLIP(text []byte) (d description) {
 	f, err := parseFields("open_clip_config.json", text)
 	if err != nil {
@@ -40,13 +40,13 @@ func describeOpenCLIP(text []byte) (d description) {
 	return d
 }
 
-// openCLIPTower is OpenCLIP's own vision transformer.
+// openCLIPTower returns the spec of OpenCLIP's own vision transformer. m is model_cfg, and v is its vision_cfg.
 func openCLIPTower(m, v fields) model.Spec {
 	family, width := "openclip", v.integer("width", 768)
 	if m.flag("quick_gelu", false) {
 		family = "clip"
 	}
-	v.expectOr("layers", 12, depth(width)) // a list is a ResNet
+	v.expectOr("layers", 12, depth(width)) // a list of layers means a ResNet
 	if projections[width] == 0 {
 		return known(model.Spec{}, v, "width")
 	}
@@ -62,10 +62,10 @@ func openCLIPTower(m, v fields) model.Spec {
 	return s
 }
 
-// timmTower is a model of timm as the image encoder, as in SigLIP.
+// timmTower returns the spec of an image encoder that is a timm model, as in SigLIP.
 func timmTower(v fields) model.Spec {
 	s := timmModel(v, "timm_model_name", v.object("timm_model_kwargs"), false)
-	if isCLIP(s.Arch) { // ours has a projection
+	if isCLIP(s.Arch) { // metrix's CLIP has a projection
 		return known(model.Spec{}, v, "timm_model_name")
 	}
 	v.expectOr("timm_pool", "avg", timmPool(s.Arch))

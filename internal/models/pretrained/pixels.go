@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// pixels say how images become the input of a network, in the terms of recipe.Data.
+// pixels describes the preprocessing that turns images into a network's input, in the terms of recipe.Data.
 type pixels struct {
 	size, resize int
 	fit, filter  string
@@ -22,7 +22,8 @@ var (
 		[]float64{0.48145466, 0.4578275, 0.40821073}, []float64{0.26862954, 0.26130258, 0.27577711}}
 )
 
-// guess returns the usual preprocessing of an architecture and whose it is. side is that of the model's input, or 0.
+// guess returns the usual preprocessing of an architecture, and the name of that convention, such as "CLIP". side is the side
+// of the model's input, or 0.
 func guess(arch string, side int) (p pixels, whose string) {
 	switch {
 	case isCLIP(arch):
@@ -49,7 +50,7 @@ func (p *pixels) normalise(f fields, mean, std string, otherwise pixels) {
 // filterOf reads the name of a filter, or Pillow's number for it.
 func filterOf(f fields, key, otherwise string) string {
 	switch show(f.get(key)) {
-	case "null", `"random"`: // which is for training
+	case "null", `"random"`: // a random filter is only for training
 		return otherwise
 	case `"bilinear"`, "2":
 		return dataset.FilterExact

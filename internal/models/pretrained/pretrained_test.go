@@ -126,7 +126,7 @@ func TestNetworksSayWhatTheyAreAndWant(t *testing.T) {
 	for name, d := range described {
 		n, err := Find(t.Context(), folder(t, d.config, d.processor), nil)
 		require.NoError(t, err, name)
-		require.NoError(t, n.look(t.Context()), name)
+		require.NoError(t, n.loadConfig(t.Context()), name)
 		assert.Equal(t, d.spec, n.spec, name)
 		assert.Equal(t, d.want, *n.pixels, name)
 		r, err := n.Recipe(t.Context())

@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// readProcessor reads the settings of transformers' image processor, if there are any. Version 5 saves them inside
-// processor_config.json, which therefore comes first.
+// readProcessor reads the settings of transformers' image processor, if there are any. Version 5 of transformers saves them
+// inside processor_config.json, which is therefore tried first.
 func (n *Network) readProcessor(ctx context.Context) error {
 	text, first := n.read(ctx, n.file, "processor_config.json")
 	if first != nil && !unavailable(first) {
@@ -21,7 +21,7 @@ func (n *Network) readProcessor(ctx context.Context) error {
 	}
 	const file = "preprocessor_config.json"
 	text, err := n.read(ctx, n.file, file)
-	if text == nil && err == nil && n.client != nil { // before anything is guessed
+	if text == nil && err == nil && n.client != nil { // ask the server again before anything is guessed
 		text, err = n.read(ctx, n.client.Recheck, file)
 	}
 	if text == nil {
@@ -31,7 +31,8 @@ func (n *Network) readProcessor(ctx context.Context) error {
 	return nil
 }
 
-// describeProcessor takes the preprocessing from one of the two files, and reports whether that says anything of it.
+// describeProcessor takes the preprocessing from processor_config.json or preprocessor_config.json, and reports whether the
+// file says anything about it.
 func (d *description) describeProcessor(file string, text []byte) bool {
 	f, err := parseFields(file, text)
 	if err != nil {
@@ -49,13 +50,13 @@ func (d *description) describeProcessor(file string, text []byte) bool {
 	return true
 }
 
-// processorClass are the defaults of a class of image processors.
+// processorClass has the defaults of a class of image processors.
 type processorClass struct {
-	pixels             // resize is the default of the field size, and size that of crop_size
-	square, crops bool // a single number as size means both sides; the centre is cropped
+	pixels             // resize is the default of the file's size, and size is the default of its crop_size
+	square, crops bool // square: a single number as size means both sides; crops: the centre is cropped
 }
 
-// classOf returns the defaults of a class by its name without ending.
+// classOf returns the defaults of a processor class by its lower-case name, without a suffix such as ImageProcessor.
 func classOf(name string) (c processorClass, ok bool) {
 	c = processorClass{pixels: siglipPixels, square: true}
 	switch name {
@@ -75,13 +76,13 @@ func classOf(name string) (c processorClass, ok bool) {
 	return c, true
 }
 
-// usualClasses are those that transformers takes for a model_type, by its first word, if the file names none.
+// usualClasses maps the first word of a model_type to the processor class that transformers uses if the file names none.
 var usualClasses = map[string]string{
 	"deit": "deit", "dinov2": "bit", "dinov3": "dinov3vit", "clip": "clip", "siglip": "siglip", "resnet": "convnext", "convnext": "convnext",
 }
 
-// processorPixels is the preprocessing of an image processor of transformers, for a model of a model_type. A processor
-// that neither crops nor has a size takes input, the side of the model's input, if that is not 0.
+// processorPixels returns the preprocessing of a transformers image processor, for a model of modelType. input is the side of
+// the model's input, or 0 if unknown. A processor that neither crops nor has a size resizes to that side.
 func processorPixels(f fields, modelType string, input int) *pixels {
 	name := f.text("image_processor_type", f.text("feature_extractor_type", ""))
 	for _, end := range []string{"Fast", "Pil", "ImageProcessor", "FeatureExtractor"} {
@@ -98,7 +99,7 @@ func processorPixels(f fields, modelType string, input int) *pixels {
 	side, square := processorSize(f, "size", class.resize, f.flag("default_to_square", class.square) && name != "convnext")
 	p.size, p.resize = side, side
 	switch crops := f.flag("do_center_crop", class.crops); {
-	case name == "convnext" && !square: // from 384 pixels on nothing is cut off
+	case name == "convnext" && !square: // ConvNeXt crops nothing at 384 pixels or more
 		if square = side >= 384; !square {
 			p.resize = int(float64(side) / cropShare(f))
 		}
@@ -122,7 +123,7 @@ func processorPixels(f fields, modelType string, input int) *pixels {
 		f.refuse("rescale_factor", "metrix computes with 1/255")
 	}
 	f.unset("pad_size")
-	if !familiar { // neither its defaults nor its other fields are known
+	if !familiar { // neither the class's defaults nor its other fields are known
 		f.unset(f.unread("processor_class", "_valid_processor_keys", "do_convert_rgb", "crop_size", "image_mean", "image_std", "data_format", "image_seq_length")...)
 		for _, key := range []string{"size", "resample", "image_mean", "image_std"} {
 			if !f.has(key) {

@@ -43,26 +43,27 @@ func describeTimm(f fields) (d description) {
 }
 
 var (
-	// timmTransformer is the form of timm's names: DeiT is the same network.
+	// timmTransformer matches timm's names of ViT and DeiT, which are the same architecture.
 	timmTransformer = regexp.MustCompile(`^(?:vit|deit)_(tiny|small|base|large)_patch(14|16)(?:_reg([0-9]+))?_([0-9]+|dinov2)$`)
 	// timmFamily is the form of the names that timm gives to vision transformers of other families.
 	timmFamily = regexp.MustCompile(`^vit_(small|base|large)_patch(14|16|32)_(clip|clip_quickgelu|siglip|dinov3)(?:_qkvb|_[0-9]+)?$`)
-	// widths are the channels of a token by size.
+	// widths maps the size in a model's name to the channels of a token.
 	widths = map[string]int{"tiny": 192, "small": 384, "base": 768, "large": 1024}
 )
 
 func isCLIP(arch string) bool { return strings.Contains(arch, "clip_") }
 
-// timmModel is what timm.create_model builds from the name in a field and from args. quick says that a CLIP has QuickGELU.
+// timmModel returns the spec of what timm.create_model builds from the name in the field key and from args. quick says that
+// a CLIP has QuickGELU.
 func timmModel(f fields, key string, args fields, quick bool) (s model.Spec) {
 	name, _, _ := strings.Cut(f.text(key, ""), ".") // without its tag
 	vit, other := timmTransformer.FindStringSubmatch(strings.ToLower(name)), timmFamily.FindStringSubmatch(name)
 	activation, patch := "gelu", 0
 	switch {
 	case vit != nil && (vit[2] == "14") == (vit[4] == "dinov2"):
-		patch, _ = strconv.Atoi(vit[2]) // it is a number
+		patch, _ = strconv.Atoi(vit[2]) // the pattern guarantees a number
 		s = ofFamily("vit", patch, widths[vit[1]])
-		s.Registers, _ = strconv.Atoi(vit[3]) // or none
+		s.Registers, _ = strconv.Atoi(vit[3]) // 0 if the name has no registers
 	case other != nil:
 		family, _, named := strings.Cut(other[3], "_")
 		switch {
@@ -97,13 +98,14 @@ func timmModel(f fields, key string, args fields, quick bool) (s model.Spec) {
 	}
 	args.expect("act_layer", activation)
 	args.expect("in_chans", 3)
-	// The mean of the patches is ours if it is taken behind the final norm. In a ViT, timm moves that norm unless fc_norm is false.
+	// timm's mean of the patches equals metrix's if it is taken after the final norm. In a ViT, timm moves that norm unless
+	// fc_norm is false.
 	if args.get("global_pool") == "avg" && patch > 0 && !isCLIP(s.Arch) && (args.has("fc_norm") || strings.HasPrefix(s.Arch, "dinov3")) {
 		s.Pool = "mean"
 	} else {
 		args.expect("global_pool", timmPool(s.Arch), "")
 	}
-	// These matter only in training, or show in the shapes of the weights.
+	// These arguments matter only in training, or show in the shapes of the weights.
 	for _, key := range args.unread("num_classes", "img_size", "dynamic_img_size", "dynamic_img_pad", "strict_img_size", "weight_init", "fix_init",
 		"init_values", "ls_init_value", "head_init_scale", "zero_init_last", "drop_rate", "drop_path_rate", "drop_block_rate", "pos_drop_rate",
 		"patch_drop_rate", "proj_drop_rate", "attn_drop_rate") {
@@ -112,7 +114,7 @@ func timmModel(f fields, key string, args fields, quick bool) (s model.Spec) {
 	return s
 }
 
-// timmPool is timm's name for the pooling that an architecture has here.
+// timmPool returns timm's name for the pooling that an architecture has in metrix.
 func timmPool(arch string) string {
 	if strings.HasPrefix(arch, "siglip") {
 		return "map"

@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// describeTransformers reads config.json of Hugging Face's transformers. That library ignores fields which it does not know, so
-// only those are checked that its models read. Defaults are its own.
+// describeTransformers reads config.json of Hugging Face's transformers. That library ignores unknown fields, so only the
+// fields that its models read are checked. Missing fields have the library's defaults.
 func describeTransformers(f fields) (d description) {
 	d.modelType = f.text("model_type", "")
 	v := visionTower(f, d.modelType)
@@ -40,18 +40,18 @@ func visionTower(f fields, kind string) fields {
 		return f
 	}
 	v := f.object("vision_config")
-	maps.Copy(v.values, f.object("vision_config_dict").values) // of older files; it takes precedence
+	maps.Copy(v.values, f.object("vision_config_dict").values) // older files have this field, which takes precedence
 	return v
 }
 
-// transformer is the vision transformer that v, the vision tower of f, describes.
+// transformer returns the spec of the vision transformer that v, the vision tower of f, describes.
 func transformer(f, v fields, kind string) model.Spec {
 	family, _, _ := strings.Cut(kind, "_")
 	name, activation, eps := "vit", "gelu", []any{model.LayerNormEps}
 	width, heads, mlp, patch, registers := 768, 12, 3072, 16, 0
 	switch family {
 	case "vit", "deit":
-		eps = append(eps, 1e-12) // their default, with which embeddings differ by 2e-6
+		eps = append(eps, 1e-12) // the default of transformers, with which embeddings differ by 2e-6
 	case "dinov2":
 		if kind == "dinov2_with_registers" {
 			registers = 4
@@ -75,7 +75,7 @@ func transformer(f, v fields, kind string) model.Spec {
 		return known(model.Spec{}, v, "hidden_size")
 	}
 	s := ofFamily(name, patch, width)
-	if name == "vit" && (patch == 14) != (family == "dinov2") { // ours of 14 pixels have layer scale
+	if name == "vit" && (patch == 14) != (family == "dinov2") { // metrix's ViTs with patches of 14 pixels have layer scale
 		s.Arch = ""
 	}
 	s.Registers = v.integer("num_register_tokens", registers)
@@ -130,5 +130,5 @@ func resnet(f fields) model.Spec {
 	return known(s, f, "depths")
 }
 
-// doubling are the channels of four stages.
+// doubling returns the channels of four stages, each twice as wide as the stage before.
 func doubling(first int) []int { return []int{first, 2 * first, 4 * first, 8 * first} }

@@ -20,19 +20,20 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// weightFiles are the names that weights have, the best first. Recipes hold the hash of the one that is taken, so new names go last.
+// weightFiles lists the possible names of the weights file, the best first. Recipes hold the hash of the file that is taken,
+// so new names must go last.
 var weightFiles = []string{
 	"model.safetensors", "pytorch_model.bin", "model.safetensors" + indexEnding, "pytorch_model.bin" + indexEnding,
 	"open_clip_model.safetensors", "open_clip_pytorch_model.bin",
 }
 
-// indexEnding is that of a file which says in which shard each tensor is.
+// indexEnding is the suffix of an index file, which says in which shard each tensor is.
 const indexEnding = ".index.json"
 
 // errNoWeights says that none of the files that weights can be in exists.
 var errNoWeights = errors.New("has no file model.safetensors, or another one in which metrix expects the weights (see 'metrix help docs/guides/models.md')")
 
-// fetch brings the weights to this machine, once, and hashes them. The hash of several shards is that of their hashes.
+// fetch brings the weights to this machine, once, and hashes them. For several shards, it hashes the shards' hashes.
 func (n *Network) fetch(ctx context.Context) error {
 	if n.SHA256 != "" {
 		return nil
@@ -57,7 +58,7 @@ func (n *Network) fetch(ctx context.Context) error {
 	return nil
 }
 
-// findWeights returns the paths of the best weights that can be had.
+// findWeights returns the local paths of the best weights that are available: one file, or its shards.
 func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 	wanted := weightFiles
 	if n.single != "" {
@@ -134,7 +135,7 @@ func hash(path string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// Tensors reads the weights. If a recipe names their hash, they must have it.
+// Tensors reads the weights. If sha256 is not empty, the weights must have that hash.
 func (n *Network) Tensors(ctx context.Context, sha256 string) (all []checkpoint.Tensor, err error) {
 	if err := n.fetch(ctx); err != nil {
 		return nil, err
@@ -157,9 +158,11 @@ func (n *Network) Tensors(ctx context.Context, sha256 string) (all []checkpoint.
 		}
 		all = append(all, tensors...)
 	}
-	err = n.look(ctx)
+	err = n.loadConfig(ctx)
 	export := n.export
-	if export == nil { // Others need no configuration here. But an exported file keeps its head beside a config.json that overrules it.
+	// A model that is no export needs no configuration here, so the error above is dropped. An exported file still keeps its
+	// head beside a config.json that overrules the file's own description.
+	if export == nil {
 		export, err = n.exportIn(n.shards[0])
 	}
 	if err != nil {

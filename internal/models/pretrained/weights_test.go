@@ -111,7 +111,7 @@ func TestWeightsOfARefusedModelAreNotFetched(t *testing.T) {
 	require.ErrorContains(t, err, "swin")
 	assert.NoFileExists(t, filepath.Join(cache, "snapshots", commit, "model.safetensors"))
 
-	n, err := Find(t.Context(), "a/net", nil) // as a worker does whose recipe has model.arch
+	n, err := Find(t.Context(), "a/net", nil) // a worker whose recipe has model.arch does the same
 	require.NoError(t, err)
 	_, err = n.Tensors(t.Context(), "")
 	assert.ErrorContains(t, err, "neither a safetensors file")

@@ -12,7 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// readAmendment gives the network of a checkpoint, which has been opened by a name, the settings that were stored after training.
+// readAmendment applies the checkpoint's scoring.Amendment: the settings that were stored after training. name is the name
+// by which the checkpoint was opened.
 func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 	if n.address, err = rundir.CheckpointAddress(ctx, name, n.Path); err != nil {
 		return err
@@ -37,7 +38,7 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 	return nil
 }
 
-// apply makes the recipe and the manifest in memory say what an amendment says.
+// apply changes the recipe and the manifest in memory according to an amendment.
 func (n *Network) apply(a scoring.Amendment) {
 	n.amendment = a
 	delete(n.Manifest.Extra, thresholdKey)
@@ -52,6 +53,7 @@ func (n *Network) apply(a scoring.Amendment) {
 	n.Manifest.Recipe = string(n.Recipe.Canonical())
 }
 
+// amend stores an amendment beside the checkpoint, and applies it.
 func (n *Network) amend(ctx context.Context, a scoring.Amendment) error {
 	if n.Published {
 		return errors.New("only the checkpoint of a run can store a threshold")
@@ -66,7 +68,7 @@ func (n *Network) amend(ctx context.Context, a scoring.Amendment) error {
 	return nil
 }
 
-// Address is that of a checkpoint: its path, unless it lies in a bucket. A published network has none.
+// Address returns where the checkpoint is: its path, or its URL if it lies in a bucket. A pretrained model has no address.
 func (n *Network) Address() string { return n.address }
 
 // ThresholdSource says where Threshold is from; nil if the model has none.
@@ -80,7 +82,7 @@ func (n *Network) ThresholdSource() *scoring.ThresholdSource {
 	return n.amendment.Source(n.Recipe.Eval.Prediction)
 }
 
-// StoreThreshold gives the checkpoint the threshold for "unknown" whose errors a calibration has measured.
+// StoreThreshold stores a calibration with the checkpoint. Its threshold becomes the one below which a search answers "unknown".
 func (n *Network) StoreThreshold(ctx context.Context, c scoring.Calibration) error {
 	c.Model, _ = n.Identity()
 	a := n.amendment

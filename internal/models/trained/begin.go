@@ -17,12 +17,12 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// ErrPretrained says that the weights that a recipe names cannot be taken, by no worker.
+// ErrPretrained says that no worker can use the weights that a recipe names.
 var ErrPretrained = errors.New("model.pretrained cannot be used")
 
-// LoadPretrained fills the parameters and statistics of a network from what the model of a recipe names: a
-// published network (package pretrained), or a folder that rundir.FindCheckpoint takes. Its error is an ErrPretrained, unless a
-// server does not give the weights: others may have them, and this worker may get them later.
+// LoadPretrained fills the parameters and statistics of a network from the model that model.pretrained names: a pretrained
+// model (package pretrained), or a folder that rundir.FindCheckpoint accepts. Its error is an ErrPretrained, unless a server
+// does not deliver the weights: other workers may have them, and this worker may get them later.
 func LoadPretrained(m recipe.Model, n *model.Network, params, buffers []float32) (weights.Report, error) {
 	start, err := Begin(m, n, params, buffers, "")
 	return start.Report, err
@@ -30,20 +30,21 @@ func LoadPretrained(m recipe.Model, n *model.Network, params, buffers []float32)
 
 // Loaded is the outcome of loading a model's weights into a network.
 type Loaded struct {
-	From    Network // without a Recipe: a recipe may use weights whose own description metrix cannot
+	// From is the source of the weights. It has no Recipe, since a recipe may use weights whose own configuration metrix refuses.
+	From    Network
 	Report  weights.Report
-	Heads   []checkpoint.Tensor // the earlier ones of a head search
+	Heads   []checkpoint.Tensor // the earlier heads of a head search, such as split.HeadBeforeRefit
 	proxies []float32
 
-	unmerged []checkpoint.Tensor // of an export with LoRA
+	unmerged []checkpoint.Tensor // the unmerged tensors of an export with LoRA
 }
 
 // ProxiesName is the tensor of a checkpoint that has the proxies.
 const ProxiesName = "proxies"
 
-// Proxies returns the size values of the earlier run's proxies if a run of r on some classes continues with them, and notes that in the
-// report. That takes the same classes, loss and embedding layer. A head search leaves no trained proxies, and takes none.
-// After a final whitening, new class means fit the head better.
+// Proxies returns the earlier run's proxies, which must have size values, if a run of r on these classes continues with them,
+// and notes that in the report. Otherwise it returns nil. Both runs must have the same classes, loss and embedding layer. A
+// head search leaves no trained proxies, and takes none. After a final whitening, new class means fit the head better.
 func (s *Loaded) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []float32 {
 	if size == 0 || len(s.proxies) != size || s.Report.Kept || r.Searches() || s.From.Manifest.Extra[checkpoint.TrainedOn] != classes.ClassDigest() {
 		return nil
@@ -62,7 +63,8 @@ func (s *Loaded) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []f
 	return s.proxies
 }
 
-// Begin is LoadPretrained in which an earlier head, if it is named and the checkpoint has it, takes the place of the final one.
+// Begin is like LoadPretrained, and returns more of what was loaded. If head names an earlier head that the checkpoint has,
+// that head replaces the final one.
 func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head string) (s Loaded, err error) {
 	path := m.Pretrained
 	from, tensors, err := loadInitial(m)
@@ -93,7 +95,8 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 	return s, nil
 }
 
-// withHead moves the earlier heads from some tensors to s, and puts the named one, or else the one before the refit, in place of the final one.
+// withHead moves the earlier heads from stored to s.Heads, and replaces the final head by the earlier head called name. A
+// checkpoint without split.HeadBeforeValidation supplies split.HeadBeforeRefit in its place.
 func (s *Loaded) withHead(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
 	var head []float32
 	for _, earlier := range []string{split.HeadBeforeRefit, split.HeadBeforeValidation} {
@@ -118,8 +121,8 @@ func (s *Loaded) withHead(stored []checkpoint.Tensor, name string) []checkpoint.
 
 const positionsName = "pos_embed"
 
-// ownPositions returns the position embeddings of a checkpoint whose images were not square; nil for others. Package weights knows only
-// their number, and would take it for a square's.
+// ownPositions returns the position embeddings of a checkpoint whose images were not square, and otherwise nil. Package
+// weights knows only the number of positions, and would assume a square grid.
 func ownPositions(m checkpoint.Manifest, stored []checkpoint.Tensor, n *model.Network) ([]float32, error) {
 	at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == positionsName })
 	if at < 0 || m.Recipe == "" {
@@ -162,7 +165,7 @@ func LoadNetwork(path string, n *model.Network, params, buffers []float32) error
 	return loadWithHead(path, "", n, params, buffers)
 }
 
-// loadWithHead is LoadNetwork in which an earlier head, if it is named, takes the place of the final one.
+// loadWithHead is like LoadNetwork. If head names an earlier head, that head replaces the final one.
 func loadWithHead(path, head string, n *model.Network, params, buffers []float32) error {
 	_, files, err := checkpoint.Load(path)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 // Difference is how the model of a recipe differs from the one that it starts from. Each entry reads "KEY is NEW instead of OLD".
 type Difference struct {
-	Embedding []string // if there are none, the run begins with the embeddings of that model
+	Embedding []string // if this is empty, the run begins with the embeddings of the initial model
 	Training  []string
 }
 
@@ -31,7 +31,7 @@ func Compare(r, initial *recipe.Recipe) (d Difference) {
 	return d
 }
 
-// canHold reports whether a head of one kind can compute any of another with as many dimensions.
+// canHold reports whether a head of the kind own can compute any head of the kind other with the same dimensions.
 func canHold(own, other string) bool {
 	return own == "residual" && (other == "linear" || other == "none") || own == "linear" && other == "residual"
 }

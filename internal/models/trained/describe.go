@@ -14,8 +14,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Describe returns what the rules of a recipe may know about a model. Its name has the commit or the step, so that every
-// worker, now or later, finds the same weights. progress may be nil.
+// Describe returns the facts about a model that a recipe's rules may use. The returned name includes the commit or the step,
+// so that every worker, now or later, finds the same weights. progress may be nil.
 func Describe(ctx context.Context, name string, progress hub.Progress) (*recipe.ModelFacts, error) {
 	n, err := find(ctx, name, progress)
 	if err != nil {
@@ -27,15 +27,15 @@ func Describe(ctx context.Context, name string, progress hub.Progress) (*recipe.
 	if err := n.readManifest(); err != nil {
 		return nil, err
 	}
-	if !bucket.Is(name) { // otherwise the path is that of a copy
+	if !bucket.Is(name) { // for a bucket, n.Path is only a local copy
 		name = n.Path
 	}
 	hash := sync.OnceValues(func() (string, error) { return checkpoint.Hash(n.Path) })
 	return &recipe.ModelFacts{Name: name, Hash: hash, Recipe: n.Recipe, Checkpoint: true}, nil
 }
 
-// FindParent returns the run that --from or model.pretrained names, as it was tested: before its refit. It is nil if that is no run.
-// It fetches no published model.
+// FindParent returns the run that --from or model.pretrained names, as it was tested: before its refit. It returns nil if the
+// name is not that of a run. It downloads no pretrained model.
 func FindParent(name string) (*Network, error) {
 	if name == "" {
 		return nil, nil
@@ -51,7 +51,7 @@ func FindParent(name string) (*Network, error) {
 	if errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
 		return nil, err
 	}
-	if err != nil { // a published model, or loading it says what is wrong
+	if err != nil { // a pretrained model, or a fault that loading it will report
 		return nil, nil
 	}
 	parent.Record, err = split.RecordIn(parent.Path, parent.Manifest)

@@ -13,19 +13,19 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Encoder embeds pictures with several replicas of a network at once.
+// Encoder embeds images with several replicas of a network at once.
 type Encoder struct {
 	Dim       int
 	Embedders []*evaluate.Embedder
-	Decode    func(data []byte) (*image.RGBA, error) // pictures that belong to no data set
-	// BatchInvariant says that an image has the same bits in any batch, so that images may be embedded in any order.
+	Decode    func(data []byte) (*image.RGBA, error) // decodes images that belong to no dataset
+	// BatchInvariant says that an image's embedding has the same bits in any batch, so that images may be embedded in any order.
 	BatchInvariant bool
 
-	accelerated bool // replicas load their next block while they compute one
+	accelerated bool // replicas load their next block of images while they compute the current one
 	evenly      bool // blocks may have any size, so that no replica is left idle at the end
 }
 
-// Encoder opens a replica on each engine. The replicas share one copy of the weights on the host. It must be closed.
+// Encoder opens a replica on each engine. The replicas share one copy of the weights on the host. The Encoder must be closed.
 func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error) {
 	decode, err := n.Recipe.Data.Delivery(n.Recipe.Seed).DecodeFunc()
 	if err != nil {
@@ -92,10 +92,11 @@ func (e *Encoder) Close() error {
 	return errors.Join(errs...)
 }
 
-// handedBlocks is the most blocks that an accelerator is given at once. All but the first are decoded while it computes.
+// handedBlocks is the most blocks that an accelerator is given at once. All but the first are decoded while the device computes.
 const handedBlocks = 8
 
-// Blocks divides n images among the replicas, a block at a time. An accelerator gets several whole blocks, so its batches are the same.
+// Blocks divides n images among the replicas, and calls embed for each range [lo, hi). An accelerator gets several whole
+// blocks in one call, which leaves its batches unchanged.
 func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -128,7 +129,7 @@ func (e *Encoder) Embed(ctx context.Context, dst []float32, n int, load func(ctx
 	})
 }
 
-// Prepare writes the pixels of a picture that belongs to no data set, given as the bytes of its file.
+// Prepare decodes and preprocesses an image that belongs to no dataset. data has the bytes of its file.
 func (e *Encoder) Prepare(pixels []float32, data []byte) error {
 	img, err := e.Decode(data)
 	if err == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Exported is the network as other programs take it: without LoRA, and with what they must know to use it.
+// Exported returns the model for other programs: with LoRA merged into the weights, and with the metadata needed to use it.
 func (n *Network) Exported() (m weights.Model, err error) {
 	r := *n.Recipe
 	network, err := r.NewNetwork()
@@ -64,7 +64,7 @@ func predictionInWords(rule string) string {
 	return "nearest: the cosine similarity of a class's nearest image"
 }
 
-// Preprocessing says in words how pictures become the network's input, so that a program in another language can do it.
+// Preprocessing says in words how images become the network's input, so that a program in another language can do the same.
 func Preprocessing(d *recipe.Data) string {
 	steps := []string{"decode the picture to RGB of 8 bits, with transparency over white (over black if only that shows its content)"}
 	if d.Store > 0 {

@@ -7,13 +7,13 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// framing is the part of the preprocessing that a fit decides.
+// framing is the part of the preprocessing that data.fit decides.
 type framing struct {
 	fit    string
 	resize int
 }
 
-// SetFit makes a published network crop its images or squeeze them. A run keeps the fit that it was trained with.
+// SetFit makes a pretrained model crop its images or squeeze them. A run keeps the fit that it was trained with.
 func (n *Network) SetFit(fit string) error {
 	data := n.withFit(n.Recipe.Data, fit)
 	if !n.Published && data.Fit != n.Recipe.Data.Fit {
@@ -26,15 +26,16 @@ func (n *Network) SetFit(fit string) error {
 	return nil
 }
 
-// ChosenFit is what SetFit has given a published network; "" if nothing.
+// ChosenFit returns the fit that SetFit has given a pretrained model, or "".
 func (n *Network) ChosenFit() string { return n.chosenFit }
 
-// HasOtherFit reports whether the network squeezes where it would crop by itself, or the reverse.
+// HasOtherFit reports whether the network now squeezes images although it crops by default, or the reverse.
 func (n *Network) HasOtherFit() bool {
 	return n.ownFraming != (framing{}) && n.ownFraming.fit != n.Recipe.Data.Fit
 }
 
-// withFit returns a preprocessing that crops or squeezes. If the network does that by itself, it is done in the network's way.
+// withFit returns the preprocessing d, changed to crop or to squeeze. If the network does that by default, its own fit and
+// resize are used.
 func (n *Network) withFit(d recipe.Data, fit string) recipe.Data {
 	if n.ownFraming == (framing{}) {
 		n.ownFraming = framing{n.Recipe.Data.Fit, n.Recipe.Data.Resize}

@@ -15,8 +15,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Identity returns the hashes by which an index knows the model that made it: of its architecture and weights, and of its preprocessing.
-// An export has the weights' hash of the model that it was exported from. Encoder checks that claim, so call Identity after it.
+// Identity returns the two hashes by which an index identifies the model that made it: one of the architecture and weights,
+// and one of the preprocessing. An export claims the first hash of the model that it was exported from. Encoder checks that
+// claim, so call Identity after Encoder.
 func (n *Network) Identity() (network, preprocessing string) {
 	preprocessing = pixelsHash(&n.Recipe.Data, n.anyDecoder)
 	if n.origin != nil {
@@ -24,10 +25,10 @@ func (n *Network) Identity() (network, preprocessing string) {
 	}
 	model := n.Recipe.Model
 	parts := []any{model.Arch, n.Manifest.Files["model.safetensors"].SHA256}
-	if model.Head == "none" { // the same weights give other features
+	if model.Head == "none" { // without a head, the same weights give other features under another pooling
 		parts = append(parts, model.Pool)
 	}
-	if strings.HasPrefix(model.Head, "plain_norm") { // it leaves no trace in the weights
+	if strings.HasPrefix(model.Head, "plain_norm") { // such a head leaves no trace in the weights
 		parts = append(parts, model.Pool, model.Head)
 	}
 	return hashOf(parts...), preprocessing
@@ -39,9 +40,9 @@ func (n *Network) HasNoRun() bool { return n.Published && !n.FromExport }
 // LacksOrigin reports whether the network is an export that cannot tell which model it was exported from.
 func (n *Network) LacksOrigin() bool { return n.FromExport && n.origin == nil }
 
-// PrepareAs makes the network prepare images as those of an index were, if the index is of a form of this model that differs only in
-// its decoder, its filter and its fit: an exported folder has Pillow's pixels, and its run may have others. Any other index changes
-// nothing, and neither does one that contradicts SetFit.
+// PrepareAs adopts the preprocessing of an index, given the index's two hashes (see Identity). It does so only if the index
+// was made by this model with another decoder, filter or fit: an exported folder has Pillow's preprocessing, and its run may
+// have another. Any other index changes nothing, and neither does an index that contradicts SetFit.
 func (n *Network) PrepareAs(network, preprocessing string) {
 	if own, pixels := n.Identity(); own != network || pixels == preprocessing {
 		return
@@ -79,14 +80,15 @@ func bestDecoder() string {
 	return dataset.DecoderGo
 }
 
-// pixelsHash identifies how images are prepared. anyDecoder is for models that take the best decoder that a machine has.
+// pixelsHash returns the hash of a preprocessing. anyDecoder leaves the JPEG decoder out, for models that take the best
+// decoder that a machine has.
 func pixelsHash(d *recipe.Data, anyDecoder bool) string {
 	decoder := d.Decoder
 	if anyDecoder {
 		decoder = ""
 	}
 	parts := []any{decoder, d.Store, d.ExifRotation, d.Resize, d.Size, d.Mean, d.Std}
-	if d.Fit != dataset.FitCrop || d.Filter != dataset.FilterBilinear { // files from before there were others have neither
+	if d.Fit != dataset.FitCrop || d.Filter != dataset.FilterBilinear { // indexes from before these two keys existed hash neither
 		parts = append(parts, d.Fit, d.Filter)
 	}
 	if d.Width > 0 {
@@ -113,7 +115,8 @@ func seal(model recipe.Model, params, buffers []float32, unmerged []checkpoint.T
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// checkOrigin makes an export a model of its own if it was changed after the export, as by training in another program.
+// checkOrigin drops an export's origin if its tensors were changed after the export, as by training in another program.
+// The export then counts as a model of its own.
 func (n *Network) checkOrigin(params, buffers []float32, unmerged []checkpoint.Tensor) {
 	if n.origin != nil && n.origin.Seal != seal(n.Recipe.Model, params, buffers, unmerged) {
 		n.origin = nil

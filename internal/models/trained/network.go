@@ -1,5 +1,5 @@
-// Package trained opens the networks that commands take, trained here or published by others, and embeds pictures with
-// them. Which engine computes is the caller's choice.
+// Package trained opens the models that commands take, and embeds images with them. A model is the checkpoint of a run, or it
+// is "published": a pretrained model, or one that metrix export has written. The caller chooses the engine.
 package trained
 
 import (
@@ -24,28 +24,28 @@ import (
 // preprocessing (recipe.RoleOf), Threshold its threshold, and ClassesOf(Manifest) what it was trained on. The recipe of a published
 // network adds no head: its features are the embedding.
 type Network struct {
-	Path     string // of the checkpoint on this machine, or the name of the published network with its commit
+	Path     string // local path of the checkpoint, or the name of the published network with its commit
 	Manifest checkpoint.Manifest
 	Recipe   *recipe.Recipe
-	Record   *split.Record // of the images of its run, if it has one; only FindParent and Begin read it
+	Record   *split.Record // the images of the model's run, if recorded; only FindParent and Begin load it
 
-	Published  bool // by others
-	FromExport bool // it is published, and metrix export has written it
+	Published  bool // the model is a pretrained one or an export, not a checkpoint
+	FromExport bool // metrix export has written the model, which also counts as Published
 
 	files      *pretrained.Network // nil for a checkpoint
-	export     *recipe.Recipe      // of the run that was exported, or nil
-	origin     *pretrained.Origin  // of an export that has one
-	anyDecoder bool                // its indexes do not depend on the JPEG decoder, see pixelsHash
+	export     *recipe.Recipe      // recipe of the run that was exported, or nil
+	origin     *pretrained.Origin  // the model that an export was made from; nil if unknown
+	anyDecoder bool                // the model's indexes do not depend on the JPEG decoder, see pixelsHash
 	chosenFit  string              // see SetFit
-	ownFraming framing             // from before another fit was tried; zero until then
+	ownFraming framing             // the model's default framing; zero until another fit is tried
 
-	head      string            // if not empty, this earlier head of the checkpoint takes the place of its own
-	address   string            // of a checkpoint; that of Path unless it is in an object store
-	amendment scoring.Amendment // of a checkpoint; without a file, what the checkpoint itself says
+	head      string            // if not empty, this earlier head of the checkpoint replaces the final one
+	address   string            // where the checkpoint is; equals Path unless it is in an object store
+	amendment scoring.Amendment // settings stored after training; without a file, the checkpoint's own
 }
 
-// Open opens what a user has named: a published network, as pretrained.Find takes it, or a folder of metrix, as
-// rundir.FindCheckpoint does. The files of either are checked. progress may be nil.
+// Open opens the model that a user has named: a published network (see pretrained.Find), or a folder of metrix (see
+// rundir.FindCheckpoint). The files of either are checked. progress may be nil.
 func Open(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
 	n, err := find(ctx, name, progress)
 	if err != nil {
@@ -63,7 +63,7 @@ func Open(ctx context.Context, name string, progress hub.Progress) (*Network, er
 	return n, nil
 }
 
-// describe fills in what a checkpoint of the published network would say.
+// describe gives a published network the Recipe and the Manifest that a checkpoint would have.
 func (n *Network) describe(ctx context.Context) (err error) {
 	found := n.files
 	if n.Recipe, err = found.Recipe(ctx); err != nil {
@@ -72,7 +72,7 @@ func (n *Network) describe(ctx context.Context) (err error) {
 	switch {
 	case !dataset.HasTurbo():
 		n.Recipe.Data.Decoder = dataset.DecoderGo
-	case !found.OwnPixels(): // the pixels with which it was trained; no run depends on them
+	case !found.OwnPixels(): // libjpeg-turbo gives the pixels that the model was trained with; no run depends on them
 		n.Recipe.Data.Decoder = dataset.DecoderTurbo
 	}
 	n.Path, n.FromExport = found.Name, found.Exported() != nil
@@ -137,7 +137,8 @@ func (e *Encoder) embedImages(ctx context.Context, dst []float32, split *dataset
 	})
 }
 
-// Delivery says how the images of a set are decoded for the network of a recipe. Those of a raw pack are decoded already, so any JPEG decoder will do.
+// Delivery says how a dataset's images are decoded for the network of a recipe. The images of a raw pack are decoded already,
+// so any JPEG decoder will do.
 func Delivery(r *recipe.Recipe, set *dataset.Set) dataset.Delivery {
 	d := r.Data.Delivery(r.Seed)
 	if made, raw := set.Packed(); raw {

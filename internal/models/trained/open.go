@@ -14,8 +14,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Every model is opened by find. It reads no more than it must, as weights can be large or far away: callers go on with readManifest or
-// readWeights.
+// Every model is opened by find. It reads as little as it can, since weights can be large or remote. Callers go on with
+// readManifest or readWeights.
 
 // find locates a published model, an export, or the checkpoint of a run. progress may be nil.
 func find(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
@@ -55,7 +55,8 @@ func (n *Network) readManifest() (err error) {
 	return nil
 }
 
-// innerBlocksKey of checkpoint.Manifest.Extra is what a head search has made of model.inner_blocks auto, unless that is "no".
+// innerBlocksKey is the key of checkpoint.Manifest.Extra that records what a head search has chosen for model.inner_blocks
+// auto. It is absent if the choice is "no".
 const innerBlocksKey = "inner_blocks"
 
 // WriteInnerBlocks notes in a manifest that the head search has chosen inner blocks.

@@ -19,20 +19,20 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// The keys of checkpoint.Manifest.Extra that say what a model has seen and how sure it must be.
+// The keys of checkpoint.Manifest.Extra that record a model's training classes, its held-out images and its threshold.
 const (
 	classesKey   = "class_hashes"
 	heldOutKey   = "held_out"
 	thresholdKey = "threshold"
 )
 
-// Classes are those that a model was trained on, in its own run and those that it began from, as hashes of their names. nil means
-// that they are unknown, as in checkpoints of version 0.1.
+// Classes is the set of classes that a model was trained on, in its own run and in the runs that it started from, as hashes of
+// their names. nil means that the classes are unknown, as in checkpoints of version 0.1.
 type Classes map[[classHashBytes]byte]bool
 
 const (
 	classHashBytes = 6
-	mostClasses    = 1_500_000 // that fit a manifest
+	mostClasses    = 1_500_000 // most class hashes that fit into a manifest
 )
 
 func classHash(name string) [classHashBytes]byte {
@@ -54,7 +54,7 @@ func ClassesOf(m checkpoint.Manifest) Classes {
 	return c
 }
 
-// provenanceOf returns what the manifest of an export's checkpoint said of its training, or nil.
+// provenanceOf returns the entries of Manifest.Extra that an export has kept about its training, or nil.
 func provenanceOf(e *pretrained.Export) map[string]string {
 	if e == nil || e.Classes == nil {
 		return nil
@@ -62,7 +62,7 @@ func provenanceOf(e *pretrained.Export) map[string]string {
 	return map[string]string{classesKey: *e.Classes}
 }
 
-// Description is what an export carries of the network. m is what Exported has returned.
+// Description returns the description of the network that an export carries. m is what Exported has returned.
 func (n *Network) Description(m weights.Model) pretrained.Export {
 	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Origin: n.originOf(m)}
 	e.Arithmetic = true
@@ -76,7 +76,7 @@ func (n *Network) Description(m weights.Model) pretrained.Export {
 	return e
 }
 
-// Write records the classes, and more by their names, in a manifest.
+// Write records the classes of c, and the classes named in more, in a manifest. It records nothing above mostClasses.
 func (c Classes) Write(m *checkpoint.Manifest, more []string) {
 	all := slices.Collect(maps.Keys(c))
 	for _, name := range more {
@@ -95,12 +95,13 @@ func (c Classes) Write(m *checkpoint.Manifest, more []string) {
 	m.Extra[classesKey] = base64.StdEncoding.EncodeToString(hashes)
 }
 
-// Among returns those of some names that are of the classes.
+// Among returns the names whose classes are in c.
 func (c Classes) Among(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !c.has(name) })
 }
 
-// has compares normal forms. Up to release 0.7.0, checkpoints have recorded a name as it was spelt, which on a Mac is NFD.
+// has reports whether c has a class, in any Unicode normal form of its name. Up to release 0.7.0, checkpoints recorded a name
+// as it was spelt, which on a Mac is NFD.
 func (c Classes) has(name string) bool {
 	normal := dataset.CanonicalLabel(name)
 	return c[classHash(normal)] || c[classHash(name)] || c[classHash(norm.NFD.String(normal))]
@@ -150,11 +151,12 @@ func calibratedThreshold(m checkpoint.Manifest) *retrieval.OperatingPoint {
 	return nil
 }
 
-// OwnData reports whether the images at a path are best read and divided as the model's run did: if so read, they have classes that it
-// was trained on, or, if those are unknown, can be read so at all.
+// OwnData reports whether the images at a path should be read and split with the settings of the model's run. That is so if,
+// read that way, they have classes that the model was trained on. If its classes are unknown, it suffices that the images can
+// be read that way, with no class in both splits.
 func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *split.Opener) bool {
 	if r.Data.Reading() == (dataset.Reading{Layout: dataset.LayoutAuto}) && r.Data.Protocol == recipe.ProtocolAuto {
-		return false // nothing to keep
+		return false // the run has only default settings
 	}
 	set, err := datasets.Whole(ctx, path, r)
 	if err != nil {
@@ -166,7 +168,8 @@ func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path 
 	return len(set.ClassesInBoth()) == 0
 }
 
-// Reading returns how to read the images at a path for this model, and whether its run has halved their classes. What the user has asked for counts.
+// Reading returns how to read the images at a path for this model, and whether its run has used the protocol of halves on
+// them. A reading that the user has asked for takes precedence.
 func (n *Network) Reading(ctx context.Context, path string, asked dataset.Reading) (_ dataset.Reading, halves bool) {
 	var datasets split.Opener
 	defer datasets.Close()

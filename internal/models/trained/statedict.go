@@ -10,8 +10,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// StateDict is the model of an exported safetensors file. m is what Exported has returned. The embedding layer includes the identity of a
-// residual head, and a model without a head gets the identity as one. The notes say if that layer is not the whole head.
+// StateDict returns the model as an exported safetensors file has it. m is what Exported has returned. The embedding layer
+// includes the identity of a residual head, and a model without a head gets the identity as its embedding layer. The notes say
+// if that layer is not the whole head.
 func (n *Network) StateDict(m weights.Model) (_ weights.Model, notes []string, err error) {
 	description := n.Description(m)
 	own := n.Recipe.Model
@@ -29,7 +30,7 @@ func (n *Network) StateDict(m weights.Model) (_ weights.Model, notes []string, e
 			embeddingWeight(m)[i*dim+i] = 1
 		}
 		description.NoteAddedHead()
-	case own.Head == "residual" && len(embeddingWeight(m)) == dim*dim: // A shorter one is a linear layer already.
+	case own.Head == "residual" && len(embeddingWeight(m)) == dim*dim: // A residual head with fewer outputs is a linear layer already.
 		m.Params = slices.Clone(m.Params)
 		description.FoldIdentity(embeddingWeight(m), dim)
 	}

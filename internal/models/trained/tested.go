@@ -7,8 +7,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// BeforeRefit returns the model that the run of a checkpoint has tested, with the precision of n, and the record of what
-// that model was fitted on. Both are nil if the run has had no refit.
+// BeforeRefit returns the model that the checkpoint's run has tested, with the precision of n, and the record of the images
+// that this model was fitted on. Both are nil if the run has had no refit.
 func (n *Network) BeforeRefit(ctx context.Context, record *split.Record) (*Network, *split.Record, error) {
 	if record == nil {
 		return nil, nil, nil

@@ -8,8 +8,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Undrawn returns a network whose Init leaves the backbone's weight matrices at zero, if a recipe's initial model will replace them.
-// Drawing them takes a second for each 25 million. What a file may lack, such as the head or LoRA's adapters, keeps its start.
+// Undrawn returns a network whose Init leaves the backbone's weight matrices at zero, if a recipe's initial model will replace
+// them. Random initialisation takes a second per 25 million weights. Parameters that a file may lack, such as the head or
+// LoRA's adapters, keep their usual initialisation.
 func Undrawn(r *recipe.Recipe, n *model.Network) *model.Network {
 	if r.Model.Pretrained == "" {
 		return n

@@ -10,10 +10,10 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// An export has LoRA's adapters merged into the weights, so that other programs need no code for them. That sum rounds, so the export
-// also has the tensors from before it, with which metrix computes the bits of the run.
+// An export has LoRA's adapters merged into the weights, so that other programs need no code for them. Merging rounds, so the
+// export also has the unmerged tensors, with which metrix reproduces the run's embeddings bit for bit.
 
-// merged returns a model of the network without LoRA. Its extra tensors are the unmerged ones.
+// merged returns the model with its LoRA adapters merged into the weights. Its Extra has the unmerged tensors.
 func (n *Network) merged(m weights.Model) (weights.Model, error) {
 	plain, err := n.withoutAdapters()
 	if err != nil {
@@ -34,7 +34,7 @@ func (n *Network) withoutAdapters() (*model.Network, error) {
 	return r.NewNetwork()
 }
 
-// withoutUnmerged moves the unmerged tensors of an export from some tensors to s.
+// withoutUnmerged moves the unmerged tensors of an export from stored to s, and returns the other tensors.
 func (s *Loaded) withoutUnmerged(stored []checkpoint.Tensor) (others []checkpoint.Tensor) {
 	for _, t := range stored {
 		if strings.HasPrefix(t.Name, pretrained.UnmergedPrefix) {
@@ -46,7 +46,8 @@ func (s *Loaded) withoutUnmerged(stored []checkpoint.Tensor) (others []checkpoin
 	return others
 }
 
-// fillUnmerged is Fill for an export with adapters. If another program has changed it, the merged weights count, and the adapters are zero.
+// fillUnmerged is Fill for an export with adapters. If another program has changed the export, the merged weights are used,
+// and the adapters are zero.
 func (n *Network) fillUnmerged(network *model.Network, params, buffers []float32) error {
 	plain, err := n.withoutAdapters()
 	if err != nil {

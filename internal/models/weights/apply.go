@@ -10,18 +10,18 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Report says what Apply did beside filling the network.
+// Report says what Apply has loaded and what it has left out.
 type Report struct {
 	// Loaded is the number of tensors that were put into the network.
 	Loaded int
 	// Ignored are the tensors that the network has no use for, such as another classifier.
 	Ignored []string
-	// Kept says that the embedding layer keeps its random start, because the file has none or one for another
-	// number of dimensions.
+	// Kept says that the embedding layer keeps its random initialisation, because the file has no such layer, or has one with
+	// another number of dimensions.
 	Kept bool
 }
 
-// String says it in a line.
+// String summarises the report in one line.
 func (r Report) String() string {
 	text := fmt.Sprintf("%d tensors", r.Loaded)
 	if r.Kept {
@@ -33,13 +33,12 @@ func (r Report) String() string {
 	return text
 }
 
-// Apply puts tensors into the flat blocks of a network by name. Every parameter and statistic must be
-// there with its shape, except that the embedding layer may be missing as a whole, or have another
-// number of dimensions, and then keeps its start. Tensors that the network lacks
-// are ignored if they belong to none of its layers (torchvision's classifier "fc", our "proxies")
-// or only count batches; otherwise they mean that the file is of another architecture. What wrappers put
-// before the names ("module.backbone.") is found out and left aside. On an error, which names some of what
-// does not fit, nothing has been changed.
+// Apply copies tensors into the flat blocks of a network by name. Every parameter and statistic must be present with its
+// shape. Only the embedding layer may be missing as a whole, or have another number of dimensions; it then keeps its initial
+// values. Tensors that the network lacks are ignored if they belong to none of its layers (torchvision's classifier "fc",
+// metrix's "proxies") or only count batches; otherwise they mean that the file is of another architecture. A prefix that
+// wrapper modules have put before the names ("module.backbone.") is detected and removed. On an error, which names some of
+// the tensors that do not fit, nothing has been changed.
 //
 // With nil blocks it only compares names and shapes. Otherwise it panics if a block is shorter than the network needs.
 func Apply(network *model.Network, params, buffers []float32, tensors []checkpoint.Tensor) (Report, error) {
@@ -105,8 +104,8 @@ func renamed(tensors []checkpoint.Tensor, name func(string) string) []checkpoint
 	return out
 }
 
-// wrapper is what stands before the names of the network, such as "module.backbone." where a training
-// script's modules were around it: the prefix under which most of its parameters are found.
+// wrapper returns the prefix under which most of the network's parameters are found among the tensors. A training script
+// that wraps the network in its own modules leaves a prefix such as "module.backbone.".
 func wrapper(network *model.Network, tensors []checkpoint.Tensor) (string, error) {
 	found := map[string]int{}
 	for _, t := range tensors {
@@ -117,7 +116,7 @@ func wrapper(network *model.Network, tensors []checkpoint.Tensor) (string, error
 		}
 	}
 	best, rival := "", ""
-	most := max(found[""], len(network.Params)/2) // a stage of another network has names of ours, too
+	most := max(found[""], len(network.Params)/2) // a stage of another network has some matching names, too
 	for _, prefix := range slices.Sorted(maps.Keys(found)) {
 		switch n := found[prefix]; {
 		case n > most:
@@ -132,7 +131,7 @@ func wrapper(network *model.Network, tensors []checkpoint.Tensor) (string, error
 	return best, nil
 }
 
-// applier collects what fits and what does not.
+// applier collects the tensors that fit the network, and the names of those that do not.
 type applier struct {
 	byName                    map[string]checkpoint.Tensor
 	copies                    []pendingCopy
@@ -140,7 +139,7 @@ type applier struct {
 	report                    Report
 }
 
-// pendingCopy is a tensor for a parameter or statistic in a block.
+// pendingCopy is a tensor that will be copied into a block once all tensors are known to fit.
 type pendingCopy struct {
 	param       model.Param
 	block, data []float32
@@ -152,8 +151,8 @@ const embedding = "embedding"
 // innerNorm is the root of the names of the norms of model.Spec.InnerBlocks.
 const innerNorm = "inner_norm"
 
-// matchInnerBlocks makes tensors fit that differ from the network in whether inner blocks are pooled. Their embedding layer is ignored,
-// and the norms of inner blocks begin as the final one.
+// matchInnerBlocks adapts tensors that differ from the network in whether inner blocks are pooled. Their embedding layer is
+// ignored, and the norms of the inner blocks are initialised from the final norm.
 func (a *applier) matchInnerBlocks(network *model.Network) {
 	if !a.differsInInnerBlocks(network) {
 		return
@@ -172,8 +171,8 @@ func (a *applier) matchInnerBlocks(network *model.Network) {
 	}
 }
 
-// differsInInnerBlocks reports whether only one of the tensors and the network has inner blocks. A transformer shows them by their norms.
-// Those of a ResNet have no parameters, and show in the inputs of the embedding layer.
+// differsInInnerBlocks reports whether the tensors pool inner blocks and the network does not, or the reverse. In a transformer,
+// inner blocks show by their norms. In a ResNet they have no parameters, and show in the input size of the embedding layer.
 func (a *applier) differsInInnerBlocks(network *model.Network) bool {
 	if network.Tokens {
 		_, stored := a.byName[innerNorm+".0.weight"]
@@ -185,11 +184,11 @@ func (a *applier) differsInInnerBlocks(network *model.Network) bool {
 		return false
 	}
 	own := network.Params[at].Shape[1]
-	return 7*min(own, stored[1]) == 4*max(own, stored[1]) // the two stages have a half and a quarter of the last one's channels
+	return 7*min(own, stored[1]) == 4*max(own, stored[1]) // the two inner stages have a half and a quarter of the last stage's channels
 }
 
-// keepsEmbedding says whether the tensors have nothing of the embedding layer, or all of it with
-// the same inputs for another number of dimensions.
+// keepsEmbedding reports whether the embedding layer keeps its initial values: the tensors have no part of that layer, or have
+// all of it with the same inputs but another number of dimensions.
 func (a *applier) keepsEmbedding(network *model.Network) bool {
 	own, there, dims := 0, 0, map[int]bool{}
 	for _, p := range network.Params {
@@ -210,11 +209,12 @@ func (a *applier) keepsEmbedding(network *model.Network) bool {
 	return own > 0 && there == 0 || there == 2 && len(dims) == 1 && !dims[network.Dim]
 }
 
+// want queues the copy of the tensor for p into block, or records that the tensor is missing or has another shape.
 func (a *applier) want(p model.Param, block []float32) {
 	t, ok := a.byName[p.Name]
 	delete(a.byName, p.Name)
 	switch {
-	case !ok && (strings.Contains(p.Name, ".lora_") || p.Name == "pool.p" || root(p.Name) == "embedding_norm"): // they keep their start
+	case !ok && (strings.Contains(p.Name, ".lora_") || p.Name == "pool.p" || root(p.Name) == "embedding_norm"): // these parameters keep their initial values
 	case !ok:
 		a.missing = append(a.missing, p.Name)
 	case !slices.Equal(t.Shape, p.Shape) || len(t.Data) != p.Size:
@@ -224,14 +224,14 @@ func (a *applier) want(p model.Param, block []float32) {
 	}
 }
 
-// leftOver sorts the tensors that the network did not ask for.
+// leftOver classifies the tensors that the network did not ask for: extra if they belong to one of its layers, otherwise ignored.
 func (a *applier) leftOver(network *model.Network) {
 	layers := map[string]bool{}
 	for _, p := range network.Params {
 		layers[root(p.Name)] = true
 	}
 	for name := range a.byName {
-		if layers[root(name)] && !counts(name) {
+		if layers[root(name)] && !isBatchCounter(name) {
 			a.extra = append(a.extra, name)
 		} else {
 			a.ignore(name)
@@ -243,13 +243,13 @@ func (a *applier) leftOver(network *model.Network) {
 
 // ignore notes a tensor that the network has no use for.
 func (a *applier) ignore(name string) {
-	if !counts(name) {
+	if !isBatchCounter(name) {
 		a.report.Ignored = append(a.report.Ignored, name)
 	}
 }
 
-// counts reports whether a tensor only counts batches.
-func counts(name string) bool { return strings.HasSuffix(name, ".num_batches_tracked") }
+// isBatchCounter reports whether a tensor is a batch norm's count of batches.
+func isBatchCounter(name string) bool { return strings.HasSuffix(name, ".num_batches_tracked") }
 
 // root is the first part of a name: "layer3" of "layer3.0.conv1.weight".
 func root(name string) string {
@@ -257,7 +257,7 @@ func root(name string) string {
 	return first
 }
 
-// problem is a sentence with the first names of what does not fit.
+// problem returns an error with the first names of the tensors that do not fit, or nil if all fit.
 func (a *applier) problem(network *model.Network) error {
 	var faults []string
 	if len(a.missing) > 0 {

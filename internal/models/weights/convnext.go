@@ -4,8 +4,8 @@ import (
 	"strings"
 )
 
-// convnextNames turns the names that the layers of a ConvNeXt have in Hugging Face's transformers, also in DINOv3's, into
-// timm's, which are ours. Where several fit, the first counts.
+// convnextNames maps the layer names of a ConvNeXt in Hugging Face's transformers, DINOv3's included, to timm's names, which
+// metrix uses. Where several patterns match, the first wins.
 var convnextNames = strings.NewReplacer(
 	"convnext.", "",
 	"embeddings.patch_embeddings.", "stem.0.",

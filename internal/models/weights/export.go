@@ -31,11 +31,11 @@ type Model struct {
 	Params, Buffers []float32
 	// Metadata is written to an ONNX file's metadata_props, and to the header of a safetensors file.
 	Metadata map[string]string
-	// Extra are tensors that a safetensors file has after those of the network. An ONNX file lacks them.
+	// Extra has tensors that a safetensors file stores after the network's own. An ONNX file lacks them.
 	Extra []checkpoint.Tensor
 }
 
-// check says in a sentence why a model cannot be written.
+// check returns an error if the model cannot be written: its blocks are too short, or a value is NaN or Inf.
 func (m Model) check() error {
 	if err := checkBlocks(m.Network, m.Params, m.Buffers); err != nil {
 		return err
@@ -82,8 +82,8 @@ func write(w io.Writer, format Format, m Model) error {
 // ErrExists is returned by Export for a file that is there and must not be overwritten.
 var ErrExists = errors.New("the file exists")
 
-// Export writes the model to a file, whole or not at all: into a temporary file beside it, synced to
-// the disk and then renamed. A file that is there is only replaced if overwrite is true.
+// Export writes the model to a file atomically: into a temporary file beside it, which is synced to the disk and then
+// renamed. An existing file is replaced only if overwrite is true.
 func Export(path string, format Format, m Model, overwrite bool) (err error) {
 	defer func() {
 		if err != nil {

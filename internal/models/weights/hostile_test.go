@@ -43,7 +43,7 @@ func TestTensorProgram(t *testing.T) {
 	program := tensorProgram("K\x02", "K\x00", "K\x02", "K\x01")
 	name := "X\x01\x00\x00\x00w"
 	_, tensor, _ := strings.Cut(strings.TrimSuffix(program, "s."), name)
-	python2 := "\x80\x02ccollections\nOrderedDict\n]]" + name + "a" + tensor + "aa\x85R." // of a list of pairs
+	python2 := "\x80\x02ccollections\nOrderedDict\n]]" + name + "a" + tensor + "aa\x85R." // an OrderedDict made from a list of pairs
 	for _, p := range []string{program, python2} {
 		got, err := loadBytes(zipOf(t, p, []byte{0, 0, 128, 63, 0, 0, 0, 64}))
 		require.NoError(t, err)

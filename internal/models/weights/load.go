@@ -11,10 +11,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Load reads the tensors of a state dict from a safetensors file or from one of torch.save's
-// formats, which it tells by the contents. Values are converted to float32. It executes nothing. It
-// allocates at most a small multiple of the file's size, and 200 MiB for the worst pickle that is let
-// through. An error names the file and says what is wrong with it.
+// Load reads the tensors of a state dict from a safetensors file or from one of torch.save's formats, which it detects from
+// the contents. Values are converted to float32. It executes nothing. It allocates at most a small multiple of the file's size,
+// plus 200 MiB for the worst pickle that it accepts. An error names the file and says what is wrong with it.
 func Load(path string) ([]checkpoint.Tensor, error) {
 	f, size, err := disk.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -8,8 +8,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Merge returns a model with the matrices of LoRA added to the weights that they stand beside. Plain is the same
-// network without them.
+// Merge returns a model with LoRA's matrices added to the weights that they adapt. plain is the same network without LoRA.
 func Merge(m Model, plain *model.Network) Model {
 	byName := map[string]model.Param{}
 	for _, p := range m.Network.Params {
@@ -37,7 +36,7 @@ func Merge(m Model, plain *model.Network) Model {
 	return Model{Network: plain, Params: params, Buffers: m.Buffers, Metadata: m.Metadata}
 }
 
-// Adapted returns the tensors of a model that Merge drops or changes: the matrices of LoRA, and the weights that they stand beside.
+// Adapted returns the tensors of a model that Merge drops or changes: LoRA's matrices, and the weights that they adapt.
 func Adapted(m Model) []checkpoint.Tensor {
 	all := Tensors(m.Network, m.Params, m.Buffers)
 	beside := map[string]bool{}

@@ -10,8 +10,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// A network whose matrices of LoRA have been merged gives the same embeddings, and one that starts from weights
-// without them gives those of these weights.
+// Merging LoRA's matrices does not change a network's embeddings. A network with LoRA that starts from plain weights gives
+// the embeddings of those weights.
 func TestMerge(t *testing.T) {
 	spec := model.Spec{Arch: "vit4", Side: 16, Dim: 6, Width: 24, LoRA: 3}
 	n, params, _ := network(t, spec)

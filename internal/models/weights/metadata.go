@@ -15,7 +15,7 @@ const lengthBytes = 8
 type withMetadata struct {
 	w        io.Writer
 	metadata map[string]string
-	start    []byte // of the file, until it has the whole header
+	start    []byte // the file's first bytes, buffered until they include the whole header
 	passed   bool   // the header is written
 }
 
@@ -32,7 +32,7 @@ func (m *withMetadata) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	metadata := maps.Clone(m.metadata)
-	metadata["format"] = "pt" // transformers refuses metadata without it
+	metadata["format"] = "pt" // transformers refuses metadata without this key
 	text, err := json.Marshal(metadata)
 	if err != nil {
 		return 0, err

@@ -34,7 +34,7 @@ func writeONNX(w io.Writer, m Model) error {
 	return g.write(w, m.Metadata)
 }
 
-// value is what flows between nodes: rows of a shape, N x C x H x W, for tokens N x H x C, or, flat, N x C.
+// value is a tensor that flows between nodes. Its layout is N x C x H x W, or N x H x C for tokens, or N x C if it is flat.
 type value struct {
 	name  string
 	shape model.Shape
@@ -44,7 +44,7 @@ type value struct {
 func (g *graph) layers(layers []model.Layer, v value) (value, error) {
 	for _, l := range layers {
 		var err error
-		v = g.turn(v, channelsLast(l, g.last[v.name]))
+		v = g.toLayout(v, channelsLast(l, g.last[v.name]))
 		last := g.last[v.name]
 		if v, err = g.layer(l, v); err != nil {
 			return v, err
@@ -54,7 +54,7 @@ func (g *graph) layers(layers []model.Layer, v value) (value, error) {
 	return v, nil
 }
 
-// channelsLast says whether a layer wants a feature map as N x H x W x C, or takes it as it is.
+// channelsLast reports whether a layer needs a feature map as N x H x W x C. is gives the current layout, which a GELU keeps.
 func channelsLast(l model.Layer, is bool) bool {
 	switch l := l.(type) {
 	case *model.LayerNorm, *model.Scale:
@@ -67,8 +67,8 @@ func channelsLast(l model.Layer, is bool) bool {
 	return false
 }
 
-// turn brings the channels of a feature map behind its pixels, or back before them.
-func (g *graph) turn(v value, last bool) value {
+// toLayout transposes a feature map, if necessary, so that its channels come last (if last is true) or first.
+func (g *graph) toLayout(v value, last bool) value {
 	if g.network.Tokens || v.flat || g.last[v.name] == last {
 		return v
 	}
@@ -152,7 +152,7 @@ func (g *graph) l2Norm(in string) string {
 	return g.node("Div", "l2norm", []string{in, bounded})
 }
 
-// window are the attributes of a sliding window.
+// window returns the attributes of a sliding window.
 func window(kernel, stride, pad int) []*onnx.AttributeProto {
 	return []*onnx.AttributeProto{
 		intsOf("kernel_shape", kernel, kernel), intsOf("strides", stride, stride), intsOf("pads", pad, pad, pad, pad),
@@ -206,7 +206,7 @@ func (g *graph) residual(l *model.Residual, v value) (value, error) {
 	if err != nil {
 		return v, err
 	}
-	main, short = g.turn(main, false), g.turn(short, false)
+	main, short = g.toLayout(main, false), g.toLayout(short, false)
 	return value{g.node("Add", l.Name, []string{main.name, short.name}), main.shape, main.flat}, nil
 }
 
@@ -226,7 +226,7 @@ func (g *graph) linear(l *model.Linear, v value) string {
 	return g.node("Gemm", l.Name, inputs, intOf("transB", 1))
 }
 
-// flatten makes rows vectors.
+// flatten turns each row of a value into a vector.
 func (g *graph) flatten(v value) value {
 	if v.flat {
 		return v

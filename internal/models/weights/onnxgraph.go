@@ -20,18 +20,18 @@ const (
 	maxProto = math.MaxInt32
 )
 
-// graph is an ONNX graph in the making.
+// graph is an ONNX graph under construction.
 type graph struct {
 	network         *model.Network
 	params, buffers []float32
 	nodes           []*onnx.NodeProto
 	tensors         []*onnx.TensorProto
-	have            map[string]bool // names of tensors
+	have            map[string]bool // names of the float constants that have been added
 	last            map[string]bool // names of feature maps whose channels come last
-	paddings        int             // so far, one for each pooling of a network with inner blocks
+	paddings        int             // model.Pad layers so far, one for each pooling of a network with inner blocks
 }
 
-// node adds an operation and returns the name of its output. An empty name numbers it.
+// node adds an operation and returns the name of its output. If name is empty, the node gets a numbered name.
 func (g *graph) node(op, name string, inputs []string, attributes ...*onnx.AttributeProto) string {
 	if name == "" {
 		name = fmt.Sprintf("%s_%d", op, len(g.nodes))
@@ -60,8 +60,7 @@ func int64s(values []int) []int64 {
 	return out
 }
 
-// param adds the parameter as a constant, with other extents than its own if some are given, and
-// returns its name.
+// param adds a parameter as a constant, and returns its name. dims, if given, replace the parameter's shape.
 func (g *graph) param(ref model.Ref, dims ...int) string {
 	p := g.network.Params[ref]
 	if len(dims) == 0 {
@@ -88,7 +87,7 @@ func (g *graph) ints(name string, data ...int) string {
 	return name
 }
 
-// rows describes an input or output: a number of rows that is free, then extents.
+// rows describes an input or output of the graph: a variable batch dimension, followed by extents.
 func rows(name string, extents ...int) []*onnx.ValueInfoProto {
 	shape := &onnx.TensorShapeProto{Dim: []*onnx.TensorShapeProto_Dimension{{Value: &onnx.TensorShapeProto_Dimension_DimParam{DimParam: "N"}}}}
 	for _, d := range int64s(extents) {

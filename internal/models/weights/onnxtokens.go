@@ -14,7 +14,7 @@ func (g *graph) slice(name, from string, axis, lo, hi int) string {
 	return g.node("Slice", name, []string{from, g.ints(name+".lo", lo), g.ints(name+".hi", hi), g.ints(name+".axis", axis)})
 }
 
-// reshape gives a value other extents; 0 keeps one.
+// reshape gives a value another shape; an extent of 0 keeps the input's extent.
 func (g *graph) reshape(name, from string, shape ...int) string {
 	return g.node("Reshape", name, []string{from, g.ints(name+".shape", shape...)})
 }
@@ -23,7 +23,8 @@ func (g *graph) transpose(name, from string, order ...int) string {
 	return g.node("Transpose", name, []string{from}, intsOf("perm", order...))
 }
 
-// tokens puts room for class token and registers before the patches and adds them with the positions.
+// tokens turns a feature map into tokens. It pads the patches in front for the class token and the registers, and then adds
+// a table that has those tokens and the position embeddings.
 func (g *graph) tokens(l *model.Tokens, v value) string {
 	skip, patches := l.Before(), v.shape.H*v.shape.W
 	class := skip - l.Registers
@@ -48,7 +49,7 @@ func (g *graph) tokens(l *model.Tokens, v value) string {
 	return g.node("Add", "tokens", []string{x, table})
 }
 
-// each is a linear layer of every token.
+// each applies a linear layer to every token.
 func (g *graph) each(l *model.Linear, v value) string {
 	y := g.node("MatMul", l.Name, []string{v.name, g.transpose(l.Name+".turn", g.param(l.W), 1, 0)})
 	if l.B == model.None {
@@ -57,7 +58,7 @@ func (g *graph) each(l *model.Linear, v value) string {
 	return g.node("Add", l.Name+".shift", []string{y, g.param(l.B)})
 }
 
-// gelu writes x (1/2 + erf(x / sqrt 2) / 2), or its approximation; as an operation of its own it came with opset 20.
+// gelu writes x (1/2 + erf(x / sqrt 2) / 2), or its approximation. ONNX has a Gelu operation only since opset 20.
 func (g *graph) gelu(l *model.GELU, v value) string {
 	if l.Slope != 0 {
 		y := g.node("Mul", "", []string{g.node("Mul", "", []string{v.name, v.name}), g.floats("gelu.cube", []float32{float32(l.Cube)}, 1)})
@@ -71,7 +72,7 @@ func (g *graph) gelu(l *model.GELU, v value) string {
 	return g.node("Mul", "", []string{g.node("Add", "", []string{x, half}), v.name})
 }
 
-// rotary sees tokens as N x tokens x heads x halves x points.
+// rotary applies rotary position embeddings to queries and keys. It views tokens as N x tokens x heads x halves x points.
 func (g *graph) rotary(l *model.Rotary, v value) string {
 	tokens, heads, half := v.shape.H, 2*l.Heads, v.shape.C/3/l.Heads/2
 	angles := l.Angles(tokens, 2*half)
@@ -98,7 +99,8 @@ func (g *graph) rotary(l *model.Rotary, v value) string {
 	return g.reshape(l.Name, all, 0, tokens, v.shape.C)
 }
 
-// heads takes one of the parts of so many that the channels of tokens are in, as N x tokens x heads x channels in an order.
+// heads splits the channels of tokens into `of` equal parts, such as queries, keys and values, and returns part i as
+// N x tokens x heads x channels, with its axes permuted by order.
 func (g *graph) heads(name, part string, v value, i, of, heads int, order ...int) string {
 	tokens, size := v.shape.H, v.shape.C/of/heads
 	x := g.reshape(name+part+".heads", v.name, 0, tokens, of, heads, size)
@@ -130,7 +132,8 @@ func (g *graph) attentionPool(l *model.AttentionPool, v value) string {
 	return g.reshape(l.Name+".joint", g.attend(l.Name, q, k, values, size), 0, channels)
 }
 
-// poolName names the next mean. The network's own pooling comes first, and may be of another kind.
+// poolName returns the node name of the next pooling. The network's own pooling comes first, and may be of another kind than
+// the means of inner blocks that follow.
 func (g *graph) poolName() string {
 	if g.paddings == 0 {
 		return "pool"

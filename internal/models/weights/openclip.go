@@ -18,8 +18,8 @@ var openCLIPNames = strings.NewReplacer(
 	"mlp.c_fc.", "mlp.fc1.", "mlp.c_proj.", "mlp.fc2.",
 )
 
-// openCLIPTower returns the image encoder of such a model with timm's names, and the tensors of other models as they are. The text
-// encoder beside it has the same names without the prefix.
+// openCLIPTower returns the image encoder of an OpenAI CLIP or OpenCLIP model with timm's names. It returns the tensors of other
+// models unchanged. The text encoder, which is dropped, has the same names without the prefix "visual.".
 func openCLIPTower(tensors []checkpoint.Tensor) (tower []checkpoint.Tensor) {
 	if !slices.ContainsFunc(tensors, func(t checkpoint.Tensor) bool { return strings.HasSuffix(t.Name, "visual.class_embedding") }) {
 		return tensors
@@ -29,7 +29,7 @@ func openCLIPTower(tensors []checkpoint.Tensor) (tower []checkpoint.Tensor) {
 		if !ok {
 			continue
 		}
-		if name == "proj" && len(t.Shape) == 2 && len(t.Data) == t.Shape[0]*t.Shape[1] { // applied from the right
+		if name == "proj" && len(t.Shape) == 2 && len(t.Data) == t.Shape[0]*t.Shape[1] { // OpenCLIP multiplies by this matrix from the right
 			name, t = "proj.weight", transposed(t)
 		}
 		t.Name = wrapper + openCLIPNames.Replace(name)

@@ -9,14 +9,14 @@ import (
 
 // Bounds on one pickle. A ResNet-101 with the state of Adam needs 0.3 MiB and 60 000 instructions.
 const (
-	maxPickle       = 4 << 20 // bytes of text
+	maxPickle       = 4 << 20 // bytes
 	maxInstructions = 1 << 19
 )
 
-// What a pickle makes. Numbers are int, texts and long integers string, and None, floats and what else no
-// tensor needs nil.
+// The values that a pickle can build. Numbers become int. Strings and long integers become string. None, floats and anything
+// else that no tensor needs become nil.
 type (
-	// class is a class or function of Python by its full name, and whatever it makes if it has no meaning here.
+	// class is a Python class or function by its full name. It also stands for the result of calling one that is not known here.
 	class string
 	// list is a list, a tuple or a set.
 	list struct{ items []any }
@@ -24,23 +24,23 @@ type (
 	dict struct{ keys, values []any }
 )
 
-// byteReader is what a pickle is read from: exactly its bytes are taken.
+// byteReader is the source of a pickle. No byte beyond the pickle's end is taken from it.
 type byteReader interface {
 	io.Reader
 	io.ByteReader
 }
 
-// machine runs the program that a pickle is.
+// machine is the stack machine that interprets a pickle.
 type machine struct {
 	r          byteReader
-	left       int // bytes of text that may still come
+	left       int // bytes that may still be read, of maxPickle
 	stack      []any
 	marks      []int
 	memo       map[int]any
-	persistent func(id any) (any, error) // makes what the pickle only refers to
+	persistent func(id any) (any, error) // resolves a persistent ID, which refers to data outside the pickle
 }
 
-// unpickle runs the pickle that starts at r. Whatever the machine trips over is an error.
+// unpickle runs the pickle that starts at r. A panic of the machine becomes an error.
 func unpickle(r byteReader, persistent func(id any) (any, error)) (value any, err error) {
 	defer func() {
 		if trouble := recover(); trouble != nil { // an empty stack, another type than expected, the end of r
@@ -128,7 +128,7 @@ func (m *machine) build(code byte) error {
 		m.set(m.take(2))
 	case 'u':
 		m.set(m.marked())
-	case 'b': // what an object knows beside what it was made of: no tensor needs it
+	case 'b': // BUILD sets an object's state, which no tensor needs
 		m.pop()
 	case 'Q':
 		value, err := m.persistent(m.pop())
@@ -167,14 +167,14 @@ func (m *machine) marked() []any {
 	return values
 }
 
-// add appends to the list on top. Objects that are lists beside something else are not known here.
+// add appends values to the list on top of the stack. It ignores other objects, such as subclasses of list.
 func (m *machine) add(values []any) {
 	if l, ok := m.top().(*list); ok {
 		l.items = append(l.items, values...)
 	}
 }
 
-// set adds pairs to the dict on top.
+// set adds key-value pairs to the dict on top of the stack.
 func (m *machine) set(pairs []any) {
 	if d, ok := m.top().(*dict); ok {
 		for i := 0; i < len(pairs); i += 2 {
@@ -211,7 +211,7 @@ func (m *machine) line() string {
 	return string(text)
 }
 
-// long is a signed integer of any length: an int, or its bytes where it is longer.
+// long decodes a signed integer of any length. It returns an int, or the bytes as a string if there are more than 8.
 func long(b []byte) any {
 	if len(b) > 8 {
 		return string(b)

@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// streamMagic is the number that the first pickle holds, as long gives it.
+// streamMagic is the magic number in the first pickle, in the form that the function long returns.
 const streamMagic = "\x6c\xfc\x9c\x46\xf9\x20\x6a\xa8\x50\x19"
 
 // openStream opens the format of PyTorch 0.1.10 to 1.5: the pickles of a magic number, of the
@@ -28,7 +28,7 @@ func openStream(section *io.SectionReader) (torchFile, error) {
 	return torchFile{values[3], func(wanted []*storage) error { return fillStream(r, all, wanted) }}, nil
 }
 
-// fillStream reads all storages up to the last wanted one: they lie one behind the other.
+// fillStream reads the data of the wanted storages and skips the others. The storages follow each other in the stream.
 func fillStream(r *bufio.Reader, all storages, wanted []*storage) error {
 	keys, err := unpickle(r, nil)
 	if err != nil {

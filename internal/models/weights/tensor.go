@@ -13,7 +13,7 @@ const maxRank = 16
 
 // kind is the type of a storage's values.
 type kind struct {
-	width int // bytes
+	width int // bytes per value
 	value func(b []byte) float32
 }
 
@@ -33,13 +33,13 @@ func kindOf(name string) *kind {
 type storage struct {
 	kind *kind
 	key  string
-	size int // values
+	size int // number of values
 
-	wanted bool   // some tensor of the state dict is a view of it
+	wanted bool   // some tensor of the state dict is a view of this storage
 	data   []byte // nil until read
 }
 
-// maxValues is more than a storage can have; the number of its bytes is an integer still.
+// maxValues is more values than a storage can have, and few enough that their size in bytes does not overflow.
 const maxValues = 1 << 48
 
 // read reads the data from r, which may end early.
@@ -85,8 +85,8 @@ func ints(v any) ([]int, bool) {
 	return out, ok
 }
 
-// elements is the number of the tensor's values. Every one of them lies in the storage, and there
-// are not more of them than of the storage's, so that they fit in memory.
+// elements returns the number of the tensor's values. It checks that all of them lie in the storage, and that there are no
+// more of them than the storage has, so that they fit in memory.
 func (t *tensor) elements() (int, error) {
 	if len(t.shape) != len(t.stride) {
 		return 0, fmt.Errorf("shape %v does not go with stride %v", t.shape, t.stride)

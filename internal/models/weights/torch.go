@@ -41,7 +41,7 @@ func readTorch(open func(r *io.SectionReader) (torchFile, error), r *io.SectionR
 	return read(tensors, r.Size())
 }
 
-// storages are those that a pickle refers to, by key.
+// storages has the storages that a pickle refers to, by key.
 type storages map[string]*storage
 
 // persistent resolves a reference:
@@ -59,7 +59,7 @@ func (s storages) persistent(id any) (any, error) {
 	name, _ := fields[1].(class)
 	k := kinds[strings.TrimPrefix(strings.TrimPrefix(string(name), "torch."), "cuda.")]
 	if k == nil {
-		return name, nil // its tensors are not known here either
+		return name, nil // tensors of an unknown storage class stay unknown, too
 	}
 	key, okKey := fields[2].(string)
 	size, okSize := fields[4].(int)
@@ -75,8 +75,7 @@ func (s storages) persistent(id any) (any, error) {
 	return s[key], nil
 }
 
-// call gives the classes and functions that tensors are pickled with their meaning. Every other one makes
-// nothing but its name.
+// call implements the Python classes and functions that tensors are pickled with. Calling any other only returns its name.
 func call(function any, arguments []any) (any, error) {
 	switch function {
 	case class("collections.OrderedDict"):
@@ -90,7 +89,7 @@ func call(function any, arguments []any) (any, error) {
 	return function, nil
 }
 
-// newDict makes a dict, of a list of pairs if there is one, as Python 2 does it.
+// newDict makes a dict. Python 2 passes the contents as a list of pairs.
 func newDict(arguments []any) *dict {
 	d := &dict{}
 	if len(arguments) > 0 {
@@ -110,7 +109,7 @@ func items(v any) []any {
 	return nil
 }
 
-// nested are the keys under which training scripts keep the state dict in a checkpoint.
+// nested lists the keys under which training scripts keep the state dict in a checkpoint.
 var nested = []string{"state_dict", "model_state_dict", "model", "net", "network", "teacher"}
 
 // stateDict finds the tensors in what a file holds.
@@ -135,7 +134,7 @@ func stateDict(root any) ([]*tensor, error) {
 	return nil, fmt.Errorf("the file's dict holds no tensors, nor does its entry %s", strings.Join(nested, ", "))
 }
 
-// tensors are those with a name; of two with the same name the later one.
+// tensors returns the dict's tensors that have a string as key. Of two with the same key, the later one wins.
 func (d *dict) tensors() (out []*tensor) {
 	at := map[string]int{}
 	for i, value := range d.values {

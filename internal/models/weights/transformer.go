@@ -11,9 +11,9 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// timmNames turns the names that vision transformers have elsewhere into timm's, which are ours: those of Hugging
-// Face's transformers, before version 5 and since, and those that the authors of DINOv2 and DINOv3 have of their own. Where
-// several fit, the first counts.
+// timmNames maps other tensor names of vision transformers to timm's, which metrix uses. It knows the names of Hugging Face's
+// transformers, before version 5 and since, and those of the original DINOv2 and DINOv3. Where several patterns match, the
+// first wins.
 var timmNames = strings.NewReplacer(
 	"vision_model.", "",
 	"embeddings.patch_embeddings.projection.", "patch_embed.proj.",
@@ -64,8 +64,8 @@ var timmNames = strings.NewReplacer(
 	"gamma_2", "ls2.gamma",
 )
 
-// encoder gives the tensors of an image encoder timm's names, and positions and class token the extents that they have
-// there. The encoder of texts that CLIP and SigLIP have beside it is left out.
+// encoder gives the tensors of an image encoder timm's names, and gives position embeddings and class token timm's shapes.
+// It drops the text encoder of CLIP and SigLIP.
 func encoder(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	out := make([]checkpoint.Tensor, 0, len(tensors))
 	for _, t := range renamed(openCLIPTower(tensors), timmNames.Replace) {
@@ -97,7 +97,7 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 	_, biased := own["blocks.0.attn.qkv.bias"]
 	for _, t := range tensors {
 		switch before, after, joint := strings.Cut(t.Name, ".attn.q."); {
-		case !biased && asksWithBias.MatchString(t.Name):
+		case !biased && qkvBias.MatchString(t.Name):
 			if slices.ContainsFunc(t.Data, func(v float32) bool { return v != 0 }) {
 				return nil, fmt.Errorf("weights: %s is not 0, and the model %s has no such bias", t.Name, network.Name)
 			}
@@ -117,7 +117,7 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 		case strings.Contains(t.Name, "head.attention.in_proj_"):
 			out = append(out, poolingQuery(t)...)
 			continue
-		case strings.HasSuffix(t.Name, "head.weight") && slices.Equal(t.Shape, own["proj.weight"].Shape): // timm's, with a bias of 0
+		case strings.HasSuffix(t.Name, "head.weight") && slices.Equal(t.Shape, own["proj.weight"].Shape): // timm stores CLIP's projection as a classifier with a bias of 0
 			t.Name = strings.TrimSuffix(t.Name, "head.weight") + "proj.weight"
 		case strings.HasSuffix(t.Name, "pos_embed"):
 			_, class := own["cls_token"]
@@ -130,10 +130,10 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 	return out, nil
 }
 
-// asksWithBias are the biases of queries, keys and values, of which DINOv3 has published zeros.
-var asksWithBias = regexp.MustCompile(`\.attn\.((q|k|v|qkv)\.bias|[qv]_bias|qkv\.bias_mask)$`)
+// qkvBias matches the biases of queries, keys and values, which DINOv3 has published as zeros.
+var qkvBias = regexp.MustCompile(`\.attn\.((q|k|v|qkv)\.bias|[qv]_bias|qkv\.bias_mask)$`)
 
-// poolingQuery divides what makes queries, keys and values in one tensor of SigLIP's pooling into timm's two.
+// poolingQuery splits the joint query, key and value projection of SigLIP's attention pooling into timm's tensors q and kv.
 func poolingQuery(t checkpoint.Tensor) []checkpoint.Tensor {
 	before, kind, _ := strings.Cut(t.Name, "head.attention.in_proj_")
 	if len(t.Shape) == 0 || t.Shape[0]%3 != 0 {
@@ -147,9 +147,9 @@ func poolingQuery(t checkpoint.Tensor) []checkpoint.Tensor {
 	}
 }
 
-// resizePositions returns the positions of another number of patches as shape has them: one for the class token if the
-// network has one, and then those of a grid of patches, which is resized from a square one. Where the file has none for the class token, as timm's networks
-// with registers, it is 0. Tensors of a shape that makes no sense stay what they are.
+// resizePositions resizes position embeddings to shape: one for the class token if the network has one, followed by those of
+// the grid of patches, which is interpolated from the file's square grid. If the file has none for the class token, as in timm's
+// networks with registers, that one is 0. A tensor whose shape makes no sense is returned unchanged.
 func resizePositions(t checkpoint.Tensor, shape []int, class bool, grid model.Shape) checkpoint.Tensor {
 	if len(shape) != 3 || len(t.Shape) != 3 || t.Shape[0] != 1 || t.Shape[2] != shape[2] || t.Shape[1] < 1 || len(t.Data) != t.Shape[1]*t.Shape[2] {
 		return t
@@ -173,7 +173,7 @@ func resizePositions(t checkpoint.Tensor, shape []int, class bool, grid model.Sh
 	return checkpoint.Tensor{Name: t.Name, Shape: shape, Data: slices.Concat(first, data)}
 }
 
-// patchGrid is the shape of what a vision transformer makes its tokens of.
+// patchGrid returns the shape of the feature map from which a vision transformer makes its tokens.
 func patchGrid(network *model.Network) model.Shape {
 	shape := network.Input
 	for _, l := range slices.Concat(network.Backbone, network.Head) {
@@ -194,8 +194,8 @@ func side(n int) int {
 	return s
 }
 
-// PlainPositions returns tensors whose positions are resized to a network's patches as Hugging Face's Dinov2Model does:
-// from the nearest 4 x 4 alone, also where there are to be fewer. Apply takes those of other sizes as timm does.
+// PlainPositions resizes position embeddings to a network's patches as Hugging Face's Dinov2Model does: bicubically from the
+// nearest 4 x 4 positions, without antialiasing even when the grid shrinks. Apply on its own resizes them as timm does.
 func PlainPositions(network *model.Network, tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	tensors = encoder(tensors)
 	class := 0
@@ -220,7 +220,8 @@ func PlainPositions(network *model.Network, tensors []checkpoint.Tensor) []check
 	return tensors
 }
 
-// plain returns the weights of Keys' kernel with a = -3/4, by target and source. Sources beyond the border repeat it.
+// plain returns the weights of Keys' cubic kernel with a = -3/4, indexed by target and source position. Sources beyond the
+// border repeat the border.
 func plain(from, to int) [][]float64 {
 	const a = -0.75
 	filter := make([][]float64, to)
@@ -241,7 +242,7 @@ func plain(from, to int) [][]float64 {
 	return filter
 }
 
-// antialiased returns the weights of timm's filter, by target and source.
+// antialiased returns the weights of timm's antialiased bicubic filter, indexed by target and source position.
 func antialiased(from, to int) [][]float64 {
 	filter := make([][]float64, to)
 	scale := float64(from) / float64(to)

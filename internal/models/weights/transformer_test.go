@@ -125,7 +125,7 @@ func TestFamiliesOfOthers(t *testing.T) {
 			n, params, _ := network(t, spec)
 			file := p.file()
 			for _, f := range file {
-				if p.Name == "Hugging Face's DINOv3" && asksWithBias.MatchString(timmNames.Replace(f.Name)) {
+				if p.Name == "Hugging Face's DINOv3" && qkvBias.MatchString(timmNames.Replace(f.Name)) {
 					clear(f.Data)
 				}
 			}

@@ -54,7 +54,7 @@ func (z records) fill(wanted []*storage) error {
 			return err
 		}
 		err = s.read(r)
-		if _, end := io.CopyN(io.Discard, r, 1); err == nil && end != io.EOF { // where the checksum is compared
+		if _, end := io.CopyN(io.Discard, r, 1); err == nil && end != io.EOF { // reading to the end verifies the checksum
 			err = fmt.Errorf("its record is corrupt or longer than its tensors say")
 		}
 		_ = r.Close() // nothing was written

@@ -1,8 +1,8 @@
 // Package bulk allocates, copies and clears large slices without stalling other goroutines.
 //
 // The garbage collector must suspend every goroutine, which it cannot do within the built-in make, copy and clear. It spins until
-// they end, and holds up the timers and goroutines of its processor. With hundreds of megabytes of new memory, that is longer than
-// a worker's lease.
+// they return, and holds up the timers and goroutines of its processor. With hundreds of megabytes of new memory, this stall is
+// longer than a worker's lease.
 package bulk
 
 import (
@@ -13,7 +13,7 @@ import (
 // piece is the number of elements between two suspension points.
 const piece = 1 << 18
 
-// Pieces iterates over the parts of x and their offsets, and can be suspended between them.
+// Pieces iterates over the parts of x and their offsets. The goroutine can be suspended between two parts.
 func Pieces[T any](x []T) iter.Seq2[int, []T] {
 	return func(yield func(int, []T) bool) {
 		for lo := 0; lo < len(x); lo += piece {
@@ -25,19 +25,19 @@ func Pieces[T any](x []T) iter.Seq2[int, []T] {
 	}
 }
 
-// suspensionPoint has the stack check of any function that calls another, at which a goroutine lets itself be suspended.
-// runtime.Gosched has none.
+// suspensionPoint lets the garbage collector suspend the goroutine. This happens in the stack check, which every function has
+// that calls another. runtime.Gosched has no such check.
 //
 //go:noinline
 func suspensionPoint(nothing func()) { nothing() }
 
-// Make is the built-in make. A large slice starts no collection until it is cleared, unless it exceeds the memory limit.
+// Make is the built-in make. A large slice starts no garbage collection until it is cleared, unless it exceeds the memory limit.
 func Make[T any](n int) []T {
 	const large = 32 * piece
 	if n < large {
 		return make([]T, n)
 	}
-	if percent := debug.SetGCPercent(-1); percent >= 0 { // otherwise another call restores it
+	if percent := debug.SetGCPercent(-1); percent >= 0 { // if the collector is off already, another call restores it
 		defer debug.SetGCPercent(percent)
 	}
 	return make([]T, n)

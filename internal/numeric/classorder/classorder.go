@@ -1,10 +1,10 @@
-// Package classorder brings the rows of each class of a batch together.
+// Package classorder reorders the rows of a batch so that the rows of each class are adjacent.
 package classorder
 
 import "slices"
 
-// Order lists the rows of a batch class by class. The classes follow each other as their first rows do, and the rows of a class keep
-// their order. The nil Order is that of the batch itself.
+// Order lists the rows of a batch class by class. The classes are in the order of their first rows, and the rows of a class keep
+// their order. The nil Order is the identity: it leaves the batch as it is.
 type Order []int32
 
 // Of returns the Order of a batch, which is nil if the rows of each class are adjacent. A row with a negative label is a class of its own.
@@ -58,7 +58,7 @@ func (o Order) Positions() Order {
 	return positions
 }
 
-// Apply returns the values of the rows in an Order. For the nil Order, and for no values, that is the slice itself.
+// Apply returns values, which has one entry for each row, permuted by o. If o is nil or values is empty, it returns values itself.
 func Apply[T any](o Order, values []T) []T {
 	if o == nil || len(values) == 0 {
 		return values

@@ -1,6 +1,6 @@
 package classorder
 
-// GroupCount is the number of groups of about size classes into which so many classes are cut: the quotient, rounded half up, and at
+// GroupCount is the number of groups of about size classes each: classes/size, rounded half up, and at
 // least one. A size of 0 gives one group.
 func GroupCount(classes, size int) int {
 	if size <= 0 || size >= classes {
@@ -10,7 +10,7 @@ func GroupCount(classes, size int) int {
 }
 
 // Groups cuts the classes of a batch, in the order of their first rows, into GroupCount groups whose sizes differ by at most one class.
-// It returns the group of each row, or nil if there is only one.
+// It returns the group of each row, or nil if there is only one group.
 func Groups(labels []int32, size int) (groupOf []int32, groups int) {
 	if size <= 0 {
 		return nil, 1

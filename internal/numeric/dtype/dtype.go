@@ -9,7 +9,7 @@ import (
 	"github.com/x448/float16"
 )
 
-// Of returns how many bytes a value of a type has, and what reads one; 0 for an unknown type.
+// Of returns the size in bytes of a value of the type dtype, and a function that decodes one value. The size is 0 for an unknown type.
 func Of(dtype string) (width int, decode func(b []byte) float32) {
 	le := binary.LittleEndian
 	switch dtype {
@@ -41,7 +41,7 @@ func Of(dtype string) (width int, decode func(b []byte) float32) {
 	return 0, nil
 }
 
-// Bytes is the memory of x. All processors that metrix runs on have the order of bytes that files have.
+// Bytes views x as bytes, without a copy. All processors that metrix runs on are little-endian, like the files.
 func Bytes(x []float32) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x))
 }

@@ -17,8 +17,8 @@ import (
 // its denominator; smaller gradients have no effect in float32 either.
 const Unit = 1.0 / (1 << 44)
 
-// limitBits is the size of the largest sum of n summands. Beside the sign a bit is left, for callers
-// that add two values where they announced one.
+// limitBits is the number of bits of the largest sum of n summands. One bit beside the sign is spare, for callers
+// that add two values in place of one summand.
 const limitBits = 62
 
 // ErrRange is returned for a summand that is not finite or too large to be summed exactly. In
@@ -28,12 +28,13 @@ var ErrRange = errors.New("a value is not finite or too large to be summed")
 // Max is the largest magnitude that each of n summands may have: 2^62 units over all of them.
 func Max(n int) float64 { return math.Ldexp(Unit, limitBits) / float64(max(n, 1)) }
 
-// passFloats is how many summands are looked at before they are added, so few that they stay in the first cache.
+// passFloats is how many elements are checked for range and added at a time, so few that they stay in the L1 cache.
 const passFloats = 1 << 12
 
-// Add adds x to acc element by element, x being one of n summands. On ErrRange acc is of no more use.
+// Add adds x to acc element by element, x being one of n summands. After ErrRange acc is undefined.
 func Add(acc []int64, x []float32, n int) error { return addBlocks(acc, x, n, passFloats, false) }
 
+// addBlocks adds x, one of n summands, to acc in blocks of block elements. With round, it rounds each block as AddRounded says.
 func addBlocks(acc []int64, x []float32, n, block int, round bool) error {
 	most := math.Float32bits(float32(Max(n)))
 	for len(x) > 0 {
@@ -63,7 +64,7 @@ func addInTwoPasses(acc []int64, x []float32) uint32 {
 // AddIntegers adds the first len(dst) sums of src to dst.
 func AddIntegers(dst, src []int64) { addIntegers(dst, src[:len(dst)]) }
 
-// Of converts one of n summands.
+// Of converts v, one of n summands, to fixed point.
 func Of(v float64, n int) (int64, error) {
 	if limit := Max(n); !(v <= limit && v >= -limit) {
 		return 0, ErrRange

@@ -71,7 +71,7 @@ func TestSumIsRightToFloat32(t *testing.T) {
 func TestWhatCannotBeSummedIsRefused(t *testing.T) {
 	limit := float32(Max(8))
 	for _, v := range []float32{float32(math.NaN()), float32(math.Inf(1)), float32(math.Inf(-1)), math.Nextafter32(limit, limit*2)} {
-		for _, place := range []int{0, 20, 39} { // in a vector and behind the last
+		for _, place := range []int{0, 20, 39} { // positions in the part that the SIMD loops handle, and in the tail
 			x := make([]float32, 40)
 			x[place] = v
 			require.ErrorIs(t, Add(make([]int64, 40), x, 8), ErrRange)
@@ -93,7 +93,7 @@ func TestVectorsEqualThePlainLoops(t *testing.T) {
 		x := append([]float32{1}, summands(n)...)[1:]
 		got, want := make([]int64, n), make([]int64, n)
 		require.Equal(t, largestPlain(x), largest(x), "largest of %d", n)
-		for range 2 { // with large ones and without
+		for range 2 { // with large values and without
 			addPlain(want, x, 0)
 			require.Equal(t, largestPlain(x), addAndMeasure(got, x), "largest of %d", n)
 			for _, c := range []float32{0, 0, rounder(largest(x))} {

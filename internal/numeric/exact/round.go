@@ -2,16 +2,16 @@ package exact
 
 import "math"
 
-// Block is how many numbers AddRounded gives one resolution.
+// Block is the number of consecutive values that AddRounded rounds to the same resolution.
 const Block = 256
 
-// AddRounded is Add of x with about 15 bits of the largest of each Block numbers: the sum of a few such summands takes
-// 2 or 3 bytes on its way between workers. Each number is rounded to the nearest multiple, the even one of two, of
-// 2^-15 of the power of two above the largest of its block.
+// AddRounded is like Add, but first rounds each block of x to about 15 bits of its largest magnitude. The sum of a few such
+// summands then takes 2 or 3 bytes between workers. The resolution of a block is 2^-15 of the power of two above its largest
+// magnitude. Each number is rounded to the nearest multiple of the resolution, with ties to even.
 func AddRounded(acc []int64, x []float32, n int) error { return addBlocks(acc, x, n, Block, true) }
 
-// Short writes to dst what AddRounded adds for the Block numbers x, without shift zeros at the end of each: then 2 bytes
-// hold it, little-endian. It returns a negative shift if they do not, or if x is out of range.
+// Short writes to dst the integers that AddRounded would add for the Block numbers x. Each is shifted right by shift zero bits,
+// and takes 2 bytes, little-endian. Short returns a negative shift if the integers do not fit, or if x is out of range.
 func Short(dst []byte, x []float32, n int) (shift int) {
 	found := largest(x[:Block])
 	shift = int(found>>23) - (127 - 44 + 14)
@@ -22,8 +22,8 @@ func Short(dst []byte, x []float32, n int) (shift int) {
 	return shift
 }
 
-// rounder is a number that is so large beside the largest of a block, whose bits are given, that adding and
-// subtracting it rounds: 1.5 times 2^23 times the resolution.
+// rounder returns a constant that rounds the numbers of a block when it is added and then subtracted: 1.5 times 2^23 times the
+// block's resolution. largest has the bits of the block's largest magnitude.
 func rounder(largest uint32) float32 {
 	return math.Float32frombits(largest&0x7f800000 + 9<<23 | 1<<22)
 }

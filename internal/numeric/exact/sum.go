@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// The loops that every processor has. Magnitudes of floats are ordered like their bits, and NaN and
-// infinities stand above all: the largest is the bits of the largest magnitude of the float32.
+// The plain Go loops, which run on every processor. Magnitudes of floats are ordered like their bits, with NaN and
+// infinities above all others. So a value named largest holds the float32 bits of the largest magnitude.
 
 func largestPlain(x []float32) (largest uint32) {
 	for _, v := range x {
@@ -15,7 +15,7 @@ func largestPlain(x []float32) (largest uint32) {
 	return largest
 }
 
-// addPlain adds c to every x and subtracts it, which rounds them, before it adds them to acc.
+// addPlain adds x to acc in fixed point. It first rounds each element by adding and subtracting c.
 func addPlain(acc []int64, x []float32, c float32) {
 	acc = acc[:len(x)]
 	for i, v := range x {

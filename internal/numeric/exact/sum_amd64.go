@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// The vector loops over n elements, a multiple of 8, compute what the plain ones do, bit by bit.
+// The AVX2 loops take n elements, a multiple of 8, and compute the same bits as the plain Go loops.
 
 //go:noescape
 func largestAVX2(x *float32, n int) uint32
@@ -25,7 +25,7 @@ func float32AVX2(dst *float32, acc *int64, n int) (largest uint32)
 //go:noescape
 func addIntegersAVX2(dst, src *int64, n int)
 
-// The loops with AVX-512 need a multiple of 16 elements, above 0.
+// The AVX-512 loops need a positive multiple of 16 elements.
 
 //go:noescape
 func addAVX512(acc *int64, x *float32, n int) (largest uint32)
@@ -36,7 +36,7 @@ func float32AVX512(dst *float32, acc *int64, n int) (largest uint32)
 // narrow is the smallest float32 with 2^51 units: integers below that fit the fraction of a float64.
 const narrow = 1 << 51 * Unit
 
-// whole is how many of n elements the vector loops do.
+// whole is how many of n elements the AVX2 loops handle. It is 0 without AVX2.
 func whole(n int) int {
 	if !cpu.X86.HasAVX2 {
 		return 0
@@ -44,7 +44,7 @@ func whole(n int) int {
 	return n &^ 7
 }
 
-// wholeWide is whole for the loops with AVX-512.
+// wholeWide is how many of n elements the AVX-512 loops handle. It is 0 without AVX-512.
 func wholeWide(n int) int {
 	if !cpu.X86.HasAVX512F || !cpu.X86.HasAVX512DQ {
 		return 0
@@ -81,7 +81,8 @@ func addAndMeasure(acc []int64, x []float32) (largest uint32) {
 	return max(largest, addInTwoPasses(acc[n:], x[n:]))
 }
 
-// addNarrow is addAndMeasure with AVX2. In the rare case that a summand is too large for that, it takes the wrong integers away again.
+// addNarrow is addAndMeasure with AVX2. In the rare case that a summand is too large for addAVX2, it subtracts the wrong integers
+// again, and uses the plain loop.
 func addNarrow(acc []int64, x []float32) uint32 {
 	largest := addAVX2(&acc[0], &x[0], len(x), 0)
 	if largest < math.Float32bits(narrow) {
@@ -96,7 +97,7 @@ func addNarrow(acc []int64, x []float32) uint32 {
 	return largest
 }
 
-// short takes whole blocks, of which the vector loop does 16 numbers at a time.
+// short is shortPlain for whole blocks, of which the AVX2 loop handles 16 numbers at a time.
 func short(dst []byte, x []float32, scale float32) {
 	if whole(len(x)) == 0 {
 		shortPlain(dst, x, scale)

@@ -2,8 +2,8 @@ package parallel
 
 import "context"
 
-// Each is For with work that can fail: the first error, or the end of ctx, keeps further calls from beginning
-// and is returned.
+// Each is like For, for work that can fail. After the first error, or the end of ctx, no further call begins,
+// and Each returns that error.
 func Each(ctx context.Context, threads, n int, work func(i int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -18,7 +18,7 @@ func Each(ctx context.Context, threads, n int, work func(i int) error) error {
 	return context.Cause(ctx)
 }
 
-// Ranges calls work for consecutive ranges of [0, n), which all but the last have the given size, as Each does.
+// Ranges divides [0, n) into consecutive ranges of the given size, of which the last may be shorter. It calls work for them as Each does.
 func Ranges(threads, n, size int, work func(lo, hi int) error) error {
 	if n <= size {
 		return work(0, n)

@@ -7,7 +7,7 @@ import (
 )
 
 // For calls work(thread, i) for every i in [0, n), on up to threads goroutines, and returns when all calls
-// have returned. They begin in order; which thread gets which is not fixed.
+// have returned. The calls begin in the order of i; which goroutine gets which i is not fixed.
 func For(threads, n int, work func(thread, i int)) {
 	threads = min(threads, n)
 	if threads <= 1 {

@@ -1,6 +1,6 @@
 // Package random is the one source of randomness of a run. Every random decision is a function of
-// (seed, purpose, counters) alone: never of a stream that a process has been reading, so neither
-// the number of workers nor a restart can change it. The algorithms are fixed here rather than
+// (seed, purpose, counters) alone, and never of a generator's state that a process carries along. So neither
+// the number of workers nor a restart can change a decision. The algorithms are fixed here rather than
 // taken from math/rand so that a recipe gives the same run with every version of Go.
 package random
 
@@ -13,7 +13,7 @@ import (
 // never renumber them.
 type Purpose uint64
 
-// The decisions that are drawn.
+// The purposes of random decisions, each with the counters that it passes to Of.
 const (
 	ShardDeal      Purpose = iota + 1 // classes to shards; counters: epoch
 	ClassOrder                        // order of a shard's classes; counters: epoch, pass, shard
@@ -27,25 +27,25 @@ const (
 	Cluster                           // k-means starts of NMI
 	Test                              // tests
 	MixLevel                          // level at which a step mixes; counters: step
-	LabelSplit                        // labels that are kept: of which classes; of which images, counters: class
+	LabelSplit                        // which classes keep labels; and which images of a class, with the counter: class
 	Unlabelled                        // order of the unlabelled images; counters: round
-	Geometry                          // partners of rows in measures with mixed rows; counters: row, 0 of training or 1 of test
+	Geometry                          // mixing partners of rows in measures of the embedding space; counters: row, 0 for training or 1 for test
 	StandIn                           // order of the images that may take a broken one's place; counters: image
-	DropPath                          // branches that a row goes around; counters: step, row of the batch or, behind them, mix
+	DropPath                          // residual branches that a row skips; counters: step, row of the batch or, numbered after those, mixed row
 	SuperClass                        // super classes to steps, and order of their classes; counters: epoch, pass[, super class]
 	HoldOut                           // order of the classes, or of the images of one, that are held out; counters: 0 for the test or 1 for validation[, class]
 	ClassSample                       // classes whose proxies take part in a step; counters: step
-	QuerySample                       // queries of the evaluations before the last
+	QuerySample                       // sample of queries for every evaluation but the last
 	ClassMix                          // lambda and pair type of each class of a batch; counters: step
 	HeldOutSample                     // order of the classes and groups that stay held out under a bound
 	GallerySample                     // classes and images of a bounded gallery, or of a head search
 	Spread                            // order in which shards receive the images of a batch; counters: step, round
 	FreshBatch                        // classes and images of a batch that is drawn anew; counters: step
-	ProjectionTree                    // lines of a tree that finds near-duplicates, always with the seed 0; counters: tree
+	ProjectionTree                    // directions of a tree that finds near-duplicates, always with the seed 0; counters: tree
 )
 
 // Rand is a small deterministic generator (xoshiro256**). The zero value is not usable: call Of.
-// It is not safe for concurrent use; make one per decision, which costs nanoseconds.
+// It is not safe for concurrent use; make one Rand per decision, which costs nanoseconds.
 type Rand struct{ s [4]uint64 }
 
 // Of returns the generator of one decision.

@@ -1,4 +1,5 @@
-// Package ranks has the order of a search and the scores of a query, which are the same wherever the rows are counted.
+// Package ranks defines the order of search results and the retrieval scores of a query, so that every implementation of the
+// search ranks and scores alike.
 package ranks
 
 // Match is a gallery row of the query's class.
@@ -7,12 +8,12 @@ type Match struct {
 	Row   int32
 }
 
-// Follows reports whether another row ranks before the match: the larger score first, and of equal ones the smaller row.
+// Follows reports whether another row ranks before the match. The larger score ranks first, and the smaller row breaks a tie.
 func (m Match) Follows(row int32, score float32) bool {
 	return score > m.Score || score == m.Score && row < m.Row
 }
 
-// Compare sorts matches in that order.
+// Compare orders matches by rank, as Follows defines it.
 func Compare(a, b Match) int {
 	switch {
 	case b.Follows(a.Row, a.Score):
@@ -30,8 +31,8 @@ type Scores struct {
 	Valid                  bool
 }
 
-// Measure scores a query with so many matches. between[i] counts the other rows between match i-1 and match i. Unless full asks for
-// FullAP, it may end after the first match, once the ranks are above the number of matches.
+// Measure scores a query that has the given number of matches. between[i] counts the non-matching rows between match i-1 and match i.
+// Unless full asks for FullAP, between may omit the matches whose rank exceeds the number of matches, except the first match.
 func Measure(between []int32, matches int, full bool) Scores {
 	if matches == 0 {
 		return Scores{}

@@ -1,10 +1,11 @@
 package thumbnail
 
-// Two images are near-duplicates within three limits. The contrast of an image is the root mean square (RMS) of the differences between
-// neighbouring cells, and the lower of the two counts. Unlike the variance, it hardly grows with uneven lighting that both images share.
-// A blank image has none, and is like no other. bench/duplicates measures what these limits find.
+// Two images are near-duplicates if they keep within three limits. The contrast of an image is the root mean square (RMS) of the
+// differences between neighbouring cells, and the lower contrast of the two images counts. Unlike the variance, it hardly grows with
+// uneven lighting that both images share. A blank image has no contrast, and matches no other image. bench/duplicates measures
+// what these limits find.
 const (
-	mostBrighter = 8  // This many grey levels may lie between their mean brightnesses.
+	mostBrighter = 8  // The mean brightnesses of the images may differ by this many grey levels.
 	percent      = 15 // The RMS difference of their brightnesses, less those means, stays below this percentage of the contrast.
 	colourLeeway = 3  // The RMS difference of their chromas may be this many levels, or the same percentage of the chroma's contrast.
 )
@@ -12,8 +13,8 @@ const (
 // measured is a thumbnail with what each comparison needs of it.
 type measured struct {
 	*Thumbnail
-	mean int64 // mean is the brightness above the least one, in parts of a level.
-	// These are the limits of the sums of squared differences.
+	mean int64 // mean is the mean brightness above the least brightness, in 1/level of a grey level.
+	// patternLimit and colourLimit bound the sums of squared differences of brightness and of chroma.
 	patternLimit, colourLimit int64
 }
 

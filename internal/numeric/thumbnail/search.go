@@ -11,15 +11,17 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/unionfind"
 )
 
-// Many thumbnails are searched with a forest of random projection trees. A tree halves them again and again, along the line through two of
-// them, and compares all pairs within each leaf. Near-duplicates lie close together on every line, so some tree leaves them in one leaf.
-// The halves are equal however many images are alike, which bounds the comparisons of each image by trees x leafSize.
+// A large set of thumbnails is searched with a forest of random projection trees. A tree halves the set recursively, along the line
+// through two of its thumbnails, and compares all pairs within each leaf. Near-duplicates lie close together on every line, so some
+// tree leaves them in one leaf. The halves are equal however many images are alike, which bounds the comparisons of each image by
+// trees x leafSize.
 const (
 	trees    = 8
 	leafSize = 64
 )
 
-// Join returns pairs of places that connect the near-duplicates among some thumbnails. Each pair has the first image of a group, and another.
+// Join returns pairs of indices into all that connect the near-duplicates. Each pair has the first image of a group, and another
+// image of that group.
 func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
 	images := make([]measured, len(all))
 	for i := range all {
@@ -56,6 +58,7 @@ func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
 	return pairs, nil
 }
 
+// tree is one random projection tree. groups collects the near-duplicates that it has found.
 type tree struct {
 	images   []measured
 	groups   unionfind.Sets
@@ -63,7 +66,7 @@ type tree struct {
 	leafSize int
 }
 
-// member is an image of a node, with its place on the node's line. Images with the same place are ordered by chance.
+// member is an image of a node. place is its projection on the node's line. Images with the same projection are ordered at random.
 type member struct {
 	image     int
 	place     int64
@@ -106,7 +109,7 @@ func (t *tree) compareAll(members []member) {
 type line struct {
 	pattern [cells]int64
 	chroma  [2 * colourCells]int64
-	sum     int64 // sum is that of pattern.
+	sum     int64 // sum is the sum of pattern.
 }
 
 func lineThrough(a, b *measured) (l line) {

@@ -2,9 +2,9 @@
 // mirror images.
 //
 // A Thumbnail has the brightness of an image at 16 x 16 cells and its colour at 8 x 8. Two images are near-duplicates if their thumbnails
-// differ by little against their contrast (alike.go). All arithmetic is in integers, so every machine finds the same ones.
+// differ by little relative to their contrast (alike.go). All arithmetic is in integers, so every machine finds the same duplicates.
 //
-// Join compares all pairs of a few thumbnails. Of many, it compares each with a bounded number of others (search.go).
+// Join compares all pairs of a small set of thumbnails. In a large set, it compares each with a bounded number of others (search.go).
 package thumbnail
 
 import (
@@ -20,10 +20,11 @@ const (
 	side        = 16
 	cells       = side * side
 	colourCells = cells / 4
-	level       = 16 // Brightness is computed in so many parts of a grey level, since pale textures have less contrast than one.
+	// level is the number of parts of a grey level in which brightness is computed. Pale textures have less contrast than one grey level.
+	level = 16
 )
 
-// Thumbnail is the same in memory and in a pack. Its zero value stands for an image that cannot be decoded, and is like no other.
+// Thumbnail has the same layout in memory and in a pack. Its zero value stands for an image that cannot be decoded, and matches no other.
 //
 //	1 byte     the step of the brightness, from 1 to level
 //	1 byte     the least brightness, in grey levels
@@ -36,8 +37,8 @@ func (t *Thumbnail) least() int64                    { return int64(t[1]) * leve
 func (t *Thumbnail) luma() *[cells]uint8             { return (*[cells]uint8)(t[2:]) }
 func (t *Thumbnail) chroma() *[2 * colourCells]uint8 { return (*[2 * colourCells]uint8)(t[2+cells:]) }
 
-// Of returns the thumbnail of a region of an image, which must not be empty. img starts at (0, 0), and each of its pixels stands for
-// scale x scale of those in which the region is given.
+// Of returns the thumbnail of a region of an image. The region must not be empty. img starts at (0, 0), and may be downscaled: each
+// of its pixels stands for scale x scale pixels of the coordinates in which the region is given.
 func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 	var luma [cells]int64
 	var chroma [2 * colourCells]int64
@@ -60,7 +61,7 @@ func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 	return t
 }
 
-// shrink returns the red, green and blue of each cell, in parts of a level.
+// shrink returns the red, green and blue of each cell, in 1/level of a grey level.
 func shrink(img *image.RGBA, scale int, region image.Rectangle) (out [cells][3]int64) {
 	columns := filters(region.Min.X, region.Max.X, scale)
 	left := region.Min.X / scale
@@ -102,11 +103,11 @@ type filter struct {
 // filters divides a range into cells. The filter of each is a triangle that reaches to the centres of its neighbours, and a pixel weighs
 // as much as the area above it. A box would make the cells depend on where the edges of the pixels fall, which resizing changes.
 func filters(start, end, scale int) (all [side]filter) {
-	const width = 1024 // This is the width of a cell in the units of place.
+	const width = 1024 // width is the width of a cell in the units that place returns.
 	place := func(pixel int) int64 {
 		return int64(min(max(pixel*scale, start), end)-start) * side * width / int64(end-start)
 	}
-	area := func(offset int64) int64 { // The area lies to the left of an offset from the centre.
+	area := func(offset int64) int64 { // area is the filter's area to the left of an offset from its centre.
 		offset = min(max(offset, -width), width)
 		return width*width + 2*width*offset - offset*max(offset, -offset)
 	}

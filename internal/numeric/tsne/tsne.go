@@ -1,5 +1,5 @@
 // Package tsne projects embeddings to the plane with exact t-SNE (van der Maaten and Hinton, 2008). Time and memory are quadratic in the
-// number of points, so it is meant for some hundreds. The same points always give the same map.
+// number of points, so it is meant for some hundreds of points. The same points always give the same map.
 package tsne
 
 import (
@@ -13,12 +13,12 @@ import (
 
 const (
 	iterations      = 500
-	earlyIterations = 150 // with exaggerated attraction, in which the clusters form
+	earlyIterations = 150 // iterations with exaggerated attraction, in which the clusters form
 	exaggeration    = 4
 	bisections      = 40
 )
 
-// Point is a place in the plane.
+// Point is a position in the plane.
 type Point [2]float64
 
 // Project returns a point for each row of x, which is row-major and finite. The perplexity is the effective number of neighbours of a
@@ -34,7 +34,7 @@ func Project(x []float32, dim int, perplexity float64) []Point {
 	for i := range y {
 		y[i] = Point{1e-3 * rng.Float64(), 1e-3 * rng.Float64()}
 	}
-	rate := float64(n) / (4 * exaggeration) // the largest at which the early iterations are stable
+	rate := float64(n) / (4 * exaggeration) // the largest learning rate at which the early iterations are stable
 	grad := make([]Point, n)
 	velocity := make([]Point, n)
 	gains := slices.Repeat([]Point{{1, 1}}, n)
@@ -87,7 +87,8 @@ func affinities(x []float32, dim int, perplexity float64) []float64 {
 	return p
 }
 
-// conditional sets dst to the Gaussian distribution over squared distances that has a perplexity. It bisects the logarithm of the precision.
+// conditional sets dst to the Gaussian distribution over squared distances that has the given perplexity. It bisects the logarithm
+// of the precision.
 func conditional(dst, distances []float64, perplexity float64) {
 	nearest := slices.Min(distances)
 	lo, hi := -20.0, 20.0

@@ -1,7 +1,8 @@
 // Package unionfind keeps disjoint sets of numbers.
 package unionfind
 
-// Sets has disjoint sets, whose root is their first member. Each element is a member of the same set that is no later than its own place.
+// Sets is a union-find forest. s[i] is the parent of i: a member of the same set that is at most i. The root of a set is its
+// smallest member.
 type Sets []int32
 
 // New returns n sets with a single member each.

@@ -1,8 +1,9 @@
 // Package claim keeps two runs from writing one output folder, without file locks, which network file systems and object stores may lack.
 //
-// A claim is a lease: a file in the folder's Dir that its process renews. A process writes its own claim first and then reads all others,
-// so of two that come at once, at least one sees the other. The processes of one run share the folder. A claim whose process is dead, or that
-// is not renewed for Folder.Expiry, is removed by whoever finds it. A holder whose renewal was late therefore reads the others again.
+// A claim is a lease: a file in the folder's Dir that its process renews. A process writes its own claim first and then reads
+// all others, so of two processes that start at once, at least one sees the other. The processes of one run share the folder. A
+// claim whose process is dead, or that is not renewed for Folder.Expiry, is removed by whoever finds it. A holder whose renewal
+// was late therefore reads the other claims again.
 package claim
 
 import (
@@ -22,21 +23,21 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
-// Holder is what a claim says. Everybody who can read the output folder can read it.
+// Holder is the content of a claim's file. Everybody who can read the output folder can read it.
 type Holder struct {
-	Name    string    `json:"-"`     // of its file
-	Owner   string    `json:"owner"` // the same for the processes of one run
+	Name    string    `json:"-"`     // name of the claim's file
+	Owner   string    `json:"owner"` // identifies the run, and is the same for all its processes
 	Command string    `json:"command"`
 	Host    string    `json:"host"`
 	Process process   `json:"process"`
-	Granted bool      `json:"granted"` // no other owner had a claim
+	Granted bool      `json:"granted"` // the holder has found no claim of another owner
 	Renewed time.Time `json:"renewed"`
 
-	Group   string `json:"group,omitempty"`   // of its coordinators
-	Worker  string `json:"worker,omitempty"`  // its name in the run, if it is a worker
-	Workers int    `json:"workers,omitempty"` // that it supervises, if it is a task
-	GPUs    int    `json:"gpus,omitempty"`    // that the task adds to those of its job
-	Devices int    `json:"devices,omitempty"` // that each of the task's workers takes
+	Group   string `json:"group,omitempty"`   // the group of the holder's coordinators
+	Worker  string `json:"worker,omitempty"`  // the holder's name in the run, if it is a worker
+	Workers int    `json:"workers,omitempty"` // number of workers that the holder supervises, if it is a task
+	GPUs    int    `json:"gpus,omitempty"`    // number of GPUs that the task adds to its job
+	Devices int    `json:"devices,omitempty"` // number of devices that each of the task's workers takes
 	Cards   *Cards `json:"cards,omitempty"`   // which GPUs these are; nil if that is not known
 	Fault   string `json:"fault,omitempty"`   // why a task has no workers left
 	// Progress counts how often the workers of a task have reported progress in a long phase, such as listing the dataset.
@@ -55,7 +56,7 @@ type Taken struct{ By Holder }
 
 func (t *Taken) Error() string { return "the output folder is claimed by " + t.By.String() }
 
-// Claim is that of this process.
+// Claim is this process's claim on an output folder. A goroutine renews it until it is released or lost.
 type Claim struct {
 	folder *Folder
 	shares func(Holder) bool
@@ -63,7 +64,7 @@ type Claim struct {
 	end    context.CancelCauseFunc
 	renews sync.WaitGroup
 
-	// expired has the names of the granted claims that this one has waited out. Should their holders return, it is they who give way.
+	// expired has the names of the granted claims that expired while this claim waited. If their holders return, they must give way.
 	expired sync.Map
 	lapsed  atomic.Bool // others may have seen this claim expire, and rivals are not ruled out yet
 	granted atomic.Bool
@@ -94,7 +95,7 @@ func Acquire(ctx context.Context, folder *Folder, me Holder, shares func(Holder)
 	return c, nil
 }
 
-// Name tells this claim from all others.
+// Name returns the claim's unique name.
 func (c *Claim) Name() string { return c.me.Name }
 
 // Update changes what the claim says. If that cannot be written now, a later renewal does it.
@@ -112,13 +113,13 @@ func (c *Claim) Guard(parent context.Context) (context.Context, context.CancelFu
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// Release gives the claim up. One that cannot be removed expires.
+// Release gives the claim up. If its file cannot be removed, the claim expires.
 func (c *Claim) Release() {
 	c.end(nil)
 	c.renews.Wait()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ended), 2*time.Second)
 	defer cancel()
-	_, _ = NewObserver(c.folder).All(ctx) // removes those of killed processes
+	_, _ = NewObserver(c.folder).All(ctx) // removes the claims of killed processes
 	_ = c.folder.remove(ctx, c.me.Name)
 }
 
@@ -156,7 +157,7 @@ func (c *Claim) renew() {
 		case <-tick.C:
 		}
 		_, err := c.folder.read(c.ended, c.me.Name)
-		if errors.Is(err, fs.ErrNotExist) { // it has expired, or the folder was deleted
+		if errors.Is(err, fs.ErrNotExist) { // the claim has expired, or the folder was deleted
 			c.lapsed.Store(true)
 			c.lookForRivals(observer)
 		}
@@ -170,8 +171,8 @@ func (c *Claim) renew() {
 	}
 }
 
-// lookForRivals ends the claim if another owner was granted the folder. It reports whether there is certainly no rival: one that still
-// contends may have missed this claim.
+// lookForRivals ends the claim if another owner was granted the folder. It reports whether there is certainly no rival. A rival
+// that is not granted yet counts too, because it may have missed this claim.
 func (c *Claim) lookForRivals(observer *Observer) (alone bool) {
 	if !c.granted.Load() {
 		return false
@@ -191,7 +192,7 @@ func (c *Claim) lookForRivals(observer *Observer) (alone bool) {
 	return alone
 }
 
-// contend returns once no other owner has a claim. Of two that are not granted yet, the first in the order of owners stays.
+// contend returns once no other owner has a claim. Of two claims that are not granted yet, the one whose Owner sorts first wins.
 func (c *Claim) contend(ctx context.Context) error {
 	observer := NewObserver(c.folder)
 	for {

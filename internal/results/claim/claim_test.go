@@ -90,7 +90,7 @@ func TestClaimsOfTheDeadAreRemoved(t *testing.T) {
 	dead.PID, reused.Started = child.Process.Pid, "1"
 	both(t, func(t *testing.T, f *Folder) {
 		for _, h := range []Holder{{Process: dead}, {Process: reused}, {Renewed: time.Now().Add(-time.Hour)}, {}} {
-			if h.Process == (process{}) { // of another host: only these take time
+			if h.Process == (process{}) { // a claim of another host: only such claims take time to expire
 				f.Expiry = 5 * f.Renewal
 			}
 			plant(t, f, h)

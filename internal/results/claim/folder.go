@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// Dir is the folder of the claims in an output folder. It is removed with the last one.
+// Dir is the folder of the claims in an output folder. It is removed with the last claim.
 const Dir = ".claims"
 
 const (
@@ -18,7 +18,7 @@ const (
 	maxBytes  = 1 << 20 // A larger file is no claim.
 )
 
-// Folder is where the claims of an output folder are.
+// Folder holds the claims of an output folder. Claims are renewed every Renewal, and expire after Expiry without a renewal.
 type Folder struct {
 	Renewal, Expiry time.Duration
 
@@ -37,7 +37,8 @@ func InStore(store *bucket.Folder, below string) *Folder {
 	return &Folder{Renewal: 10 * time.Second, Expiry: 30 * time.Second, files: vfs.InBucket(store), dir: path.Join(below, Dir)}
 }
 
-// Probe proves that an output folder in an object store can take checkpoints. Its object lies among the claims, which nobody copies.
+// Probe checks that an output folder in an object store accepts checkpoints. The test object is put among the claims, which
+// are never copied.
 func (f *Folder) Probe(ctx context.Context) error {
 	if store := f.files.Store(); store != nil {
 		return store.Probe(ctx, f.dir+"/")

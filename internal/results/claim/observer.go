@@ -13,30 +13,31 @@ import (
 // outdatedAfter is the age, by this host's clock, from which a claim is probably that of a dead process.
 const outdatedAfter = 5 * time.Minute
 
-// outdatedRenewals is for how many renewals Folder.Active watches such a claim.
+// outdatedRenewals is the number of renewal intervals for which Folder.Active watches an outdated claim.
 const outdatedRenewals = 3
 
 // Seen is a claim that has not expired.
 type Seen struct {
 	Holder
-	Alive  bool          // its process runs on this machine, or was seen to renew it
-	Silent time.Duration // for how long it has not changed while it was observed
+	Alive  bool          // the claim's process runs on this machine, or was seen to renew the claim
+	Silent time.Duration // how long the claim has been observed without a change
 	looked time.Time
 }
 
-// Outdated reports whether the claim's process is probably dead. Its clock may only be late, so this is no reason to remove the claim.
+// Outdated reports whether the claim's process is probably dead. The holder's clock may just be behind, so this is no reason
+// to remove the claim.
 func (s Seen) Outdated() bool {
 	return !s.Alive && !s.Renewed.IsZero() && time.Since(s.Renewed) > outdatedAfter
 }
 
-// Observer tells live claims from expired ones by looking at them repeatedly, whatever the clocks of other hosts say. It is for one
-// goroutine.
+// Observer tells live claims from expired ones by reading them repeatedly, so it does not depend on the clocks of other hosts.
+// It is not safe for concurrent use.
 type Observer struct {
 	folder *Folder
 	seen   map[string]Seen
 }
 
-// NewObserver returns one that has seen nothing yet.
+// NewObserver returns an observer that has seen no claim yet.
 func NewObserver(folder *Folder) *Observer { return &Observer{folder, map[string]Seen{}} }
 
 // All returns the claims that have not expired, and removes the others.
@@ -59,7 +60,7 @@ func (o *Observer) One(ctx context.Context, name string) (_ Seen, ok bool) {
 		return Seen{}, false
 	}
 	s, known := o.seen[name]
-	if known { // time in which this process or the file system stood still does not count
+	if known { // time in which this process or the file system was stalled does not count
 		s.Silent += min(time.Since(s.looked), o.folder.Renewal)
 	}
 	if h, invalid := parse(text); err == nil && invalid == nil {
@@ -82,7 +83,7 @@ func (f *Folder) Active(ctx context.Context) *Holder {
 	const looksPerRenewal = 4
 	observer := NewObserver(f)
 	for look := 0; ; look++ {
-		all, _ := observer.All(ctx) // a folder that cannot be read has none
+		all, _ := observer.All(ctx) // a folder that cannot be read has no claims
 		for _, s := range all {
 			if !s.Outdated() {
 				return &s.Holder
@@ -97,8 +98,8 @@ func (f *Folder) Active(ctx context.Context) *Holder {
 	}
 }
 
-// Remove removes a claim that this process has released. One that was released during an outage is still there, and counts as alive for
-// as long as the process runs.
+// Remove removes a claim that this process has released. A claim that was released during an outage is still there, and
+// counts as alive for as long as the process runs.
 func (f *Folder) Remove(ctx context.Context, h Holder) error { return f.remove(ctx, h.Name) }
 
 func parse(text []byte) (h Holder, err error) {

@@ -12,7 +12,7 @@ import (
 type process struct {
 	PID       int    `json:"pid"`
 	Namespace string `json:"namespace,omitempty"` // boot id and PID namespace; empty without /proc
-	Started   string `json:"started,omitempty"`   // tells it from a later one with its PID
+	Started   string `json:"started,omitempty"`   // start time, which distinguishes the process from a later one with its PID
 }
 
 func thisProcess() process {
@@ -40,7 +40,7 @@ func stat(pid int) (state, started string) {
 	return fields[0], fields[19]
 }
 
-// runs reports whether the process exists, also if it is suspended. That is certain only for one of this machine.
+// runs reports whether the process exists, even if it is suspended. The answer is certain only for a process on this machine.
 func (p process) runs() (runs, certain bool) {
 	if p.PID <= 0 || p.Started == "" || p.Namespace == "" || p.Namespace != namespace() {
 		return false, false

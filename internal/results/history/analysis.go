@@ -2,22 +2,22 @@ package history
 
 import "slices"
 
-// Analysis shows where a model fails, and what its embedding looks like. Its size is bounded, whatever that of the dataset.
+// Analysis shows where a model fails, and what its embedding looks like. Its size is bounded, however large the dataset is.
 type Analysis struct {
-	Step    int64  `json:"step"`   // of the model
+	Step    int64  `json:"step"`   // step of the analysed model
 	Images  string `json:"images"` // test, validation or training
 	Queries int    `json:"queries"`
-	Classes int    `json:"classes"` // of the queries
+	Classes int    `json:"classes"` // number of classes among the queries
 	Errors  int    `json:"errors"`  // queries whose nearest image is of another class
 	Traced  int    `json:"traced"`  // errors that were counted for Confusions
 
-	ByClass    []ClassScore `json:"by_class"`   // the worst first; of many classes only the worst
+	ByClass    []ClassScore `json:"by_class"`   // the worst class first; only the worst if there are many
 	Confusions []Confusion  `json:"confusions"` // the most frequent first
 	Worst      []Miss       `json:"worst_queries"`
-	Map        []Placed     `json:"map"` // by class
+	Map        []Placed     `json:"map"` // sorted by class
 
-	// Earlier releases stored none of the following.
-	Mistakes []Mistake `json:"mistakes,omitempty"` // by class; of many only some
+	// Earlier releases stored none of the following fields.
+	Mistakes []Mistake `json:"mistakes,omitempty"` // sorted by class; only a sample if there are many
 	Framing  []Framed  `json:"framing,omitempty"`
 	// Predictions is a CSV file with every query, which is stored beside the analysis. Large tests have none.
 	Predictions    []byte `json:"-"`
@@ -47,36 +47,36 @@ type Thumbnail struct {
 // ClassScore has the mean scores of the queries of a class, in [0, 1].
 type ClassScore struct {
 	Class     string     `json:"class"`
-	Unseen    bool       `json:"unseen,omitempty"` // in training, while other classes of the queries were seen
+	Unseen    bool       `json:"unseen,omitempty"` // the class was not in training, while other classes of the queries were
 	Queries   int        `json:"queries"`
 	RecallAt1 float64    `json:"recall_at_1"`
 	MAPAtR    float64    `json:"map_at_r"`
-	Example   *Thumbnail `json:"example,omitempty"` // only the worst classes have one
+	Example   *Thumbnail `json:"example,omitempty"` // only the worst classes have an example
 }
 
 // Confusion counts the queries of a class whose nearest image is of one other class.
 type Confusion struct {
 	Count   int        `json:"count"`
-	Of      int        `json:"of"`    // queries of the class
-	Query   *Thumbnail `json:"query"` // one of those counted
+	Of      int        `json:"of"`    // number of all queries of the class
+	Query   *Thumbnail `json:"query"` // one of the counted queries
 	Nearest *Thumbnail `json:"nearest"`
 }
 
 // Miss is a query whose nearest image is of another class.
 type Miss struct {
 	Query   *Thumbnail  `json:"query"`
-	Rank    int         `json:"rank"` // of the first image of its class, from 1
+	Rank    int         `json:"rank"` // rank of the first image of the query's class, from 1
 	Nearest []Retrieved `json:"nearest"`
 }
 
 // Retrieved is an image that a query finds.
 type Retrieved struct {
 	Image      *Thumbnail `json:"image"`
-	Same       bool       `json:"same"` // the query's class
+	Same       bool       `json:"same"` // the image is of the query's class
 	Similarity float32    `json:"similarity"`
 }
 
-// Placed is a query on the map, at a place from 0 to 1 each way.
+// Placed is a query on the 2D map of the embedding. X and Y are from 0 to 1.
 type Placed struct {
 	Image *Thumbnail `json:"image"`
 	X     float64    `json:"x"`

@@ -1,5 +1,5 @@
-// Package history holds how a run went in so few numbers that a page can draw it and a message can carry it,
-// however long the run is.
+// Package history holds the curves and sample results of a run in a bounded size, so that a page can draw them and a message
+// can carry them, however long the run is.
 package history
 
 import (
@@ -7,36 +7,36 @@ import (
 	"slices"
 )
 
-// most bounds the points and scores of a run; of changes the last are kept.
+// most bounds the number of points and of scores of a run. Of its changes, the last mostChanges are kept.
 const (
 	most        = 400
 	mostChanges = 100
 )
 
-// Run is how a run went so far. It is empty at first; Step, Score and Change add to it, in order.
+// Run is the history of a run so far. It is empty at first; Step, Score and Change add to it, in order.
 type Run struct {
 	Run     string   `json:"run"`
-	Folder  string   `json:"folder"` // of its output
+	Folder  string   `json:"folder"` // the run's output folder
 	Total   int64    `json:"total"`  // steps of the whole run
-	Every   int      `json:"every"`  // steps of a point
+	Every   int      `json:"every"`  // number of steps that a point averages
 	Points  []Point  `json:"points"`
 	Scores  []Score  `json:"scores"`
 	Changes []Change `json:"changes"`
-	Images  string   `json:"images,omitempty"` // that the scores are of: test, validation or training; empty if that is unknown
+	Images  string   `json:"images,omitempty"` // which images were scored: test, validation or training; empty if unknown
 	Kept    *Kept    `json:"kept,omitempty"`   // nil until the run has selected a model
 }
 
-// Kept is the model that a run keeps. The curve does not tell it, since selection has more rules than the highest score.
+// Kept is the model that a run keeps. The curve does not show which that is, since selection has more rules than the highest score.
 type Kept struct {
 	Step           int64 `json:"step"`
 	SelectedOnTest bool  `json:"selected_on_test,omitempty"` // The test images have chosen the step.
 	Refit          bool  `json:"refit,omitempty"`            // The delivered model is a refit of this one.
 }
 
-// Point is the mean of some steps.
+// Point is the mean of consecutive steps.
 type Point struct {
-	Step            int64   `json:"step"`  // the last of them
-	Steps           int     `json:"steps"` // how many
+	Step            int64   `json:"step"`  // the last of these steps
+	Steps           int     `json:"steps"` // the number of steps
 	Loss            float64 `json:"loss"`
 	LearningRate    float64 `json:"learning_rate"`
 	ImagesPerSecond float64 `json:"images_per_second"`
@@ -50,7 +50,7 @@ type Score struct {
 	Head      string  `json:"head,omitempty"` // names the candidate that a head search has chosen
 }
 
-// Change is the begin of a generation of workers, before the step after Step.
+// Change is the start of a generation of workers, before the step after Step.
 type Change struct {
 	Step       int64  `json:"step"`
 	Generation uint64 `json:"generation"`
@@ -58,7 +58,7 @@ type Change struct {
 	Reason     string `json:"reason"`
 }
 
-// Step adds a step, and forgets what is known of it and of later ones: their state was lost.
+// Step adds a step. It first drops the points and scores of that step and of later ones, which the run has lost and is repeating.
 func (c *Run) Step(p Point) {
 	c.Every, p.Steps = max(c.Every, 1), 1
 	c.Points = before(c.Points, p.Step, func(q Point) int64 { return q.Step })
@@ -96,8 +96,8 @@ func (c *Run) Score(s Score) {
 	}
 }
 
-// leastMissed returns the score whose removal leaves the smallest gap, so that a curve thins out evenly. It is not the first or the last, nor
-// the best by Recall@1, by MAP@R or by their sum.
+// leastMissed returns the index of the score whose removal leaves the smallest gap, so that a curve thins out evenly. It never
+// picks the first or the last score, nor the best by Recall@1, by MAP@R or by their sum.
 func (c *Run) leastMissed() (least int) {
 	var best [3]int
 	merits := func(i int) [3]float64 {
@@ -122,7 +122,7 @@ func (c *Run) leastMissed() (least int) {
 	return least
 }
 
-// Change adds the begin of a generation, unless it is known.
+// Change adds the start of a generation, unless it is known.
 func (c *Run) Change(g Change) {
 	if n := len(c.Changes); n > 0 && c.Changes[n-1].Generation == g.Generation && c.Changes[n-1].Step <= g.Step {
 		return
@@ -131,7 +131,7 @@ func (c *Run) Change(g Change) {
 	c.Changes = c.Changes[max(len(c.Changes)-mostChanges, 0):]
 }
 
-// before cuts off what belongs to a step or later ones.
+// before returns the list without the entries of step and of later steps.
 func before[T any](list []T, step int64, stepOf func(T) int64) []T {
 	for len(list) > 0 && stepOf(list[len(list)-1]) >= step {
 		list = list[:len(list)-1]
@@ -139,7 +139,7 @@ func before[T any](list []T, step int64, stepOf func(T) int64) []T {
 	return list
 }
 
-// mean joins a point with the next; of the last one with itself it is that one.
+// mean merges a point with the next one, weighted by their steps. A point that is merged with itself stays unchanged.
 func mean(a, b Point) Point {
 	if a.Step == b.Step {
 		return a

@@ -1,6 +1,8 @@
 // Package outbox decides what a worker writes to the output folder, and when. Events go in, and due writes come out. It has neither
 // a clock nor I/O.
 //
+// Every worker has a Box, but only rank 0 writes. A rank 0 that cannot write may yield: hand its role to a worker that can.
+//
 // # Invariants
 //
 //   - A write stays due until it is stored, on every rank. Whoever becomes rank 0 makes up for its predecessor.
@@ -25,32 +27,32 @@ const (
 	Result
 )
 
-// Has reports whether the set has any of some writes.
+// Has reports whether w and some have a write in common.
 func (w Writes) Has(some Writes) bool { return w&some != 0 }
 
 // Urgent reports whether the set has more than the step log.
 func (w Writes) Urgent() bool { return w.Has(^Log) }
 
 const (
-	logEvery   = 20 * time.Second       // between two batches of the step log alone
-	firstPause = 100 * time.Millisecond // after a failure; it doubles up to lastPause
+	logEvery   = 20 * time.Second       // interval between two batches that have only the step log
+	firstPause = 100 * time.Millisecond // pause after a failure; it doubles up to lastPause
 	lastPause  = 30 * time.Second
 )
 
 // Box holds the due writes of one worker. The zero value has none.
 type Box struct {
 	due, flying Writes
-	failed      Writes // not stored since they failed
+	failed      Writes // writes that have failed, and were not stored since
 
-	began time.Time // the last batch
+	began time.Time // when the last batch began
 	saved time.Time // when the last checkpoint was taken
 
-	since   time.Time // the first of the current failures
-	retry   time.Time // nothing begins earlier
+	since   time.Time // when the current series of failures began
+	retry   time.Time // no batch begins before this time
 	pause   time.Duration
-	offered time.Time // when another worker could write during these failures; zero if none could
-	lost    bool      // an attempt has failed since
-	yields  int       // since this worker could last write
+	offered time.Time // when another worker could first write during these failures; zero if none could
+	lost    bool      // an attempt that began after offered has failed
+	yields  int       // number of yields since this worker could last write
 }
 
 // Add makes writes due.
@@ -63,7 +65,8 @@ func (b *Box) Drop(w Writes) {
 	b.failed &^= w &^ Log
 }
 
-// Stepped makes the step log due, and a checkpoint if the last one is as old as the interval. An interval of 0 is no limit.
+// Stepped records a training step. It makes the step log due, and also a checkpoint if the last one is at least interval old.
+// An interval of 0 never makes a checkpoint due.
 func (b *Box) Stepped(now time.Time, interval time.Duration) {
 	b.due |= Log
 	if b.saved.IsZero() {
@@ -74,9 +77,9 @@ func (b *Box) Stepped(now time.Time, interval time.Duration) {
 	}
 }
 
-// Follow takes the unstored writes of rank 0 in place of this worker's own. Both must have the same state.
+// Follow replaces this worker's due writes by the unstored writes of rank 0. Both workers must have the same training state.
 func (b *Box) Follow(now time.Time, unstored Writes) {
-	b.due = unstored &^ Result // only rank 0 has one
+	b.due = unstored &^ Result // only rank 0 has a result
 	b.failed = 0
 	if unstored.Has(Checkpoint) {
 		b.saved = now
@@ -106,7 +109,7 @@ func (b *Box) Check() {
 	}
 }
 
-// Reopen makes the writes in flight due again, for a batch that takes the place of theirs.
+// Reopen makes the writes in flight due again, for a new batch that replaces the one in flight.
 func (b *Box) Reopen() {
 	b.due |= b.flying
 	b.flying = 0
@@ -189,10 +192,11 @@ func (b *Box) backOff(now time.Time) {
 	b.retry = now.Add(b.pause)
 }
 
-// Failing reports whether a write has failed, and is not stored since.
+// Failing reports whether a write has failed, and has not been stored since.
 func (b *Box) Failing() bool { return b.failed != 0 }
 
-// SeeksWriter reports whether the failures have outlasted the patience, which doubles with every yield.
+// SeeksWriter reports whether writes have failed for so long that this worker should look for another writer. The limit is
+// patience, doubled for every earlier yield.
 func (b *Box) SeeksWriter(now time.Time, patience time.Duration) bool {
 	return b.Failing() && now.Sub(b.since) >= patience<<min(b.yields, 10)
 }

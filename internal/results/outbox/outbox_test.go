@@ -11,7 +11,7 @@ import (
 type world struct {
 	Box
 	now         time.Time
-	owed, taken Writes // taken are those of owed that the batch in flight covers
+	owed, taken Writes // taken is the part of owed that the batch in flight covers
 	batch       Writes
 }
 

@@ -17,10 +17,10 @@ type atlas struct {
 
 type dot struct {
 	history.Placed
-	Class int // of atlas.Classes
+	Class int // index in atlas.Classes
 }
 
-// Atlas returns nil if the run has no map.
+// Atlas returns the map of the embedding, or nil if the run has none.
 func (d *document) Atlas() *atlas {
 	if d.Analysis == nil || len(d.Analysis.Map) == 0 {
 		return nil
@@ -37,7 +37,8 @@ func (d *document) Atlas() *atlas {
 	return a
 }
 
-// tint is the style that gives a class its colour. Hues advance by the golden angle, since classes with adjacent names are often alike.
+// tint returns the style that gives a class its colour. Hues advance by the golden angle, since classes with adjacent names
+// are often alike.
 func tint(class int) template.CSS {
 	return template.CSS(fmt.Sprintf("--c:hsl(%d 68%% %d%%)", (225+class*275/2)%360, 38+class%3*11))
 }

@@ -11,8 +11,8 @@ import (
 type card struct {
 	Metric, Of string
 	Value      float64
-	Gain, Tone string // Tone is a class of the style
-	Bars       []bar  // the delivered model is the last
+	Gain, Tone string // Tone is a CSS class
+	Bars       []bar  // the last bar is the delivered model's
 }
 
 // bar is a score with its standard error, which is 0 if unknown.

@@ -9,7 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// This file decides the columns of a table, and writes each number once. The terminal, the page and the files only choose among them.
+// This file defines the columns of a table, and formats each number once. The terminal, the page and the files only choose
+// among the columns.
 
 // form is a set of outputs.
 type form int
@@ -23,7 +24,7 @@ const (
 	everywhere = inTerminal | inFiles
 )
 
-// cell is a text or a number. Its value is empty if there is none, and its deviation for a single run.
+// cell is a text or a number. value is empty for a missing entry, and deviation is empty for a single run.
 type cell struct{ value, deviation string }
 
 func (c cell) String() string {
@@ -36,14 +37,15 @@ func (c cell) String() string {
 // column has a cell for each row of a table.
 type column struct {
 	title    string
-	terminal string // It replaces the title on a terminal, unless it is empty.
-	csv      string // It replaces the title in table.csv, unless it is empty.
+	terminal string // replaces title on a terminal, unless empty
+	csv      string // replaces title in table.csv, unless empty
 	in       form
-	isText   bool   // The cells are words, and no numbers.
-	isMean   bool   // The cells can have deviations.
-	ranks    string // The column has the Recall@1 on these images, which can choose the best row.
-	always   bool   // The column is shown even if all cells are empty.
-	of       func(r *tableRow) cell
+	isText   bool // The cells are words, not numbers.
+	isMean   bool // The cells can have deviations.
+	// ranks names the images whose Recall@1 the column has, if that score can choose the best row.
+	ranks  string
+	always bool // The column is shown even if all cells are empty.
+	of     func(r *tableRow) cell
 }
 
 // columns returns the columns of one output, without the empty ones.
@@ -73,7 +75,7 @@ func (t *Table) anyRow(is func(r *tableRow) bool) bool {
 	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return is(&r) })
 }
 
-// images says which images the columns are of, or will be of once a run has finished.
+// images names the images that the scores are measured on, or will be once a run has finished.
 func (t *Table) images() string { return cmp.Or(t.DeliveredScoresOf, onTest) }
 
 func (t *Table) nameColumns() []column {
@@ -100,10 +102,10 @@ func (t *Table) commonSeeds() (seeds int) {
 	return seeds
 }
 
-// scores is Delivered, but never nil.
+// scores returns Delivered, or empty scores if that is nil.
 func (r *tableRow) scores() *delivered { return cmp.Or(r.Delivered, new(delivered)) }
 
-// scoreColumn is a mean over seeds on the images of the table.
+// scoreColumn returns a column of a score's means over seeds, on the images of the table.
 func (t *Table) scoreColumn(title string, in form, of func(*delivered) *figure) column {
 	return column{title: title, csv: t.images() + " " + title, in: in, isMean: true, of: func(r *tableRow) cell { return of(r.scores()).cell() }}
 }
@@ -133,7 +135,8 @@ func (t *Table) scoreColumns() []column {
 	})
 }
 
-// recallAt1Columns are Recall@1, its standard error, and the published score. ofError are the outputs that have room for the error.
+// recallAt1Columns returns the columns of Recall@1, its standard error, the published score and the difference from that.
+// ofError has the outputs with room for the standard error.
 func (t *Table) recallAt1Columns(ofError form) []column {
 	both := t.recallColumns(1, everywhere)
 	own, published := both[0], both[1]
@@ -164,7 +167,7 @@ func (t *Table) hasSingleRuns() bool {
 	return t.anyRow(func(r *tableRow) bool { return r.scores().Runs == 1 })
 }
 
-// recallColumns are the measured and the published Recall@k.
+// recallColumns returns the columns of the measured and the published Recall@k.
 func (t *Table) recallColumns(k int, in form) []column {
 	title := fmt.Sprint("R@", k)
 	return []column{
@@ -173,7 +176,7 @@ func (t *Table) recallColumns(k int, in form) []column {
 	}
 }
 
-// laterKs are the values of K above 1 that any row has measured or published.
+// laterKs returns the values of K above 1 for which any row has a measured or a published recall.
 func (t *Table) laterKs() (ks []int) {
 	for _, r := range t.Rows {
 		for _, f := range r.scores().Recall {

@@ -20,7 +20,7 @@ type comparisonPage struct {
 	Verdict, Heading, Caption string
 	Scores                    *watch.Table
 	Notes                     []string
-	Page                      *watch.Page // It has the curves and the details.
+	Page                      *watch.Page // has the curves and the details
 }
 
 // WritePage writes the page that compares the runs of a table.

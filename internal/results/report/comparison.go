@@ -5,20 +5,21 @@ import (
 	"strings"
 )
 
-// This file compares methods with their sources. The rows of the Metrix paper show their gains from mixup instead.
+// This file compares methods with the scores that their papers publish. The rows of the Metrix paper show their gains from
+// mixup instead.
 
-// method is what a row of the comparison has trained.
+// method describes the model that a row of the comparison has trained.
 type method struct {
 	Backbone   string         `json:"backbone"`
 	Dimensions int            `json:"dimensions"`
 	ImageSize  int            `json:"image_size"`
-	ImageWidth int            `json:"image_width,omitempty"` // if the images are not square
+	ImageWidth int            `json:"image_width,omitempty"` // set only if the images are not square
 	Settings   string         `json:"settings,omitempty"`    // Row.Fidelity
-	TestRecall []recallFigure `json:"test_recall,omitempty"` // of the best models
+	TestRecall []recallFigure `json:"test_recall,omitempty"` // test recalls of the best models
 }
 
-// addMethods chooses the rows of the comparison: those with published scores, and those of a named table. A row of the paper joins them
-// only if it has a mark.
+// addMethods chooses the rows of the comparison: the rows with published scores, and the rows of a named table. A row of the
+// Metrix paper joins them only if it has a Fidelity.
 func (t *Table) addMethods() {
 	var compared []int
 	needed := false
@@ -71,7 +72,7 @@ func (t *Table) methodColumns() []column {
 	}
 }
 
-// size is that of the images, in pixels.
+// size returns the image size in pixels, as text.
 func (m *method) size() string {
 	if m.ImageWidth > 0 {
 		return fmt.Sprint(m.ImageSize, " x ", m.ImageWidth)

@@ -10,17 +10,17 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The rules of a recipe decide for each row alone, and a row that has begun keeps its values. So two rows can differ in more than the
-// user has varied, and their difference in score is then not that of the method. This file decides where that is so. Tables, verdicts and
-// plans only report it.
+// The rules of a recipe resolve each row on its own, and a row that has begun keeps its stored values. So two rows can differ in
+// more than the user has varied, and their difference in score is then not due to the method alone. This file finds such
+// confounds. Tables, verdicts and plans only report them.
 
 // confound is a setting that changes scores, and that a rule may decide differently for two rows.
 type confound struct {
 	name  string
-	keys  []string                      // with which a user varies it
-	value func(r *recipe.Recipe) string // empty if the recipe has no such thing
+	keys  []string                      // recipe keys with which a user varies the setting
+	value func(r *recipe.Recipe) string // returns "" if the setting does not apply to the recipe
 
-	// follows, if not nil, names further keys that vary it between two recipes.
+	// follows, if not nil, returns further keys that make the setting differ between two recipes.
 	follows func(a, b *recipe.Recipe) []string
 }
 
@@ -52,7 +52,7 @@ func groupsOfNegatives(r *recipe.Recipe) string {
 	return strconv.Itoa(classorder.GroupCount(r.Batch.Classes, form.GroupClasses))
 }
 
-// keysThatRuleOutSpreading are those by which one of two recipes has nothing to spread, or no reason to.
+// keysThatRuleOutSpreading returns the keys because of which one of two recipes has nothing to spread, or no reason to.
 func keysThatRuleOutSpreading(a, b *recipe.Recipe) (keys []string) {
 	if batchNorm(a) != batchNorm(b) {
 		keys = append(keys, "model.batchnorm", "model.norm", "model.arch", "model.pretrained", "model.features")
@@ -66,7 +66,7 @@ func keysThatRuleOutSpreading(a, b *recipe.Recipe) (keys []string) {
 	return keys
 }
 
-// mismatch is the confounds and the kept keys in which a row differs from one that it is compared with.
+// mismatch has the confounds and the kept keys (Row.Kept) in which a row differs from the row that it is compared with.
 type mismatch struct {
 	base   *Row
 	names  []string
@@ -76,7 +76,7 @@ type mismatch struct {
 func mismatchOf(base, row *Row) mismatch {
 	m := mismatch{base: base}
 	a, b := base.Runs[0].Recipe, row.Runs[0].Recipe
-	if row.ofRuns && differOnlyInConfounds(a, b) { // these are what the user compares
+	if row.ofRuns && differOnlyInConfounds(a, b) { // then the confounds are what the user compares
 		return m
 	}
 	varied := func(key string) bool { return base.Chosen[key] != row.Chosen[key] }
@@ -107,7 +107,7 @@ func differOnlyInConfounds(a, b *recipe.Recipe) bool {
 	return !slices.ContainsFunc(recipe.Differences(a, b), func(d []string) bool { return !slices.Contains(known, d[0]) })
 }
 
-// String follows "differs".
+// String returns the words that follow "differs" in a sentence.
 func (m mismatch) String() string { return fmt.Sprintf("from %s in %s", m.base.Name, m.clauses()) }
 
 // clauses lists the names with their values.
@@ -119,7 +119,7 @@ func (m mismatch) clauses() string {
 	return enumerate(clauses, "and")
 }
 
-// mismatchesOf compares a row with those from which a table gives its difference: its baseline, and the first row.
+// mismatchesOf compares a row with the rows from which the table gives its difference: its baseline, and the first row.
 func mismatchesOf(row, first *Row) (all []mismatch) {
 	for _, base := range slices.Compact([]*Row{row.Baseline, first}) {
 		if base == nil || base == row {
@@ -133,7 +133,7 @@ func mismatchesOf(row, first *Row) (all []mismatch) {
 	return all
 }
 
-// mismatchWarnings are the clauses of a row for the stored table.
+// mismatchWarnings returns a row's warnings about its mismatches, as clauses for the stored table.
 func mismatchWarnings(row, first *Row) (all []string) {
 	for _, m := range mismatchesOf(row, first) {
 		all = append(all, "it also differs "+m.String())
@@ -144,11 +144,12 @@ func mismatchWarnings(row, first *Row) (all []string) {
 // mostConfounds is how many warnings Confounds gives before it sums them up.
 const mostConfounds = 4
 
-// Confounds returns warnings about the rows of a table that differ in more than the user has varied. Rows that differ alike share one.
+// Confounds returns warnings about the rows of a table that differ in more than the user has varied. Rows that differ in the
+// same way share a warning.
 func Confounds(rows []*Row) []string {
 	var texts []string
 	var all []mismatch
-	sharing := map[string][]string{} // the names of the rows with a text
+	sharing := map[string][]string{} // for each text, the names of the rows that have it
 	unlike := 0
 	for _, row := range rows {
 		own := mismatchesOf(row, firstOf(rows))
@@ -174,7 +175,7 @@ func Confounds(rows []*Row) []string {
 	return texts
 }
 
-// namesIn lists the names that any of some mismatches has, the confounds first.
+// namesIn lists the names that occur in any of the mismatches, the confounds first.
 func namesIn(all []mismatch) string {
 	var candidates, names []string
 	for _, c := range confounds() {
@@ -197,7 +198,8 @@ func namesIn(all []mismatch) string {
 	return enumerate(names, conjunction)
 }
 
-// verdictCaveat is the sentence that follows a verdict on two rows, after a space. It is empty if they are alike.
+// verdictCaveat returns the sentence that follows a verdict on two rows, with a space before it. It is empty if the rows have
+// no mismatch.
 func verdictCaveat(base, row *Row) string {
 	m := mismatchOf(base, row)
 	if m.names == nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// csv writes the table with one plain number in a cell, and nothing where there is none. A deviation has a column of its own.
+// csv writes the table with one plain number in a cell, and an empty cell for a missing one. A deviation has a column of its own.
 func (t *Table) csv() ([]byte, error) {
 	rows := make([][]string, 1+len(t.Rows))
 	var names []int

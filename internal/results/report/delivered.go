@@ -11,19 +11,21 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// delivered has the scores of the models that the runs of a row deliver, from before any refit. All forms of a table show these.
+// delivered has the scores of the models that the runs of a row deliver, from before any refit. A run delivers the model that
+// other commands take from it. All outputs of a table show these scores.
 type delivered struct {
 	Runs                int            `json:"runs"`
 	Recall              []recallFigure `json:"recall"`
 	RecallError         float64        `json:"recall_at_1_standard_error"`
 	MAPAtR              *figure        `json:"map_at_r"`
 	MAP                 *figure        `json:"map,omitempty"`
-	ValidationRecallAt1 *figure        `json:"validation_recall_at_1,omitempty"` // It is absent unless all runs validate.
+	ValidationRecallAt1 *figure        `json:"validation_recall_at_1,omitempty"` // absent unless all runs validate
 	// MAPAtRComparison is to MAP@R what the row's Comparison is to Recall@1.
 	MAPAtRComparison *scoring.Comparison `json:"map_at_r_comparison,omitempty"`
 }
 
-// delivered returns the scores of the model that a run delivers, and which images they are of. They are nil if there are none.
+// delivered returns the scores of the model that a run delivers, and names the images that they were measured on. e is nil if
+// the run has no such scores.
 func (r *Run) delivered() (images string, e *scoring.Evaluation) {
 	if r.State != Finished {
 		return "", nil
@@ -68,7 +70,7 @@ func scoredOn(images string, runs []*Run) []*Run {
 	})
 }
 
-// deliveredImages returns the test images, or else the best kind on which any row has scores. It is empty if none has any.
+// deliveredImages returns the first of test, validation and training images on which any row has scores, or "" if there is none.
 func deliveredImages(rows ...*Row) string {
 	for _, images := range []string{onTest, onValidation, onTraining} {
 		if slices.ContainsFunc(rows, func(row *Row) bool { return len(scoredOn(images, row.Runs)) > 0 }) {
@@ -78,7 +80,7 @@ func deliveredImages(rows ...*Row) string {
 	return ""
 }
 
-// deliveredBy averages runs that scoredOn has returned. It is nil if there are none.
+// deliveredBy averages the scores of runs that scoredOn has returned. It returns nil if there are no runs.
 func deliveredBy(runs []*Run) *delivered {
 	if len(runs) == 0 {
 		return nil
@@ -125,11 +127,11 @@ func (r *Run) deliveredQueries() *scoring.Queries {
 	return rundir.FindQueries(r.Out, e)
 }
 
-// contest compares the models that two rows deliver. mapAtR is nil without per-query scores.
+// contest has the comparisons of the models that two rows deliver. mapAtR is nil without per-query scores.
 type contest struct{ recallAt1, mapAtR *scoring.Comparison }
 
-// compareRows compares the models that two rows deliver, over their common seeds if they have any. It is empty unless both have scores
-// of one kind of images, and of the same queries and gallery.
+// compareRows compares the models that two rows deliver, over their common seeds if they have any. The result is empty unless
+// both rows have scores on the same kind of images, with the same queries and gallery.
 func compareRows(base, row *Row) (c contest) {
 	images := deliveredImages(base, row)
 	var ofBase, ofRow []*Run
@@ -163,7 +165,7 @@ func compareRows(base, row *Row) (c contest) {
 	return c
 }
 
-// mapContender is the mean MAP@R of some scored runs, with the standard error over the queries of the first.
+// mapContender returns the mean MAP@R of scored runs, with the standard error over the queries of the first run.
 func mapContender(name string, runs []*Run) scoring.Contender {
 	_, e := runs[0].delivered()
 	return scoring.Contender{Name: name, Score: deliveredBy(runs).MAPAtR.Mean, StandardError: e.Metrics.MAPAtRError}
@@ -175,8 +177,8 @@ func anySearchesDiffer(some, others []*Run) bool {
 	})
 }
 
-// searchesDiffer reports whether two scored runs are known to have other queries or galleries. Without per-query scores, only the
-// number of queries tells.
+// searchesDiffer reports whether two scored runs are known to have different queries or galleries. Without per-query scores,
+// it can compare only the number of queries.
 func searchesDiffer(a, b *Run) bool {
 	if x, y := a.deliveredQueries(), b.deliveredQueries(); x != nil && y != nil {
 		return !x.SameSearch(y)

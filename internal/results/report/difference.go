@@ -31,7 +31,7 @@ func difference(base, row *Row, scores view) *scoring.Difference {
 	return scoring.Paired(queries)
 }
 
-// queries returns the per-query scores of a run. They are nil if it lacks the file, as the runs of earlier releases do.
+// queries returns the per-query scores of a run, or nil if it lacks their file, as the runs of earlier releases do.
 func (r *Run) queries(scores view) *scoring.Queries {
 	s := scores(r)
 	if s.last == nil {

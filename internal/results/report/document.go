@@ -30,14 +30,14 @@ var files embed.FS
 type document struct {
 	*summary.Run
 	AllScores    [][]string
-	Remarks      []string          // those of Run, worded for the page
+	Remarks      []string          // Run.Remarks, reworded for the page
 	Analysis     *history.Analysis // nil for unfinished runs and those of earlier releases
 	AnalysesLast bool              // Analysis is of a later step than the scores
 	Sample       *watch.Sample     // stands in for Analysis; nil before the first evaluation
 	Page         *watch.Page       // has the curves and the details
 }
 
-// writeReport writes the report of the last of some runs.
+// writeReport writes the report of the last of runs to path.
 func writeReport(path string, s *summary.Run, runs []Ran) error {
 	page, err := render(s, runs)
 	if err != nil {
@@ -78,7 +78,7 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// readAnalysis takes the run's analysis, unless training has gone on since it was written.
+// readAnalysis loads the run's error analysis, unless training has continued since it was written.
 func (d *document) readAnalysis(r Ran) {
 	a, err := rundir.ReadAnalysis(r.out)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -18,7 +18,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Fetch makes a folder of what is below an address, and returns the folders of the runs in it.
+// Fetch copies everything below an address in an object store to the folder to, and returns the folders of the runs in it.
 func Fetch(ctx context.Context, address, to string) (runs []string, err error) {
 	from, err := bucket.Open(ctx, address)
 	if err != nil {
@@ -49,14 +49,14 @@ func FetchWith(ctx context.Context, address, to string, copyTo func(folder strin
 	if len(runs) == 0 {
 		return nil, usererror.Mark(fmt.Errorf("%s holds no run, or one that has no checkpoint yet", address))
 	}
-	if err := syscall.Rename(copied, to); err != nil { // unlike os.Rename, it takes the place of an empty folder
+	if err := syscall.Rename(copied, to); err != nil { // unlike os.Rename, syscall.Rename replaces an empty folder
 		return nil, fmt.Errorf("moving the copy to %s: %w", to, err)
 	}
 	return runs, disk.Sync(filepath.Dir(to))
 }
 
-// completeRuns gives each run in a folder the recipe and the report that one of this machine has, and lists their folders. Of
-// the twin without mixing, the report of its run tells.
+// completeRuns gives each run in a folder the recipe file and the report that a local run has, and lists the runs' folders.
+// A twin without mixup gets no report of its own, since the report of its run covers it.
 func completeRuns(ctx context.Context, folder string) (runs []string, err error) {
 	err = filepath.WalkDir(folder, func(out string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) && out == folder { // there was nothing to copy
@@ -68,7 +68,7 @@ func completeRuns(ctx context.Context, folder string) (runs []string, err error)
 		folders := slices.DeleteFunc([]string{rundir.Twin(out), out}, func(out string) bool { return !rundir.Holds(out) })
 		for _, out := range folders {
 			_, err := rundir.ReadRecipe(out)
-			if errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have it
+			if errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have the recipe
 				var r *recipe.Recipe
 				if r, err = rundir.StoredRecipe(out); err == nil {
 					err = rundir.WriteRecipe(out, r)

@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// keptDifferences returns those of some keys in which a recipe differs from a base, each with a text such as "no instead of yes". It leaves
-// out those that neither recipe uses.
+// keptDifferences returns the keys, among those given, in which r differs from base, each with a text such as "no instead of
+// yes". It leaves out keys that neither recipe uses.
 func keptDifferences(keys []string, base, r *recipe.Recipe) (names, values []string) {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return base.Ignores(key) && r.Ignores(key) })
 	if len(keys) == 0 {
@@ -26,7 +26,7 @@ func keptDifferences(keys []string, base, r *recipe.Recipe) (names, values []str
 	return names, values
 }
 
-// seedWarnings name the keys in which the runs of a row differ from its first, since they had begun with other defaults.
+// seedWarnings names the keys in which the runs of a row differ from its first run, because they began with other defaults.
 func seedWarnings(row *Row) (all []string) {
 	first := row.Runs[0]
 	for _, r := range row.Runs[1:] {
@@ -39,7 +39,7 @@ func seedWarnings(row *Row) (all []string) {
 	return all
 }
 
-// Keep adds to Kept.
+// Keep adds keys to Kept.
 func (row *Row) Keep(keys ...string) {
 	row.Kept = slices.Compact(slices.Sorted(slices.Values(slices.Concat(row.Kept, keys))))
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Differences is a table of the data, the keys of the recipe and the engines in which runs differ, with corner in its header; nil if there are none.
+// Differences returns a table of the datasets, recipe keys and engines in which runs differ, or nil if they differ in none.
+// corner is the first cell of its header.
 func Differences(corner string, runs []Ran) [][]string {
 	var recipes []*recipe.Recipe
 	header, data := []string{corner}, []string{"dataset"}
@@ -28,8 +29,9 @@ func Differences(corner string, runs []Ran) [][]string {
 	return append([][]string{header}, rows...)
 }
 
-// dataDifferences returns the rows of the keys that change the final model but not the recipe's hash: they decide the labels, and whether
-// a refit follows. The twin without mixup is never refitted, which is no choice of the user.
+// dataDifferences returns table rows for the keys that change the final model but not the recipe's hash: they decide the
+// labels, and whether a refit follows. The twin without mixup is never refitted, but the user has not chosen that, so it does
+// not count as a difference.
 func dataDifferences(runs []Ran) (rows [][]string) {
 	label := []string{"data.label"}
 	pattern := []string{"data.pattern"}
@@ -47,8 +49,8 @@ func dataDifferences(runs []Ran) (rows [][]string) {
 	return rows
 }
 
-// engineDifference returns a row of the engines that have computed the runs, if they differ. Each rounds in its own way, and a recipe
-// with engine.name auto does not say which it was. That of an unfinished run is unknown.
+// engineDifference returns a table row of the engines that have computed the runs, if they differ. Each engine rounds in its
+// own way, and a recipe with engine.name auto does not say which was used. The engine of an unfinished run is unknown.
 func engineDifference(runs []Ran) [][]string {
 	row := []string{"engine"}
 	known := map[string]bool{}

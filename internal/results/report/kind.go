@@ -18,7 +18,7 @@ const (
 func (r *Run) kind() string { return summary.EvaluatedImages(r.Recipe, r.Result, r.Validates) }
 func (r Ran) kind() string  { return summary.EvaluatedImages(r.Recipe, r.result, r.Validates) }
 
-// kinds returns those that the finished runs of a table have.
+// kinds returns the kinds of images that the finished runs of a table evaluate.
 func kinds(rows []*Row) (all []string) {
 	for _, row := range rows {
 		for _, r := range row.Runs {
@@ -30,10 +30,11 @@ func kinds(rows []*Row) (all []string) {
 	return all
 }
 
-// shown are the scores of a run that the figures of a tableRow average. They are nil where the run has none of the table's kind.
+// shown has the scores of a run that the figures of a tableRow average. They are nil if the run has no scores on the table's
+// kind of images.
 type shown struct {
 	last, best *scoring.Evaluation
-	file       string // with the per-query scores of last
+	file       string // the file with the per-query scores of last
 }
 
 // view chooses the scores of a finished run.
@@ -64,7 +65,8 @@ func onlyTest(r *Run) shown {
 	return shown{}
 }
 
-// nameKinds returns runs whose names say which images they evaluate, if they differ in that. It is for a page, whose curves share a chart.
+// nameKinds adds to each run's name which images it evaluates, if the runs differ in that. A page needs this, because their
+// curves share a chart.
 func nameKinds(runs []Ran) []Ran {
 	if !slices.ContainsFunc(runs, func(r Ran) bool { return r.kind() != runs[0].kind() }) {
 		return runs

@@ -14,7 +14,8 @@ import (
 // latexMark is the first line of table.tex.
 const latexMark = "% metrix writes this file again with every update of the table, so edit a copy.\n"
 
-// latexOpening needs only booktabs. Its definitions end with the float, and yield to those of the document.
+// latexOpening begins the float, and needs only booktabs. Its definitions are local to the float, and do not override the
+// document's own.
 const latexOpening = `% It needs \usepackage{booktabs}. With \usepackage{graphicx}, a wide table shrinks to the width of the text.
 \begin{table}
 \centering
@@ -70,7 +71,7 @@ func (t *Table) latexCaption() string {
 	return strings.TrimSpace(strings.Join(append(sentences, t.selectionCaveat()), " "))
 }
 
-// latexCell writes the cell of a row. The best row has its words in bold, and the score that has chosen it.
+// latexCell writes one cell of a row. In the best row, the text cells and the score that has chosen the row are bold.
 func (t *Table) latexCell(c column, r *tableRow) string {
 	cell := c.of(r)
 	text := cell.value
@@ -108,8 +109,8 @@ var latexAccents = map[rune]string{
 	0x300: "`", 0x301: "'", 0x302: "^", 0x303: "~", 0x304: "=", 0x306: "u", 0x307: ".", 0x308: `"`, 0x30a: "r", 0x30b: "H", 0x30c: "v", 0x327: "c",
 }
 
-// latexText writes a text on one line, so that every TeX engine prints it and runs none of it. A character of another script would
-// stop pdfLaTeX, so its code point is printed instead.
+// latexText escapes a text and puts it on one line, so that every TeX engine prints it and executes none of it. A character of
+// another script would stop pdfLaTeX, so its code point is printed instead.
 func latexText(text string) string {
 	var b strings.Builder
 	var previous rune

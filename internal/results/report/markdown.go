@@ -35,10 +35,10 @@ func (t *Table) markdown(plotted bool) []byte {
 	return b.Bytes()
 }
 
-// markup has what Markdown would take for a cell's end, a link, an element, an entity or a style.
+// markup escapes what Markdown would take for a cell's end, a link, an HTML element, an entity or a style.
 var markup = strings.NewReplacer(`\`, `\\`, "|", `\|`, "<", "&lt;", "&", "&amp;", "](", `]\(`, "*", `\*`, "`", "\\`", "~", `\~`)
 
-// openingUnderscores match those that can begin an emphasis, which the ones inside a word cannot.
+// openingUnderscores matches underscores that can begin an emphasis. Underscores inside a word cannot.
 var openingUnderscores = regexp.MustCompile(`(^|[^\pL\pN_])_+`)
 
 // markdownText writes a text on one line, so that it stays text both where Markdown is rendered and in a terminal.

@@ -2,8 +2,8 @@ package report
 
 import "github.com/metrixml/metrix/internal/results/scoring"
 
-// Memo tabulates the rows of a sweep again and again. Comparing two rows reads the per-query scores of all their runs, so it does that
-// only if one of these has finished since. The zero value is ready for use.
+// Memo caches comparisons for a sweep whose rows are tabulated repeatedly. Comparing two rows reads the per-query scores of all
+// their runs, so it is repeated only if one of those runs has finished since. The zero value is ready for use.
 type Memo struct {
 	differences remembered[*scoring.Difference]
 	comparisons remembered[contest]
@@ -19,7 +19,7 @@ type remembered[T any] map[pairing]outcome[T]
 
 type outcome[T any] struct {
 	value    T
-	finished int // runs of both rows
+	finished int // number of finished runs in both rows when value was computed
 }
 
 func (r *remembered[T]) of(p pairing, compute func() T) T {
@@ -45,12 +45,12 @@ func (row *Row) finished() (n int) {
 	return n
 }
 
-// difference is the function of that name. name tells its view from the others.
+// difference is the function difference, with a cache. name identifies the view in that cache.
 func (m *Memo) difference(base, row *Row, name string, scores view) *scoring.Difference {
 	return m.differences.of(pairing{base, row, name}, func() *scoring.Difference { return difference(base, row, scores) })
 }
 
-// compare is compareRows.
+// compare is compareRows, with a cache.
 func (m *Memo) compare(base, row *Row) contest {
 	return m.comparisons.of(pairing{base: base, row: row}, func() contest { return compareRows(base, row) })
 }

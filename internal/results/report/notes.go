@@ -86,7 +86,7 @@ func refitted(r *Run) bool {
 	return r.Result.Refit != nil || r.Result.Pending != "" || r.Result.Tested != nil && r.Result.Tested.Refitted
 }
 
-// Notes are sentences about what is not in the figures. Warnings that hold for all rows come first.
+// Notes returns sentences about what the figures do not show. Warnings that hold for all rows come first.
 func (t *Table) Notes() []string {
 	var notes []string
 	common := t.commonWarnings()
@@ -111,7 +111,8 @@ func (t *Table) Notes() []string {
 	return notes
 }
 
-// differenceNote is a clause that says why a row has no paired difference, or one that is not that of the means. It is empty otherwise.
+// differenceNote returns a clause that says why a row has no paired difference, or why its difference is not the difference
+// of the means. It is empty otherwise.
 func (t *Table) differenceNote(i int) string {
 	row := &t.Rows[i]
 	base := &t.Rows[slices.Index(t.from, baseOf(t.from[i], t.from))]

@@ -19,15 +19,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// OtherTable is the table in a sweep's folder, if it has finished runs that the sweep lacks.
+// OtherTable is an earlier table in a sweep's folder that has finished runs which the new sweep lacks.
 type OtherTable struct {
 	out     string
 	stored  *rundir.Mirror
 	lacking []string          // the names of the rows with those runs
-	files   map[string][]byte // by their paths
+	files   map[string][]byte // contents of the table's files, by path
 }
 
-// FindOtherTable returns the table that the table of some rows would replace with a loss, or nil.
+// FindOtherTable returns the table in out if replacing it with a table of rows would lose finished runs, and otherwise nil.
 func FindOtherTable(ctx context.Context, stored *rundir.Mirror, out string, rows []*Row) (*OtherTable, error) {
 	t := &OtherTable{out: out, stored: stored, files: map[string][]byte{}}
 	for _, file := range TableFiles(out) {
@@ -38,10 +38,10 @@ func FindOtherTable(ctx context.Context, stored *rundir.Mirror, out string, rows
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("table of the sweep: %w", err)
 		}
-		if text, err := os.ReadFile(file); err == nil { // writing the table says what is wrong with the folder
+		if text, err := os.ReadFile(file); err == nil { // writing the table reports any problem with the folder
 			t.files[file] = text
 		}
-		if stored != nil && !isSpared(out, file) { // or an outdated plot would be stored again
+		if stored != nil && !isSpared(out, file) { // otherwise an outdated plot would be stored again
 			_ = os.Remove(file)
 		}
 	}
@@ -52,12 +52,12 @@ func FindOtherTable(ctx context.Context, stored *rundir.Mirror, out string, rows
 	return t, nil
 }
 
-// isSpared reports whether Save leaves a file alone. The copy of a stored one must stay, so that Save finds it.
+// isSpared reports whether Save leaves a file alone. The local copy of such a file in a store must stay, so that Save finds it.
 func isSpared(out, file string) bool {
 	return slices.ContainsFunc(sparedForms, func(ext string) bool { return file == TableFile(out, ext) && isForeign(out, ext) })
 }
 
-// rowsLacking returns the names of the rows of a stored table that have a finished run which is not among those of some rows.
+// rowsLacking returns the names of the stored table's rows that have a finished run which rows lack. text is its table.json.
 func rowsLacking(text []byte, rows []*Row) (names []string) {
 	var old struct {
 		Rows []struct {
@@ -83,7 +83,7 @@ func rowsLacking(text []byte, rows []*Row) (names []string) {
 	return names
 }
 
-// folder is where Keep puts the table. It follows from the content, so that all tasks of a job agree on it.
+// folder returns where Keep puts the table. The name is a hash of the content, so that all tasks of a job agree on it.
 func (t *OtherTable) folder() string {
 	return filepath.Join(t.out, fmt.Sprintf("table-%.4x", sha256.Sum256(t.files[TableFile(t.out, "json")])))
 }
@@ -99,7 +99,8 @@ func (t *OtherTable) Note() string {
 		"--out gives a sweep a folder of its own.", t.stored.Address(t.out), usertext.Line(names), t.stored.Address(t.folder()))
 }
 
-// Keep copies the table to a folder of its own. A copy that is there stays: its task may have replaced some of the files since.
+// Keep copies the table to a folder of its own. Files that are already there stay, because the task that copied them may have
+// replaced some of the originals since.
 func (t *OtherTable) Keep(ctx context.Context) error {
 	err := os.MkdirAll(t.folder(), 0o777)
 	for file, text := range t.files {

@@ -19,8 +19,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// ReadOwn reads the run of an output folder, after its twin if it has one, and names them by how they train. stored is
-// the mirror that has the folders, or nil.
+// ReadOwn reads the run of an output folder and its twin, if any, and names them by how they train. folders has the twin first,
+// as OwnFolders returns them. stored is the mirror that has the folders, or nil.
 func ReadOwn(ctx context.Context, stored *rundir.Mirror, folders []string) (runs []Ran, err error) {
 	runs = make([]Ran, len(folders))
 	for i, folder := range folders {
@@ -44,7 +44,8 @@ func source(runs []Ran) summary.Source {
 	return from
 }
 
-// WriteOwn writes the report of an output folder, of its run and its twin, finished or not, and returns its path and their table.
+// WriteOwn writes the report of an output folder, which covers its run and the twin, finished or not. It returns the report's
+// path and the table of their scores.
 func WriteOwn(ctx context.Context, stored *rundir.Mirror, out string, folders []string) (page string, table [][]string, err error) {
 	runs, err := ReadOwn(ctx, stored, folders)
 	if err != nil {
@@ -65,7 +66,7 @@ func renderOwn(runs []Ran) ([]byte, error) {
 	return append(page, stamp(runs[len(runs)-1].result)...), err
 }
 
-// stamp is the last line of a report, by which IsWritten tells the result that it is of.
+// stamp returns the last line of a report: a hash by which IsWritten recognises the result that the report describes.
 func stamp(r *scoring.Result) []byte {
 	refit := cmp.Or(r.Refit, new(scoring.Result))
 	return fmt.Appendf(nil, "<!-- %.8x -->\n", sha256.Sum256(fmt.Appendln(nil, r.Run, r.Steps, r.Finished, r.ParameterHash, refit.ParameterHash)))
@@ -73,11 +74,12 @@ func stamp(r *scoring.Result) []byte {
 
 // IsWritten reports whether the run at an address has the report of a result, and not that of an earlier stop or of a shorter run.
 func IsWritten(ctx context.Context, out string, r *scoring.Result) bool {
-	page, _ := rundir.FetchReport(ctx, out) // Writing it reports the error.
+	page, _ := rundir.FetchReport(ctx, out) // Writing the report will meet the same error.
 	return bytes.HasSuffix(page, stamp(r))
 }
 
-// OwnFolders returns the folders that the report of the run at an address is of: that of its twin, if that has a result, and its own.
+// OwnFolders returns the folders that the report of the run at an address covers: the twin's, if the twin has a result, and
+// then the run's own.
 func OwnFolders(ctx context.Context, out string) []string {
 	twin := vfs.Join(out, filepath.Base(rundir.Twin("")))
 	if _, err := rundir.FetchResult(ctx, twin); err == nil {
@@ -86,8 +88,8 @@ func OwnFolders(ctx context.Context, out string) []string {
 	return []string{out}
 }
 
-// Rewrite writes the report of the finished run that has the checkpoint at an address, and returns the report's address. That is empty if the
-// checkpoint lies in no such run.
+// Rewrite writes the report of the finished run that has the checkpoint at an address, and returns the report's address. It
+// returns "" if the checkpoint lies in no finished run.
 func Rewrite(ctx context.Context, checkpoint string) (string, error) {
 	out := rundir.RunOf(checkpoint)
 	if out == "" {

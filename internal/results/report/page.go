@@ -21,9 +21,9 @@ type Ran struct {
 	Name   string
 	out    string
 	Recipe *recipe.Recipe
-	result *scoring.Result // so far, with the threshold that its model has now
+	result *scoring.Result // the result so far, with the model's current threshold
 
-	// Whoever compares runs sets the following from their splits.
+	// The caller that compares runs sets the following fields from the runs' splits.
 	Data      string   // names the dataset, if the runs have different ones
 	Validates bool     // see Run
 	Warnings  []string // see Row
@@ -40,10 +40,10 @@ func (r Ran) RefitsHead() bool {
 // Folder returns where the files of the run are on this machine.
 func (r Ran) Folder() string { return r.out }
 
-// Result is that of the run so far, with the threshold that its model has now.
+// Result returns the run's result so far, with the model's current threshold.
 func (r Ran) Result() *scoring.Result { return r.result }
 
-// HideCalibrationPaths keeps only the names of the queries and the index of a calibration, for a text that is published.
+// HideCalibrationPaths reduces the paths of a calibration's queries and index to their base names, for a text that is published.
 func (r Ran) HideCalibrationPaths() {
 	if s := r.result.ThresholdSource; s != nil && s.Calibration != nil {
 		c := s.Calibration
@@ -62,10 +62,10 @@ func (r Ran) TestWarnings() []string {
 
 var errNoStep = errors.New("has not done a step yet")
 
-// Read reads what an output folder tells of its run.
+// Read reads the recipe and the result so far from a run's output folder.
 func Read(ctx context.Context, name, out string) (Ran, error) { return read(ctx, name, out, nil) }
 
-// read is Read of a folder that may be the local part of a mirror, which has no checkpoints.
+// read is Read for a folder that may be the local part of a mirror. That part has no checkpoints.
 func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, err error) {
 	r = Ran{Name: name, out: out}
 	if bucket.Is(out) {
@@ -73,7 +73,7 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 			return r, err
 		}
 	}
-	if r.Recipe, err = rundir.ReadRecipe(r.out); errors.Is(err, fs.ErrNotExist) { // of a cluster: only the checkpoints have the recipe
+	if r.Recipe, err = rundir.ReadRecipe(r.out); errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have the recipe
 		if r.Recipe, err = rundir.StoredRecipe(stored.Address(out)); err != nil {
 			err = fmt.Errorf("%s is not the output folder of a run: it has neither a recipe nor a checkpoint", out)
 		}
@@ -86,7 +86,7 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 	}
 	if err == nil {
 		amendment := rundir.DeliveredAmendment(ctx, stored.Address(out))
-		if stated := r.Recipe.Eval.Threshold; amendment == nil && stated != 0 { // also of a run without a test
+		if stated := r.Recipe.Eval.Threshold; amendment == nil && stated != 0 { // the recipe's threshold also applies to a run without a test
 			amendment = &scoring.Amendment{Threshold: &stated, OfRun: &stated}
 		}
 		r.result = scoring.Amended(r.result, amendment)
@@ -107,7 +107,7 @@ func newPage(runs []Ran) (*watch.Page, error) {
 	return p, nil
 }
 
-// show is the run as a page shows it.
+// show returns the run in the form that a page shows.
 func (r *Ran) show() (*watch.Run, error) {
 	c, err := rundir.ReadHistory(r.out)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a run can fail before it has a step log
@@ -122,7 +122,7 @@ func (r *Ran) show() (*watch.Run, error) {
 	switch n, err := rundir.ReadNeighbours(r.out); {
 	case err == nil:
 		out.Neighbours = []watch.Sample{{Neighbours: n}}
-	case !errors.Is(err, fs.ErrNotExist): // as in runs of earlier versions
+	case !errors.Is(err, fs.ErrNotExist): // runs of earlier versions lack the file
 		return nil, err
 	}
 	if m := r.Recipe.Model; m.Parent != "" {
@@ -140,7 +140,7 @@ func (r *Ran) show() (*watch.Run, error) {
 		return out, nil
 	}
 	work := fmt.Sprintf("%s in %s at %.0f images/s", count(int(r.result.Steps), "step", "steps"), count(r.result.Epochs, "epoch", "epochs"), r.result.ImagesPerSecond)
-	if r.Recipe.Searches() { // its one step is no training step
+	if r.Recipe.Searches() { // a head search has one step, which is no training step
 		work = "Head search on cached features"
 		out.Phases = nil
 	}

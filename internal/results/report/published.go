@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// publishedRecall is a Recall@K of the paper. Test is that of the best models of a row, absent until a run has finished.
+// publishedRecall is a published Recall@K. Test is the measured Recall@K of a row's best models, absent until a run has finished.
 type publishedRecall struct {
 	retrieval.RecallAt
 	Test *figure `json:"test,omitempty"`
@@ -33,7 +33,7 @@ func (p *publishedRecall) cell() cell {
 	return cell{value: strings.TrimSuffix(fmt.Sprintf("%.2f", math.Round(1e4*p.Value)/100), "0")}
 }
 
-// testScores are those of the best models of a row's finished runs.
+// testScores returns the test scores of the best models of a row's finished runs.
 func testScores(row *Row) (tests []retrieval.Metrics) {
 	for _, r := range row.Runs {
 		if r.State == Finished && r.Result.Test != nil {
@@ -43,6 +43,7 @@ func testScores(row *Row) (tests []retrieval.Metrics) {
 	return tests
 }
 
+// besidePublished pairs each published recall of a row with the measured one.
 func besidePublished(row *Row) (all []publishedRecall) {
 	tests := testScores(row)
 	for _, p := range row.Published {
@@ -57,7 +58,7 @@ type gain struct {
 	Published float64 `json:"published,omitempty"` // absent on another dataset
 	// Test is the gain of the best models on the test images, over the seeds that have finished in both rows.
 	Test *figure `json:"test,omitempty"`
-	// Last is the paired difference of the last evaluations, if these are of the test images.
+	// Last is the paired difference of the last evaluations, if those were on the test images.
 	Last *scoring.Difference `json:"last,omitempty"`
 }
 
@@ -86,7 +87,7 @@ func (m *Memo) gainOf(row *Row) *gain {
 	return g
 }
 
-// markPapersRows finds the rows that have a baseline, or are that of another.
+// markPapersRows sets ofPaper for the rows that have a baseline, or are the baseline of another row.
 func (t *Table) markPapersRows() {
 	isBaseline := map[*Row]bool{}
 	for _, row := range t.from {
@@ -101,10 +102,11 @@ func (t *Table) hasGains() bool {
 	return t.anyRow(func(r *tableRow) bool { return r.Gain != nil })
 }
 
-// hasLastGain reports whether a row has a gain after the last step, beside one that the test images have selected.
+// hasLastGain reports whether a row has a gain after the last step, in addition to the gain of checkpoints that the test images
+// have selected.
 func hasLastGain(r *tableRow) bool { return r.SelectedOnTest && r.Gain != nil && r.Gain.Last != nil }
 
-// gainColumns have the published gain of the paper's rows, and the gain after the last step.
+// gainColumns returns the columns of the published gain of the paper's rows, and of the gain after the last step.
 func gainColumns() []column {
 	published := column{title: "published ΔR@1", terminal: "paper's gain", csv: "published delta R@1", in: everywhere, of: func(r *tableRow) cell {
 		if r.Gain == nil || r.Published == nil {
@@ -121,7 +123,7 @@ func gainColumns() []column {
 	return append([]column{published}, last...)
 }
 
-// claim says how the paper's rows with mixup stand to their baselines. It is empty if none can be compared yet.
+// claim says how the paper's rows with mixup compare with their baselines. It is empty if no row can be compared yet.
 func (t *Table) claim() string {
 	verdicts := map[scoring.Verdict]int{}
 	var gains, published []float64

@@ -9,8 +9,8 @@ import (
 // Ranking is a table on one screen, with its main columns.
 type Ranking struct {
 	Cells    [][]string // the header first
-	Models   [][]string // of the rows, in the same form, if they are a table of published methods
-	Legend   string     // It explains the deviations, and is empty without them.
+	Models   [][]string // the rows' models, in the same form; only for a table of published methods
+	Legend   string     // explains the deviations; empty without them
 	Verdict  string     // Table.Result
 	Warnings []string
 }
@@ -32,7 +32,7 @@ func (t *Table) Ranking() Ranking {
 	return out
 }
 
-// isComparison reports whether the rows are just those of a named table of published methods.
+// isComparison reports whether all rows belong to a named table of published methods.
 func (t *Table) isComparison() bool {
 	for i, row := range t.from {
 		if !row.OfTable || t.Rows[i].Method == nil {

@@ -13,7 +13,7 @@ import (
 // TableFile returns the path of one form of the table in a folder.
 func TableFile(out, ext string) string { return filepath.Join(out, "table."+ext) }
 
-// TableFiles are all files that Save may write.
+// TableFiles lists all files that Save may write.
 func TableFiles(out string) (files []string) {
 	for _, ext := range []string{"svg", "png", "csv", "tex", "json", "md"} {
 		files = append(files, TableFile(out, ext))
@@ -21,19 +21,20 @@ func TableFiles(out string) (files []string) {
 	return files
 }
 
-// ownBeginnings match the files that metrix has written, by their extensions.
+// ownBeginnings has, for each extension, a pattern of how the table file begins if metrix has written it.
 var ownBeginnings = map[string]*regexp.Regexp{
 	"md":  regexp.MustCompile(`^\| \w+ images, in % \|`),
 	"csv": regexp.MustCompile(`^name,seeds,.*,checkpoint,best row\r?\n`),
 	"tex": regexp.MustCompile("^" + regexp.QuoteMeta(latexMark)),
 }
 
-// sparedForms are those whose names a user may have given to other files in a sweep's folder, such as the labels of a dataset.
+// sparedForms lists the extensions for which a user may have another file named table.EXT in a sweep's folder, such as the
+// labels of a dataset.
 var sparedForms = []string{"csv", "tex"}
 
-// isForeign reports whether a folder has a file with the name of a form of the table, which metrix has not written.
+// isForeign reports whether a folder has a file table.EXT that metrix has not written.
 func isForeign(out, ext string) bool {
-	text, _ := os.ReadFile(TableFile(out, ext)) // Writing the table says what is wrong with the folder.
+	text, _ := os.ReadFile(TableFile(out, ext)) // Writing the table reports any problem with the folder.
 	return len(text) > 0 && !ownBeginnings[ext].Match(text)
 }
 
@@ -66,7 +67,7 @@ func (t *Table) Save(out string) error {
 	return writeTable(out, files)
 }
 
-// addPlots draws the plots. The sweep continues without one that fails.
+// addPlots draws the plots. If one cannot be drawn, table.md says so and the sweep continues.
 func (t *Table) addPlots(files map[string][]byte) {
 	for _, format := range []string{"svg", "png"} {
 		plot, err := t.draw(format)

@@ -59,8 +59,8 @@ func (t ScoreTable) Telling() [][]string {
 // fullRecall is the least share that Percent rounds to 100.
 const fullRecall = 0.9995
 
-// ResultTable is the scores of the runs in percent, below the untrained network's: of the model that other commands take and, if that is
-// of an earlier step, of the last.
+// ResultTable returns the scores of the runs in percent, below those of the untrained network. A run has a row for its
+// delivered model and, if that is of an earlier step, a row for its last model.
 func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	add := func(title string, e *scoring.Evaluation) {
 		if e == nil {
@@ -115,7 +115,7 @@ func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	return table
 }
 
-// AllScores is ResultTable and TestTable in one, and the sentences that say what they are of.
+// AllScores returns ResultTable and TestTable as one table, and sentences that say which images were scored.
 func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, of []string) {
 	own := runs[len(runs)-1]
 	table, test, tested, kind := ResultTable(runs, terms), TestTable(runs, terms), own.result.Tested, "test: "
@@ -149,7 +149,7 @@ func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, of []string) {
 	return table, of
 }
 
-// Rows are the scores of an evaluation: one row, or one for known classes and one for new ones.
+// Rows returns the table rows of an evaluation: one row, or one for seen and one for unseen classes, and then one for each dataset.
 func Rows(title string, e *scoring.Evaluation, terms output.Terms) []ScoreRow {
 	rows := []ScoreRow{{title, e.Metrics}}
 	if title != "" {
@@ -176,10 +176,11 @@ func Header(m retrieval.Metrics) []string {
 	return append(row, "MAP@R", "R-prec.", "queries", "SE(R@1)", "SE(MAP@R)")
 }
 
-// Percent writes a share.
+// Percent formats a fraction in percent, without the percent sign.
 func Percent(x float64) string { return fmt.Sprintf("%.1f", 100*x) }
 
-// Scores is a row of them, in percent, with the number of queries and the standard errors of Recall@1 and, unless it was not recorded, MAP@R.
+// Scores returns a table row of scores in percent. It ends with the number of queries and the standard errors of Recall@1 and,
+// if it was recorded, of MAP@R.
 func Scores(title string, m retrieval.Metrics) []string {
 	row := []string{title}
 	for _, r := range m.Recall {
@@ -195,7 +196,7 @@ func Scores(title string, m retrieval.Metrics) []string {
 	return append(row, Percent(m.MAPAtRError))
 }
 
-// CandidateTable is the scores of heads in validation, for known and new classes, as far as they have queries.
+// CandidateTable returns the validation scores of candidate heads, for seen and for unseen classes if those have queries.
 func CandidateTable(all []scoring.Candidate, terms output.Terms) [][]string {
 	rows := [][]string{{""}}
 	for _, c := range all {
@@ -218,7 +219,7 @@ func CandidateTable(all []scoring.Candidate, terms output.Terms) [][]string {
 	return rows
 }
 
-// SizeTable is the scores of a run's last model with fewer dimensions, and what they are of; nil if it has none.
+// SizeTable returns the scores of a run's last model with fewer dimensions, and a caption. rows is nil if there are no such scores.
 func SizeTable(r *scoring.Result, terms output.Terms) (caption string, rows [][]string) {
 	if r.Final == nil || len(r.Final.Sizes) == 0 {
 		return "", nil

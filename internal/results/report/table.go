@@ -10,28 +10,29 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Table is what a sweep found out so far: the object that sweep --json prints. Its other forms show the Delivered scores of its rows.
+// Table has the results of a sweep so far, and is the object that sweep --json prints. Its other outputs show the Delivered
+// scores of its rows.
 type Table struct {
 	Seeds int `json:"seeds"`
-	// ScoresOf says which images the Recall and MAPAtR of all rows are of: test, validation or training. DeliveredScoresOf says that of
-	// their Delivered scores. Both are empty until a run has finished.
+	// ScoresOf names the images on which the rows' Recall and MAPAtR were measured: test, validation or training. DeliveredScoresOf
+	// does the same for their Delivered scores. Both are empty until a run has finished.
 	ScoresOf          string `json:"scores_of,omitempty"`
 	DeliveredScoresOf string `json:"delivered_scores_of,omitempty"`
-	// SelectedOnTest says that it holds for any row.
+	// SelectedOnTest says that the test images have chosen a checkpoint in at least one row.
 	SelectedOnTest bool       `json:"selected_on_test"`
 	Rows           []tableRow `json:"rows"`
-	// Comparison is that of the best row with the second best. BestBy names the images whose Recall@1 has chosen these.
+	// Comparison compares the best row with the second best. BestBy names the images whose Recall@1 has ranked the rows.
 	Comparison *scoring.Comparison `json:"comparison,omitempty"`
 	BestBy     string              `json:"best_by,omitempty"`
-	Result     string              `json:"result"` // in words
+	Result     string              `json:"result"` // the verdict in words
 
 	from   []*Row
-	spared []string // Save warns with these clauses of the files that it has not written.
+	spared []string // warnings about the files that Save has not written
 }
 
-// tableRow is a recipe at a point of the grid. Figures are over its finished runs, absent if there
-// are none; recalls and MAP@R are those of the last evaluation. Where that was of validation images, and
-// other rows have test scores, they are the test scores of the best models.
+// tableRow is a recipe at a point of the grid. Its figures are means over its finished runs, and absent if there are none.
+// Recall and MAPAtR come from the last evaluation. If that was on validation images while other rows have test scores, they are
+// the test scores of the best models instead.
 type tableRow struct {
 	Name            string            `json:"name"`
 	Recipe          string            `json:"recipe"`
@@ -42,16 +43,16 @@ type tableRow struct {
 	Recall          []recallFigure    `json:"recall,omitempty"`
 	MAPAtR          *figure           `json:"map_at_r,omitempty"`
 	BestRecallAt1   *figure           `json:"best_recall_at_1,omitempty"`
-	TestRecallAt1   *figure           `json:"test_recall_at_1,omitempty"` // of the best models, if the other figures are of validation
+	TestRecallAt1   *figure           `json:"test_recall_at_1,omitempty"` // test score of the best models, if the other figures are validation scores
 	ImagesPerSecond *figure           `json:"images_per_second,omitempty"`
 	// Delivered is absent if the row has no scores on the images of the table.
 	Delivered *delivered `json:"delivered,omitempty"`
 	// SelectedOnTest says that the test images have chosen the checkpoint of any of its runs, whose test scores are then optimistic.
 	SelectedOnTest bool `json:"selected_on_test"`
 	Best           bool `json:"best,omitempty"`
-	// Comparison is that of the delivered models with those of the first row, or of the paper's baseline with the same loss.
+	// Comparison compares the row's delivered models with those of the first row, or of the paper's baseline with the same loss.
 	Comparison *scoring.Comparison `json:"comparison,omitempty"`
-	// Difference is that of the last evaluations from those of the first row, and TestDifference that of TestRecallAt1.
+	// Difference compares the row's last evaluations with the first row's. TestDifference does so for TestRecallAt1.
 	Difference     *scoring.Difference `json:"difference,omitempty"`
 	TestDifference *scoring.Difference `json:"test_difference,omitempty"`
 	Published      []publishedRecall   `json:"published,omitempty"`
@@ -60,8 +61,8 @@ type tableRow struct {
 	Warnings       []string            `json:"warnings,omitempty"`
 	Runs           []tableRun          `json:"runs"`
 
-	ofPaper    bool // The row has a baseline, or is that of another.
-	unfinished bool // Delivered has the scores so far of a run.
+	ofPaper    bool // The row has a baseline, or is the baseline of another row.
+	unfinished bool // Delivered includes the scores so far of an unfinished run.
 }
 
 // figure is a mean over seeds. Deviation is the standard deviation with divisor n-1, absent for
@@ -83,9 +84,9 @@ type tableRun struct {
 	State           string             `json:"state"`
 	Error           string             `json:"error,omitempty"`
 	RecipeHash      string             `json:"recipe_hash"`
-	ParameterHash   string             `json:"parameter_hash,omitempty"` // of the last checkpoint
+	ParameterHash   string             `json:"parameter_hash,omitempty"` // hash of the last checkpoint
 	Final           *retrieval.Metrics `json:"final,omitempty"`
-	Test            *retrieval.Metrics `json:"test,omitempty"` // of the best model
+	Test            *retrieval.Metrics `json:"test,omitempty"` // test scores of the best model
 	BestRecallAt1   *float64           `json:"best_recall_at_1,omitempty"`
 	ImagesPerSecond float64            `json:"images_per_second,omitempty"`
 }
@@ -93,7 +94,7 @@ type tableRun struct {
 // Tabulate computes the figures of rows, and their differences from the first.
 func Tabulate(rows []*Row) *Table { return new(Memo).Tabulate(rows) }
 
-// Tabulate is the function of that name, for rows whose finished runs do not change.
+// Tabulate is the function Tabulate, with cached comparisons. The finished runs of the rows must not change between calls.
 func (m *Memo) Tabulate(rows []*Row) *Table {
 	t := &Table{from: rows, DeliveredScoresOf: deliveredImages(rows...)}
 	scores, name := evaluations, "evaluations"
@@ -164,7 +165,7 @@ func tabulateRow(row *Row, scores view) tableRow {
 		}
 		out.Settings[s.Key] = s.Value
 	}
-	var finals, bests, tests []retrieval.Metrics // of finished runs
+	var finals, bests, tests []retrieval.Metrics // scores of the finished runs
 	var speeds []float64
 	for _, r := range row.Runs {
 		run := tableRun{Seed: r.Seed, Folder: cmp.Or(r.Place, r.Out), State: r.State, Error: r.Failure, RecipeHash: r.Recipe.Hash()}
@@ -211,7 +212,7 @@ func tabulateRow(row *Row, scores view) tableRow {
 	return out
 }
 
-// recalls are the values of Recall@k, where they were measured.
+// recalls returns the values of Recall@k, from the metrics that have measured it.
 func recalls(metrics []retrieval.Metrics, k int) (values []float64) {
 	for _, m := range metrics {
 		if x, ok := m.RecallAt(k); ok {
@@ -221,7 +222,7 @@ func recalls(metrics []retrieval.Metrics, k int) (values []float64) {
 	return values
 }
 
-// figureOf is nil for no values.
+// figureOf returns the mean and the standard deviation of values, or nil if there are none.
 func figureOf(values []float64) *figure {
 	switch len(values) {
 	case 0:
@@ -233,6 +234,7 @@ func figureOf(values []float64) *figure {
 	return &figure{Mean: mean, Deviation: &deviation}
 }
 
+// Failed returns the number of failed runs.
 func (t *Table) Failed() (n int) {
 	for _, r := range t.Rows {
 		n += r.Failed

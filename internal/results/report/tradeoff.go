@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// TradeOff is the table from which a threshold for "unknown" is picked, with its caption: of the validation images and the test images,
-// as far as the run has them. It is nil if there is neither.
+// TradeOff returns the table from which a user picks a threshold for "unknown", with its caption. It has the error rates on the
+// validation images and on the test images, as far as the run has them. rows is nil if it has neither.
 func TradeOff(r *scoring.Result) (caption string, rows [][]string) {
 	const use = " To use one, pass it as --threshold to search or serve."
 	t := cmp.Or(r.Tested, new(scoring.Tested))
@@ -26,7 +26,7 @@ func TradeOff(r *scoring.Result) (caption string, rows [][]string) {
 	return fmt.Sprintf(`Thresholds for "unknown" on the %s images, with rates in percent.`, images) + use, ThresholdTable(points)
 }
 
-// validationPoints are the thresholds that validation has measured, unless the model now has another prediction rule.
+// validationPoints returns the thresholds that validation has measured, unless the model now has another prediction rule.
 func validationPoints(r *scoring.Result) []scoring.Effect {
 	if r.Tested != nil && r.Tested.Rule != "" {
 		return nil
@@ -34,7 +34,8 @@ func validationPoints(r *scoring.Result) []scoring.Effect {
 	return cmp.Or(r.Best, r.Final, &scoring.Evaluation{}).TradeOff
 }
 
-// rateGap is a sentence if a threshold rejects far more correct matches in the test than in validation, with a space before it.
+// rateGap returns a warning, with a space before it, if a threshold rejects far more correct matches in the test than in
+// validation. Otherwise it returns "".
 func rateGap(r *scoring.Result) string {
 	const large = 0.1
 	points := validationPoints(r)
@@ -50,7 +51,8 @@ func rateGap(r *scoring.Result) string {
 		points[at].Threshold, Percent(validation.Share()), Percent(test.Share()))
 }
 
-// bothTable has the rates of the test beside those of validation. It begins with the test's own thresholds that lie below all of validation.
+// bothTable returns the test's rates beside validation's. It begins with the test's own thresholds that lie below all
+// thresholds of validation.
 func bothTable(validation []scoring.Effect, t *scoring.Tested) [][]string {
 	rows := [][]string{{
 		"threshold", "rejected in validation", "SE", "in the test", "SE", "accepted in validation", "SE", "in the test", "SE",

@@ -9,7 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// conclude chooses the best row, compares it with the second best, and states the result. That of the paper's rows is its claim.
+// conclude chooses the best row, compares it with the second best, and states the result. If the table has the paper's rows,
+// the result is their gain from mixup (see claim).
 func (t *Table) conclude(m *Memo) {
 	order, by := t.ranked()
 	if len(order) > 1 {
@@ -36,7 +37,7 @@ func (t *Table) conclude(m *Memo) {
 	t.Result = strings.TrimSpace(t.Result + " " + t.selectionCaveat())
 }
 
-// ranked returns the indexes of the rows that have scores, the best first, and the images whose Recall@1 has ordered them.
+// ranked returns the indices of the rows that have scores, the best first, and the images whose Recall@1 has ordered them.
 func (t *Table) ranked() (order []int, by string) {
 	for i, row := range t.Rows {
 		if row.Delivered != nil {
@@ -78,12 +79,12 @@ func (row *Row) holdout() holdout {
 	return holdout{data, r.Data.Protocol, r.Data.Validation, r.Eval.HeldOut, r.Eval.Gallery, r.Searches()}
 }
 
-// verdict words Comparison, which is that of the first two of the ranked rows.
+// verdict puts Comparison, which compares the first two of the ranked rows, into words.
 func (t *Table) verdict(order []int) string {
 	best, second := t.from[order[0]], t.from[order[1]]
 	c := t.Comparison
 	if own := t.Rows[order[1]].Comparison; c.Verdict == scoring.Level && own != nil && baseOf(second, t.from) == best {
-		c = own // This sentence has a sign, which must be that of the table.
+		c = own // The sentence has a signed difference, whose sign must match the table's.
 	}
 	text := c.Sentence()
 	if t.BestBy != t.DeliveredScoresOf || t.DeliveredScoresOf != onTest {

@@ -17,7 +17,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Claim claims an output folder that can store checkpoints for a run, or says who has it. out is how the user knows the folder.
+// Claim checks that an output folder can store checkpoints, and claims it for a run. If another run has the folder, the error
+// names its holder. out is the folder's name in messages.
 func Claim(ctx context.Context, folder *claim.Folder, out string, me claim.Holder, shares func(claim.Holder) bool) (*claim.Claim, error) {
 	if err := folder.Probe(ctx); err != nil {
 		return nil, err
@@ -51,14 +52,14 @@ func (a activeRun) Error() string {
 // Writing returns a process that has a claim on an output folder in a file system, or nil.
 func Writing(ctx context.Context, out string) *claim.Holder { return claim.OnDisk(out).Active(ctx) }
 
-// Cluster is where the coordinators of a run answer. It lies in the output folder while the run is active.
+// Cluster says how to reach the coordinators of a run. Its file lies in the output folder while the run is active.
 type Cluster struct {
 	NATS  string `json:"nats"`
 	Group string `json:"group"`
 	TLS   string `json:"tls,omitempty"` // folder of a worker's certificates
 }
 
-// Publish lets ReadCluster find c until Withdraw is called. Only the user may read it: the URL can hold a token.
+// Publish lets ReadCluster find c until Withdraw is called. Only the user may read the file, since the URL can hold a token.
 func (c Cluster) Publish(out string) error {
 	path := filepath.Join(out, clusterName)
 	if err := disk.WritePrivate(path, func(f *os.File) error { return json.NewEncoder(f).Encode(c) }); err != nil {
@@ -67,7 +68,7 @@ func (c Cluster) Publish(out string) error {
 	return nil
 }
 
-// Withdraw removes what was published, if it is there.
+// Withdraw removes the file that Publish has written, if it is there.
 func Withdraw(out string) error {
 	if err := os.Remove(filepath.Join(out, clusterName)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -103,12 +104,12 @@ func OpenLog(out, worker string) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o666)
 }
 
-// coordinatorEntry is the name of what a coordinator keeps in its folder.
+// coordinatorEntry matches the names of the files and folders that a coordinator keeps in its folder.
 var coordinatorEntry = regexp.MustCompile(`^(raft\.db|snapshots|damaged-[0-9T.]+)$`)
 
 // DropCoordinatorLog deletes what a coordinator has stored in an output folder.
 func DropCoordinatorLog(out string) error {
-	entries, _ := os.ReadDir(Coordinator(out)) // then it has none
+	entries, _ := os.ReadDir(Coordinator(out)) // a folder that cannot be read has nothing to delete
 	for _, e := range entries {
 		if !coordinatorEntry.MatchString(e.Name()) {
 			continue

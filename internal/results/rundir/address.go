@@ -60,7 +60,8 @@ func WriteSplit(out string, text []byte) error {
 	return writeObject(filepath.Join(out, splitName), "split of the run", text)
 }
 
-// Discard deletes the folder of a run at an address. If it is interrupted, no checkpoint is left without the recipe that tells whose it is.
+// Discard deletes the folder of a run at an address. If it is interrupted, it leaves no checkpoint without the recipe that
+// identifies its run.
 func Discard(ctx context.Context, address string) error {
 	return vfs.With(ctx, address, func(out vfs.Folder) error {
 		store := out.Store()

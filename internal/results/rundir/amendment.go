@@ -19,16 +19,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// The file of an Amendment, in the folder of its checkpoint, and the newest format of it that this version reads.
+// The name of an Amendment's file in the folder of its checkpoint, and the newest format that this version reads.
 const (
 	amendmentName   = "amendment.json"
 	amendmentFormat = 1
 )
 
-// DeliveredAmendment returns that of the model which other commands take from the run at an address. It is nil if there is none, or if it
-// cannot be read, which those commands report.
+// DeliveredAmendment returns the amendment of the model that other commands take from the run at an address. It returns nil if
+// there is none, or if it cannot be read; those commands report that error.
 func DeliveredAmendment(ctx context.Context, out string) *scoring.Amendment {
-	if !hasAmendment(ctx, out) { // FindCheckpoint fetches and hashes the tensors
+	if !hasAmendment(ctx, out) { // checked first, because FindCheckpoint fetches and hashes the tensors
 		return nil
 	}
 	found, err := FindCheckpoint(out)
@@ -60,7 +60,8 @@ func hasAmendment(ctx context.Context, out string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return path.Base(name) == amendmentName })
 }
 
-// RunOf returns the address of the run that has written the checkpoint at an address, or whose refit has; "" if it lies in no run's folder.
+// RunOf returns the address of the run that owns the checkpoint at an address, directly or through its refit. It returns "" if
+// the checkpoint lies in no run's folder.
 func RunOf(address string) string {
 	address = filepath.ToSlash(vfs.Abs(address))
 	at := inRun.FindStringIndex(address)
@@ -80,14 +81,14 @@ var partOfRun = regexp.MustCompile("(/" + refitName + ")?(/(" + bestName + "|" +
 
 var inRun = regexp.MustCompile("(/" + refitName + ")?/(" + bestName + "|" + checkpointsName + ")/[^/]+/?$")
 
-// CopyAmendment gives this machine's copy of a checkpoint in a bucket the amendment that the checkpoint has, which may be nil. Indexes and
-// the Python package know the model by that copy.
+// CopyAmendment gives the local copy of a bucket's checkpoint the same amendment, a, which may be nil. Indexes and the Python
+// package know the model by that copy.
 func CopyAmendment(ctx context.Context, local string, a *scoring.Amendment) {
 	old, err := ReadAmendment(ctx, local)
 	switch {
 	case err == nil && reflect.DeepEqual(old, a):
 	case a == nil:
-		_ = os.Remove(filepath.Join(local, amendmentName)) // whoever cannot write the cache still gets the bucket's
+		_ = os.Remove(filepath.Join(local, amendmentName)) // a user who cannot write the cache still gets the bucket's amendment
 	default:
 		_ = WriteAmendment(ctx, local, *a)
 	}
@@ -109,7 +110,7 @@ func CheckpointAddress(ctx context.Context, name, local string) (string, error) 
 	return address, store.Close()
 }
 
-// ReadAmendment returns that of the checkpoint at an address, or nil if it has none.
+// ReadAmendment returns the amendment of the checkpoint at an address, or nil if it has none.
 func ReadAmendment(ctx context.Context, address string) (*scoring.Amendment, error) {
 	a := new(scoring.Amendment)
 	err := readAt(ctx, address, amendmentName, func(file string) error {
@@ -124,7 +125,7 @@ func ReadAmendment(ctx context.Context, address string) (*scoring.Amendment, err
 	return a, nil
 }
 
-// WriteAmendment stores that of the checkpoint at an address.
+// WriteAmendment stores the amendment of the checkpoint at an address.
 func WriteAmendment(ctx context.Context, address string, a scoring.Amendment) error {
 	a.Format = amendmentFormat
 	text, err := json.MarshalIndent(a, "", "  ")

@@ -20,21 +20,22 @@ type Additions struct {
 type backlog struct {
 	sync.Mutex
 	Additions
-	news    bool // have come since the last write began
-	writing bool // a goroutine is at it
+	news    bool // additions have come since the last write began
+	writing bool // a goroutine is writing the backlog
 }
 
 // MaxEvents bounds the bytes of events that are kept while the output folder cannot be written.
 const MaxEvents = 16 << 20
 
-// After appending, a writer pauses for ten times as long, within these limits. So a slow file server gets fewer requests.
+// After appending, a writer pauses for ten times as long as the append took, within these limits. So a slow file server gets
+// fewer requests.
 const (
 	leastAppendPause = 25 * time.Millisecond
 	mostAppendPause  = time.Second
 )
 
-// Append takes additions, and never waits. They are written in the background if the output can be appended to, and otherwise with the
-// next batch. Only a batch makes them durable.
+// Append queues additions, and never blocks. They are written in the background if the output can be appended to, and otherwise
+// with the next batch. Only a batch makes them durable.
 func (w *Writer) Append(a Additions) {
 	b := &w.backlog
 	b.Lock()
@@ -47,7 +48,7 @@ func (w *Writer) Append(a Additions) {
 		b.Split = a.Split
 	}
 	b.news = true
-	if !b.writing && w.kept == nil {
+	if !b.writing && w.remote == nil {
 		b.writing = true
 		go w.appendAll()
 	}
@@ -56,7 +57,7 @@ func (w *Writer) Append(a Additions) {
 // AppendFails reports whether the last additions could not be written. A batch finds out why.
 func (w *Writer) AppendFails() bool { return w.appendFails.Load() }
 
-// appendAll writes the backlog until it has no news, or the writer is closed.
+// appendAll writes the backlog until nothing new has come, or the writer is closed.
 func (w *Writer) appendAll() {
 	for w.backlog.takeNews() {
 		began := time.Now()
@@ -69,6 +70,7 @@ func (w *Writer) appendAll() {
 	}
 }
 
+// takeNews reports whether there are new additions, and resets that flag. If there are none, it also clears writing.
 func (b *backlog) takeNews() bool {
 	b.Lock()
 	defer b.Unlock()
@@ -93,7 +95,7 @@ func (b *backlog) remove(written Additions) {
 	}
 }
 
-// withLog calls a function that has the step log and the event file to itself.
+// withLog calls do with exclusive access to the step log and the event file.
 func (w *Writer) withLog(do func() error) error {
 	select {
 	case <-w.closed:
@@ -104,7 +106,8 @@ func (w *Writer) withLog(do func() error) error {
 	return do()
 }
 
-// writeAdditions writes the files of the backlog to the folder of this machine, and merges lines into the step log. It needs withLog.
+// writeAdditions writes the files of the backlog to the local folder, and merges lines into the step log. It must be called
+// inside withLog.
 func (w *Writer) writeAdditions(p Progress, r *Receipt) (err error) {
 	defer func() { w.appendFails.Store(err != nil) }()
 	if err := w.reachDisk(); err != nil {

@@ -16,13 +16,13 @@ import (
 //   - Nothing is replaced by something of an earlier step. A writer that is behind the newest checkpoint only adds missing log lines.
 //   - A checkpoint or best model is deleted only after a later checkpoint, which does not need it, is stored.
 
-// Contents are those of a checkpoint's folder.
+// Contents has the manifest and the tensor files of a checkpoint.
 type Contents struct {
 	Manifest checkpoint.Manifest
 	Files    map[string][]checkpoint.Tensor
 }
 
-// Batch is what a worker stores of its state. All but the Progress may be missing.
+// Batch is a set of writes: what a worker stores of its state at one time. All fields but Progress are optional.
 type Batch struct {
 	Progress
 	Files      []File
@@ -30,9 +30,9 @@ type Batch struct {
 	DefersBest bool  // the run stores no best model before its end, so other commands must take its newest checkpoint
 	Best       *Contents
 	Checkpoint *Contents
-	Keep       int  // how many checkpoints stay
+	Keep       int  // number of checkpoints to keep
 	Delivers   bool // the best model must be loadable, or the error is ErrBestLost
-	WholeLog   bool // no segment may stay beside the step log
+	WholeLog   bool // the step log's segments must be merged into it
 	Result     *scoring.Result
 
 	// Staged, if not nil, is called before the first request to an object store. The tensors are no longer needed then.
@@ -41,22 +41,22 @@ type Batch struct {
 
 // supersedes reports whether the best model of a step is obsolete once the batch's checkpoint is stored.
 func (b *Batch) supersedes(step int64) bool {
-	if b.DefersBest { // The model is that of a finished run which has been extended.
+	if b.DefersBest { // Such a model is left over from a finished run that has been extended.
 		return step < int64(b.Step)
 	}
 	return step < b.BestAt
 }
 
-// Receipt says how far a batch has come, also after an error.
+// Receipt says which parts of a batch were stored, also after an error.
 type Receipt struct {
 	Logged     bool
-	Best       bool   // is stored
-	Checkpoint string // its address, if it is stored
-	Ahead      int64  // the step of a later checkpoint, for which the rest was left out; 0 if there is none
+	Best       bool   // the best model is stored
+	Checkpoint string // the checkpoint's address, if it is stored
+	Ahead      int64  // the step of a later stored checkpoint, because of which the rest was skipped; 0 if none
 	Warning    error
 }
 
-// Store writes a batch, and the additions that are left. One goroutine at a time may call it.
+// Store writes a batch, and any additions that are not written yet. One goroutine at a time may call it.
 func (w *Writer) Store(b Batch) (r Receipt, err error) {
 	stages := []func(*Batch, *Receipt) error{w.stageModels, w.storeLog, w.lookAhead, w.writeFiles, w.storeModels, w.compactLog, w.deliver}
 	for _, stage := range stages {
@@ -64,7 +64,7 @@ func (w *Writer) Store(b Batch) (r Receipt, err error) {
 		if err == nil {
 			err = stage(&b, &r)
 		}
-		w.kept.rest()
+		w.remote.rest()
 		if err != nil || r.Ahead > 0 {
 			break
 		}
@@ -72,7 +72,7 @@ func (w *Writer) Store(b Batch) (r Receipt, err error) {
 	return r, err
 }
 
-// storeLog makes the lines of a batch outlast the loss of this host.
+// storeLog makes the log lines of a batch durable, so that they survive the loss of this host.
 func (w *Writer) storeLog(b *Batch, r *Receipt) error {
 	return w.withLog(func() error {
 		if err := w.writeAdditions(b.Progress, r); err != nil {
@@ -86,7 +86,8 @@ func (w *Writer) storeLog(b *Batch, r *Receipt) error {
 	})
 }
 
-// compactLog joins the step log and its segments, if that is due. It follows the checkpoint, which a long upload must not delay.
+// compactLog merges the step log's segments into it, if that is due. It runs after the checkpoint, which a long upload must
+// not delay.
 func (w *Writer) compactLog(b *Batch, r *Receipt) error {
 	required := b.WholeLog || b.Final
 	err := w.withLog(func() error {
@@ -95,20 +96,20 @@ func (w *Writer) compactLog(b *Batch, r *Receipt) error {
 		}
 		return nil
 	})
-	if err == nil && w.kept != nil && w.kept.mayHaveCut.Load() {
+	if err == nil && w.remote != nil && w.remote.mayHaveCut.Load() {
 		err = w.lookAhead(b, r)
 	}
-	if !required { // no line is lost, and later checkpoints must not wait for it
+	if !required { // no line is lost, and later checkpoints must not wait for the compaction
 		r.Warning = errors.Join(r.Warning, err)
 		return nil
 	}
 	return err
 }
 
-// lookAhead finds out whether this writer is behind.
+// lookAhead sets r.Ahead if the output has a later checkpoint than the batch. In an object store it then repairs the step log.
 func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
 	r.Ahead, err = w.ahead(b.Step)
-	if err != nil || w.kept == nil {
+	if err != nil || w.remote == nil {
 		return err
 	}
 	return w.repairLog(r.Ahead)
@@ -117,18 +118,18 @@ func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
 func (w *Writer) writeFiles(b *Batch, r *Receipt) error {
 	for _, f := range b.Files {
 		err := w.writeFile(f, b.Progress)
-		if w.kept == nil && f.isForPeople() {
+		if w.remote == nil && f.isForPeople() {
 			r.Warning = errors.Join(r.Warning, err)
 		} else if err != nil {
 			return err
 		}
 	}
-	return w.kept.uploadLocalFiles()
+	return w.remote.uploadLocalFiles()
 }
 
 // stageModels writes the best model and the checkpoint to this worker's own folder, if they are to be uploaded.
 func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
-	if w.kept == nil {
+	if w.remote == nil {
 		return nil
 	}
 	if b.Staged != nil {
@@ -141,8 +142,8 @@ func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
 	return err
 }
 
-// saveCheckpoint writes the checkpoint to the folder of this machine. Earlier best models are deleted only now, because a run that
-// resumes from the previous checkpoint may have to deliver one.
+// saveCheckpoint writes the checkpoint to the local folder. Earlier best models are deleted only now, because a run that
+// resumes from the previous checkpoint may have to deliver one of them.
 func (w *Writer) saveCheckpoint(b *Batch, keep int) (path string, err error) {
 	m := b.Checkpoint.Manifest
 	if err := writeExcerpt(&m, b.Lines, run.Step(b.BestAt)); err != nil {
@@ -174,14 +175,14 @@ func (w *Writer) storeModels(b *Batch, r *Receipt) (err error) {
 }
 
 func (w *Writer) storeBest(b *Batch) error {
-	if w.kept == nil || b.Best == nil {
+	if w.remote == nil || b.Best == nil {
 		return w.saveBest(b.Best)
 	}
-	return w.kept.publish(bestName, b.BestAt, math.MaxInt)
+	return w.remote.publish(bestName, b.BestAt, math.MaxInt)
 }
 
 func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
-	k := w.kept
+	k := w.remote
 	if k == nil {
 		return w.saveCheckpoint(b, b.Keep)
 	}
@@ -191,7 +192,7 @@ func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
 	return k.Folder.Address(stepName(checkpointsName, int64(b.Step))), k.dropBest(b.supersedes)
 }
 
-// deliver makes sure of the best model, and writes the result. Only the model that the result reports stays.
+// deliver makes sure that the best model is stored, and writes the result. It deletes all best models but the result's.
 func (w *Writer) deliver(b *Batch, _ *Receipt) error {
 	if b.BestAt >= 0 && (b.Delivers || b.Result != nil) {
 		if err := w.secureBest(b.BestAt); err != nil {
@@ -202,7 +203,7 @@ func (w *Writer) deliver(b *Batch, _ *Receipt) error {
 		return nil
 	}
 	others := func(step int64) bool { return b.BestAt >= 0 && step != b.BestAt }
-	if err := errors.Join(w.kept.dropBest(others), w.dropBest(others)); err != nil {
+	if err := errors.Join(w.remote.dropBest(others), w.dropBest(others)); err != nil {
 		return err
 	}
 	return w.writeResult(b.Result)

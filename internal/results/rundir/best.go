@@ -20,8 +20,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// Other commands take the newest model in the folder "best". Wherever a run stops, the folder has the model that the newest checkpoint
-// names. Once there is a result, it has only the model that the result reports. A run that selects no model has none there before its end.
+// Other commands take the newest model in the folder "best". Wherever a run stops, the folder has the model that the newest
+// checkpoint names. Once there is a result, the folder has only the model that the result reports. A run that selects no model
+// stores none there before its end.
 
 // ErrBestLost says that a run cannot deliver the model that it would report.
 var ErrBestLost = errors.New("the run cannot deliver its best model")
@@ -32,7 +33,7 @@ func bestLost(address string, step int64) error {
 		"another folder. The last model is in %s", ErrBestLost, step, vfs.Join(address, bestName), vfs.Join(address, checkpointsName))
 }
 
-// saveBest writes the network of the best evaluation, which may be nil, beside the earlier ones in the folder of this machine.
+// saveBest writes the network of the best evaluation to the local folder, beside the earlier best models. c may be nil.
 func (w *Writer) saveBest(c *Contents) error {
 	if c == nil {
 		return nil
@@ -47,11 +48,11 @@ func (w *Writer) saveBest(c *Contents) error {
 	return err
 }
 
-// holdsOtherModel reports whether a folder is a valid checkpoint of other weights than these.
+// holdsOtherModel reports whether a folder is a valid checkpoint whose weights differ from model.
 func holdsOtherModel(folder string, model []checkpoint.Tensor) bool {
 	m, err := checkpoint.Verify(folder)
 	sum := sha256.New()
-	if err != nil || checkpoint.WriteTensors(sum, model) != nil { // checkpoint.Save deals with both
+	if err != nil || checkpoint.WriteTensors(sum, model) != nil { // checkpoint.Save deals with both errors
 		return false
 	}
 	return m.Files[ModelFile+".safetensors"].SHA256 != hex.EncodeToString(sum.Sum(nil))
@@ -67,14 +68,15 @@ func (w *Writer) FindBest(step int64) (path string, err error) {
 	return path, err
 }
 
-// HasBest finds out in the background whether the folder of this machine has the best network of a step, and sends the answer.
+// HasBest checks in the background whether the local folder has the best network of a step, and sends the answer.
 func (w *Writer) HasBest(step int64) <-chan bool {
 	answer := make(chan bool, 1)
 	go func() { answer <- w.reachDisk() == nil && stepFolders(Best(w.out))[step] != "" }()
 	return answer
 }
 
-// keepBest restores a missing best model while the checkpoint of its step exists. It reads only names unless the model is missing.
+// keepBest restores a missing best model while the checkpoint of its step exists. Unless the model is missing, it only lists
+// folders.
 func (w *Writer) keepBest(step int64, r *Receipt) error {
 	steps, err := w.steps(bestName)
 	if step < 0 || err != nil || slices.Contains(steps, step) {
@@ -96,17 +98,17 @@ func (w *Writer) secureBest(step int64) error {
 	if lost {
 		err = w.recoverBest(step)
 	}
-	if err != nil || w.kept == nil {
+	if err != nil || w.remote == nil {
 		return err
 	}
 	steps, err := w.steps(bestName)
 	if err != nil || !lost && slices.Contains(steps, step) {
 		return err
 	}
-	return w.kept.publish(bestName, step, math.MaxInt)
+	return w.remote.publish(bestName, step, math.MaxInt)
 }
 
-// recoverBest takes the best model from the checkpoint of its evaluation.
+// recoverBest restores the best model of a step from the checkpoint of that step.
 func (w *Writer) recoverBest(step int64) error {
 	path, err := w.find(checkpointsName, step)
 	if err != nil {
@@ -146,7 +148,7 @@ func CheckDelivery(ctx context.Context, address string, r *scoring.Result) error
 	return nil
 }
 
-// dropBest deletes the best models of some steps from the folder of this machine.
+// dropBest deletes the best models of the selected steps from the local folder.
 func (w *Writer) dropBest(selects func(step int64) bool) error {
 	for step, folder := range stepFolders(Best(w.out)) {
 		if !selects(step) {
@@ -159,8 +161,8 @@ func (w *Writer) dropBest(selects func(step int64) bool) error {
 	return nil
 }
 
-// dropBest deletes the best models of some steps from the store.
-func (k *kept) dropBest(selects func(step int64) bool) error {
+// dropBest deletes the best models of the selected steps from the object store.
+func (k *remote) dropBest(selects func(step int64) bool) error {
 	if k == nil {
 		return nil
 	}
@@ -175,7 +177,7 @@ func (k *kept) dropBest(selects func(step int64) bool) error {
 	return k.Delete(k.ctx, manifestsFirst(objects)...)
 }
 
-// manifestsFirst orders objects for deletion: a checkpoint in a store counts as whole while it has its manifest.
+// manifestsFirst orders objects for deletion: a checkpoint in a store counts as complete while it has its manifest.
 func manifestsFirst(objects []string) []string {
 	var manifests, others []string
 	for _, object := range objects {

@@ -12,18 +12,19 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// bucketLog is the step log in an object store. It grows by segments, and is replaced whole by a conditional write.
+// bucketLog is the step log in an object store. New lines are stored as segments, which are small objects beside the log.
+// From time to time the whole log is replaced by a conditional write, and the segments are deleted.
 type bucketLog struct {
-	store    *kept
-	known    bool          // the next three fields are valid
-	seen     bucket.Object // of the last read or write; zero if there was no log
-	segments []string      // that this writer has read or written
-	beside   int64         // their bytes
-	replaced time.Time     // when this writer last wrote the whole log
+	store        *remote
+	known        bool          // the next three fields are valid
+	seen         bucket.Object // the log object at the last read or write; zero if there was none
+	segments     []string      // names of the segments that this writer has read or written
+	segmentBytes int64         // total bytes of these segments
+	replaced     time.Time     // when this writer last wrote the whole log
 }
 
-// A short log is kept current for those who read only that object: with every batch up to tinyLog bytes, and with the regular batches,
-// which are more than shortLogAge apart, up to shortLog bytes.
+// A short log is rewritten whole, for readers who ignore the segments. Up to tinyLog bytes that happens with every batch. Up to
+// shortLog bytes it happens with the regular batches, which are more than shortLogAge apart.
 const (
 	tinyLog     = 128 << 10
 	shortLog    = 1 << 20
@@ -34,7 +35,7 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	k := b.store
 	now, err := k.look(logName)
 	unchanged := b.known && now == b.seen
-	if err != nil || unchanged && !whole { // appending does without the segments of other writers
+	if err != nil || unchanged && !whole { // appending does not need the segments of other writers
 		return nil, err
 	}
 	names, err := k.List(k.ctx, segmentsName+"/")
@@ -58,12 +59,12 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	b.known = true
 	b.seen = now
 	b.segments = names
-	b.beside = int64(len(text.segments))
+	b.segmentBytes = int64(len(text.segments))
 	return text, nil
 }
 
 func (b *bucketLog) write(all Lines, stored int, whole bool) error {
-	size := b.seen.Size + b.beside
+	size := b.seen.Size + b.segmentBytes
 	whole = whole || stored == 0 || size <= tinyLog || size <= shortLog && time.Since(b.replaced) >= shortLogAge
 	switch {
 	case stored == len(all) && (!whole || len(b.segments) == 0):
@@ -76,7 +77,7 @@ func (b *bucketLog) write(all Lines, stored int, whole bool) error {
 		return err
 	}
 	b.segments = append(b.segments, name)
-	b.beside += int64(len(text))
+	b.segmentBytes += int64(len(text))
 	return nil
 }
 
@@ -103,31 +104,32 @@ func (b *bucketLog) replace(text []byte) error {
 	})
 	b.known = err == nil
 	b.segments = nil
-	b.beside = 0
+	b.segmentBytes = 0
 	return err
 }
 
-func (b *bucketLog) needsCompaction() bool { return b.beside > b.seen.Size/segmentShare }
+func (b *bucketLog) needsCompaction() bool { return b.segmentBytes > b.seen.Size/segmentShare }
 
 func (*bucketLog) sync() error  { return nil }
 func (*bucketLog) close() error { return nil }
 
-// A store without conditional writes lets a delayed upload of the log overwrite a longer one. While the run goes on, the next merge of
-// rank 0 repairs that. In case it has ended, a writer that finds itself behind after an upload adds the lines of the newest checkpoint.
+// In a store without conditional writes, a delayed upload of the log can overwrite a longer log. While the run goes on, the next
+// merge of rank 0 repairs that. In case the run has ended, a writer that finds itself behind after an upload adds the lines of
+// the newest checkpoint.
 
-// repairLog adds the lines of the checkpoint of a step, if this writer may have removed them. A step of 0 says that it is not behind.
-// A repair can be late too, so it counts only if no later checkpoint has appeared meanwhile.
+// repairLog adds the log lines of the checkpoint of the step ahead, if this writer may have removed them. ahead is 0 if the
+// writer is not behind. A repair can be delayed too, so it counts only if no later checkpoint has appeared meanwhile.
 func (w *Writer) repairLog(ahead int64) error {
 	for range writeTries {
-		if ahead == 0 || !w.kept.mayHaveCut.Load() {
-			w.kept.mayHaveCut.Store(false)
+		if ahead == 0 || !w.remote.mayHaveCut.Load() {
+			w.remote.mayHaveCut.Store(false)
 			return nil
 		}
 		m, err := w.manifest(ahead)
 		if errors.Is(err, bucket.ErrAway) || errors.Is(err, context.Canceled) {
 			return err
 		}
-		lines, _ := readExcerpt(m) // a manifest that is damaged, deleted or of an earlier release has none
+		lines, _ := readExcerpt(m) // a manifest that is damaged, deleted or of an earlier release has no lines
 		if err := w.withLog(func() error { return w.log.writeWhole(Progress{Lines: lines}) }); err != nil {
 			return err
 		}
@@ -139,9 +141,9 @@ func (w *Writer) repairLog(ahead int64) error {
 	return nil // the repair stays due
 }
 
-// RepairLog makes up for a repair that an error or Close has prevented. It waits at most for a time.
+// RepairLog makes up for a repair that an error or Close has prevented. It takes at most limit.
 func (w *Writer) RepairLog(limit time.Duration) error {
-	k := w.kept
+	k := w.remote
 	if k == nil || !k.mayHaveCut.Load() {
 		return nil
 	}
@@ -149,6 +151,6 @@ func (w *Writer) RepairLog(limit time.Duration) error {
 	defer cancel()
 	again := NewWriter(ctx, w.out, k.Folder, k.name)
 	defer again.Close()
-	again.kept.mayHaveCut.Store(true)
+	again.remote.mayHaveCut.Store(true)
 	return again.lookAhead(&Batch{}, &Receipt{})
 }

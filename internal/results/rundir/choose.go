@@ -19,19 +19,19 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Vacant reports whether a folder is missing or empty. One that this user may not read is neither.
+// Vacant reports whether a folder is missing or empty. A folder that this user may not read is neither.
 func Vacant(dir string) bool {
 	entries, err := contents(dir)
 	return len(entries) == 0 && !closed(dir, err)
 }
 
-// closed reports whether the error of a listing says that a folder is there, but closed to this user.
+// closed reports whether err, from listing dir, means that the folder exists but this user may not read it.
 func closed(dir string, err error) bool {
 	_, missing := os.Lstat(dir)
 	return errors.Is(err, fs.ErrPermission) && missing == nil
 }
 
-// contents lists an output folder without what says who writes there, and without what a killed process has not finished.
+// contents lists an output folder without the claims, the cluster file, and the files that a killed process has left unfinished.
 func contents(out string) ([]fs.DirEntry, error) {
 	entries, err := os.ReadDir(disk.Fresh(out))
 	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
@@ -53,8 +53,8 @@ func Make(out string) error {
 // runsName is the folder of the default output folders, in the working directory.
 const runsName = "runs"
 
-// makeRuns makes that folder for all who may write the working directory, if those are several. Its first user's umask would lock
-// the others out.
+// makeRuns creates the folder runsName for all who may write the working directory, if those are several users. Otherwise the
+// first user's umask would lock the others out.
 func makeRuns() {
 	here, err := os.Stat(".")
 	if err != nil || here.Mode()&0o022 == 0 || os.Mkdir(runsName, 0o777) != nil {
@@ -80,8 +80,8 @@ func CheckWritable(out string) error {
 	return nil
 }
 
-// Check refuses an output folder that holds something else than what is to go on there: another run,
-// files of another kind, or nothing where a run is to be resumed.
+// Check refuses an output folder that does not suit the run: it holds another run or files of another kind, or it is empty
+// although a run is to be resumed.
 func Check(out string, r *recipe.Recipe, resume bool) error {
 	entries, err := contents(out)
 	switch {
@@ -99,14 +99,15 @@ func Check(out string, r *recipe.Recipe, resume bool) error {
 	return CheckRecipe(out, r, (*recipe.Recipe).Hindrances, mayChange)
 }
 
-// inScripts ends the refusals that a command would meet either at its first start, or at a later one.
+// inScripts is the advice that ends the refusals which a repeated command meets, either at its first start or at a later one.
 const inScripts = ". In a script or a pod, --resume=auto begins or continues a run"
 
-// mayChange says what else can be done where a run is not to go on with a recipe.
+// mayChange is the advice that ends the refusal to resume a run with another recipe.
 const mayChange = ", such as the run's recipe.yaml. --resume can change the number of workers, the keys of train (with the schedule cosine not the number of steps) and eval.recall; " +
 	"--from begins a new run from a model, with any recipe"
 
-// CheckRecipe refuses a recipe if the run in a folder began with another, and differ names differences that matter.
+// CheckRecipe refuses a recipe if the run in a folder began with another. differ returns the differences that matter, and
+// remedy ends the error.
 func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe) []string, remedy string) error {
 	old, err := Begun(out)
 	if old == nil {
@@ -124,7 +125,7 @@ func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe
 	return nil
 }
 
-// leftIn says what there is in the output folder of a run that is not going on, as the end of a sentence.
+// leftIn describes what the output folder of an inactive run contains, as the end of a sentence.
 func leftIn(out string) string {
 	if _, err := contents(out); closed(out, err) {
 		return " for this user, who may not read that folder"

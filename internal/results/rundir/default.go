@@ -17,8 +17,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
-// Default is runs/NAME, or runs/NAME-2 and so on: the first that is free. If a run is to be resumed, it is the last one before
-// that which this user has begun, if there is any.
+// Default returns the default output folder: the first free one of runs/NAME, runs/NAME-2 and so on. With resume, it returns
+// the last folder before that in which this user has begun a run, if there is one.
 func Default(name string, resume bool) string {
 	own := ""
 	for n := 1; ; n++ {
@@ -37,8 +37,8 @@ func Own(name string) []string {
 	return slices.DeleteFunc(allNumbered(name), func(out string) bool { return !Holds(out) || !begunByUser(out) })
 }
 
-// SkippedForOwner returns the note that names the default folders of a name which are not taken because of their owner, or "". A new run
-// would not take one with files anyway.
+// SkippedForOwner returns a note on the default folders of a name that are skipped because another user owns them, or "". For a
+// new run it names only empty folders, since a folder with files would be skipped anyway.
 func SkippedForOwner(name string, resume bool) string {
 	skipped := slices.DeleteFunc(allNumbered(name), func(out string) bool { return free(out) || begunByUser(out) || !resume && !Vacant(out) })
 	return skippedNote(skipped)
@@ -63,7 +63,7 @@ func skippedNote(skipped []string) string {
 // allNumbered lists the default folders of a name that exist, in the order of their numbers.
 func allNumbered(name string) (folders []string) {
 	first := numbered(name, 1)
-	entries, _ := os.ReadDir(filepath.Dir(disk.Fresh(first))) // then there are none
+	entries, _ := os.ReadDir(filepath.Dir(disk.Fresh(first))) // a folder that cannot be read has no runs
 	found := map[int]string{}
 	for _, e := range entries {
 		out := filepath.Join(filepath.Dir(first), e.Name())
@@ -80,8 +80,8 @@ func allNumbered(name string) (folders []string) {
 	return folders
 }
 
-// DefaultOfSweep is the first of runs/sweep, runs/sweep-2 and so on that is free, or that this user has begun. The note names those
-// before it, and is empty if there are none.
+// DefaultOfSweep returns the first of runs/sweep, runs/sweep-2 and so on that is free, or that this user has begun. The note
+// names the folders that were skipped, and is empty if there are none.
 func DefaultOfSweep() (out, note string) {
 	var skipped []string
 	for n := 1; ; n++ {
@@ -107,7 +107,7 @@ func free(out string) bool {
 	return Vacant(out) && (err != nil || !info.IsDir() || owner.CanWrite(out) || owner.Mine(out))
 }
 
-// begunByUser reports whether a folder is this user's, or else all that it has, as in a volume that was made for the run.
+// begunByUser reports whether this user owns a folder, or else everything in it, as in a volume that was made for the run.
 func begunByUser(out string) bool {
 	if owner.Mine(out) {
 		return true
@@ -117,7 +117,8 @@ func begunByUser(out string) bool {
 	return err == nil && len(entries) > 0 && !slices.ContainsFunc(entries, foreign)
 }
 
-// Take makes a folder that Default has chosen the own of a run. Should another run have begun there since, it takes the next one.
+// Take reserves a folder that Default has chosen for a run, and returns it. If another run has begun there since, it reserves
+// the next free folder.
 func Take(out, name string) (string, error) {
 	for ; ; out = Default(name, false) {
 		if err := Make(out); err != nil {
@@ -129,7 +130,7 @@ func Take(out, name string) (string, error) {
 	}
 }
 
-// GiveBack removes a folder that was taken, if nothing is in it.
+// GiveBack removes a folder that Take has reserved, if nothing is in it.
 func GiveBack(out string) {
 	_ = os.Remove(Coordinator(out))
 	_ = os.Remove(out)

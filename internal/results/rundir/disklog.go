@@ -16,20 +16,21 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
-// diskLog is the step log on a disk. A writer appends only to a file that it has made itself, so the lines of two never mix.
+// diskLog is the step log on a disk. A writer appends only to a file that it has created, so the lines of two writers never mix.
 //
-// Replacing the file is a compare-and-swap without locks. A writer makes a draft, deletes the drafts of all others, checks that the log
-// is the one that it has read, and renames its draft. Of two that overlap, one sees the other's log or has lost its draft.
+// Replacing the file is a compare-and-swap without locks. A writer makes a draft, deletes the drafts of all others, checks that
+// the log is still the file that it has read, and renames its draft. If two writers overlap, one of them sees the other's log
+// or has lost its draft.
 type diskLog struct {
 	path  string
-	known bool        // the next field is valid
-	seen  fs.FileInfo // of the last read or write; nil if there was no log
-	own   *os.File    // nil unless this writer has made the file that it has seen
+	known bool        // seen is valid
+	seen  fs.FileInfo // the log file at the last read or write; nil if there was none
+	own   *os.File    // the open log; nil unless this writer has created the file that it has seen
 
-	segments []string // that were read with the log
+	segments []string // paths of the segments that were read with the log
 }
 
-// What follows the name of the step log in those of its successor and its predecessor.
+// These marks follow the step log's name in the names of a draft, and of an old log that was moved aside.
 const (
 	draftMark = ".next-"
 	asideMark = ".old-"
@@ -45,7 +46,7 @@ func statShared(path string) (fs.FileInfo, error) {
 	return f.Stat()
 }
 
-// isSeen reports whether a path has the file of the last read or write, without any further line.
+// isSeen reports whether the file at path is the one of the last read or write, and has not grown since.
 func (d *diskLog) isSeen(path string) bool {
 	now, err := statShared(path)
 	if err != nil || d.seen == nil {
@@ -58,7 +59,7 @@ func (d *diskLog) read(bool) (text *logText, err error) {
 	if d.known && d.seen != nil && d.isSeen(d.path) {
 		return nil, nil
 	}
-	_ = d.close() // its lines are checked by the next merge
+	_ = d.close() // the next merge checks the lines of the closed file
 	d.known = false
 	d.segments = segmentsIn(filepath.Dir(d.path))
 	text = new(logText)
@@ -110,24 +111,24 @@ func (d *diskLog) append(text []byte) (err error) {
 }
 
 func (d *diskLog) sync() error {
-	if d.own != nil { // only this descriptor hears of its failed writes
+	if d.own != nil { // only this descriptor reports its failed writes
 		err := d.own.Sync()
 		d.known = d.known && err == nil
 		return err
 	}
 	err := disk.Sync(currentLog(d.path))
-	if errors.Is(err, fs.ErrNotExist) { // it is being replaced by a file that is synced
+	if errors.Is(err, fs.ErrNotExist) { // the log is being replaced by a file that is synced
 		return nil
 	}
 	return err
 }
 
-// needsCompaction is false, since every write takes in the segments.
+// needsCompaction is always false, since every write merges the segments into the log.
 func (*diskLog) needsCompaction() bool { return false }
 
-// replace makes a new file the log, and keeps it open.
+// replace writes text to a new file, makes that the log, and keeps it open.
 func (d *diskLog) replace(text []byte) error {
-	_ = d.close() // the text has its lines
+	_ = d.close() // text includes the lines of the closed file
 	if err := os.MkdirAll(filepath.Dir(d.path), 0o777); err != nil {
 		return err
 	}
@@ -148,23 +149,23 @@ func (d *diskLog) replace(text []byte) error {
 		return err
 	}
 	_ = draft.Close()
-	_ = os.Remove(draft.Name()) // or the next writer deletes it
+	_ = os.Remove(draft.Name()) // if this fails, the next writer deletes the draft
 	if errors.Is(err, fs.ErrNotExist) {
 		return errChanged
 	}
 	return err
 }
 
-// removeSegments deletes the segments whose lines the log has now. One that stays only repeats them.
+// removeSegments deletes the segments whose lines the log has now. A segment that stays only repeats those lines.
 func (d *diskLog) removeSegments() {
 	for _, segment := range d.segments {
 		_ = os.Remove(segment)
-		_ = os.Remove(filepath.Dir(segment)) // with the last one
+		_ = os.Remove(filepath.Dir(segment)) // succeeds after the last segment
 	}
 	d.segments = nil
 }
 
-// swap gives a draft the name of the log, if that is unchanged.
+// swap renames a draft to the name of the log, if the log is unchanged.
 //
 // It never renames over the log, which an earlier writer or a reader may hold open. On an SMB share, Linux before 6.17 then fails
 // and deletes the target. The log is moved aside first, where currentLog finds it if this process dies between the two renames.
@@ -183,12 +184,12 @@ func (d *diskLog) swap(draft string) error {
 	}
 	outdated := besideLog(d.path, asideMark)
 	if d.seen != nil {
-		// The name is new each time: on SMB, that of a deleted file stays taken while somebody has it open.
+		// The name is new each time: on SMB, the name of a deleted file stays taken while somebody has the file open.
 		aside := fmt.Sprintf("%s%s%020d-%s.tmp", d.path, asideMark, time.Now().UnixNano(), rand.Text())
 		if err := os.Rename(current, aside); err != nil {
 			return err
 		}
-		if !d.isSeen(aside) { // its writer has appended before it could notice
+		if !d.isSeen(aside) { // the log's writer has appended before it could notice the swap
 			return errChanged
 		}
 		outdated = append(outdated, aside)
@@ -197,7 +198,7 @@ func (d *diskLog) swap(draft string) error {
 		return err
 	}
 	for _, aside := range outdated {
-		_ = os.Remove(aside) // one that stays is in nobody's way
+		_ = os.Remove(aside) // a leftover file does no harm
 	}
 	return nil
 }
@@ -211,9 +212,9 @@ func (d *diskLog) close() error {
 	return own.Close()
 }
 
-// besideLog lists the files whose names are that of the step log and a mark, in the order of their names.
+// besideLog lists the files whose names begin with the step log's name and mark, sorted by name.
 func besideLog(path, mark string) (found []string) {
-	entries, _ := os.ReadDir(filepath.Dir(path)) // opening the log says what is wrong
+	entries, _ := os.ReadDir(filepath.Dir(path)) // opening the log reports any problem with the folder
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), filepath.Base(path)+mark) {
 			found = append(found, filepath.Join(filepath.Dir(path), e.Name()))

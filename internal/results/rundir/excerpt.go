@@ -16,7 +16,8 @@ import (
 // A checkpoint carries an excerpt of the step log, so the scores of a resumed run do not depend on another file. The excerpt is in the
 // manifest, which is written atomically. It has no timings, since the checkpoints of a step are bitwise identical.
 
-// RecentSteps is the number of steps whose lines a checkpoint has. The stored log had all earlier ones when it was published.
+// RecentSteps is the number of steps whose log lines a checkpoint has. The stored log had all earlier lines when the
+// checkpoint was published.
 const RecentSteps = 256
 
 const (
@@ -40,7 +41,7 @@ func writeExcerpt(m *checkpoint.Manifest, log Lines, best run.Step) error {
 	return err
 }
 
-// withoutTimings returns what is equal in the records of all runs of a recipe.
+// withoutTimings returns the fields of a record that are equal in all runs of a recipe.
 func withoutTimings(rec scoring.StepRecord) scoring.StepRecord {
 	if rec.Evaluation != nil {
 		rec.Evaluation.Seconds = 0
@@ -64,7 +65,8 @@ func readExcerpt(m checkpoint.Manifest) (Lines, error) {
 	return ParseLines(text)
 }
 
-// LinesOf returns the lines that belong to the state of a checkpoint. One of an earlier release has none, and gets those of the stored log.
+// LinesOf returns the log lines that belong to the state of a checkpoint. A checkpoint of an earlier release has no excerpt,
+// and gets the lines of the stored log.
 func (w *Writer) LinesOf(m checkpoint.Manifest) (Lines, error) {
 	lines, err := readExcerpt(m)
 	if err == nil {

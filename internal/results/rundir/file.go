@@ -30,7 +30,8 @@ func (f File) isForPeople() bool {
 	return f.Name == neighboursName || f.Name == analysisName || f.Name == predictionsName
 }
 
-// writeFile stores a file, unless the stored one is of a later step. The end of a run replaces that too, since it may be shortened.
+// writeFile stores a file, unless the stored file describes a later step. At the end of a run it replaces that too, since the run
+// may have been shortened.
 func (w *Writer) writeFile(f File, p Progress) error {
 	return w.replace(f, func(stored []byte) bool {
 		return !p.Final && describedStep(stored) > describedStep(f.Text)
@@ -40,11 +41,12 @@ func (w *Writer) writeFile(f File, p Progress) error {
 // describedStep returns the step that a file names, or 0.
 func describedStep(text []byte) int64 {
 	var of struct{ Step int64 }
-	_ = json.Unmarshal(text, &of) // a table or a damaged file names none
+	_ = json.Unmarshal(text, &of) // a CSV file or a damaged file names no step
 	return of.Step
 }
 
-// writeResult stores the result, unless another worker has done so since this one started. A refit may have completed that one.
+// writeResult stores the result, unless another worker has stored the same result since this worker started. A refit may have
+// completed the stored result meanwhile.
 func (w *Writer) writeResult(r *scoring.Result) error {
 	w.keepTimings(r)
 	text, err := encodeResult(r)
@@ -58,7 +60,7 @@ func (w *Writer) writeResult(r *scoring.Result) error {
 	})
 }
 
-// keepTimings gives the result of a finished run that was only tested again the timings of its training.
+// keepTimings copies the training's timings from the earlier result, for a finished run that was only tested again.
 func (w *Writer) keepTimings(r *scoring.Result) {
 	var earlier scoring.Result
 	if json.Unmarshal([]byte(w.earlierResult), &earlier) != nil || earlier.Steps != r.Steps || earlier.ParameterHash != r.ParameterHash {
@@ -75,17 +77,17 @@ func encodeResult(r *scoring.Result) ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// replace stores a file, unless the stored one is equal or is to stay.
+// replace stores a file, unless the stored file is equal or stays returns true for it.
 func (w *Writer) replace(f File, stays func(stored []byte) bool) (err error) {
 	for range writeTries {
 		stored, version, unread := w.read(f.Name)
 		if unread != nil || string(stored) == string(f.Text) || stays(stored) {
 			return unread
 		}
-		if w.kept == nil {
+		if w.remote == nil {
 			return writeObject(filepath.Join(w.out, f.Name), f.Name, f.Text)
 		}
-		err = w.kept.WriteIf(w.kept.storing, f.Name, f.Text, version)
+		err = w.remote.WriteIf(w.remote.storing, f.Name, f.Text, version)
 		if !errors.Is(err, bucket.ErrChanged) {
 			break
 		}
@@ -95,8 +97,8 @@ func (w *Writer) replace(f File, stays func(stored []byte) bool) (err error) {
 
 // read returns a file of the output, which is empty if it is missing, and its version in an object store.
 func (w *Writer) read(name string) (text []byte, version string, err error) {
-	if w.kept != nil {
-		return w.kept.read(name)
+	if w.remote != nil {
+		return w.remote.read(name)
 	}
 	path := filepath.Join(w.out, name)
 	if name == logName {

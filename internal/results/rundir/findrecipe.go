@@ -41,7 +41,7 @@ func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 		for _, step := range slices.Backward(steps) {
 			text, err := textAt(ctx, address, path.Join(stepName(dir, step), manifestName))
 			var m checkpoint.Manifest
-			_ = json.Unmarshal(text, &m) // a damaged one has no recipe
+			_ = json.Unmarshal(text, &m) // a damaged manifest has no recipe
 			if r := parseResolved([]byte(m.Recipe)); r != nil || err != nil {
 				return r, err
 			}
@@ -50,7 +50,8 @@ func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 	return nil, nil
 }
 
-// parseResolved returns the recipe of a text that a run has written with all keys, or else nil. A user's own recipe.yaml is not that.
+// parseResolved parses a resolved recipe, which a run has written with all keys. It returns nil for any other text, such as a
+// user's own recipe.yaml.
 func parseResolved(text []byte) *recipe.Recipe {
 	resolved := false
 	note := func(_ *recipe.Recipe, given func(string) bool) (recipe.Completion, error) {
@@ -64,7 +65,7 @@ func parseResolved(text []byte) *recipe.Recipe {
 	return r
 }
 
-// textAt returns a file of the output folder at an address. A missing one is empty.
+// textAt returns a file of the output folder at an address. A missing file is empty.
 func textAt(ctx context.Context, address, name string) (text []byte, err error) {
 	err = readAt(ctx, address, name, func(file string) (err error) {
 		text, err = os.ReadFile(file)
@@ -76,7 +77,7 @@ func textAt(ctx context.Context, address, name string) (text []byte, err error) 
 	return text, err
 }
 
-// stepsAt lists the checkpoints in a folder of the output at an address.
+// stepsAt lists the steps of the checkpoints in the subfolder dir of the output at an address.
 func stepsAt(ctx context.Context, address, dir string) (steps []int64, err error) {
 	err = vfs.With(ctx, address, func(out vfs.Folder) (err error) {
 		steps, err = listSteps(ctx, out, dir)

@@ -11,11 +11,11 @@ import (
 
 // The step log has no owner. Any worker may merge its lines into it, by these rules:
 //
-//   - Missing lines are added. The lines after the writer's last stay. So does a stored line with the same values, unless only
-//     the new one says why a generation began.
-//   - A stored line with other values is of a lost history, as after a rollback or a resume on other hardware. It is replaced, and the
-//     lines after the writer's last are removed. So is an evaluation that the writer has passed without one, and what follows the
-//     end of a run that was shortened.
+//   - Missing lines are added. Stored lines after the writer's last line stay. So does a stored line with the same values,
+//     unless only the new line says why a generation began.
+//   - A stored line with other values belongs to a lost history, as after a rollback or a resume on other hardware. It is
+//     replaced, and the lines after the writer's last line are removed. Also removed are an evaluation at a step that the
+//     writer has passed without evaluating, and the lines after the end of a run that was shortened.
 //   - A writer that is behind the newest checkpoint replaces and removes nothing.
 //   - A merge is stored only if the log is still the one that was read.
 
@@ -31,10 +31,10 @@ type logFile interface {
 	// read returns the text of the log, or nil if it is unchanged since the last read or write. Unless whole is set, it may overlook
 	// new segments.
 	read(whole bool) (*logText, error)
-	// write stores lines, of which the first so many are stored already. With whole, it leaves no segment. The error is errChanged if
-	// another writer was faster.
+	// write stores the lines in all, whose first `stored` lines are in the log already. With whole, it leaves no segment. The error
+	// is errChanged if another writer was faster.
 	write(all Lines, stored int, whole bool) error
-	// sync makes what was written outlast the loss of this host.
+	// sync makes what was written durable, so that it survives the loss of this host.
 	sync() error
 	needsCompaction() bool
 	close() error
@@ -43,7 +43,7 @@ type logFile interface {
 // logText is the text of a step log, and that of its segments.
 type logText struct{ log, segments []byte }
 
-// parse returns the lines of both, and the number of damaged ones.
+// parse returns the lines of the log and its segments, and the number of damaged lines.
 func (t *logText) parse(name string) (_ Lines, damaged int, err error) {
 	lines, damaged, err := parseLog(t.log, name)
 	if err != nil || len(t.segments) == 0 {
@@ -64,16 +64,16 @@ type journal struct {
 	name   string
 	behind func(run.Step) (bool, error)
 
-	stored  atomic.Pointer[Lines] // as last read or written; nil before
+	stored  atomic.Pointer[Lines] // the lines as last read or written; nil before that
 	invalid error                 // why the text that was last read must not be replaced
-	merged  Lines                 // what was last merged into stored
+	merged  Lines                 // the writer's lines that were last merged into stored
 	damaged atomic.Int64          // lines that could not be read
 }
 
 // write merges the lines of a state into the log.
 func (j *journal) write(p Progress) error { return j.mergeUntilStored(p, false) }
 
-// writeWhole is write that leaves no segments.
+// writeWhole is like write, but leaves no segments.
 func (j *journal) writeWhole(p Progress) error { return j.mergeUntilStored(p, true) }
 
 func (j *journal) mergeUntilStored(p Progress, whole bool) (err error) {
@@ -97,7 +97,7 @@ func (j *journal) merge(p Progress, whole bool) error {
 	unmerged := p.Lines.since(j.merged)
 	news, conflicts := stored.lacking(unmerged)
 	skipped := stored.skippedBy(unmerged)
-	all, kept := stored, len(stored)
+	all, unchanged := stored, len(stored)
 	switch {
 	case conflicts || len(skipped) > 0 || p.Final && len(stored.UpTo(p.Step)) < len(stored):
 		behind, err := j.behind(p.Step)
@@ -107,14 +107,14 @@ func (j *journal) merge(p Progress, whole bool) error {
 		last := position(p.Step, p.Lines.Has(p.Step, true))
 		all = stored[:stored.from(last+1)].With(news)
 		all = slices.DeleteFunc(all, func(l line) bool { return slices.Contains(skipped, l.position) })
-		kept = 0
+		unchanged = 0
 	case len(news) > 0 && stored.from(news[0].position) < len(stored):
 		all = stored.With(news)
-		kept = 0
+		unchanged = 0
 	default:
 		all = append(all, news...)
 	}
-	if err := j.file.write(all, kept, whole); err != nil {
+	if err := j.file.write(all, unchanged, whole); err != nil {
 		return err
 	}
 	j.stored.Store(&all)
@@ -138,7 +138,7 @@ func (j *journal) refresh(whole bool) (Lines, error) {
 	return *j.stored.Load(), j.invalid
 }
 
-// lacking returns those of some lines that l lacks or has with other values, and whether there are any of the second kind.
+// lacking returns the lines of others that l lacks or has with other values. conflicts says whether any has other values.
 func (l Lines) lacking(others Lines) (news Lines, conflicts bool) {
 	for _, other := range others {
 		i, found := l.find(other.position)
@@ -151,13 +151,13 @@ func (l Lines) lacking(others Lines) (news Lines, conflicts bool) {
 	return news, conflicts
 }
 
-// Merged returns stored lines with those that a merge would take from a writer's own.
+// Merged returns the stored lines l together with the lines that a merge would take from own, a writer's lines.
 func (l Lines) Merged(own Lines) Lines {
 	news, _ := l.lacking(own)
 	return l.With(news)
 }
 
-// skippedBy returns the positions of the evaluations of l that other lines lack between two consecutive steps.
+// skippedBy returns the positions of the evaluations in l that others lacks between two consecutive steps.
 func (l Lines) skippedBy(others Lines) (positions []int64) {
 	for i := 1; i < len(others); i++ {
 		between := others[i].position - 1
@@ -171,7 +171,8 @@ func (l Lines) skippedBy(others Lines) (positions []int64) {
 	return positions
 }
 
-// since returns the last line that l shares with another copy of it, and those that follow, or all if l has changed otherwise.
+// since returns the last line that l shares with an earlier copy of itself, and the lines after it. If l has changed other than
+// by appending, it returns all lines.
 func (l Lines) since(earlier Lines) Lines {
 	if len(earlier) > 0 && len(l) > 0 && &l[0] == &earlier[0] {
 		return l[min(len(l), len(earlier))-1:]
@@ -179,7 +180,7 @@ func (l Lines) since(earlier Lines) Lines {
 	return l
 }
 
-// StoredLog returns the step log as this worker has last read or written it, and whether it has.
+// StoredLog returns the step log as this worker has last read or written it. The flag is false if it has done neither.
 func (w *Writer) StoredLog() (Lines, bool) {
 	if stored := w.log.stored.Load(); stored != nil {
 		return slices.Clip(*stored), true
@@ -187,5 +188,5 @@ func (w *Writer) StoredLog() (Lines, bool) {
 	return nil, false
 }
 
-// DamagedLines returns how many lines of the stored log could not be read, once.
+// DamagedLines returns how many lines of the stored log could not be read, and resets that count.
 func (w *Writer) DamagedLines() int64 { return w.log.damaged.Swap(0) }

@@ -92,7 +92,7 @@ func TestADamagedLineCostsThatLine(t *testing.T) {
 	require.Equal(t, text, after)
 }
 
-// The other files of a run say which version they are, too; those of the first release say nothing.
+// The other files of a run record their format version, too; files of the first release record none.
 func TestResultsOfOtherVersions(t *testing.T) {
 	out := t.TempDir()
 	for format, refused := range map[string]bool{"": false, `"format":1,`: false, `"format":2,`: true} {
@@ -142,7 +142,7 @@ func TestConcurrentWritersLoseNoLine(t *testing.T) {
 }
 
 func TestAnInterruptedRunNamesTheModelThatIsKept(t *testing.T) {
-	for onTest, kept := range map[string]int{"yes": 0, "no": 10} {
+	for onTest, bestStep := range map[string]int{"yes": 0, "no": 10} {
 		out, r := t.TempDir(), recipe.Default()
 		r.Model.Pretrained = "published"
 		r.Eval.SelectOnTest = onTest
@@ -151,6 +151,6 @@ func TestAnInterruptedRunNamesTheModelThatIsKept(t *testing.T) {
 		require.NoError(t, os.WriteFile(JournalFile(out), []byte(fmt.Sprintf(line, 0, 0.5)+fmt.Sprintf(line, 10, 0.4)), 0o644))
 		result, err := ResultSoFar(out)
 		require.NoError(t, err)
-		require.EqualValues(t, kept, result.Best.Step)
+		require.EqualValues(t, bestStep, result.Best.Step)
 	}
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// line is a record as it stands in the log.
+// line is one record of the step log: its text, and the fields that merging and the history need.
 type line struct {
 	position int64
-	values   [2]float64 // equal in the lines of all workers that have computed the same
-	begins   bool       // a generation, and says why
-	notable  bool       // it says more than a point of the history
-	speed    float64    // in images per second
+	values   [2]float64 // loss and learning rate, or scores; equal for all workers that have computed the same
+	begins   bool       // the line begins a generation, and says why
+	notable  bool       // the line says more than a history.Point can hold
+	speed    float64    // images per second
 	text     []byte
 }
 
@@ -34,7 +34,7 @@ func newLine(rec *scoring.StepRecord, text []byte) line {
 	return l
 }
 
-// position orders the lines of a log: that of a step, then that of the evaluation of its state.
+// position returns the sort key of a log line: a step's line comes first, then the line of that step's evaluation.
 func position(step run.Step, evaluated bool) int64 {
 	if evaluated {
 		return 2*int64(step) + 1
@@ -48,7 +48,7 @@ func (l line) step() int64        { return l.position / 2 }
 // Lines are lines of a run's log, in their order. A copy of the slice never changes, so another goroutine can read it.
 type Lines []line
 
-// Add appends a record. Those of its position and later, of a state that was lost, are forgotten.
+// Add appends a record. It first drops the lines at the record's position and later, which belong to a state that was lost.
 func (l *Lines) Add(rec scoring.StepRecord) error {
 	rec.Format = logFormat
 	text, err := json.Marshal(rec)
@@ -82,7 +82,8 @@ func (l Lines) find(at int64) (int, bool) {
 // UpTo returns the lines up to a step and its evaluation.
 func (l Lines) UpTo(step run.Step) Lines { return slices.Clip(l[:l.from(position(step+1, false))]) }
 
-// Excerpt returns the lines from a step on, and the earlier ones that a result reports: the first, the best and the last evaluation.
+// Excerpt returns the lines from the step first on, and the earlier lines that a result reports: the first, the best and the last
+// evaluation.
 func (l Lines) Excerpt(first, best run.Step) Lines {
 	last := int64(-1)
 	for _, one := range l {
@@ -91,16 +92,16 @@ func (l Lines) Excerpt(first, best run.Step) Lines {
 		}
 	}
 	reported := []int64{position(0, true), position(best, true), last}
-	var kept Lines
+	var excerpt Lines
 	for _, one := range l {
 		if one.position >= position(first, false) || slices.Contains(reported, one.position) {
-			kept = append(kept, one)
+			excerpt = append(excerpt, one)
 		}
 	}
-	return kept
+	return excerpt
 }
 
-// With returns the lines of both. Where both have one, that of the others counts.
+// With returns the union of l and others. Where both have a line at a position, the line of others wins.
 func (l Lines) With(others Lines) Lines { return slices.Concat(others, l).ordered() }
 
 // ordered sorts lines in place, and keeps the first of each position.
@@ -122,7 +123,7 @@ func (l Lines) Text() (text []byte) {
 	return text
 }
 
-// Records returns what the lines say.
+// Records decodes the lines.
 func (l Lines) Records() []scoring.StepRecord {
 	records := make([]scoring.StepRecord, len(l))
 	for i, one := range l {
@@ -131,7 +132,8 @@ func (l Lines) Records() []scoring.StepRecord {
 	return records
 }
 
-// Notable returns the records that a result needs: those of evaluations, of steps that have replaced images, and of the last step.
+// Notable returns the records that a result needs: the notable lines, such as evaluations and steps that have replaced images,
+// and the last step.
 func (l Lines) Notable() []scoring.StepRecord {
 	var notable Lines
 	for _, one := range l {
@@ -142,7 +144,7 @@ func (l Lines) Notable() []scoring.StepRecord {
 	return notable.Records()
 }
 
-// History returns how the run went. It decodes only the notable lines.
+// History returns the run's history. It decodes only the notable lines.
 func (l Lines) History() (h history.Run) {
 	for i, one := range l {
 		if one.notable {
@@ -160,7 +162,7 @@ func ParseLines(text []byte) (Lines, error) {
 	return l, err
 }
 
-// parseLog returns the whole lines of a log, which share its memory, and the number of damaged ones.
+// parseLog returns the complete lines of a log, which share its memory, and the number of damaged lines.
 func parseLog(log []byte, name string) (l Lines, damaged int, err error) {
 	err = eachLine(bytes.NewReader(log), name, func(text []byte, rec *scoring.StepRecord) {
 		if rec == nil {

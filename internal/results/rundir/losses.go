@@ -18,14 +18,14 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// The losses before a checkpoint follow from all that has led to it, also from the images and from keys that a resume may change. They
-// stay in the step log when the run trains on, so they tell that run from another one long after the checkpoint is deleted.
+// The losses before a checkpoint depend on everything that has led to it, including the images and the keys that a resume may
+// change. They stay in the step log when the run trains on, so they identify that run long after the checkpoint is deleted.
 
-// LossDigest identifies the losses of the RecentSteps up to a step, in the run that has the checkpoint m at an address. A run that has
-// not come so far gives those up to its end. The digest is empty if the log has a gap there, or cannot be read. Only a bucket that does
-// not answer is an error, since it may have the log.
+// LossDigest hashes the losses of the RecentSteps up to a step, in the run that has the checkpoint m at an address. For a run
+// that has not reached the step, it hashes the losses up to the run's end. The digest is empty if the log has a gap there, or
+// cannot be read. Only a bucket that does not answer is an error, since it may have the log.
 func LossDigest(ctx context.Context, address string, m checkpoint.Manifest, step run.Step) (string, error) {
-	excerpt, _ := readExcerpt(m) // a best model has none, nor has a checkpoint of an earlier release
+	excerpt, _ := readExcerpt(m) // a best model has no excerpt, nor has a checkpoint of an earlier release
 	recent := excerpt.Records()
 	digest := digestLosses(recent, step)
 	if digest != "" || RunOf(address) == "" {

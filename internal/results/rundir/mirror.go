@@ -18,18 +18,19 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// Mirror is an output folder in an object store, or a folder of several, of which a process has a part in a folder of this machine. It
-// is nil, and has nothing to do, if the output folder is on this machine.
+// Mirror is an output folder in an object store, or a folder of several such, together with a local folder in which a process
+// has copies of some of its files. A nil *Mirror stands for a local output folder, and has nothing to copy.
 type Mirror struct {
 	*bucket.Folder
 	local string
-	temp  *scratch.Folder // around local; nil unless OpenMirror has made it
+	temp  *scratch.Folder // the temporary folder that contains local; nil unless OpenMirror has made it
 }
 
-// telling are the files that tell how a run went; the step log and those after it are written by workers alone.
-var telling = []string{recipeName, splitName, logName, neighboursName, analysisName, EvaluatedQueries, TestedQueries, InitialQueries, resultName}
+// runFiles are the files that describe how a run went. Only workers write logName and the files after it, so Push skips them.
+var runFiles = []string{recipeName, splitName, logName, neighboursName, analysisName, EvaluatedQueries, TestedQueries, InitialQueries, resultName}
 
-// OpenMirror makes a folder of this machine stand for the output folder if that is in an object store.
+// OpenMirror returns a mirror if *out is in an object store, and then sets *out to the mirror's local folder. Otherwise it
+// returns nil.
 func OpenMirror(ctx context.Context, out *string) (*Mirror, error) {
 	if !bucket.Is(*out) {
 		return nil, nil
@@ -50,10 +51,10 @@ func OpenMirror(ctx context.Context, out *string) (*Mirror, error) {
 	return m, nil
 }
 
-// Scratch is a folder for the workers of this machine.
+// Scratch returns a temporary folder for the workers of this machine.
 func (m *Mirror) Scratch() string { return filepath.Dir(m.local) }
 
-// Close copies what is left to the store, and deletes the folder of this machine if that was possible.
+// Close uploads what is left to the store. If that succeeds, it deletes the local folder.
 func (m *Mirror) Close(ctx context.Context) error {
 	if m == nil {
 		return nil
@@ -65,7 +66,7 @@ func (m *Mirror) Close(ctx context.Context) error {
 	return m.temp.Remove()
 }
 
-// Pull brings here what the files in the store tell of runs.
+// Pull downloads the files that describe the runs in the store: runFiles, notes and log segments, but no checkpoints.
 func (m *Mirror) Pull(ctx context.Context) error {
 	if m == nil {
 		return nil
@@ -77,13 +78,13 @@ func (m *Mirror) Pull(ctx context.Context) error {
 	for _, file := range files {
 		local := filepath.Join(m.local, filepath.FromSlash(file))
 		switch name := path.Base(file); {
-		case slices.Contains(telling, name):
+		case slices.Contains(runFiles, name):
 			err = errors.Join(err, m.Get(ctx, file, local))
 		case name == NotesName:
-			if _, missing := os.Stat(local); missing != nil { // this process adds to its copy
+			if _, missing := os.Stat(local); missing != nil { // an existing copy stays, because this process adds to it
 				err = errors.Join(err, m.Get(ctx, file, local))
 			}
-		case name == manifestName: // only their names tell that there is a run
+		case name == manifestName: // an empty folder of checkpoints shows that there is a run
 			err = errors.Join(err, os.MkdirAll(filepath.Dir(filepath.Dir(local)), 0o777))
 		}
 	}
@@ -95,7 +96,7 @@ func (m *Mirror) Push(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
-	others := append([]string{coordinatorName, clusterName, segmentsName}, telling[2:]...)
+	others := append([]string{coordinatorName, clusterName, segmentsName}, runFiles[2:]...)
 	return filepath.WalkDir(m.local, func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -111,7 +112,7 @@ func (m *Mirror) Push(ctx context.Context) error {
 	})
 }
 
-// After returns where the newest checkpoint of a run is, if it is of a later step than the one given, or "".
+// After returns the address of a run's newest checkpoint if that is later than step, and otherwise "".
 func (m *Mirror) After(ctx context.Context, out string, step int64) (address string, err error) {
 	if m == nil {
 		return checkpoint.After(Checkpoints(out), step)
@@ -119,7 +120,8 @@ func (m *Mirror) After(ctx context.Context, out string, step int64) (address str
 	return checkpoint.Newest(ctx, m.Folder, bucket.Name(Checkpoints(out), m.local), step)
 }
 
-// ResumeFrom returns the newest checkpoint that can be used, if there is one. An older one leads to the same result.
+// ResumeFrom returns the newest checkpoint that can be used, if there is one. Resuming from an older checkpoint leads to the
+// same result.
 func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, skipped []checkpoint.Skipped, err error) {
 	address, skipped, err = checkpoint.Find(Checkpoints(out))
 	if m != nil {
@@ -134,12 +136,12 @@ func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, sk
 	return "", nil, fmt.Errorf("%w; start from the beginning in another folder, with --out", err)
 }
 
-// RemoveResult deletes the result of a run that goes on.
+// RemoveResult deletes the result of a run that is being continued.
 func (m *Mirror) RemoveResult(ctx context.Context, out string) error {
 	return m.remove(ctx, ResultFile(out))
 }
 
-// remove deletes a file here and in the store.
+// remove deletes a file locally and in the store.
 func (m *Mirror) remove(ctx context.Context, file string) error {
 	err := os.Remove(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -151,7 +153,7 @@ func (m *Mirror) remove(ctx context.Context, file string) error {
 	return m.Delete(ctx, bucket.Name(file, m.local))
 }
 
-// Claims is where the claims on an output folder are.
+// Claims returns the claim.Folder of an output folder.
 func (m *Mirror) Claims(out string) *claim.Folder {
 	if m == nil {
 		return claim.OnDisk(out)
@@ -159,7 +161,7 @@ func (m *Mirror) Claims(out string) *claim.Folder {
 	return claim.InStore(m.Folder, bucket.Name(out, m.local))
 }
 
-// Address is where others find a file or folder of the output.
+// Address returns where other processes find a file or folder of the output.
 func (m *Mirror) Address(file string) string {
 	if m == nil {
 		return file
@@ -167,7 +169,7 @@ func (m *Mirror) Address(file string) string {
 	return m.Of(file, m.local)
 }
 
-// Fetch brings here what an object store tells of a run, and returns the folder.
+// Fetch downloads the files that describe a run in an object store, as Pull does, and returns the local folder.
 func Fetch(ctx context.Context, address string) (local string, err error) {
 	f, err := bucket.Open(ctx, address)
 	if err != nil {
@@ -175,7 +177,7 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	m := &Mirror{Folder: f, local: f.Copies()}
-	for _, name := range append([]string{NotesName}, telling...) { // which may be gone
+	for _, name := range append([]string{NotesName}, runFiles...) { // which may be gone
 		if err := os.RemoveAll(filepath.Join(m.local, name)); err != nil {
 			return "", err
 		}
@@ -183,7 +185,7 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 	return m.local, m.Pull(ctx)
 }
 
-// A run that goes on deletes old checkpoints, so that a file can be gone before its turn comes.
+// fetchTries is how often Copy starts over. An active run deletes old checkpoints, so a listed file can be gone before it is copied.
 const fetchTries = 5
 
 // Copy copies all that is in a folder of an object store, as it was when it was listed.

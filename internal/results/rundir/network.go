@@ -18,9 +18,9 @@ import (
 // ModelFile is the file of a checkpoint that has the network.
 const ModelFile = "model"
 
-// FindCheckpoint returns the checkpoint that a folder stands for: itself, the newest in it, or, of a run's
-// output folder, the refitted one, the best, or else the newest. It never takes an older one for one that is damaged. Of an address in an
-// object store it returns the path of a copy.
+// FindCheckpoint returns the checkpoint that a folder stands for: the folder itself, or the newest checkpoint in it. For a run's
+// output folder it is the refitted model, the best model, or else the newest checkpoint. It never falls back to an older
+// checkpoint if that one is damaged. For an address in an object store it returns the path of a local copy.
 func FindCheckpoint(folder string) (local string, err error) {
 	if bucket.Is(folder) {
 		return fetchCheckpoint(folder)
@@ -48,7 +48,7 @@ func fetchCheckpoint(address string) (local string, err error) {
 	})
 }
 
-// firstOf returns the newest checkpoint of the first folder that has one.
+// firstOf returns the newest checkpoint in the first of dirs that has a checkpoint. asked is the folder's name in errors.
 func firstOf(asked string, dirs []string, newest func(dir string) (string, []checkpoint.Skipped, error)) (string, error) {
 	for _, dir := range dirs {
 		path, skipped, err := newest(dir)
@@ -74,7 +74,7 @@ func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Re
 	return path, m, r, err
 }
 
-// StoredRecipe returns the recipe of the run in an output folder as its own checkpoints have it, and not those of its refit.
+// StoredRecipe returns the recipe of the run in an output folder from the run's own checkpoints, not from those of its refit.
 func StoredRecipe(out string) (r *recipe.Recipe, err error) {
 	for _, folder := range []string{vfs.Join(out, bestName), vfs.Join(out, checkpointsName), out} {
 		if _, _, r, err = Checkpoint(folder); err == nil {
@@ -84,7 +84,8 @@ func StoredRecipe(out string) (r *recipe.Recipe, err error) {
 	return r, err
 }
 
-// BeforeRefit returns the name of the model that was tested before the one that a name stands for was refitted, or else the name.
+// BeforeRefit takes a name that stands for a refitted model, and returns the name of the model that was tested before the refit.
+// Any other name is returned unchanged.
 func BeforeRefit(name string) string {
 	if bucket.Is(name) {
 		run := inRefit.ReplaceAllString(name, "")

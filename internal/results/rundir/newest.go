@@ -32,8 +32,8 @@ func (w *Writer) steps(dir string) (steps []int64, err error) {
 	return listSteps(w.ctx, w.output, dir)
 }
 
-// ahead returns the step of the newest checkpoint if that is later than the given one, and otherwise 0. Those that this worker has
-// found damaged do not count.
+// ahead returns the step of the newest checkpoint if that is later than the given step, and otherwise 0. Checkpoints that this
+// worker has found damaged do not count.
 func (w *Writer) ahead(of run.Step) (newest int64, err error) {
 	steps, err := w.steps(checkpointsName)
 	for _, step := range steps {
@@ -44,7 +44,7 @@ func (w *Writer) ahead(of run.Step) (newest int64, err error) {
 	return newest, err
 }
 
-// manifest reads that of the checkpoint of a step.
+// manifest reads the manifest of the checkpoint of a step.
 func (w *Writer) manifest(step int64) (m checkpoint.Manifest, err error) {
 	text, _, err := w.read(path.Join(stepName(checkpointsName, step), manifestName))
 	if err != nil {
@@ -57,7 +57,8 @@ func (w *Writer) manifest(step int64) (m checkpoint.Manifest, err error) {
 	return m, err
 }
 
-// Describe returns the address and the manifest of the newest checkpoint, with some of its small files. It reads no weights.
+// Describe returns the address and the manifest of the newest checkpoint, with the small tensor files named in groups. It reads
+// no weights.
 func (w *Writer) Describe(groups ...string) (address string, c Contents, err error) {
 	step, err := w.ahead(0)
 	if step == 0 {
@@ -92,25 +93,25 @@ func (w *Writer) readTensors(name string, want checkpoint.File) ([]checkpoint.Te
 // Fetched is a verified checkpoint on this machine.
 type Fetched struct {
 	Folder  string
-	Address string               // in the output
-	Skipped []checkpoint.Skipped // the newer ones that cannot be used
+	Address string               // where the checkpoint is in the output
+	Skipped []checkpoint.Skipped // the newer checkpoints that cannot be used
 
 	copies string // the temporary folder of a download
 }
 
 // Release deletes what was downloaded.
 func (f Fetched) Release() {
-	_ = os.RemoveAll(f.copies) // the worker's own folder is temporary
+	_ = os.RemoveAll(f.copies) // a leftover does no harm, since the worker's own folder is temporary
 }
 
-// Fetch returns the newest usable checkpoint, if that is of a later step than the given one. Otherwise the error is checkpoint.ErrNone.
-// It may run beside Store and itself. Release must be called, also after an error.
+// Fetch returns the newest usable checkpoint, if that is later than the step after. Otherwise the error is checkpoint.ErrNone.
+// It may run concurrently with Store and with itself. Release must be called, also after an error.
 func (w *Writer) Fetch(ctx context.Context, after run.Step) (f Fetched, err error) {
-	if w.kept == nil {
+	if w.remote == nil {
 		f.Folder, f.Skipped, err = checkpoint.Find(Checkpoints(w.out))
 	} else {
 		f.copies = filepath.Join(w.out, "loading", rand.Text())
-		f.Folder, f.Skipped, err = checkpoint.Fetch(ctx, w.kept.Folder, checkpointsName, f.copies, int64(after)+1, math.MaxInt64)
+		f.Folder, f.Skipped, err = checkpoint.Fetch(ctx, w.remote.Folder, checkpointsName, f.copies, int64(after)+1, math.MaxInt64)
 	}
 	for _, s := range f.Skipped {
 		if step, ok := checkpoint.StepOf(filepath.Base(s.Path)); ok {

@@ -15,7 +15,7 @@ import (
 // NotesName is the file of an output folder that has the run's warnings and remarks.
 const NotesName = "notes.json"
 
-// mostNotes bounds that file for a run whose workers fail again and again.
+// mostNotes limits the number of notes, for a run whose workers fail again and again.
 const mostNotes = 200
 
 // ReadNotes returns the warnings and remarks of the run in a folder. A run whose file is missing or damaged has none.
@@ -28,10 +28,10 @@ func ReadNotes(folder string) []event.Event {
 	return all
 }
 
-// Notes keeps the warnings and remarks of a run for its report. Several goroutines may use it; nil keeps nothing.
+// Notes keeps the warnings and remarks of a run for its report. Several goroutines may use it; a nil *Notes keeps nothing.
 type Notes struct {
 	mu     sync.Mutex
-	folder string // empty until the run has one
+	folder string // the run's output folder; empty until KeepIn
 	all    []event.Event
 }
 
@@ -46,7 +46,7 @@ func (n *Notes) Add(e event.Event) {
 	n.save()
 }
 
-// Warnings returns those so far.
+// Warnings returns the warnings that have been added so far.
 func (n *Notes) Warnings() []event.Event {
 	if n == nil {
 		return nil
@@ -56,14 +56,14 @@ func (n *Notes) Warnings() []event.Event {
 	return slices.DeleteFunc(slices.Clone(n.all), func(e event.Event) bool { return e.Kind != event.Warning })
 }
 
-// Has reports whether a sentence is that of an event so far.
+// Has reports whether the text of a kept event, written as a sentence, equals sentence.
 func (n *Notes) Has(sentence string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.ContainsFunc(n.all, func(e event.Event) bool { return usertext.Sentence(e.Text) == sentence })
 }
 
-// KeepIn saves the notes in an output folder from now on. Of those that are there, the lasting ones stay.
+// KeepIn saves the notes in an output folder from now on. Of the notes that are already there, only the lasting ones stay.
 func (n *Notes) KeepIn(folder string) {
 	if n == nil {
 		return

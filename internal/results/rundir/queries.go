@@ -19,7 +19,7 @@ const (
 	InitialQueries   = "initial_queries.json"
 )
 
-// NewQueries keeps the valid results of the queries of a split.
+// NewQueries returns the per-query scores of a split, for the queries whose results are valid.
 func NewQueries(step run.Step, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result) *scoring.Queries {
 	q := &scoring.Queries{Format: queriesFormat, Step: step, Digest: SearchDigest(split)}
 	for i, r := range results {
@@ -43,7 +43,7 @@ func QueriesFile(name string, q *scoring.Queries) (File, error) {
 	return File{name, text}, err
 }
 
-// ReadQueries reads one, which must be of the given step.
+// ReadQueries reads a file with per-query scores, which must be of the given step.
 func ReadQueries(out, name string, step run.Step) (*scoring.Queries, error) {
 	q, path := new(scoring.Queries), filepath.Join(out, name)
 	if err := readObject(path, "per-query scores", queriesFormat, q); err != nil {
@@ -55,7 +55,7 @@ func ReadQueries(out, name string, step run.Step) (*scoring.Queries, error) {
 	return q, nil
 }
 
-// FindQueries returns the per-query scores of an evaluation. They are nil if no file has them, as in runs of earlier releases.
+// FindQueries returns the per-query scores of an evaluation, or nil if no file has them, as in runs of earlier releases.
 func FindQueries(out string, e *scoring.Evaluation) *scoring.Queries {
 	if e == nil {
 		return nil

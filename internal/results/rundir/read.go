@@ -19,8 +19,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The newest versions of the files of a run that this version reads. Those of the first release have none, which counts as 1. More keys
-// need no new version: who does not know them ignores them.
+// The newest format versions of a run's files that this release reads. Files of the first release have no version, which counts
+// as 1. Adding keys needs no new version, since readers ignore keys that they do not know.
 const (
 	logFormat        = 1
 	resultFormat     = 1
@@ -30,7 +30,7 @@ const (
 	SplitFormat      = 1
 )
 
-// readable says what to do with a file that a newer version has written. Nothing is lost as long as nobody writes there.
+// readable returns an error for a file that a newer release has written. Nothing is lost as long as nobody writes to its folder.
 func readable(path string, format, newest int) error {
 	if format <= newest {
 		return nil
@@ -38,7 +38,7 @@ func readable(path string, format, newest int) error {
 	return fmt.Errorf("%s was written by a newer metrix: it has format %d, and this version reads up to %d; use the newer one, or choose another output folder", path, format, newest)
 }
 
-// eachLine reads a step log to its end. A line that is damaged has no record; one that a crash has cut off is no line.
+// eachLine calls do for each line of a step log. rec is nil for a damaged line. A last line that a crash has cut off is skipped.
 func eachLine(log io.Reader, path string, do func(text []byte, rec *scoring.StepRecord)) error {
 	r := bufio.NewReader(log)
 	for {
@@ -48,7 +48,7 @@ func eachLine(log io.Reader, path string, do func(text []byte, rec *scoring.Step
 		}
 		rec := new(scoring.StepRecord)
 		invalid := json.Unmarshal(text, rec)
-		if err := readable(path, rec.Format, logFormat); err != nil { // first, as a newer one may have keys of other types
+		if err := readable(path, rec.Format, logFormat); err != nil { // checked first, since a newer format may have keys of other types
 			return err
 		}
 		if invalid != nil {
@@ -72,7 +72,7 @@ func ReadJournal(out string) (records []scoring.StepRecord, err error) {
 	return records, nil
 }
 
-// eachRecord passes on the records of ReadJournal, and holds only the segments in memory.
+// eachRecord calls do for each record that ReadJournal would return, and holds only the segments in memory.
 func eachRecord(out string, do func(*scoring.StepRecord)) error {
 	text, unread := readSegments(context.Background(), segmentsIn(out), os.ReadFile)
 	segments, _, invalid := parseLog(text, filepath.Join(out, segmentsName))
@@ -111,7 +111,7 @@ func eachRecord(out string, do func(*scoring.StepRecord)) error {
 	return nil
 }
 
-// checkLog refuses to continue the log of a newer version, by its last lines.
+// checkLog refuses to continue a step log that a newer release has written. It reads only the last lines.
 func checkLog(out string) error {
 	f, err := os.Open(currentLog(JournalFile(out)))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -130,13 +130,13 @@ func checkLog(out string) error {
 	return eachLine(io.NewSectionReader(f, from, tail), f.Name(), func([]byte, *scoring.StepRecord) {})
 }
 
-// ReadHistory is the history of the run in an output folder, by its step log.
+// ReadHistory returns the history of the run in an output folder, from its step log.
 func ReadHistory(out string) (*history.Run, error) {
 	c := &history.Run{Folder: out}
 	return c, eachRecord(out, func(rec *scoring.StepRecord) { AddTo(c, rec) })
 }
 
-// readObject reads a file that holds one JSON object, of which what names it to people.
+// readObject decodes a file that holds one JSON object. what names the file in errors, and newest is the newest readable format.
 func readObject(path, what string, newest int, into any) error {
 	b, err := os.ReadFile(disk.Fresh(path))
 	if err != nil {
@@ -145,7 +145,7 @@ func readObject(path, what string, newest int, into any) error {
 	var version struct {
 		Format int `json:"format"`
 	}
-	_ = json.Unmarshal(b, &version) // the next line says what is wrong
+	_ = json.Unmarshal(b, &version) // the next line reports invalid JSON
 	err = json.Unmarshal(b, into)
 	if err := readable(path, version.Format, newest); err != nil {
 		return err
@@ -156,7 +156,7 @@ func readObject(path, what string, newest int, into any) error {
 	return nil
 }
 
-// writeObject writes one.
+// writeObject writes a file durably. what names the file in errors.
 func writeObject(path, what string, text []byte) error {
 	if err := disk.WriteDurably(path, text); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
@@ -179,7 +179,7 @@ func Finished(out string) bool {
 	return err == nil && r.Ended()
 }
 
-// ResultSoFar reads the result of the run in an output folder, or, if it is not finished, what its step log tells.
+// ResultSoFar reads the result of the run in an output folder. For an unfinished run it builds a result from the step log.
 func ResultSoFar(out string) (*scoring.Result, error) {
 	if r, err := ReadResult(out); !errors.Is(err, fs.ErrNotExist) {
 		return r, err
@@ -189,7 +189,7 @@ func ResultSoFar(out string) (*scoring.Result, error) {
 		return nil, err
 	}
 	begun, _ := Begun(out)
-	if begun == nil { // on a cluster only the checkpoints have it
+	if begun == nil { // on a cluster only the checkpoints have the recipe
 		begun, _ = StoredRecipe(out)
 	}
 	r, best, begun := new(scoring.Result), scoring.Selection{Best: -1}, cmp.Or(begun, recipe.Default())
@@ -199,15 +199,15 @@ func ResultSoFar(out string) (*scoring.Result, error) {
 		r.Steps, r.Epochs, r.World = last.Step, last.Epoch+1, last.Workers
 	}
 	for _, rec := range records {
-		r.ImagesPerSecond = cmp.Or(rec.ImagesPerSecond, r.ImagesPerSecond) // the last one; evaluations have none
+		r.ImagesPerSecond = cmp.Or(rec.ImagesPerSecond, r.ImagesPerSecond) // keeps the last speed; the records of evaluations have none
 	}
 	return r, nil
 }
 
-// neighboursJSON is what stands in neighbours.json.
+// neighboursJSON is the content of neighbours.json.
 type neighboursJSON struct {
 	*history.Neighbours
-	Format int `json:"format,omitempty"` // 0 in that of the first release
+	Format int `json:"format,omitempty"` // 0 in files of the first release
 }
 
 // ReadNeighbours reads the sample neighbours of the last evaluation of the run in an output folder.
@@ -229,7 +229,7 @@ func AddTo(c *history.Run, rec *scoring.StepRecord) {
 	}
 	if e := rec.Evaluation; e != nil {
 		c.Images = e.Images
-		if e.Metrics.Queries > 0 { // a catalogue without test images has none
+		if e.Metrics.Queries > 0 { // a catalogue without test images has no queries
 			score := history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR}
 			if chosen := e.Chosen(); chosen != nil {
 				score.Head = chosen.String()

@@ -15,11 +15,12 @@ import (
 // reservation names the file that says that a stopped worker is writing the checkpoint of a step.
 func reservation(step int64) string { return fmt.Sprintf(".saving-%d", step) }
 
-// Reserve reports whether this is the first of the workers that were stopped together to write a checkpoint. Their steps differ by one at
-// most. In an object store two that ask at once can both be first, and then write the same bits. release must be called.
+// Reserve elects one of the workers that were stopped together to write the checkpoint, and reports whether it is this worker.
+// Their steps differ by one at most. In an object store two workers that ask at once can both be first, and then write the same
+// bits. release must be called.
 func (w *Writer) Reserve(ctx context.Context, step int64) (first bool, release func()) {
-	if w.kept != nil {
-		return w.kept.reserve(ctx, step)
+	if w.remote != nil {
+		return w.remote.reserve(ctx, step)
 	}
 	path := func(step int64) string { return filepath.Join(w.out, reservation(step)) }
 	for _, other := range []int64{step - 1, step + 1} {
@@ -30,16 +31,16 @@ func (w *Writer) Reserve(ctx context.Context, step int64) (first bool, release f
 	if err := os.Mkdir(path(step), 0o777); err != nil {
 		return !errors.Is(err, fs.ErrExist), func() {}
 	}
-	written, _ := checkpoint.After(Checkpoints(w.out), step-1) // one that cannot be read does not count
+	written, _ := checkpoint.After(Checkpoints(w.out), step-1) // a checkpoint that cannot be read does not count
 	return written == "", func() { _ = os.Remove(path(step)) }
 }
 
-func (k *kept) reserve(ctx context.Context, step int64) (first bool, release func()) {
+func (k *remote) reserve(ctx context.Context, step int64) (first bool, release func()) {
 	if k.reserved(ctx, step-1, step+1) {
 		return false, func() {}
 	}
 	err := k.patience.ask(ctx, func(ctx context.Context) error { return k.WriteSmall(ctx, reservation(step), nil) })
-	if err != nil { // a store throttles those who write the same name after the first
+	if err != nil { // a store throttles later writers of the same name
 		return !k.reserved(ctx, step, step), func() {}
 	}
 	written, _ := k.newest(ctx, step-1)
@@ -49,7 +50,7 @@ func (k *kept) reserve(ctx context.Context, step int64) (first bool, release fun
 }
 
 // reserved reports whether the store is known to have a reservation of a step from first to last.
-func (k *kept) reserved(ctx context.Context, first, last int64) bool {
+func (k *remote) reserved(ctx context.Context, first, last int64) bool {
 	err := k.patience.ask(ctx, func(ctx context.Context) (err error) {
 		for step := first; step <= last; step++ {
 			_, err = k.Look(ctx, reservation(step))

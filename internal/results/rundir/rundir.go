@@ -1,7 +1,10 @@
-// Package rundir is the output folder of a run: which files it has, how they are read, and how they are written, each whole
-// or not at all. The folder is on a disk, or in an object store, of which each process then has copies in a folder of its own.
+// Package rundir manages the output folder of a run: which files it has, how they are read, and how each is written atomically.
+// The folder is on a disk or in an object store, and an "address" is its path or its URL. With a store, each process has copies
+// of the files in a local folder of its own.
 //
-// Workers write through a Writer. Commands only read, and bring the files here with a Mirror if they are in a store.
+// Workers write through a Writer. Commands only read, and download the files with a Mirror if they are in a store.
+//
+// The step log, or journal, has a line of JSON for each training step and each evaluation.
 package rundir
 
 import (
@@ -21,29 +24,30 @@ import (
 
 // The files of an output folder.
 const (
-	recipeName      = "recipe.yaml"     // with every key
+	recipeName      = "recipe.yaml"     // the resolved recipe, with every key
 	splitName       = "split.json"      // which images train, validate and test
-	logName         = "steps.jsonl"     // a StepRecord a line
-	neighboursName  = "neighbours.json" // of sample queries, after the last evaluation
-	predictionsName = "predictions.csv" // every query of the analysis below
+	logName         = "steps.jsonl"     // one StepRecord per line
+	neighboursName  = "neighbours.json" // neighbours of sample queries, after the last evaluation
+	predictionsName = "predictions.csv" // the prediction for every query of analysis.json
 	analysisName    = "analysis.json"   // errors and map for the report, once the run is finished
-	resultName      = "result.json"     // once the run is finished
+	resultName      = "result.json"     // written once the run is finished
 	reportName      = "report.html"
-	manifestName    = "manifest.json" // of each checkpoint
-	clusterName     = "cluster.json"  // where the coordinators of the run answer, while it goes on
+	manifestName    = "manifest.json" // in the folder of each checkpoint
+	clusterName     = "cluster.json"  // how to reach the run's coordinators, while it is active
 )
 
-// Its folders.
+// The subfolders of an output folder.
 const (
 	checkpointsName = "checkpoints"
-	twinName        = "plain"         // the folder of the run without mixing that a recipe with compare asks for
-	refitName       = "refit"         // that of the run on all images, after one that held some out
+	twinName        = "plain"         // the run without mixup that a recipe with compare asks for
+	refitName       = "refit"         // the run on all images, after a run that held some out
 	bestName        = "best"          // the checkpoint that Selection has chosen
 	segmentsName    = "steps.pending" // lines that the step log lacks so far
 	coordinatorName = "coordinator"
-	logsName        = "logs" // of the workers that metrix train has started
+	logsName        = "logs" // logs of the workers that metrix train has started
 )
 
+// These functions return the paths of the files and subfolders of an output folder.
 func JournalFile(out string) string { return filepath.Join(out, logName) }
 func ResultFile(out string) string  { return filepath.Join(out, resultName) }
 func ReportFile(out string) string  { return filepath.Join(out, reportName) }
@@ -91,8 +95,8 @@ func FetchRecipe(ctx context.Context, address string) (r *recipe.Recipe, err err
 	return r, err
 }
 
-// Begun is ReadRecipe for who goes on with a run. It returns nil if there is no recipe, or one that a crash cut off: the
-// checkpoints have it as well. A whole recipe that this release cannot read is an error, so that nobody replaces it.
+// Begun is ReadRecipe for callers that continue a run. It returns nil if there is no recipe, or one that a crash has cut off: the
+// checkpoints have the recipe as well. A complete recipe that this release cannot read is an error, so that nobody replaces it.
 func Begun(out string) (*recipe.Recipe, error) {
 	r, err := readTrainable(out)
 	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) {
@@ -104,16 +108,16 @@ func Begun(out string) (*recipe.Recipe, error) {
 	return r, nil
 }
 
-// hasWholeRecipe reports whether the recipe of a run reaches its last section, and ends with a line.
+// hasWholeRecipe reports whether the recipe file of a run reaches its last section, and ends with a newline.
 func hasWholeRecipe(out string) bool {
-	text, _ := os.ReadFile(filepath.Join(out, recipeName)) // a missing one is not whole
+	text, _ := os.ReadFile(filepath.Join(out, recipeName)) // a missing file is not whole
 	return bytes.Contains(text, []byte("\nengine:\n  ")) && bytes.HasSuffix(text, []byte("\n"))
 }
 
 // WriteRecipe writes the recipe of a run.
 func WriteRecipe(out string, r *recipe.Recipe) error {
 	path, text := filepath.Join(out, recipeName), r.Canonical()
-	if old, _ := os.ReadFile(disk.Fresh(path)); bytes.Equal(old, text) { // so a new leader can take over while the disk is full
+	if old, _ := os.ReadFile(disk.Fresh(path)); bytes.Equal(old, text) { // not rewritten, so that a new leader can take over while the disk is full
 		return nil
 	}
 	if err := disk.WriteDurably(path, text); err != nil {

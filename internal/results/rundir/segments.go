@@ -16,11 +16,11 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// An object cannot be appended to. So the new lines of a long log go into segments: immutable objects in a folder beside it. The lines
-// of a run are those of its log and of all segments. Where both have a line, that of the log counts.
+// An object cannot be appended to. So the new lines of a long log go into segments: immutable objects in a folder beside it. The
+// lines of a run are the lines of its log and of all segments. Where both have a line, the log's line wins.
 //
-// Compaction writes the whole log, and then deletes the segments that went into it. A reader therefore takes the segments first, and
-// skips those that are gone. A disk has segments only in the copy of such a run.
+// Compaction writes the whole log, and then deletes the segments that went into it. A reader therefore reads the segments first,
+// and skips any that are gone. On a disk, segments occur only in the copy of a run from an object store.
 
 // segmentShare says that a log is compacted when its segments exceed a quarter of it. Each line is then uploaded up to seven times.
 const segmentShare = 4
@@ -28,7 +28,7 @@ const segmentShare = 4
 // segmentRequests is how many segments are read or deleted at a time.
 const segmentRequests = 32
 
-// newSegment names a segment that begins with a line.
+// newSegment returns a unique name for a segment that begins with the line first.
 func newSegment(first line) string {
 	return fmt.Sprintf("%s/%012d-%s.jsonl", segmentsName, first.step(), rand.Text()[:12])
 }
@@ -47,7 +47,7 @@ func segmentsIn(out string) (paths []string) {
 	return paths
 }
 
-// readSegments returns the text of those of some segments that still exist.
+// readSegments returns the joined text of the named segments, and skips any that no longer exist.
 func readSegments(ctx context.Context, names []string, read func(name string) ([]byte, error)) ([]byte, error) {
 	texts := make([][]byte, len(names))
 	err := parallel.Each(ctx, segmentRequests, len(names), func(i int) (err error) {
@@ -60,7 +60,7 @@ func readSegments(ctx context.Context, names []string, read func(name string) ([
 	return slices.Concat(texts...), err
 }
 
-// pullSegments makes the copies of segments those among some objects.
+// pullSegments makes the local copies of segments match the segments among objects: it downloads missing ones and deletes the rest.
 func (m *Mirror) pullSegments(ctx context.Context, objects []string) error {
 	missing := map[string]bool{}
 	for _, object := range objects {

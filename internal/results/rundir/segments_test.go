@@ -95,7 +95,7 @@ func TestSegmentsArePartOfTheLog(t *testing.T) {
 			store(t, killed, Batch{Progress: upTo(32)})
 			store(t, killed, Batch{Progress: upTo(34)})
 			require.Len(t, service.Snapshot(), 3)
-			mirror, copied := &Mirror{Folder: next.kept.Folder, local: t.TempDir()}, t.TempDir()
+			mirror, copied := &Mirror{Folder: next.remote.Folder, local: t.TempDir()}, t.TempDir()
 			require.NoError(t, mirror.Pull(t.Context()))
 			require.Equal(t, stepsOf(lines[:34].Records()), stepsIn(t, mirror.local))
 			require.NoError(t, Copy(t.Context(), mirror.Folder, copied))

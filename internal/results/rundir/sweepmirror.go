@@ -12,7 +12,7 @@ import (
 
 // This file has what a sweep does with the mirror of its folder. Each run stores its files through a mirror of its own.
 
-// PullScores brings here the result of one run and its per-query scores, if it has a result.
+// PullScores downloads the result of one run and its per-query scores, if the run has a result.
 func (m *Mirror) PullScores(ctx context.Context, out string) error {
 	if m == nil {
 		return nil
@@ -34,7 +34,7 @@ func (m *Mirror) PullScores(ctx context.Context, out string) error {
 	return nil
 }
 
-// PushFiles copies those of some files to the store that exist.
+// PushFiles uploads files to the store, and skips any that do not exist.
 func (m *Mirror) PushFiles(ctx context.Context, files ...string) error {
 	if m == nil {
 		return nil
@@ -50,7 +50,7 @@ func (m *Mirror) PushFiles(ctx context.Context, files ...string) error {
 	return nil
 }
 
-// Discard is Close that stores nothing. The copies of this machine may be older than the files of the store.
+// Discard is like Close, but uploads nothing. The local copies may be older than the files in the store.
 func (m *Mirror) Discard(ctx context.Context) error {
 	if m == nil {
 		return nil

@@ -15,12 +15,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Undo remembers what a command changes in an output folder before its workers train. Only these can tell whether they may resume the
-// run, and by then the folder has the new recipe, and has lost its result. The caller must hold the folder's claim throughout.
+// Undo remembers the files of an output folder that a command changes before its workers train. Only the workers can tell whether
+// they may resume the run, and by then the folder has the new recipe, and has lost its result. The caller must hold the folder's
+// claim throughout.
 type Undo struct {
 	out      string
 	stored   *Mirror
-	files    map[string]keptFile // by path
+	files    map[string]keptFile // the earlier contents, by path
 	logs     map[string]int64    // the sizes of the workers' logs
 	progress string
 }
@@ -38,7 +39,8 @@ type Undone struct{ error }
 
 func (u Undone) Unwrap() error { return u.error }
 
-// NewUndo returns nil for a folder in which no run has begun, or that has a file which this user cannot read.
+// NewUndo saves the current state of an output folder. It returns nil if no run has begun there, or if this user cannot read one
+// of the files.
 func NewUndo(out string, stored *Mirror) *Undo {
 	if !HasJournal(out) && !HasJournal(Twin(out)) {
 		return nil
@@ -75,22 +77,24 @@ func (u *Undo) find(patterns ...string) map[string]int64 {
 	return sizes
 }
 
-// replaceable are the files that a command writes itself. The coordinator has its log, and a folder for each snapshot.
+// replaceable returns the files that a command writes itself, with their sizes. They include the coordinator's log, and its
+// folder for each snapshot.
 func (u *Undo) replaceable() map[string]int64 {
 	patterns := []string{recipeName, splitName, resultName, NotesName}
-	if u.stored == nil { // a mirror does not fetch these
+	if u.stored == nil { // a mirror does not fetch these files
 		patterns = append(patterns, reportName, coordinatorName+"/*", coordinatorName+"/*/*/*")
 	}
 	return u.find(patterns...)
 }
 
-// progressNow changes once a worker has written a step, an evaluation or a checkpoint.
+// progressNow returns a fingerprint that changes once a worker has written a step, an evaluation or a checkpoint.
 func (u *Undo) progressNow() string {
 	return fmt.Sprint(u.find(logName, segmentsName+"/*", checkpointsName+"/*/"+manifestName))
 }
 
-// After takes the changes back if an error has ended the command before any training, and returns the error. That is done for a refusal,
-// and for the failure of a run that had finished, whose new logs stay. The workers and the coordinator must have stopped.
+// After takes the changes back if the error cause has ended the command before any training, and returns the error. It does so
+// after a refusal (see usererror), and after the failure of a run that had already finished. In the second case the new worker
+// logs stay. The workers and the coordinator must have stopped.
 func (u *Undo) After(ctx context.Context, cause error) error {
 	if u == nil || cause == nil || errors.As(cause, new(*claim.Taken)) {
 		return cause
@@ -116,13 +120,13 @@ func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 			err = errors.Join(err, u.stored.remove(ctx, path))
 		}
 	}
-	for path, kept := range u.files {
+	for path, saved := range u.files {
 		now, unread := os.ReadFile(path)
-		if unread == nil && bytes.Equal(now, kept.content) {
+		if unread == nil && bytes.Equal(now, saved.content) {
 			continue
 		}
-		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o777), disk.WriteDurably(path, kept.content))
-		_ = os.Chmod(path, kept.mode) // not every file system has modes
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o777), disk.WriteDurably(path, saved.content))
+		_ = os.Chmod(path, saved.mode) // not every file system has modes
 		if m := u.stored; m != nil {
 			err = errors.Join(err, m.Put(ctx, bucket.Name(path, m.local), path, ""))
 		}

@@ -20,10 +20,10 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Writer is the output folder as a worker has it. batch.go and journal.go have the rules by which it writes.
+// Writer is a worker's access to the output folder. batch.go and journal.go have the rules by which it writes.
 type Writer struct {
-	out  string // folder of this machine
-	kept *kept  // nil if that is the output folder
+	out    string  // the local folder
+	remote *remote // nil if out is the output folder itself
 
 	output vfs.Folder      // output is the output folder, wherever it is.
 	ctx    context.Context // ctx ends the requests to output.
@@ -39,19 +39,19 @@ type Writer struct {
 	closed    chan struct{}
 
 	damaged       sync.Map // has the steps of the checkpoints that could not be loaded
-	earlierResult string   // that the output had when this worker started
+	earlierResult string   // text of result.json when this worker started
 }
 
 type diskFaultsKey struct{}
 
-// WithDiskFaults is for simulations. A Writer of the returned context calls faults before each group of accesses to its disk, which that
-// may delay or fail.
+// WithDiskFaults is for simulations. A Writer of the returned context calls faults before each group of disk accesses, so that
+// faults can delay them or make them fail.
 func WithDiskFaults(ctx context.Context, faults func() error) context.Context {
 	return context.WithValue(ctx, diskFaultsKey{}, faults)
 }
 
-// NewWriter returns the writer of a folder. If a store is given, that has the output, and the folder is the worker's own and empty at
-// first. Close must be called.
+// NewWriter returns the writer of the folder out. If store is not nil, the store has the output, and out is the worker's own
+// staging folder, which is empty at first. Close must be called.
 func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker string) *Writer {
 	w := &Writer{out: out, events: tfevents.New(out), logInUse: make(chan struct{}, 1), closed: make(chan struct{})}
 	w.output, w.ctx = vfs.OnDisk(out), ctx
@@ -61,11 +61,11 @@ func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker str
 	}
 	w.log.file = &diskLog{path: JournalFile(out)}
 	if store != nil {
-		w.kept = &kept{Mirror: Mirror{Folder: store, local: out}, name: worker, uploaded: map[string]fs.FileInfo{}}
-		w.kept.ctx, w.kept.cancel = context.WithCancel(ctx)
-		w.kept.storing = bucket.WithUploadProgress(w.kept.ctx, w.kept.move)
-		w.output, w.ctx = vfs.InBucket(store), w.kept.ctx
-		w.log.file = &bucketLog{store: w.kept}
+		w.remote = &remote{Mirror: Mirror{Folder: store, local: out}, name: worker, uploaded: map[string]fs.FileInfo{}}
+		w.remote.ctx, w.remote.cancel = context.WithCancel(ctx)
+		w.remote.storing = bucket.WithUploadProgress(w.remote.ctx, w.remote.move)
+		w.output, w.ctx = vfs.InBucket(store), w.remote.ctx
+		w.log.file = &bucketLog{store: w.remote}
 	}
 	w.log.name = w.Address(JournalFile(out))
 	w.log.behind = func(step run.Step) (bool, error) {
@@ -77,8 +77,8 @@ func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker str
 
 // Close ends appending, and all requests to an object store. It may be called again.
 func (w *Writer) Close() {
-	if w.kept != nil {
-		w.kept.cancel()
+	if w.remote != nil {
+		w.remote.cancel()
 	}
 	w.closing.Do(func() {
 		close(w.closed)
@@ -90,25 +90,26 @@ func (w *Writer) Close() {
 	})
 }
 
-// Address is where others find a file or folder of the output, or the output itself.
+// Address returns where other processes find a file or folder of the output, or the output itself.
 func (w *Writer) Address(path string) string {
-	if w.kept == nil {
+	if w.remote == nil {
 		return path
 	}
-	return w.kept.Address(path)
+	return w.remote.Address(path)
 }
 
-// Check makes sure, before a worker joins, that it could write what a rank 0 has to, and may.
+// Check makes sure, before a worker joins, that it could do the writing of rank 0: the output is writable, and its step log is not
+// of a newer release. It also remembers the existing result.
 func (w *Writer) Check() error {
 	if err := w.Probe(); err != nil {
 		return err
 	}
-	result, _, _ := w.read(resultName) // one that cannot be read is reported when it is replaced
+	result, _, _ := w.read(resultName) // an unreadable result is reported when it is replaced
 	w.earlierResult = string(result)
 	return checkLog(w.out)
 }
 
-// Probe writes and deletes a small file. It may run beside Store.
+// Probe writes and deletes a small file. It may run concurrently with Store.
 func (w *Writer) Probe() error {
 	err := cmp.Or(w.reachDisk(), os.MkdirAll(w.out, 0o777))
 	if err == nil {
@@ -117,7 +118,7 @@ func (w *Writer) Probe() error {
 	if err != nil {
 		return fmt.Errorf("the output folder %s cannot be written: free space there or choose another folder: %w", w.out, err)
 	}
-	return w.kept.writable()
+	return w.remote.writable()
 }
 
 // find returns the path of the checkpoint or best model of a step, which it may fetch from the store; "" if there is none that can be used.
@@ -127,17 +128,17 @@ func (w *Writer) find(dir string, step int64) (path string, err error) {
 		if err == nil {
 			return path, nil
 		}
-		if errors.As(err, new(*fs.PathError)) { // it may be whole
+		if errors.As(err, new(*fs.PathError)) { // the checkpoint may be intact
 			return "", err
 		}
 	}
-	if w.kept == nil { // a share that is away has lost nothing
+	if w.remote == nil { // an unreachable network share is an error, not a lost checkpoint
 		if _, err := os.ReadDir(filepath.Join(w.out, dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}
 		_, err := os.Stat(currentLog(JournalFile(w.out)))
 		return "", err
 	}
-	path, _, err = checkpoint.Fetch(w.kept.ctx, w.kept.Folder, dir, w.out, step, step)
+	path, _, err = checkpoint.Fetch(w.remote.ctx, w.remote.Folder, dir, w.out, step, step)
 	return path, err
 }

@@ -9,7 +9,7 @@ import (
 // runs that began from the checkpoint know it by the manifest's hash.
 type Amendment struct {
 	Format int `json:"format"`
-	// Threshold is that for "unknown"; nil for none.
+	// Threshold is the similarity below which a search answers "unknown"; nil for none.
 	Threshold *float64 `json:"threshold"`
 	// OfRun is the threshold that the run has last asked for. Threshold differs from it after a calibration on other queries.
 	OfRun *float64 `json:"threshold_of_run"`

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Verdict says how a candidate stands to its baseline.
+// Verdict says how a candidate compares with its baseline.
 type Verdict string
 
 // The verdicts. Level says that the difference can be chance.
@@ -57,7 +57,7 @@ func Compare(baseline, candidate Contender, pairedError *float64) *Comparison {
 // Points is the difference of two scores in points, as a reader gets it from their percentages with one decimal.
 func Points(before, after float64) float64 {
 	printed := func(score float64) float64 {
-		percent, _ := strconv.ParseFloat(fmt.Sprintf("%.1f", 100*score), 64) // of a number
+		percent, _ := strconv.ParseFloat(fmt.Sprintf("%.1f", 100*score), 64) // cannot fail, since the text is a number
 		return percent
 	}
 	return printed(after) - printed(before)

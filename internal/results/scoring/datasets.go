@@ -13,20 +13,20 @@ type DatasetScores struct {
 	Metrics retrieval.Metrics `json:"metrics"`
 }
 
-// ByDataset sums up the results of each dataset's queries, sorted by name. It is nil if the queries name no dataset.
+// ByDataset summarises the results of each dataset's queries, sorted by name. It returns nil if the queries name no dataset.
 func ByDataset(results []retrieval.Result, queries retrieval.Rows, datasetOf func(query int) string, recall []int) (all []DatasetScores) {
-	places := map[string][]int32{}
+	indices := map[string][]int32{}
 	for q, result := range results {
 		if name := datasetOf(q); name != "" && result.Valid {
-			places[name] = append(places[name], int32(q))
+			indices[name] = append(indices[name], int32(q))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(places)) {
+	for _, name := range slices.Sorted(maps.Keys(indices)) {
 		var own []retrieval.Result
-		for _, q := range places[name] {
+		for _, q := range indices[name] {
 			own = append(own, results[q])
 		}
-		all = append(all, DatasetScores{name, summarize(own, queries.Select(places[name]), 0, recall)})
+		all = append(all, DatasetScores{name, summarize(own, queries.Select(indices[name]), 0, recall)})
 	}
 	return all
 }

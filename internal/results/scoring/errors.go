@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// NewEvaluation sums up the results of some queries, of which the first known are of classes that were trained on.
+// NewEvaluation summarises the results of queries. The first `known` queries are of classes that were trained on.
 func NewEvaluation(step run.Step, results []retrieval.Result, queries retrieval.Rows, known int, recall []int) *Evaluation {
 	e := &Evaluation{Step: step, Metrics: summarize(results, queries, 0, recall)}
 	if known > 0 && known < len(results) {
@@ -17,7 +17,8 @@ func NewEvaluation(step run.Step, results []retrieval.Result, queries retrieval.
 	return e
 }
 
-// summarize is retrieval.Summarize with what follows from the classes and groups of the queries, from the given one on.
+// summarize is retrieval.Summarize plus the figures that need the queries' classes and groups, such as standard errors.
+// results[0] belongs to the row first of queries.
 func summarize(results []retrieval.Result, queries retrieval.Rows, first int, recall []int) retrieval.Metrics {
 	m := retrieval.Summarize(results, recall)
 	var hits, precisions []Observation
@@ -36,7 +37,7 @@ func summarize(results []retrieval.Result, queries retrieval.Rows, first int, re
 	return m
 }
 
-// Observation is a score of one query. Those of one class, or of one group of related images, are not independent.
+// Observation is a score of one query. Observations of one class, or of one group of related images, are not independent.
 type Observation struct {
 	Class int32
 	Group int64
@@ -55,7 +56,7 @@ func Observe(queries retrieval.Rows, i int) Observation {
 	return o
 }
 
-// Is returns the observation with the value 1 or 0.
+// Is returns the observation with the value 1 if yes is true, and otherwise 0.
 func (o Observation) Is(yes bool) Observation {
 	o.Value = 0
 	if yes {
@@ -69,7 +70,7 @@ type Rate struct {
 	Count         int     `json:"count"`
 	Of            int     `json:"of"`
 	Classes       int     `json:"classes"`
-	StandardError float64 `json:"standard_error"` // of Count / Of
+	StandardError float64 `json:"standard_error"` // standard error of Count / Of
 }
 
 // NewRate counts observations that are 1 or 0. The standard error is at least the binomial one with a hit and a miss added, so that a
@@ -94,7 +95,8 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%d of %d (%.1f %%, SE %.1f)", r.Count, r.Of, 100*r.Share(), 100*r.StandardError)
 }
 
-// standardError is that of the mean: the largest of the cluster-robust ones with queries, groups and classes as the independent units.
+// standardError returns the standard error of the observations' mean. It is the largest of three cluster-robust estimates, with
+// queries, groups and classes as the independent units.
 func standardError(all []Observation) (worst float64) {
 	total, query := 0.0, int64(0)
 	for _, o := range all {
@@ -120,14 +122,14 @@ func standardError(all []Observation) (worst float64) {
 
 type cluster struct{ n, sum float64 }
 
-// clusters sums the observations of each unit, in the order of their first ones.
+// clusters counts and sums the observations of each unit. The units are in the order of their first observations.
 func clusters(all []Observation, unit func(Observation) int64) (found []cluster) {
-	places := map[int64]int{}
+	indices := map[int64]int{}
 	for _, o := range all {
 		key := unit(o)
-		at, ok := places[key]
+		at, ok := indices[key]
 		if !ok {
-			at, places[key], found = len(found), len(found), append(found, cluster{})
+			at, indices[key], found = len(found), len(found), append(found, cluster{})
 		}
 		found[at].n++
 		found[at].sum += o.Value

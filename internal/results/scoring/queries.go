@@ -14,8 +14,8 @@ import (
 type Queries struct {
 	Format int       `json:"format"`
 	Step   run.Step  `json:"step"`
-	Digest string    `json:"digest"` // of the queries and the gallery
-	Class  []int32   `json:"class"`  // a checksum of its name, which is the same in every split
+	Digest string    `json:"digest"` // identifies the queries and the gallery
+	Class  []int32   `json:"class"`  // a checksum of each query's class name, which is the same in every split
 	Group  []int64   `json:"group"`
 	Hit    []float32 `json:"recall_at_1"`
 	AP     []float32 `json:"map_at_r"`
@@ -38,7 +38,7 @@ func (q *Queries) Slice(lo, hi int) *Queries {
 	return &Queries{q.Format, q.Step, q.Digest, q.Class[lo:hi], q.Group[lo:hi], q.Hit[lo:hi], q.AP[lo:hi], q.Alias}
 }
 
-// AreOf reports whether they add up to the scores of an evaluation.
+// AreOf reports whether the per-query scores add up to the scores of an evaluation.
 func (q *Queries) AreOf(e *Evaluation) bool {
 	const rounding = 1e-6
 	var recall, precision float64
@@ -68,8 +68,8 @@ func (d *Difference) Errors() (recallAt1, mapAtR *float64) {
 }
 
 // Paired subtracts, query by query, the first run of each pair from the second. It returns nil unless there are pairs, and the two runs of
-// each were scored on the same queries. The standard error is clustered as that of a score; with several pairs it is at least the one
-// between them.
+// each were scored on the same queries. The standard error is clustered like that of a score. With several pairs it is at least
+// the standard error of the mean over the pairs.
 func Paired(pairs [][2]*Queries) *Difference {
 	if len(pairs) == 0 || slices.ContainsFunc(pairs, func(p [2]*Queries) bool {
 		return p[0] == nil || p[1] == nil || !p[0].SameSearch(p[1]) || !slices.Equal(p[0].Group, p[1].Group)

@@ -7,14 +7,15 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Loss is the value of one step over the global batch.
+// Loss is the loss of one step over the global batch.
 type Loss struct {
 	Clean float64 `json:"clean"`
 	Mixed float64 `json:"mixed"`           // already multiplied by the mixing weight
-	Mined float64 `json:"mined,omitempty"` // of triplets with unlabelled images, times its weight
+	Mined float64 `json:"mined,omitempty"` // loss of the triplets with unlabelled images, times its weight
 	Total float64 `json:"total"`
 
-	// The further terms of a sum of losses, times their weights; nil if the recipe has no such term. Clean and Mixed are those of the first.
+	// Second and Third are the further terms of a sum of losses, times their weights; nil if the recipe has no such term. Clean and
+	// Mixed belong to the first term.
 	Second *float64 `json:"second,omitempty"`
 	Third  *float64 `json:"third,omitempty"`
 }
@@ -35,22 +36,23 @@ type Evaluation struct {
 
 	// Images is OnTest, OnValidation or OnTraining in the step log. Earlier releases left it empty.
 	Images string `json:"images,omitempty"`
-	// Known and New are Metrics apart, if there are queries of both classes that were trained on and of others.
+	// Known and New split Metrics into classes that were trained on and others, if there are queries of both.
 	Known *retrieval.Metrics `json:"known_classes,omitempty"`
 	New   *retrieval.Metrics `json:"new_classes,omitempty"`
-	// Datasets are Metrics apart for each dataset, if a pack combines several.
+	// Datasets splits Metrics by dataset, if a pack combines several.
 	Datasets []DatasetScores `json:"datasets,omitempty"`
-	// Sample has the scores of the queries that earlier evaluations took, if those were a sample and these are all.
+	// Sample is set if earlier evaluations took only a sample of the queries and this one takes all. It has the sample's scores.
 	Sample *Evaluation `json:"sample,omitempty"`
 	// Threshold is the similarity below which a search answers "unknown", with its rates in validation; nil without validation.
 	Threshold *retrieval.OperatingPoint `json:"threshold,omitempty"`
 	// Prediction is the rule that Threshold is for. Earlier releases left it empty, and took the nearest image.
 	Prediction string `json:"prediction,omitempty"`
-	// NoThreshold says why validation has stored none.
+	// NoThreshold says why validation has stored no threshold.
 	NoThreshold string `json:"no_threshold,omitempty"`
-	// TradeOff is what other thresholds do in validation.
+	// TradeOff has the error rates of other thresholds in validation.
 	TradeOff []Effect `json:"trade_off,omitempty"`
-	// Margin is above 0 in the evaluation of step 0 if that stands for the model of an earlier run. A later one must lead by so much.
+	// Margin is above 0 in the evaluation of step 0 if that stands for the model of an earlier run. A later evaluation must lead it
+	// by this margin.
 	Margin float64 `json:"margin,omitempty"`
 	// Candidates are the best of each kind of head that model.search has validated.
 	Candidates []Candidate `json:"candidates,omitempty"`
@@ -66,7 +68,7 @@ type Reported struct {
 	SelectedOnTest bool `json:"selected_on_test,omitempty"`
 }
 
-// Jobs returns the scores of known classes and of new ones; zeros unless there are both.
+// Jobs returns the scores of known classes and of new classes; zeros unless there are both.
 func (e *Evaluation) Jobs() (scores Jobs) {
 	if e.Known != nil && e.New != nil {
 		scores = Jobs{tally(e.Known), tally(e.New)}
@@ -77,10 +79,10 @@ func (e *Evaluation) Jobs() (scores Jobs) {
 // ScoresOf is e.Jobs, or the scores of all queries if they are of one kind.
 func ScoresOf(e *Evaluation) Jobs { return cmp.Or(e.Jobs(), Jobs{Known: tally(&e.Metrics)}) }
 
-// Compared returns the scores by which the evaluations of a run are compared: those of the queries that all of them took.
+// Compared returns the scores by which the evaluations of a run are compared: the scores of the queries that all evaluations took.
 func (e *Evaluation) Compared() *Evaluation { return cmp.Or(e.Sample, e) }
 
-// RecallAt1 is in [0, 1].
+// RecallAt1 returns Recall@1, in [0, 1].
 func (e *Evaluation) RecallAt1() float64 {
 	r, _ := e.Metrics.RecallAt(1)
 	return r
@@ -99,11 +101,11 @@ type StepRecord struct {
 	Replaced        int         `json:"replaced,omitempty"` // images that took the place of broken ones
 	Generation      uint64      `json:"generation"`
 	Workers         int         `json:"workers"`
-	SentBytes       int64       `json:"sent_bytes,omitempty"`  // by rank 0 since the record before,
-	SentFrames      int64       `json:"sent_frames,omitempty"` // in frames, whose headers are in the bytes
-	Reason          string      `json:"reason,omitempty"`      // why its generation began, in the first record of one
+	SentBytes       int64       `json:"sent_bytes,omitempty"`  // bytes that rank 0 has sent since the previous record, with frame headers
+	SentFrames      int64       `json:"sent_frames,omitempty"` // frames that rank 0 has sent since the previous record
+	Reason          string      `json:"reason,omitempty"`      // why the generation began, in its first record
 	Evaluation      *Evaluation `json:"evaluation,omitempty"`
-	Format          int         `json:"format,omitempty"` // of the line, 0 in those of the first release. Scripts expect the step first
+	Format          int         `json:"format,omitempty"` // format version; 0 in lines of the first release. Scripts expect the step first
 }
 
 // Result is what a finished worker reports. Figures that only rank 0 knows (log, checkpoint) are
@@ -129,11 +131,12 @@ type Result struct {
 	ParameterHash   string             `json:"parameter_hash"`
 	Engine          string             `json:"engine"`
 	Generations     int                `json:"generations"`
-	Format          int                `json:"format,omitempty"` // of the file; 0 in that of the first release
+	Format          int                `json:"format,omitempty"` // format version; 0 in files of the first release
 
 	// Pending names the stage that is still to come after training, "refit". Finished is false until that has ended.
 	Pending string `json:"pending,omitempty"`
-	// Test are the scores of the best model on the test images, before any refit; TestKnown and TestNew are those apart, if it has both.
+	// Test has the scores of the best model on the test images, before any refit. TestKnown and TestNew split them into seen and
+	// unseen classes, if the test has both.
 	Test      *retrieval.Metrics `json:"test,omitempty"`
 	TestKnown *retrieval.Metrics `json:"test_known_classes,omitempty"`
 	TestNew   *retrieval.Metrics `json:"test_new_classes,omitempty"`
@@ -144,7 +147,7 @@ type Result struct {
 	// Unlabelled is the number of rows without a label that semi.unlabelled has trained on.
 	Unlabelled int `json:"unlabelled_images,omitempty"`
 
-	// Threshold is the one for "unknown" that the model has now. Only Amended sets it and its source, so result.json has neither.
+	// Threshold is the model's current threshold for "unknown". Only Amended sets it and its source, so result.json has neither.
 	Threshold       *Effect          `json:"threshold,omitempty"`
 	ThresholdSource *ThresholdSource `json:"threshold_source,omitempty"`
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Tested says what the test scores of a run are of, and what limits them.
+// Tested describes the test of a run: which images were scored, what the threshold does to them, and what limits the scores.
 type Tested struct {
 	Protocol    string   `json:"protocol"` // known, new or both
 	Description string   `json:"description"`
-	Step        run.Step `json:"step"` // of the model
+	Step        run.Step `json:"step"` // step of the tested model
 	// Validated says that the evaluations of the run are of validation images. Otherwise they are of the test images.
 	Validated bool `json:"validated"`
 	// SelectedOnTest is for scripts that read the file. Earlier releases did not store it, so ask Result.SelectedOnTest.
@@ -31,29 +31,31 @@ type Tested struct {
 	NoThreshold string   `json:"no_threshold,omitempty"`
 	Grouped     []string `json:"grouped,omitempty"` // the related images that the split kept together
 	Warnings    []string `json:"warnings,omitempty"`
-	// Refuted is what the threshold of validation does to the test images, if Threshold was therefore calibrated on them, or dropped.
+	// Refuted is set if the threshold of validation failed on the test images, so that Threshold was calibrated on those, or dropped.
+	// It has the effect of validation's threshold on the test images.
 	Refuted *Effect `json:"refuted_threshold,omitempty"`
 	// Advice has the Warnings with their codes and remedies. Earlier releases stored none.
 	Advice []Warning `json:"advice,omitempty"`
 	// Refitted says that a head search has fitted its head again after the test, with the test images.
 	Refitted bool `json:"refitted,omitempty"`
-	// TradeOff is what other thresholds do to the test images.
+	// TradeOff has the effects of other thresholds on the test images.
 	TradeOff []Effect `json:"trade_off,omitempty"`
-	// AtValidation is what the thresholds of validation's Evaluation.TradeOff do to them.
+	// AtValidation has the effects on the test images of the thresholds in validation's Evaluation.TradeOff.
 	AtValidation []Effect `json:"trade_off_at_validation_thresholds,omitempty"`
 
-	// Result.Amended sets the following, which are not stored. Rule is the model's prediction rule if that is no longer Prediction.
+	// Amended sets the following fields, which are not stored. Rule is the model's prediction rule if that is no longer Prediction.
 	Rule   string           `json:"-"`
-	source *ThresholdSource // of Threshold
+	source *ThresholdSource // where Threshold is from
 }
 
 // Effect is what a threshold for "unknown" does to some searches.
 type Effect struct {
 	Threshold float64 `json:"threshold"`
-	// Rejected are the images of known classes that it calls "unknown", and Lost those of them whose class would be right.
+	// Rejected counts the images of known classes that the threshold calls "unknown". Lost counts the rejections among the images
+	// whose predicted class would be right.
 	Rejected Rate `json:"known_rejected"`
 	Lost     Rate `json:"correct_rejected"`
-	// Accepted are the images of classes outside the gallery that get a class; absent if there were none.
+	// Accepted counts the impostors, images of classes outside the gallery, that get a class; absent if there were none.
 	Accepted Rate `json:"strangers_accepted,omitzero"`
 }
 
@@ -65,7 +67,7 @@ func (e *Effect) String() string {
 	return text + fmt.Sprintf(" It accepts %v impostors, from %d held-out classes. A larger gallery rejects fewer and accepts more.", e.Accepted, e.Accepted.Classes)
 }
 
-// Sentences says all of it, after the description.
+// Sentences puts t into words, to follow Description.
 func (t *Tested) Sentences() (all []string) {
 	if t.Drawn {
 		all = append(all, "The run drew its own test images, so these scores hold only for images like them; "+

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
-// Where a threshold for "unknown" can be from.
+// The possible sources of a threshold for "unknown".
 const (
 	FromTraining    = "training"    // the run has calibrated it, or the recipe states it
 	FromCalibration = "calibration" // metrix eval --calibrate
@@ -24,20 +24,20 @@ type ThresholdSource struct {
 	From string `json:"from"`
 	// Prediction is the rule whose similarities the threshold is compared with.
 	Prediction string `json:"prediction"`
-	// Calibration is nil unless From is FromCalibration, and for the calibrations of earlier releases.
+	// Calibration is nil unless From is FromCalibration. It is also nil for the calibrations of earlier releases.
 	Calibration *Calibration `json:"calibration,omitempty"`
 }
 
-// Calibration is what a threshold was measured on after training.
+// Calibration records what a threshold was measured on after training, and its error rates there.
 type Calibration struct {
-	Model   string `json:"model"`   // the hash by which indexes know it
-	Queries string `json:"queries"` // their dataset
-	Split   string `json:"split"`   // of that dataset
+	Model   string `json:"model"`   // the hash by which indexes identify the model
+	Queries string `json:"queries"` // the dataset of the queries
+	Split   string `json:"split"`   // the split of that dataset
 	Index   string `json:"index"`
-	Rows    int    `json:"index_rows"` // with a label
+	Rows    int    `json:"index_rows"` // number of the index's rows that have a label
 
 	Errors Effect `json:"errors"`
-	// Simulated says that the impostors of Errors are queries whose class was hidden, as the index has the classes of all.
+	// Simulated says that the impostors of Errors are queries whose class was hidden, because the index has the classes of all queries.
 	Simulated bool `json:"simulated_impostors,omitempty"`
 }
 
@@ -74,8 +74,8 @@ func CalibratedThreshold(r *Result) *float64 {
 	return &r.Best.Threshold.Threshold
 }
 
-// Amended returns a result with the threshold that its model has now, given the model's amendment, which may be nil. What the test has
-// measured of another threshold or rule is left out.
+// Amended returns a copy of a result with the threshold that its model has now, given the model's amendment, which may be nil.
+// Test measurements of another threshold or prediction rule are left out.
 func Amended(r *Result, a *Amendment) *Result {
 	amended := *r
 	t := *cmp.Or(r.Tested, &Tested{Prediction: cmp.Or(r.Best, r.Final, new(Evaluation)).Prediction})
@@ -127,7 +127,8 @@ func (t *Tested) amend(a *Amendment) {
 	}
 }
 
-// dropThresholdWarnings removes the warnings about the rates of the tested threshold. Releases that stored no codes are known by their words.
+// dropThresholdWarnings removes the warnings about the rates of the tested threshold. Warnings from releases that stored no
+// codes are recognised by their wording.
 func (t *Tested) dropThresholdWarnings() {
 	t.Advice = slices.DeleteFunc(slices.Clone(t.Advice), func(w Warning) bool {
 		return w.Code == ThresholdRejects || w.Code == ThresholdAccepts || w.Code == FewImpostorClasses || w.Code == CalibratedOnTest

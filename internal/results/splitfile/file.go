@@ -15,12 +15,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/filehash"
 )
 
-// File is split.json. One that lacks Reading and Folds is completed by package earlier.
+// File is the content of split.json. A file of an earlier release lacks Reading and Folds, and package earlier completes it.
 type File struct {
 	Format      int    `json:"format"`
 	Digest      string `json:"digest"`                // Digest identifies the dataset's index.
-	Annotations string `json:"annotations,omitempty"` // Annotations identifies its groups and its validation split.
-	// DrawnBy has the settings of the recipe that the folds follow from. A run with others, such as the refit, takes only the images and groups.
+	Annotations string `json:"annotations,omitempty"` // Annotations identifies the dataset's groups and its validation split.
+	// DrawnBy has the recipe's settings from which the folds follow. A run with other settings, such as the refit, takes only the
+	// images and groups.
 	DrawnBy   string   `json:"drawn_by"`
 	FirstHalf int      `json:"first_half"` // FirstHalf counts the images of dataset.Set.Train.
 	Reading   *Reading `json:"reading,omitempty"`
@@ -28,15 +29,16 @@ type File struct {
 	Ungrouped []string `json:"ungrouped,omitempty"`
 	Settled   bool     `json:"settled,omitempty"`
 	Inherited bool     `json:"inherited,omitempty"`
-	// ByIndex says that the split was decided without reading the files. The sums of the images were added during the run, if at all.
+	// ByIndex says that the split was decided without reading the files. The images' content hashes were added during the run, if
+	// at all.
 	ByIndex bool `json:"by_index,omitempty"`
 	// Copy is equal on two machines only if they share the files that were split.
 	Copy   uint64  `json:"copy,omitempty"`
 	Parent *Parent `json:"parent,omitempty"`
-	// Hashes spares the workers a pass over the files.
+	// Hashes has the hashes of the files, which spares the workers a pass over them.
 	Hashes *filehash.Table `json:"file_hashes,omitempty"`
 	Folds  *Folds          `json:"folds,omitempty"`
-	// Images are in the order of the pool. A large dataset with given splits lists none.
+	// Images are in the order of the pool (dataset.Set.Pool). A large dataset with given splits lists no images.
 	Images []Image `json:"images,omitempty"`
 	// Unlabelled are the images of a catalogue whose labels are guessed.
 	Unlabelled []Image `json:"unlabelled,omitempty"`
@@ -45,7 +47,7 @@ type File struct {
 // Reading says what was found at the path of a dataset.
 type Reading struct {
 	Layout string `json:"layout"`
-	Table  string `json:"table,omitempty"`  // Table is the path of the table that was chosen, from the dataset's folder.
+	Table  string `json:"table,omitempty"`  // Table is the path of the chosen table, relative to the dataset's folder.
 	Halved bool   `json:"halved,omitempty"` // Halved says that the dataset has no splits.
 	// Earlier says that an earlier release has begun the run, and has read the dataset in a way that only package earlier finds.
 	Earlier bool `json:"earlier,omitempty"`
@@ -53,16 +55,16 @@ type Reading struct {
 
 // Parent identifies the run from which another has started, as it was then.
 type Parent struct {
-	Recipe  string `json:"recipe"`  // Recipe is canonical.
-	Classes string `json:"classes"` // Classes is the digest of those that it trains on.
-	Weights string `json:"weights"` // Weights is the SHA-256 of its model's file.
+	Recipe  string `json:"recipe"`  // Recipe is the parent's recipe in canonical form.
+	Classes string `json:"classes"` // Classes is the digest of the classes that the parent trains on.
+	Weights string `json:"weights"` // Weights is the SHA-256 of the parent's model file.
 	Step    int64  `json:"step"`
-	Folder  string `json:"folder"` // Folder has its checkpoint, such as best.
+	Folder  string `json:"folder"` // Folder is the subfolder with the parent's checkpoint, such as best.
 	Losses  string `json:"losses"` // Losses is rundir.LossDigest at that step. It is empty if the run had no log.
 
-	// Images is the digest of all its images, also of the held-out ones. It is empty if that is unknown.
+	// Images is the digest of all the parent's images, including the held-out ones. It is empty if that is unknown.
 	Images string `json:"images,omitempty"`
-	// Named is the part of it that the user has named, such as ./best, or . for the run. It is empty if that is unknown.
+	// Named is the part of the parent that the user has named, such as ./best, or . for the whole run. It is empty if that is unknown.
 	Named string `json:"named,omitempty"`
 }
 
@@ -93,17 +95,17 @@ const (
 type Image struct {
 	Identity
 	Role  string `json:"split"`
-	Group int32  `json:"group"` // Group is the place of the first image that is related to it.
+	Group int32  `json:"group"` // Group is the index of the first image that is related to this one.
 	Sum   uint64 `json:"sum,omitempty"`
 
-	// These are the numbers of dataset.Image.
+	// These fields are copied from dataset.Image.
 	DeclaredGroup int `json:"declared_group,omitempty"`
 	Camera        int `json:"camera,omitempty"`
 	Super         int `json:"super,omitempty"`
 	Episode       int `json:"episode,omitempty"`
 }
 
-// Read returns the file of the run at an address. It is nil if the run has none.
+// Read returns the split.json of the run at an address, or nil if the run has none.
 func Read(ctx context.Context, out string) (*File, error) {
 	f := new(File)
 	err := rundir.ReadSplit(ctx, out, f)

@@ -1,6 +1,6 @@
 package splitfile
 
-// Folds are all that a run has decided beyond its images and groups. The fields are those of split.Plan.
+// Folds has everything that a run has decided about its split, beyond its images and groups. The fields mirror split.Plan.
 type Folds struct {
 	Protocol      string `json:"protocol"`
 	Given         bool   `json:"given,omitempty"`
@@ -14,7 +14,7 @@ type Folds struct {
 	// GroupsBesideCameras says that the group of an image hides matches even if the image has a camera.
 	GroupsBesideCameras bool `json:"groups_beside_cameras,omitempty"`
 
-	// Stages are those of the run, whose data.refit is Refit.
+	// Stages lists the run's stages, and Refit is the data.refit that they were planned for.
 	Stages []string `json:"stages"`
 	Refit  string   `json:"refit"`
 
@@ -26,7 +26,7 @@ type Folds struct {
 	Fitted     Places `json:"fitted,omitempty"`
 }
 
-// Fold is a split.Fold.
+// Fold is the stored form of a split.Fold.
 type Fold struct {
 	Train        Places `json:"train"`
 	Queries      Places `json:"queries"`
@@ -38,24 +38,24 @@ type Fold struct {
 	WholeGallery int    `json:"whole_gallery,omitempty"`
 }
 
-// Places is a list of places in File.Images, in run-length encoding. Each run of consecutive places is two numbers: its distance from the
-// end of the previous run, and its length.
+// Places is a list of indices into File.Images, in run-length encoding. Each run of consecutive indices is two numbers: its
+// distance from the end of the previous run, and its length.
 type Places []int
 
-// PlacesOf encodes a list.
+// PlacesOf encodes a list of indices.
 func PlacesOf(list []int) (p Places) {
 	end := 0
-	for _, place := range list {
-		if place != end || p == nil {
-			p = append(p, place-end, 0)
+	for _, index := range list {
+		if index != end || p == nil {
+			p = append(p, index-end, 0)
 		}
 		p[len(p)-1]++
-		end = place + 1
+		end = index + 1
 	}
 	return p
 }
 
-// List decodes places among so many images. It reports whether they are valid.
+// List decodes the indices, and reports whether they are valid for the given number of images.
 func (p Places) List(images int) (list []int, valid bool) {
 	end := 0
 	for ; len(p) >= 2; p = p[2:] {

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// DigestOf identifies the index of a set, with the unlabelled images of a catalogue.
+// DigestOf hashes the index of a dataset. For a catalogue it includes the unlabelled images.
 func DigestOf(set *dataset.Set, catalogue bool) string {
 	if catalogue {
 		set = set.WithUnlabelled()
@@ -33,11 +33,11 @@ func AnnotationsOf(set *dataset.Set) string {
 // IsCatalogue reports whether the run guesses the labels of unlabelled images.
 func (f *File) IsCatalogue() bool { return len(f.Unlabelled) > 0 }
 
-// Identifies reports whether a set has the index of the run.
+// Identifies reports whether a dataset has the same index as the run's.
 func (f *File) Identifies(set *dataset.Set) bool { return DigestOf(set, f.IsCatalogue()) == f.Digest }
 
-// Own returns the run's images in a set, with the labels and groups that the run has stored. It is nil if the set has changed by more
-// than added images.
+// Own returns the run's images in a dataset, with the labels and groups that the run has stored. It returns nil if the dataset
+// has changed by more than added images.
 func (f *File) Own(set *dataset.Set) *dataset.Set {
 	if !f.Identifies(set) {
 		set = f.restrict(set)
@@ -58,7 +58,8 @@ func (f *File) Own(set *dataset.Set) *dataset.Set {
 	return &own
 }
 
-// annotate returns a split with what the file says of its images, which begin at a place in the pool. It copies the split only if that differs.
+// annotate returns a split with the labels and groups that the file stores for its images. first is the index of the split's
+// first image in the pool. The split is copied only if something differs.
 func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split) *dataset.Split {
 	own := s
 	for i, im := range s.Images {
@@ -66,7 +67,7 @@ func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split)
 		if f.Reading != nil {
 			im.Group, im.Camera, im.Super, im.Episode = stored.DeclaredGroup, stored.Camera, stored.Super, stored.Episode
 		}
-		// The pool has one spelling of the labels that look alike.
+		// The pool uses one spelling for labels that look alike.
 		renamed := disk.Text(own.Classes[im.Class]) != stored.Label && Identify(pool(), first+i).Label != stored.Label
 		if im == s.Images[i] && !renamed {
 			continue
@@ -83,22 +84,22 @@ func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split)
 	return own
 }
 
-// restrict returns a set without the images that were added to it, or nil if that is not the stored one.
+// restrict returns a dataset without the images that were added after the run began, or nil if the rest is not the stored dataset.
 func (f *File) restrict(set *dataset.Set) *dataset.Set {
 	if _, packed := set.Packed(); packed || !set.Halved || f.FirstHalf < 0 || f.FirstHalf >= len(f.Images) {
 		return nil
 	}
-	pool, places := set.Pool(), map[Identity]int{}
+	pool, indices := set.Pool(), map[Identity]int{}
 	for i := range pool.Images {
-		places[Identify(pool, i)] = i
+		indices[Identify(pool, i)] = i
 	}
 	order := make([]int, len(f.Images))
 	for k, im := range f.Images {
-		place, there := places[im.Identity]
+		index, there := indices[im.Identity]
 		if !there {
 			return nil
 		}
-		order[k] = place
+		order[k] = index
 	}
 	own := set.WithSplits(pool.Select(order[:f.FirstHalf]), pool.Select(order[f.FirstHalf:]), 0)
 	if own.Digest() != f.Digest {

@@ -1,4 +1,4 @@
-// Package stage makes the progress of a run from that of its workers: for the terminal, metrix status and the dashboard.
+// Package stage derives the progress of a run from the progress of its workers, for the terminal, metrix status and the dashboard.
 package stage
 
 import (
@@ -11,11 +11,11 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// refitID matches the id of the second run that a fine-tuning ends with.
+// refitID matches the id of a refit, the second run with which a fine-tuning ends.
 var refitID = regexp.MustCompile(`-refit-[0-9a-f]{8}$`)
 
-// Of returns the stage of rank 0. Shared work is summed over the workers, and takes as long as the slowest. The Stage is empty if the run
-// is over, or s is nil.
+// Of returns the progress of the stage that rank 0 is in. Shared work is summed over the workers, and takes as long as the slowest
+// worker. The Stage is empty if the run is over, or s is nil.
 func Of(s *api.RunStatus) progress.Status {
 	switch {
 	case s == nil || s.Phase.Over():
@@ -44,7 +44,7 @@ func Of(s *api.RunStatus) progress.Status {
 	}
 }
 
-// beforeHeartbeat is Of until rank 0 has told its stage.
+// beforeHeartbeat is the result of Of until rank 0 has reported its stage.
 func beforeHeartbeat(s *api.RunStatus) progress.Status {
 	if s.Step > 0 {
 		return progress.Status{Stage: progress.Training, What: fmt.Sprint("step ", s.Step)}

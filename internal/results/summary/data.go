@@ -13,10 +13,10 @@ type Data struct {
 	Name        string `json:"name,omitempty"`
 	Images      int    `json:"images,omitempty"`
 	Classes     int    `json:"classes,omitempty"`
-	Training    int    `json:"training_images,omitempty"` // with those for validation
+	Training    int    `json:"training_images,omitempty"` // includes the validation images
 	Test        int    `json:"test_images,omitempty"`
-	Unlabelled  int    `json:"unlabelled_images,omitempty"` // that were trained on, besides Images
-	Description string `json:"description,omitempty"`       // of the test
+	Unlabelled  int    `json:"unlabelled_images,omitempty"` // unlabelled images that were trained on, not counted in Images
+	Description string `json:"description,omitempty"`       // describes the test
 }
 
 func (s Source) data() (d Data) {
@@ -28,7 +28,7 @@ func (s Source) data() (d Data) {
 	}
 	var stored struct {
 		Images     []struct{ Label, Split string }
-		Unlabelled []struct{} // of a catalogue
+		Unlabelled []struct{} // the unlabelled images of a catalogue
 	}
 	if rundir.ReadSplit(context.Background(), s.Folder, &stored) != nil { // the first releases stored no split
 		return d
@@ -36,7 +36,7 @@ func (s Source) data() (d Data) {
 	classes := map[string]bool{}
 	for _, image := range stored.Images {
 		classes[image.Label] = true
-		if image.Split == "test" && s.Recipe.Data.Protocol != recipe.ProtocolAll { // whose queries are trained on
+		if image.Split == "test" && s.Recipe.Data.Protocol != recipe.ProtocolAll { // with ProtocolAll the queries are trained on
 			d.Test++
 		}
 	}

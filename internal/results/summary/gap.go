@@ -7,8 +7,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// validationGap is a warning if the test scores far below validation. Only seen classes are compared, since the galleries of unseen ones differ
-// in size.
+// validationGap returns a warning if the test scores far below validation. Only seen classes are compared, since the galleries of
+// unseen classes differ in size.
 func (s Source) validationGap() []Warning {
 	const large = 0.1
 	t, test, e := s.Result.Tested, s.Result.TestKnown, s.delivered()

@@ -1,5 +1,6 @@
-// Package summary says what came of a run: its data, its scores before and after training, and what needs attention. The terminal, the
-// report, the dashboard and --json all show this one summary. It is derived from the run's folder, of any release, and is never stored.
+// Package summary summarises a run: its data, its scores before and after training, and what needs attention. The terminal, the
+// report, the dashboard and --json all show this one summary. It is derived from the run's folder, of any release, and is never
+// stored.
 package summary
 
 import (
@@ -39,19 +40,20 @@ type Run struct {
 
 	SelectedOnTest bool `json:"selected_on_test"` // The test images have chosen Model, so its scores are optimistic.
 
-	Threshold       *scoring.Effect          `json:"threshold,omitempty"` // for "unknown", with its rates on the test images or in its calibration, if known
+	// Threshold is the threshold for "unknown", with its rates on the test images or in its calibration, if known.
+	Threshold       *scoring.Effect          `json:"threshold,omitempty"`
 	ThresholdSource *scoring.ThresholdSource `json:"threshold_source,omitempty"`
 	Warnings        []Warning                `json:"warnings,omitempty"` // the most important first
-	Remarks         []string                 `json:"remarks,omitempty"`  // sentences that ask for nothing
+	Remarks         []string                 `json:"remarks,omitempty"`  // sentences that need no action
 	Candidates      []scoring.Candidate      `json:"candidates,omitempty"`
 }
 
 // Source is what a summary is derived from.
 type Source struct {
-	Folder  string // on this machine
+	Folder  string // the run's local folder
 	Recipe  *recipe.Recipe
-	Result  *scoring.Result // so far, and amended (scoring.Result.Amended)
-	Twin    *scoring.Result // of the run without mixup; nil if there is none
+	Result  *scoring.Result // the result so far, after scoring.Amended
+	Twin    *scoring.Result // the result of the run without mixup; nil if there is none
 	Failure string          // the error that ended the run, if one did
 }
 
@@ -73,7 +75,7 @@ func New(from Source) *Run {
 	return s
 }
 
-// threshold is the one for "unknown" that the model has; nil for none.
+// threshold returns the model's threshold for "unknown", or nil if it has none.
 func (s Source) threshold() *scoring.Effect {
 	return cmp.Or(s.Result.Threshold, cmp.Or(s.Result.Tested, new(scoring.Tested)).Threshold)
 }

@@ -40,7 +40,7 @@ func (s Source) verdict(run *Run) string {
 	return "Recall@1 " + strings.TrimSuffix(strings.Join(clauses, " and "), ",") + "." + mixupGains(run.Scores)
 }
 
-// mixupGains has a sentence, after a space, for each kind of queries that the run without mixup was scored on.
+// mixupGains returns a sentence, with a space before it, for each kind of queries that the run without mixup was scored on.
 func mixupGains(all []QueryScores) (text string) {
 	for _, q := range all {
 		switch {

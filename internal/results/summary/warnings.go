@@ -14,14 +14,14 @@ func (s Source) warnings() []Warning {
 	return slices.Concat(s.trainingWarnings(), s.testWarnings())
 }
 
-// addNotes adds what the command has told before and during the run.
+// addNotes adds the warnings and remarks that the command has printed before and during the run.
 func (r *Run) addNotes(notes []event.Event) {
 	var warnings []Warning
 	calibrated := r.ThresholdSource != nil && r.ThresholdSource.From == scoring.FromCalibration
 	for _, e := range notes {
 		text := usertext.Sentence(e.Text)
 		switch {
-		case e.Code == event.Calibrated, e.Code == event.CalibrationLost && calibrated: // they are of an earlier threshold
+		case e.Code == event.Calibrated, e.Code == event.CalibrationLost && calibrated: // these notes are about an earlier threshold
 		case slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Text == text }):
 		case e.Kind == event.Warning:
 			warnings = append(warnings, warn(string(e.Code), text, e.Remedy))
@@ -77,7 +77,7 @@ func (s Source) MixupMayHelp() bool {
 	if best == nil || final == nil || s.Recipe.Searches() || !s.Recipe.KeepsFeatures() || s.Recipe.Mix.Level != "none" {
 		return false
 	}
-	if _, whitensLast := s.Recipe.Whitening(); whitensLast && best.Step >= final.Step-1 { // the last step is no training
+	if _, whitensLast := s.Recipe.Whitening(); whitensLast && best.Step >= final.Step-1 { // the last step is the whitening, not training
 		return false
 	}
 	mixed := *s.Recipe

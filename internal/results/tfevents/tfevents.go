@@ -34,14 +34,14 @@ type Scalar struct {
 // Prefix begins the name of every event file.
 const Prefix = "events.out.tfevents."
 
-// File is an event file, made when it is first written to. If it is deleted, a new one takes the later events.
+// File is an event file, which is created at the first write. If it is deleted, a new file takes the later events.
 type File struct {
 	dir  string
 	path string // empty until the file is made
-	size int64  // of what was written whole
+	size int64  // bytes that were written completely
 }
 
-// New returns a file in a folder. Its name holds the time: TensorBoard reads those of a folder in that order.
+// New returns an event file in a folder. Its name will hold the time, since TensorBoard reads a folder's files in that order.
 func New(dir string) *File { return &File{dir: dir} }
 
 // Append writes encoded events. A write that fails half-way is cut off again, so that it does not keep a disk full.
@@ -80,12 +80,12 @@ func (f *File) open() (*os.File, error) {
 	return file, err
 }
 
-// Begin says that the events of a step and of later ones follow, and that what was written of them is void.
+// Begin returns the event which says that the events of step and later steps follow, and that their earlier events are void.
 func Begin(step int64) []byte {
 	return event(step, message(nil, eventSession, number(nil, sessionStatus, sessionStart)))
 }
 
-// Scalars is the event with the numbers of a step.
+// Scalars returns the event with the scalars of a step.
 func Scalars(step int64, list ...Scalar) []byte {
 	var summary []byte
 	for _, s := range list {
@@ -96,7 +96,7 @@ func Scalars(step int64, list ...Scalar) []byte {
 	return event(step, message(nil, eventSummary, summary))
 }
 
-// Image is the event with a picture of a step, as the bytes of a JPEG or PNG file.
+// Image returns the event with an image of a step. file has the bytes of a JPEG or PNG file.
 func Image(step int64, tag string, width, height int, file []byte) []byte {
 	const rgb = 3
 	img := number(number(number(nil, imageHeight, height), imageWidth, width), imageColours, rgb)

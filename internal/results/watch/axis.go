@@ -17,7 +17,7 @@ const (
 	flat = 5e-3
 )
 
-// plottable is false for NaN and infinite values too.
+// plottable reports whether a value's magnitude is at most largest. It is false for NaN and infinite values too.
 func plottable(v float64) bool { return math.Abs(v) <= largest }
 
 // NewAxis returns an axis that holds all plottable values.
@@ -29,7 +29,7 @@ func NewAxis(values []float64) Axis {
 		}
 	}
 	switch size := max(-lo, hi); {
-	case size < 1/largest: // also without values
+	case size < 1/largest: // also true if there are no values
 		return Axis{min(lo, 0), 1}
 	case hi-lo < flat*size:
 		return Axis{lo - size/10, hi + size/10}
@@ -37,7 +37,7 @@ func NewAxis(values []float64) Axis {
 	return Axis{lo, hi}
 }
 
-// at is the coordinate of a value on an axis that is drawn between two coordinates.
+// at returns the coordinate of a value on an axis that is drawn between the coordinates from and to.
 func (a Axis) at(v, from, to float64) float64 {
 	return from + plot.LinearScale{}.Normalize(a.Min, a.Max, v)*(to-from)
 }

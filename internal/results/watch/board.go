@@ -16,22 +16,23 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// Board remembers a bounded part of what the runs of coordinators have published, and serves the live page of them. It is safe for
-// concurrent use. What was published before Follow is known from the next history, which is always a whole one.
+// Board serves the dashboard: the live page of the runs of some groups of coordinators. It remembers a bounded part of what those
+// runs have published. What a run published before Follow becomes known with its next history, which is always complete. A Board
+// is safe for concurrent use.
 type Board struct {
 	mu     sync.Mutex
-	runs   []*entry // in the order in which they were first heard of
+	runs   []*entry // in the order in which the board first saw them
 	groups []*api.Client
 
-	begun int   // runs that were ever heard of
-	heard int64 // messages and first sights of runs, which is the clock of the entries
+	runsSeen int   // number of runs that the board has ever seen
+	heard    int64 // logical clock of the entries: counts messages and newly seen runs
 
 	warnings     []string
-	continuation *Continuation // is nil on a coordinator, whose runs outlive it
+	continuation *Continuation // nil on a coordinator, whose runs outlive it
 	ending       ending
 }
 
-// Follow shows the runs of a group until the returned function is called; what is known of them then stays.
+// Follow shows the runs of a group until the returned function is called. The board then keeps what it knows of them.
 func (b *Board) Follow(group *api.Client) (stop func() error, err error) {
 	unsubscribe, err := group.Follow(func(news string, data []byte) { b.hear(group, news, data) })
 	if err != nil {
@@ -48,7 +49,7 @@ func (b *Board) Follow(group *api.Client) (stop func() error, err error) {
 	}, nil
 }
 
-// Warn adds a warning to the page. Those of the workers come with their status.
+// Warn adds a warning to the page. The warnings of workers come with their status instead.
 func (b *Board) Warn(sentence string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -57,7 +58,7 @@ func (b *Board) Warn(sentence string) {
 	}
 }
 
-// ServeHTTP serves the page, and the pictures of neighbours at /neighbours/RUN/STEP, where RUN is a number.
+// ServeHTTP serves the page, and the images of sample neighbours at /neighbours/RUN/STEP, where RUN is a number.
 func (b *Board) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", b.servePage)
@@ -65,7 +66,8 @@ func (b *Board) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux.ServeHTTP(w, r)
 }
 
-// Private returns a handler that serves the page only below a secret path, and that path. Other users of a machine can reach its ports.
+// Private returns a handler that serves the page only below a secret path, and that path. This keeps out other users of the
+// machine, who can reach its ports.
 func (b *Board) Private() (_ http.Handler, path string) {
 	secret := "/" + rand.Text()
 	below := http.StripPrefix(secret, b)
@@ -116,7 +118,7 @@ func (b *Board) servePicture(w http.ResponseWriter, r *http.Request) {
 		for _, s := range b.runs[run].samples {
 			if strconv.FormatInt(s.Step, 10) == r.PathValue("step") {
 				w.Header().Set("Content-Type", "image/jpeg")
-				_, _ = w.Write(s.Sheet) // whoever is gone does not need it
+				_, _ = w.Write(s.Sheet) // the browser may have gone
 				return
 			}
 		}
@@ -124,7 +126,7 @@ func (b *Board) servePicture(w http.ResponseWriter, r *http.Request) {
 	http.NotFound(w, r)
 }
 
-// askPatience is how long the page waits for a coordinator. It is shown without the workers if none answers.
+// askPatience is how long the page waits for a coordinator. If none answers, the page is shown without the workers.
 const askPatience = time.Second
 
 // ask returns what the coordinators of each group know now.

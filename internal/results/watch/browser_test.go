@@ -37,7 +37,7 @@ func TestLivePageInABrowser(t *testing.T) {
 		case 2:
 			tell(9)
 		default:
-			panic(http.ErrAbortHandler) // as a server that is gone
+			panic(http.ErrAbortHandler) // behaves like a server that is gone
 		}
 		b.ServeHTTP(w, r)
 	}))

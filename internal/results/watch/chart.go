@@ -14,12 +14,12 @@ const (
 	chartWidth, chartHeight        = 440, 230
 	leftEdge, rightEdge            = 46, 432
 	topEdge, bottomEdge            = 8, 208
-	marked                  int    = 40 // points of a curve up to which each has a dot
-	colours                 int    = 9  // one for each phase of a step
+	marked                  int    = 40 // a curve of at most this many points has a dot at each
+	colours                 int    = 9  // number of colours, enough for each phase of a step
 	axisText                string = `<text x="%.1f" y="%.1f" text-anchor="%s">%s</text>`
 )
 
-// curve is a line of a chart; its colour is that of its run.
+// curve is a line of a chart, in the colour of its run.
 type curve struct {
 	run  int
 	x, y []float64
@@ -37,8 +37,8 @@ func figure(render func(b *strings.Builder)) (svg template.HTML) {
 	return template.HTML(b.String() + "</svg>")
 }
 
-// draw returns the SVG element of a chart over the steps up to last, without NaN and infinite values. The script of the page reads the
-// vertical axis and the steps from it, to show the values under the pointer.
+// draw returns the SVG element of a chart over the steps up to last, without NaN and infinite values. The page's script reads the
+// vertical axis and the steps from the element, to show the values under the pointer.
 func draw(title string, last int64, curves []curve) template.HTML {
 	return figure(func(b *strings.Builder) {
 		var values []float64

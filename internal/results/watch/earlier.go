@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// inactiveShown is how many runs that are not active keep their curves and samples on the dashboard. The paper's tables have so many.
+// inactiveShown is how many inactive runs keep their curves and samples on the dashboard. The paper's tables have that many runs.
 const inactiveShown = 12
 
 // shorten moves the older runs that are not active from Runs to Earlier.

@@ -9,24 +9,24 @@ import (
 	"github.com/metrixml/metrix/internal/results/history"
 )
 
-// A coordinator's board lives for months, so it forgets what was heard longest ago beyond these bounds.
+// A coordinator's board lives for months, so beyond these bounds it forgets its oldest data.
 const (
 	runsKept    = 300      // a few more than the coordinators keep; a history has at most about 50 kB
-	samplesKept = 10       // evaluations of one run with sample neighbours
-	sampleBytes = 16 << 20 // of the samples of all runs, as they were sent
+	samplesKept = 10       // evaluations of one run whose sample neighbours are kept
+	sampleBytes = 16 << 20 // total size of the samples of all runs, as they were sent
 )
 
-// entry is a run. Runs of different groups may share an id.
+// entry is what the board knows of one run. Runs of different groups may share an id.
 type entry struct {
 	group    *api.Client
 	id       string
-	number   int   // in the addresses of its images
-	heard    int64 // Board.heard when it was last heard of
+	number   int   // identifies the run in the URLs of its images
+	heard    int64 // Board.heard at the run's last message
 	history  history.Run
-	samples  []sample     // the last one first
-	members  []api.Member // of the last plan
+	samples  []sample     // the newest first
+	members  []api.Member // the workers of the last plan
 	losses   []Loss
-	finished bool // by its last plan
+	finished bool // the last plan says that the run is finished
 }
 
 type sample struct {
@@ -35,7 +35,8 @@ type sample struct {
 	bytes int
 }
 
-// hear takes in what was published. What cannot be read comes from another version of the program.
+// hear handles a message that a group has published. It ignores one that cannot be decoded, which comes from another version of
+// the program.
 func (b *Board) hear(group *api.Client, news string, data []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -66,7 +67,7 @@ func (b *Board) hear(group *api.Client, news string, data []byte) {
 
 // The callers of hearOf, find and forgetOldSamples hold mu.
 
-// hearOf is find for a run that has published something.
+// hearOf is like find, and also records that the run has just published a message.
 func (b *Board) hearOf(group *api.Client, id string) *entry {
 	e := b.find(group, id)
 	b.heard++
@@ -74,7 +75,7 @@ func (b *Board) hearOf(group *api.Client, id string) *entry {
 	return e
 }
 
-// find returns the entry of a run, made if there is none.
+// find returns the entry of a run, and creates it if there is none.
 func (b *Board) find(group *api.Client, id string) *entry {
 	for _, e := range b.runs {
 		if e.group == group && e.id == id {
@@ -86,8 +87,8 @@ func (b *Board) find(group *api.Client, id string) *entry {
 		b.runs = slices.DeleteFunc(b.runs, func(e *entry) bool { return e == oldest })
 	}
 	b.heard++
-	e := &entry{group: group, id: id, number: b.begun, heard: b.heard}
-	b.begun++
+	e := &entry{group: group, id: id, number: b.runsSeen, heard: b.heard}
+	b.runsSeen++
 	b.runs = append(b.runs, e)
 	return e
 }
@@ -113,8 +114,8 @@ func (b *Board) forgetOldSamples() {
 	}
 }
 
-// forgetRemoved drops the runs that their coordinators no longer have. asked is Board.heard before these were asked: a run that was heard
-// of later may be newer than their answer.
+// forgetRemoved drops the runs that their coordinators no longer have. asked is the value of Board.heard before the coordinators
+// were asked: a run with a later message may be newer than their answer.
 func (b *Board) forgetRemoved(known map[*api.Client]api.Status, asked int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

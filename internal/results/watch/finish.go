@@ -12,9 +12,9 @@ import (
 const (
 	// refreshInterval is the time between two requests of an open dashboard.
 	refreshInterval = 2 * time.Second
-	// refreshPatience is how long that may take with the request itself.
+	// refreshPatience is the longest time between two such requests, including the request itself.
 	refreshPatience = refreshInterval + askPatience + time.Second/2
-	// viewersKept bounds the open dashboards that a board waits for.
+	// viewersKept bounds the number of open dashboards that a board waits for.
 	viewersKept = 100
 )
 
@@ -31,31 +31,32 @@ func (b *Board) ContinueWith(c Continuation) {
 	b.continuation = &c
 }
 
-// Finish is End, and makes the board serve the report in a file from now on. Without the file, the board keeps its page.
+// Finish is like End, and makes the board serve the report in reportFile from now on. If that file is missing, the board keeps
+// its page.
 func (b *Board) Finish(reportFile string) {
-	report, _ := os.ReadFile(reportFile) // The command has said why there is none.
+	report, _ := os.ReadFile(reportFile) // The command has already said why there is no report.
 	b.ending.end(report)
 }
 
-// End says that the command ends in order. It waits a moment for the open dashboards to hear that, or they would report a crash.
+// End says that the command ends normally. It waits briefly until the open dashboards know that, or they would report a crash.
 func (b *Board) End() { b.ending.end(nil) }
 
 // ending tells the open dashboards that their command has ended.
 type ending struct {
-	mu      sync.Mutex
-	viewers map[string]time.Time // has the last request of each open dashboard, by its random name
-	told    chan struct{}        // is nil before the end, and is closed once no viewer is left
-	report  []byte
+	mu        sync.Mutex
+	viewers   map[string]time.Time // time of the last request of each open dashboard, by its random name
+	allServed chan struct{}        // nil before the end; closed once every viewer has got the last page
+	report    []byte
 }
 
 func (e *ending) end(report []byte) {
 	e.mu.Lock()
-	if e.told != nil {
+	if e.allServed != nil {
 		e.mu.Unlock()
 		return
 	}
 	e.report = report
-	e.told = make(chan struct{})
+	e.allServed = make(chan struct{})
 	e.forgetClosed()
 	watched := len(e.viewers) > 0
 	e.mu.Unlock()
@@ -63,7 +64,7 @@ func (e *ending) end(report []byte) {
 		return
 	}
 	select {
-	case <-e.told:
+	case <-e.allServed:
 	case <-time.After(refreshPatience):
 	}
 }
@@ -77,7 +78,7 @@ func (e *ending) forgetClosed() {
 func (e *ending) visit(r *http.Request) (ended bool, report []byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.told != nil {
+	if e.allServed != nil {
 		return true, e.report
 	}
 	e.forgetClosed()
@@ -90,7 +91,7 @@ func (e *ending) visit(r *http.Request) (ended bool, report []byte) {
 	return false, nil
 }
 
-// serveLast answers with the page that stays, after which a viewer asks no more.
+// serveLast answers with the final page, after which a viewer sends no more requests.
 func (e *ending) serveLast(w http.ResponseWriter, r *http.Request, page []byte) {
 	w.Header().Set("Metrix-Report", "1")
 	w.Header().Set("Content-Length", strconv.Itoa(len(page))) // The answer is then whole even if the server closes now.
@@ -102,11 +103,12 @@ func (e *ending) serveLast(w http.ResponseWriter, r *http.Request, page []byte) 
 	waiting := len(e.viewers)
 	delete(e.viewers, r.URL.Query().Get("refresh"))
 	if waiting > 0 && len(e.viewers) == 0 {
-		close(e.told)
+		close(e.allServed)
 	}
 }
 
-// hold delays the answer to a hidden tab, which asks again at once. Browsers slow the timers of such tabs down, so it would miss the end.
+// hold delays the answer to a hidden tab, which asks again at once. Such a tab cannot wait by itself: browsers slow its timers
+// down, so it would miss the end of the command.
 func hold(r *http.Request) {
 	if !r.URL.Query().Has("hidden") {
 		return

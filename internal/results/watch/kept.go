@@ -52,8 +52,8 @@ func (r *Run) Verdict() string {
 	return strings.Join(sentences, " ")
 }
 
-// headline is the Recall@1 that stands for the run: that of the model which it keeps. A coordinator that has started since the run
-// ended knows only the last evaluation. The figure is empty if there is neither.
+// headline returns the Recall@1 that stands for the run: the score of the model that the run keeps. A coordinator that has started
+// after the run ended knows only the last evaluation, and shows that. The figure is empty if there is neither.
 func (r *Run) headline() Figure {
 	if score := r.keptScore(); score != nil {
 		images := r.Images() + " images"

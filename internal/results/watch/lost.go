@@ -6,14 +6,14 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// lossesKept is how many lost workers of a run the dashboard names. The events have the earlier ones.
+// lossesKept is how many lost workers of a run the dashboard names. Earlier losses show only in the run's events.
 const lossesKept = 5
 
 // Loss is a worker that has left a run before its end.
 type Loss struct {
 	Worker, Host string
-	Step         int64  // is the last one that was published then
-	Reason       string // is that of the first plan without the worker
+	Step         int64  // the last step that was published before the loss
+	Reason       string // the reason given in the first plan without the worker
 }
 
 // takePlan notes the members that a new plan lacks.

@@ -1,5 +1,5 @@
 // Package watch draws the dashboard, which coordinators and metrix train serve. The report of a run and the comparison of runs share its
-// style and its parts. A page asks no other host.
+// style and its parts. A page loads nothing from another host.
 package watch
 
 import (
@@ -20,38 +20,39 @@ import (
 // Page is what a page shows of some runs.
 type Page struct {
 	Title string
-	Note  string     // below the title
+	Note  string     // text below the title
 	Keys  [][]string // recipe keys in which the runs differ, with their values
 	Runs  []*Run
 
-	Earlier  [][]string // a line for each run that is not in Runs, below the names of the columns
+	Earlier  [][]string // a table with a header, and a row for each run that is not in Runs
 	Warnings []string
 
-	Continuation *Continuation // is set on the dashboard of a command, whose runs end with it
-	Ended        bool          // That command has ended, so the page asks no more.
+	Continuation *Continuation // set on the dashboard of a command, whose runs end with it
+	Ended        bool          // that command has ended, so the page stops refreshing
 }
 
 // Run is a run on a page. Only Name and History must be there.
 type Run struct {
 	Name       string
 	History    history.Run
-	Status     *api.RunStatus // of a run that is going on
-	Ended      bool           // its coordinators are no longer followed
-	Finished   bool           // It has done all of its steps.
+	Status     *api.RunStatus // the coordinators' status of the run; nil if they give none
+	Ended      bool           // the board no longer follows the run's coordinators
+	Finished   bool           // the run has done all of its steps
 	Losses     []Loss
 	Phases     map[string]float64
 	Facts      []string
 	Recipe     string
-	Neighbours []Sample // of evaluations, the last one first
+	Neighbours []Sample // the samples of its evaluations, the newest first
 
 	TradeOff        [][]string // thresholds for "unknown"; the first row has the names of the columns
 	TradeOffCaption string
-	TradeOffIsOpen  bool       // its caption warns
-	Sizes           [][]string // scores by the size of the embedding, in the same form
+	TradeOffIsOpen  bool       // the table is shown expanded, because its caption has a warning
+	Sizes           [][]string // scores by the size of the embedding, in the same form as TradeOff
 	SizesCaption    string
 }
 
-// Sample is sample neighbours and where the page gets their picture, "" for the page itself.
+// Sample has the sample neighbours of an evaluation, and the URL of their sheet of images. With an empty URL the sheet is embedded
+// in the page.
 type Sample struct {
 	*history.Neighbours
 	URL string
@@ -77,7 +78,7 @@ type Chart struct {
 	SVG   template.HTML
 }
 
-// Charts are those of the page that have a line to show.
+// Charts returns the page's charts, without those that have no curve to show.
 func (p *Page) Charts() (list []Chart) {
 	points := func(value func(history.Point) float64) func(*history.Run) (x, y []float64) {
 		return func(c *history.Run) (x, y []float64) {
@@ -136,7 +137,7 @@ func (p *Page) images() string {
 	return strings.Join(kinds, " or ")
 }
 
-// smooth returns the means over the last points.
+// smooth returns the moving average of y over the last 10 points.
 func smooth(y []float64) []float64 {
 	const window = 10
 	out, sum := make([]float64, len(y)), 0.0
@@ -168,7 +169,7 @@ func (r *Run) Events() (list []Event) {
 	return list
 }
 
-// Section is a run with its place on the page, from which it has its colour.
+// Section is a run with its index on the page, which decides its colour.
 type Section struct {
 	Place int
 	*Run
@@ -195,7 +196,7 @@ func (r *Run) Step() int64 {
 // Heads reports whether the worst queries begin at a row.
 func (s Sample) Heads(row int) bool { return s.Rows[row].Worst && (row == 0 || !s.Rows[row-1].Worst) }
 
-// Picture is the style that shows the sheet of a sample in the tiles below an element.
+// Picture returns the style that makes a sample's sheet the background of the tiles below an element.
 func (s Sample) Picture() template.CSS {
 	url := s.URL
 	if url == "" {
@@ -204,7 +205,7 @@ func (s Sample) Picture() template.CSS {
 	return template.CSS(fmt.Sprintf("--sheet:url(%s);--size:%d%%", url, 100*s.Width/max(s.Side, 1)))
 }
 
-// Place is the style that moves the sheet to a tile; column 0 is the query.
+// Place returns the style that positions the sheet for a tile; column 0 is the query.
 func (s Sample) Place(row, column int) template.CSS {
 	percent := func(tile, pixels int) float64 { return 100 * float64(tile*s.Side) / float64(max(pixels-s.Side, 1)) }
 	return template.CSS(fmt.Sprintf("background-position:%.3f%% %.3f%%", percent(column, s.Width), percent(row, s.Height)))
@@ -217,7 +218,7 @@ type share struct {
 	Percent float64
 }
 
-// shares are the phases of a step, in the order of their names so that their colours stay.
+// shares returns the phases of a step, sorted by name so that each keeps its colour.
 func shares(seconds map[string]float64) (list []share) {
 	total := 0.0
 	for _, s := range seconds {

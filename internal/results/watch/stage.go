@@ -25,7 +25,7 @@ type Stage struct {
 // Figure is a named value.
 type Figure struct{ Name, Value string }
 
-// Current returns the stages of the runs that are active or have failed, or else that of the newest run.
+// Current returns the stages of the runs that are active or have failed, or else the stage of the newest run.
 func (p *Page) Current() (all []Stage) {
 	for _, r := range p.Sections() {
 		if r.Status != nil && r.Status.Phase != api.Finished {
@@ -87,7 +87,7 @@ func (p *Page) deserted(s Stage) Stage {
 	return s
 }
 
-// LastKnown returns the stages without what is true only while the page is answered.
+// LastKnown returns the stages for a page whose server no longer answers: only the label and the figures, without the speed.
 func (p *Page) LastKnown() []Stage {
 	all := p.Current()
 	for i, s := range all {
@@ -98,7 +98,7 @@ func (p *Page) LastKnown() []Stage {
 
 const speedName = "Images per second"
 
-// figures are those that the run has so far.
+// figures returns the figures that the run has so far, such as its step, loss and Recall@1.
 func (r *Run) figures() (all []Figure) {
 	add := func(name, format string, values ...any) {
 		all = append(all, Figure{name, fmt.Sprintf(format, values...)})
@@ -124,7 +124,7 @@ func (r *Run) figures() (all []Figure) {
 	return all
 }
 
-// addWarnings adds those of the workers of a run, whose status may be nil.
+// addWarnings adds the warnings of a run's workers. s may be nil.
 func (p *Page) addWarnings(s *api.RunStatus) {
 	if s == nil {
 		return

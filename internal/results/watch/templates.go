@@ -9,7 +9,7 @@ import (
 //go:embed *.tmpl.html *.css *.js
 var files embed.FS
 
-// groupName is what metrix train puts before the names of its workers.
+// groupName matches the prefix that metrix train puts before the names of its workers.
 var groupName = regexp.MustCompile(`\blocal-\d+-\d+\.`)
 
 // Templates returns the style and the parts that all pages share: see parts.tmpl.html.
@@ -34,7 +34,7 @@ type Table struct {
 // NewTable makes a table of rows, of which the first has the names of the columns.
 func NewTable(rows [][]string) *Table { return &Table{rows[0], rows[1:], -1} }
 
-// Name returns that of a column. A row can be longer than the header if eval.recall has changed during a run.
+// Name returns the heading of a column, or "". A row can be longer than the header if eval.recall has changed during a run.
 func (t *Table) Name(column int) string {
 	if column >= len(t.Header) {
 		return ""

@@ -12,7 +12,7 @@ import (
 // machineLabel finds the labels that select a kind of machine or GPU.
 var machineLabel = regexp.MustCompile(`(cloud\.google|nvidia)\.com/`)
 
-// leaveGPUNodes takes from the spec of a pod what would put it on a node with GPUs.
+// leaveGPUNodes removes from a pod's spec the tolerations, selectors and affinities that would put it on a node with GPUs.
 func leaveGPUNodes(spec fields) {
 	names := func(value any) bool { return machineLabel.MatchString(fmt.Sprint(value)) }
 	if tolerations, ok := spec["tolerations"].([]any); ok {
@@ -26,7 +26,7 @@ func leaveGPUNodes(spec fields) {
 	}
 }
 
-// withAutopilotRemedy adds the flag that helps to a refusal of the webhook. Other errors stay as they are.
+// withAutopilotRemedy extends a refusal of Autopilot's webhook with the flag that helps. Other errors stay as they are.
 func withAutopilotRemedy(err error) error {
 	switch {
 	case lacksGPUModel(err):

@@ -12,13 +12,13 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// A run keeps the values with which it began, and these decide what its pods need and how its images are copied. So a command looks for
-// its runs before it plans them. An output folder that it cannot see is left to the pods, see recipe.OwnKeys.
+// A run keeps the recipe values with which it began, and these decide what its pods need and how its images are copied. So a command
+// looks for its stored runs before it plans them. If it cannot see an output folder, it leaves that to the pods; see recipe.OwnKeys.
 
-// Recipes are those with which runs began, as texts, by the runs' folders below --out.
+// Recipes has the recipe text of each run that has begun, by the run's folder below --out.
 type Recipes map[string]string
 
-// Folders names those of the order's runs, without twins. It opens no dataset.
+// Folders returns the folders of the order's runs, without twins. It opens no dataset.
 func (o *Order) Folders(ctx context.Context) (folders []string) {
 	q := job.Request{Set: o.Set, Data: o.Data, From: o.From}
 	if o.Sweeps() {
@@ -42,13 +42,13 @@ func (o *Order) grid(q job.Request) sweep.Grid {
 	return grid
 }
 
-// parse returns the recipe of a folder. It is nil if there is none, or one that this release cannot read, which the pods refuse.
+// parse returns the recipe of a folder. It is nil if there is none, or if this release cannot read it; the pods refuse such a recipe.
 func (all Recipes) parse(folder string) *recipe.Recipe {
 	r, _ := recipe.Parse(folder, []byte(all[folder]), nil)
 	return r
 }
 
-// FindRecipes reads those of the runs in some folders, until one cannot be reached from this process.
+// FindRecipes reads the stored recipes of the runs in some folders. It stops at the first folder that this process cannot reach.
 func (o *Order) FindRecipes(ctx context.Context, folders []string) Recipes {
 	found := Recipes{}
 	if bucket.Is(o.Out) && !o.ReachesBucket && !slices.ContainsFunc(o.inputs(), bucket.Is) {
@@ -69,7 +69,7 @@ func (o *Order) FindRecipes(ctx context.Context, folders []string) Recipes {
 	return found
 }
 
-// learn adds to Begun.
+// learn adds the found recipes to Begun. Entries that Begun already has take precedence.
 func (o *Order) learn(found Recipes) {
 	all := Recipes{}
 	maps.Copy(all, found)
@@ -77,12 +77,12 @@ func (o *Order) learn(found Recipes) {
 	o.Begun = all
 }
 
-// unknown returns those of some folders whose runs must still be looked for.
+// unknown returns the folders for which Begun has no recipe yet.
 func (o *Order) unknown(folders []string) []string {
 	return slices.DeleteFunc(slices.Clone(folders), func(folder string) bool { return o.Begun[folder] != "" })
 }
 
-// asBegun returns a request with the recipe of its run as Begun, if that differs from the recipe of a new run.
+// asBegun returns the request with the run's stored recipe as Begun, if that differs from the recipe of a new run.
 func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error) {
 	name := q.Stated(ctx).Name
 	stored := o.Begun.parse(name)
@@ -104,8 +104,8 @@ func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error)
 	return q, nil
 }
 
-// findBegun looks for the runs where the process that plans them cannot: in their Jobs, on this machine, on a volume and on the command's
-// own claim. pod has the user's volumes, and is nil if none has to be read.
+// findBegun looks for stored recipes where the planning process cannot: in existing Jobs, on this machine, on a volume, and on the
+// command's own claim. pod mounts the user's volumes, and is nil if no volume has to be read.
 func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
 	o := &s.Order
 	folders := o.Folders(ctx)
@@ -128,10 +128,10 @@ func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
 	return nil
 }
 
-// recipesOfJobs returns those of the Jobs that have not ended. Their runs may have written nothing yet.
+// recipesOfJobs returns the recipes of the Jobs that have not ended. Their runs may have written nothing yet.
 func (s *Submission) recipesOfJobs(ctx context.Context, folders []string) Recipes {
 	found := Recipes{}
-	jobs, _ := list(ctx, s.Namespace, "jobs") // applying them says what is wrong
+	jobs, _ := list(ctx, s.Namespace, "jobs") // applying the Jobs reports any error
 	for _, folder := range folders {
 		out := s.Order.folder(folder)
 		own := &Job{Planned: Planned{Out: out}, Output: s.outputOf(out)}
@@ -145,7 +145,7 @@ func (s *Submission) recipesOfJobs(ctx context.Context, folders []string) Recipe
 	return found
 }
 
-// findOnClaim reads the claim that an earlier command has left, if there is one.
+// findOnClaim reads the stored recipes on the claim that an earlier command has left, if there is one.
 func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 	if len(s.Order.unknown(folders)) == 0 {
 		return nil
@@ -160,7 +160,7 @@ func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 		return err
 	}
 	defer end()
-	if claim, _ := getClaim(ctx, s.Namespace, name); claim == nil { // the command that had the turn has fetched the runs
+	if claim, _ := getClaim(ctx, s.Namespace, name); claim == nil { // the command that held the lock has fetched the runs
 		s.Order.learn(s.Order.FindRecipes(ctx, folders))
 		return nil
 	}

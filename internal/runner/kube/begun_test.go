@@ -94,7 +94,7 @@ func TestNewSeedsOfJobsCopyTheirRow(t *testing.T) {
 	require.NotContains(t, runs[2].Recipe, "0.123")
 
 	order.Begun = Recipes{}
-	for _, p := range runs { // as their Jobs tell them
+	for _, p := range runs { // the recipes that their Jobs record
 		order.Begun[p.Folder] = p.Recipe + p.OwnKeys
 	}
 	require.Equal(t, runs, planWith(t, order))

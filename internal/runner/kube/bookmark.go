@@ -17,7 +17,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// bookmark says where a command has made some objects, which are written KIND/NAME. It leads the repeated command to them.
+// bookmark records the cluster and the namespace in which a command has made objects, so that the repeated command finds them again.
+// It is a file in the user's cache. Objects are written KIND/NAME.
 type bookmark struct {
 	Context, Namespace string
 	Objects            []string
@@ -38,9 +39,9 @@ func (s *Submission) bookmarkFile() string {
 	return filepath.Join(bucket.Cache(), "job-"+s.Caller+".json")
 }
 
-// Begin identifies the command, and returns the context for the other methods. That is pinned to kubectl's current cluster, unless the
-// same command has left objects in another cluster or namespace. Manifests of a chosen kind are printed without asking any cluster, so
-// that they are the same on every machine.
+// Begin identifies the command, and returns the context for the other methods. The context is pinned to kubectl's current cluster,
+// unless the same command has left objects in another cluster or namespace. With --control-plane=yes or no, and without --wait, no
+// cluster is asked, so that the printed manifests are the same on every machine.
 func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	o := &s.Order
 	if err := o.grid(job.Request{Data: o.Data}).CheckSize(o.Paths); err != nil {
@@ -48,7 +49,7 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	}
 	s.named = s.Namespace != ""
 	s.Identify(o.Paths, o.Set, o.Grid, o.Seeds, o.Data, o.From, o.Out, s.More, s.Namespace)
-	if s.DryRun && (s.isLocal(o.Out) || s.namesLocalInput()) { // so its plan is that of the command that can do it
+	if s.DryRun && (s.isLocal(o.Out) || s.namesLocalInput()) { // only a command with --wait can use local files, so plan that one
 		s.Wait = true
 	}
 	if s.ControlPlane != "" && !s.Wait {
@@ -74,7 +75,7 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	return begun, nil
 }
 
-// followBookmark moves the command to the place of its bookmark, if any of the objects are still there.
+// followBookmark moves the command to the cluster and the namespace of its bookmark, if any of the objects are still there.
 func (s *Submission) followBookmark(ctx context.Context) (context.Context, error) {
 	text, err := os.ReadFile(s.bookmarkFile())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -106,13 +107,14 @@ func (s *Submission) saveBookmark(ctx context.Context) {
 	if b.Context == "" || len(b.Objects) == 0 {
 		return
 	}
-	text, _ := json.Marshal(b) // of texts
+	text, _ := json.Marshal(b) // strings always marshal
 	if err := disk.WriteFile(s.bookmarkFile(), text); err != nil {
 		s.Events.Warnf("a repeated command will use kubectl's current context, since this one cannot be recorded: %v", err)
 	}
 }
 
-// dropBookmark deletes that of the command and, if its claim is gone, those of other commands with that claim. One that stays does no harm.
+// dropBookmark deletes the command's bookmark. If its claim is gone, it also deletes the bookmarks of other commands with that claim.
+// A bookmark that cannot be deleted does no harm.
 func (s *Submission) dropBookmark(ctx context.Context) {
 	_ = os.Remove(s.bookmarkFile())
 	if s.claim == "" || s.claimed {
@@ -121,7 +123,7 @@ func (s *Submission) dropBookmark(ctx context.Context) {
 	names, _ := fs.Glob(os.DirFS(bucket.Cache()), "job-*.json") // the pattern is valid
 	for _, name := range names {
 		file := filepath.Join(bucket.Cache(), name)
-		text, _ := os.ReadFile(file) // then it is not parsed
+		text, _ := os.ReadFile(file) // an unreadable file fails to parse
 		b, err := parseBookmark(text)
 		if err == nil && b.Context == pinned(ctx) && b.Namespace == s.Namespace && slices.Contains(b.Objects, "pvc/"+s.claim) {
 			_ = os.Remove(file)

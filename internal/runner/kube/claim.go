@@ -12,16 +12,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// A command whose output is on this machine, or whose local inputs have no other volume to go to, makes a claim of its own. That is
-// ReadWriteMany if --storage-class names a class that offers it, and otherwise ReadWriteOnce. The default class is not asked for
-// ReadWriteMany, because some of those for single nodes accept it and share nothing.
+// A command makes its own PersistentVolumeClaim if its output is on this machine, or if its local inputs have no other volume to go to.
+// The claim is ReadWriteMany if --storage-class names a class that offers that mode, and otherwise ReadWriteOnce. The default class is not
+// asked for ReadWriteMany, because some single-node classes accept the mode and share nothing. Pods see the claim at these paths.
 const (
 	ownMount  = "/mnt/metrix"
 	ownInputs = ownMount + "/inputs"
 	ownRuns   = ownMount + "/runs"
 )
 
-// claimedOutput is what the claim for the runs in some folders is named after: the folder of a single run, or else --out.
+// claimedOutput returns the path after which the claim for the given runs is named: the folder of a single run, or else --out.
 func (s *Submission) claimedOutput(folders []string) string {
 	if len(folders) == 1 && !s.Order.Sweeps() {
 		return vfs.Abs(s.Order.folder(folders[0]))
@@ -56,7 +56,7 @@ func (s *Submission) addClaim(ctx context.Context) error {
 	return s.adopt(ctx, found)
 }
 
-// inUse reports whether a claim has a volume or a Job. Any other claim is empty, and is made anew with the flags of this command.
+// inUse reports whether a claim has a volume or a Job. Any other claim is empty, and is recreated with the flags of this command.
 func (s *Submission) inUse(claim *object) bool {
 	if claim == nil || claim.Metadata.DeletionTimestamp != "" {
 		return false
@@ -85,7 +85,7 @@ func (s *Submission) sayBound(claim *object) {
 	s.Events.Fieldf("volume", "%s, bound to the claim %s", s.capacity, s.claim)
 }
 
-// findClaim returns the command's own claim, or nil. It waits for one that is being deleted.
+// findClaim returns the command's own claim, or nil. If the claim is being deleted, it waits until that is done.
 func (s *Submission) findClaim(ctx context.Context) (*object, error) {
 	found, err := getClaim(ctx, s.Namespace, s.claim)
 	if err != nil || found == nil || found.Metadata.DeletionTimestamp == "" {
@@ -94,14 +94,15 @@ func (s *Submission) findClaim(ctx context.Context) (*object, error) {
 	return nil, s.removeClaim(ctx)
 }
 
-// removeClaim deletes the command's own claim. A temporary pod that a killed command has left would prevent that, even after its end.
+// removeClaim deletes the command's own claim. It first deletes any temporary pod that a killed command has left, since even a pod that
+// has ended blocks the deletion.
 func (s *Submission) removeClaim(ctx context.Context) error {
 	if err := remove(ctx, s.Namespace, "pod", temporaryName(s.key())); err != nil {
 		return err
 	}
 	if err := remove(ctx, s.Namespace, "pvc", s.claim); err != nil {
 		return fmt.Errorf("the claim %s cannot be deleted (%w); delete the Jobs and pods that '%s' lists under Used By",
-			s.claim, err, advice(ctx, s.Namespace, "describe", "pvc", s.claim))
+			s.claim, err, kubectlHint(ctx, s.Namespace, "describe", "pvc", s.claim))
 	}
 	s.claimed = false
 	s.capacity = ""
@@ -124,7 +125,7 @@ func (s *Submission) claimSize(ctx context.Context) (string, error) {
 	return s.sizeFor(bytes), nil
 }
 
-// sizeFor is room for inputs of so many bytes, and for what the runs, their twins and their refits write.
+// sizeFor returns a claim size with room for inputs of the given bytes, and for what the runs, their twins and their refits write.
 func (s *Submission) sizeFor(bytes int64) string {
 	for _, r := range s.Runs {
 		if s.fetches && !r.Finished {
@@ -134,7 +135,7 @@ func (s *Submission) sizeFor(bytes int64) string {
 	return fmt.Sprint(gib(bytes*5/4)+1, "Gi")
 }
 
-// accessMode is that of the command's own claim.
+// accessMode returns the access mode of the command's own claim.
 func (s *Submission) accessMode() string {
 	if s.volumeOf(ownMount).OneNode {
 		return "ReadWriteOnce"
@@ -153,7 +154,7 @@ func (s *Submission) createClaim(ctx context.Context) error {
 	if s.StorageClass != "" {
 		spec["storageClassName"] = s.StorageClass
 	}
-	manifest, _ := json.Marshal(fields{ // of texts
+	manifest, _ := json.Marshal(fields{ // strings always marshal
 		"apiVersion": "v1", "kind": "PersistentVolumeClaim",
 		"metadata": fields{
 			"name":        s.claim,

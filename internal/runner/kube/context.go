@@ -40,8 +40,8 @@ func (p *Pods) sayCluster(ctx context.Context) {
 	}
 }
 
-// advice is a command of kubectl for the user to paste, whichever context is current then.
-func advice(ctx context.Context, namespace string, args ...string) string {
+// kubectlHint returns a kubectl command line for the user to paste. It names the pinned context, so it works whichever context is current.
+func kubectlHint(ctx context.Context, namespace string, args ...string) string {
 	words := []string{"kubectl"}
 	if name := pinned(ctx); name != "" {
 		words = append(words, "--context", usertext.Quote(name))

@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// ask returns the runs that the coordinators know. Kubernetes chooses one that is ready.
+// ask returns the runs that the coordinators know. Kubernetes chooses a coordinator that is ready.
 func (f *Follower) ask(ctx context.Context) ([]api.RunStatus, error) {
 	text, err := query(ctx, f.Namespace, "exec", "statefulset/coordinator", "--pod-running-timeout=5s", "--", "metrix", "status", "--json")
 	var s api.Status
@@ -28,17 +28,17 @@ func (f *Follower) ask(ctx context.Context) ([]api.RunStatus, error) {
 // unready names a pod of the control plane that is not ready. Coordinators wait for NATS, so its servers come first.
 func (f *Follower) unready(ctx context.Context) string {
 	for _, component := range []string{"nats", "coordinator"} {
-		pods, _ := f.list(ctx, "pods", component) // then nothing is known
+		pods, _ := f.list(ctx, "pods", component) // on an error, no pod is named
 		for _, o := range pods {
 			if _, ready := o.condition("Ready", "True"); !ready {
-				return fmt.Sprintf(": %s is not ready; '%s' says why", o.Metadata.Name, advice(ctx, f.Namespace, "describe", "pod", o.Metadata.Name))
+				return fmt.Sprintf(": %s is not ready; '%s' says why", o.Metadata.Name, kubectlHint(ctx, f.Namespace, "describe", "pod", o.Metadata.Name))
 			}
 		}
 	}
 	return ""
 }
 
-// progress says how a run stands whose workers were started at some time.
+// progress asks the coordinators for the state of a Job's run. started is when its workers were started.
 func (f *Follower) progress(ctx context.Context, job *Job, started time.Time) jobState {
 	runs, err := f.runs()
 	if err != nil {
@@ -49,17 +49,17 @@ func (f *Follower) progress(ctx context.Context, job *Job, started time.Time) jo
 	if slices.ContainsFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == other }) {
 		run = other
 	}
-	s := standing(runs, job.Name, run, started)
+	s := stateOfRun(runs, job.Name, run, started)
 	s.running = true
 	return s
 }
 
-// standing is how the run of the Job with a name stands, or its refit.
-func standing(runs []api.RunStatus, name, run string, started time.Time) jobState {
+// stateOfRun finds the state of a run, or of its refit, in the coordinators' list. name is the name of the run's Job.
+func stateOfRun(runs []api.RunStatus, name, run string, started time.Time) jobState {
 	stage, refit, of := "training", fmt.Sprintf("%.48s-refit-", run), run
 	ours := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, name+"-") }
 	ended := slices.ContainsFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == of && r.Phase == api.Finished })
-	for _, r := range runs { // of a long name, a refit has only the beginning, so its workers decide
+	for _, r := range runs { // a refit has only the beginning of a long name, so its workers identify it
 		if ended && strings.HasPrefix(string(r.Run), refit) && (len(of) < 48 && run == of || slices.ContainsFunc(r.Members, ours)) {
 			run, stage = string(r.Run), "refitting"
 		}
@@ -68,7 +68,7 @@ func standing(runs []api.RunStatus, name, run string, started time.Time) jobStat
 		if string(r.Run) != run {
 			continue
 		}
-		if r.Phase == api.Finished && r.Since.After(started) { // by these workers
+		if r.Phase == api.Finished && r.Since.After(started) { // these workers have finished the run
 			return jobState{text: trainingOver}
 		}
 		for _, m := range r.Members {

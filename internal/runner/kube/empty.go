@@ -15,7 +15,7 @@ import (
 )
 
 // EFS, and any class with the reclaim policy Retain, keeps the files of a deleted claim. The command therefore deletes them first.
-// A volume that an administrator has made may have files of others, so only copies of inputs and fetched runs are deleted.
+// A volume that an administrator has made may hold other people's files, so only copies of inputs and fetched runs are deleted.
 
 // inputName finds the folder of an input, or its partial copy.
 var inputName = regexp.MustCompile(`^\.?(data|model|hub)(-[0-9a-f]{12,16})+$`)
@@ -73,7 +73,7 @@ func empty(mount string, runs []string) error {
 			return err
 		}
 	}
-	_ = os.Remove(inputFolder) // unless it has files of others
+	_ = os.Remove(inputFolder) // fails if the folder has other files
 	_ = os.Remove(runFolder)   // likewise
 	return disk.Sync(mount)
 }

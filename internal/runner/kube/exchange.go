@@ -16,22 +16,22 @@ import (
 )
 
 const (
-	// longestSilence is how long nothing may arrive from a pod. After a laptop has slept, its connections are dead without an error.
-	longestSilence = time.Minute
-	// linkTries is how often in a row an exchange is tried without progress. With the pauses between, that outlasts an outage of two minutes.
+	// silenceTimeout limits the time without any data from a pod. After a laptop has slept, its connections are dead without an error.
+	silenceTimeout = time.Minute
+	// linkTries limits the consecutive attempts of an exchange without progress. With the pauses, they outlast an outage of two minutes.
 	linkTries = 9
-	// podTries is that number if the pod was reached and has failed, or if the user may not reach it.
+	// podTries is the limit instead if the pod was reached and has failed, or if the user may not exec into it.
 	podTries = 3
 )
 
-var errSilent = fmt.Errorf("nothing has arrived for %v", longestSilence)
+var errSilent = fmt.Errorf("nothing has arrived for %v", silenceTimeout)
 
-// final is an error that another try would repeat.
-type final struct{ error }
+// permanentError is an error that a retry would only repeat.
+type permanentError struct{ error }
 
-func (f final) Unwrap() error { return f.error }
+func (f permanentError) Unwrap() error { return f.error }
 
-// Ask has a question answered. An answer with an error may have a text, too.
+// Ask sends a question to the pod, with retries, and returns the answer. An answer with an error may also have a Text.
 func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
 	err = t.persist(ctx, func() (bool, error) {
 		a, err = t.ask(ctx, q, nil)
@@ -44,16 +44,16 @@ func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
 func (t *Temporary) ask(ctx context.Context, q Question, body func(io.Writer) error) (a Answer, err error) {
 	err = t.exchange(ctx, q, body, func(r io.Reader) error { return json.NewDecoder(r).Decode(&a) })
 	if err == nil && a.Error != "" {
-		err = final{errors.New(event.Parse(a.Error).Text)}
+		err = permanentError{errors.New(event.Parse(a.Error).Text)}
 	}
 	return a, err
 }
 
-// persist repeats an attempt until it succeeds, and replaces a pod that was lost. An attempt that has advanced does not count as a try.
+// persist retries an attempt until it succeeds, and replaces the pod if it was lost. An attempt that made progress resets the retry count.
 func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, err error)) error {
 	for tries := 1; ; tries++ {
 		advanced, err := attempt()
-		if err == nil || errors.As(err, new(final)) {
+		if err == nil || errors.As(err, new(permanentError)) {
 			return err
 		}
 		if ctx.Err() != nil {
@@ -80,11 +80,12 @@ func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, 
 	}
 }
 
-// exchange runs Serve in the pod. It closes the pod's input only when read has all of the reply, and ends kubectl if the pod is silent.
+// exchange runs Serve in the pod. It closes the pod's input only once read has consumed the whole reply, and ends kubectl if the
+// pod is silent.
 func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Writer) error, read func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := t.afterFunc(longestSilence, func() { cancel(errSilent) })
+	watchdog := t.afterFunc(silenceTimeout, func() { cancel(errSilent) })
 	defer watchdog.Stop()
 	cmd, explain := command(ctx, watchdog, t.job.Namespace, "exec", "-i", t.name, "-c", "worker", "--", "metrix", "job", "--in-pod", "-")
 	in, err := cmd.StdinPipe()
@@ -96,27 +97,27 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 		err = cmd.Start()
 	}
 	if err != nil {
-		return final{explain(err)}
+		return permanentError{explain(err)}
 	}
 	defer context.AfterFunc(ctx, func() { _ = out.Close() })() // a child of kubectl may keep the pipe open
 
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		sent := &watched{pipe: in, alive: func() { watchdog.Reset(longestSilence) }}
+		sent := &watched{pipe: in, alive: func() { watchdog.Reset(silenceTimeout) }}
 		err := json.NewEncoder(sent).Encode(q)
 		if err == nil && body != nil {
 			err = body(sent)
 		}
 		if err != nil && !sent.broken {
-			cancel(final{err})
+			cancel(permanentError{err})
 		}
 	})
-	reply := &watched{source: out, alive: func() { watchdog.Reset(longestSilence) }}
+	reply := &watched{source: out, alive: func() { watchdog.Reset(silenceTimeout) }}
 	err = read(reply)
 	if err != nil && !reply.broken {
-		cancel(final{unreadable(err)})
+		cancel(permanentError{unreadable(err)})
 	}
-	_ = in.Close() // which also ends the writer
+	_ = in.Close() // this also ends the writer goroutine
 	writer.Wait()
 	exit := explain(cmd.Wait())
 	if err == nil { // the reply is complete, however kubectl has ended
@@ -125,7 +126,7 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 	return cmp.Or(context.Cause(ctx), exit, errors.New("the reply has ended early"))
 }
 
-// unreadable explains an error of reading a reply, unless it is one of this machine's disk.
+// unreadable explains an error in reading a reply, unless the error comes from this machine's disk.
 func unreadable(err error) error {
 	if errors.As(err, new(*fs.PathError)) {
 		return err
@@ -138,7 +139,7 @@ type watched struct {
 	pipe   io.Writer
 	source io.Reader
 	alive  func()
-	broken bool // an error has come from the connection, and not from what uses it
+	broken bool // the connection itself has failed, and not the code that uses it
 }
 
 func (w *watched) Write(p []byte) (int, error) { return w.note(w.pipe.Write(p)) }

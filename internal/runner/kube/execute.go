@@ -43,6 +43,7 @@ func (s *Submission) sayRemedy(ctx context.Context, failure string) {
 	}
 }
 
+// train copies the inputs unless all Jobs exist already, applies the Jobs, and follows them to their end.
 func (s *Submission) train(ctx context.Context, out io.Writer) error {
 	attached, err := s.renew(ctx)
 	if err != nil {
@@ -76,7 +77,7 @@ func (s *Submission) train(ctx context.Context, out io.Writer) error {
 // Summarize has a temporary pod read the results, and write the table of a sweep. It prints them as metrix job does.
 func (s *Submission) Summarize(ctx context.Context, out io.Writer) error {
 	pods, visit := s.Pods, Visit{Small: InSmallStore(s.Order.Out), Computes: true}
-	pods.Volumes = nil // only that of the output is needed
+	pods.Volumes = nil // only the output's volume is needed
 	if v := s.volumeOf(s.Order.Out); v != nil {
 		pods.Volumes = []Volume{*v}
 	}

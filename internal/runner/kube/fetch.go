@@ -61,7 +61,7 @@ func (s *Submission) collect(ctx context.Context) error {
 	return nil
 }
 
-// fetch copies the stored run of each Job that has not failed to its folder. pod is nil if none is stored.
+// fetch copies the stored run of each Job that has not failed to its local folder. pod is nil if no run is stored.
 func (s *Submission) fetch(ctx context.Context, pod *Temporary) (err error) {
 	for _, j := range s.Jobs {
 		run, to := s.stored[j.Folder], filepath.Join(s.Order.Out, j.Folder)
@@ -70,7 +70,7 @@ func (s *Submission) fetch(ctx context.Context, pod *Temporary) (err error) {
 			j.Failure = ""
 		case j.Failure != "":
 		case run.Hash == "":
-			err = fmt.Errorf("the Job %s is complete, but the claim %s lacks its result; run '%s', and repeat the command", j.Name, s.claim, advice(ctx, s.Namespace, "delete", "job", j.Name))
+			err = fmt.Errorf("the Job %s is complete, but the claim %s lacks its result; run '%s', and repeat the command", j.Name, s.claim, kubectlHint(ctx, s.Namespace, "delete", "job", j.Name))
 		case !rundir.Vacant(to):
 			err = fmt.Errorf("%s was filled while the Job %s ran; move that folder, and repeat the command to fetch the run", to, j.Name)
 		default:
@@ -105,7 +105,7 @@ func (p Pods) Fetch(ctx context.Context, from, to string) (runs []string, err er
 	return runs, err
 }
 
-// stagingOf is the hidden folder beside a run's in which that arrives. It outlasts a command that is interrupted or killed.
+// stagingOf is the hidden folder, beside the run's folder, into which the run is downloaded. It survives an interrupted or killed command.
 func stagingOf(to string) string {
 	return filepath.Join(filepath.Dir(to), ".fetching-"+keyOf(filepath.Base(to)))
 }
@@ -123,14 +123,14 @@ func (t *Temporary) fetch(ctx context.Context, m move) ([]string, error) {
 	if err := t.get(ctx, m.from, partial); err != nil {
 		return nil, fmt.Errorf("fetching %s to %s: %w", m.from, m.to, err)
 	}
-	runs, err := report.FetchWith(context.WithoutCancel(ctx), m.from, ready, func(copied string) error { // which deletes the copy if it fails
+	runs, err := report.FetchWith(context.WithoutCancel(ctx), m.from, ready, func(copied string) error { // FetchWith deletes the copy if it fails
 		if err := m.apply(partial); err != nil {
 			return err
 		}
 		return os.Rename(partial, copied)
 	})
 	if err != nil {
-		_ = os.Remove(staging) // unless it has the copy
+		_ = os.Remove(staging) // fails if the folder still has the partial copy
 		return nil, err
 	}
 	if err := syscall.Rename(ready, m.to); err != nil { // unlike os.Rename, it takes the place of an empty folder
@@ -139,7 +139,8 @@ func (t *Temporary) fetch(ctx context.Context, m move) ([]string, error) {
 	return runs, errors.Join(os.RemoveAll(staging), disk.Sync(filepath.Dir(m.to)))
 }
 
-// salvage makes the copy partial again if a command was killed while it completed that. Files that it has changed fail their checksums.
+// salvage moves a copy back to partial if a command was killed while finishing it. Files that the command had already rewritten fail
+// their checksums, and are fetched again.
 func salvage(staging, partial string) error {
 	found, err := os.ReadDir(staging)
 	for _, e := range found {
@@ -151,7 +152,7 @@ func salvage(staging, partial string) error {
 		if strings.HasPrefix(e.Name(), ".") { // the temporary folder of report.FetchWith
 			copied = filepath.Join(folder, "copy")
 		}
-		_ = os.Rename(copied, partial) // or else it is fetched again
+		_ = os.Rename(copied, partial) // on an error, the run is fetched again
 		err = errors.Join(err, os.RemoveAll(folder))
 	}
 	return err

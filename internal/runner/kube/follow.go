@@ -15,26 +15,26 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// Follower makes Jobs with kubectl and tells what becomes of them.
+// Follower makes Jobs with kubectl, polls their state and reports what becomes of them. One poll is called a look.
 type Follower struct {
 	Namespace string
-	Every     time.Duration // between two looks
+	Every     time.Duration // time between two looks
 	Timeout   time.Duration // how long to wait while no Job has a running worker; 0 for no limit
 	Out       io.Writer
 	Shown     []string // the notes on the runs that the command has shown, and that are left out if pods tell them
-	// Live, if not nil, takes the states that need no attention in place of Out. Each text replaces the one before; the last is empty.
+	// Live, if not nil, receives the routine states instead of Out. Each text replaces the previous one; the last is empty.
 	Live func(text string)
 
-	last    map[string]string // what was said of a Job
-	figures map[string]string // that were last written of it
-	saidAt  map[string]time.Time
-	noted   map[string]bool // what is said only once
-	stories map[*Job]story
-	rolls   map[*Job]*roll
+	last      map[string]string // the last reported state of each Job, by its name
+	figures   map[string]string // the last written training figures of each Job
+	saidAt    map[string]time.Time
+	noted     map[string]bool // the lines that once has already written
+	logStates map[*Job]logState
+	rolls     map[*Job]*roll
 
 	unreachable error // why the last look has failed
 
-	// These ask at most once in a look.
+	// These functions query the cluster at most once per look.
 	runs      func() ([]api.RunStatus, error)
 	obstacles func() []object
 }
@@ -79,11 +79,11 @@ func (f *Follower) giveUp(job *Job) error {
 func (f *Follower) reset() {
 	f.last, f.saidAt = map[string]string{}, map[string]time.Time{}
 	f.figures = map[string]string{}
-	f.noted, f.stories = map[string]bool{}, map[*Job]story{}
+	f.noted, f.logStates = map[string]bool{}, map[*Job]logState{}
 	f.rolls = map[*Job]*roll{}
 }
 
-// look tells how the Jobs stand. It returns those that are not over, and whether the workers of one run.
+// look reports the state of the Jobs. It returns the Jobs that are not over, and whether any Job has running workers.
 func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running bool) {
 	objects, err := f.list(ctx, "jobs,pods", "worker")
 	f.unreachable = err
@@ -95,7 +95,7 @@ func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running 
 		if err == nil {
 			s = f.state(ctx, job, objects)
 		}
-		if ctx.Err() != nil { // it ended kubectl, too
+		if ctx.Err() != nil { // the cancellation has also ended kubectl
 			return jobs, true
 		}
 		if !s.over {
@@ -126,7 +126,7 @@ func (f *Follower) showLive(states []string) {
 	}
 }
 
-// jobState is how a Job stands. Of one that trains, only the figures change.
+// jobState is the state of a Job. While a Job trains, only figures (its step, loss and speed) changes.
 type jobState struct {
 	text, figures string
 	running, over bool
@@ -153,7 +153,7 @@ func (f *Follower) tell(name string, s jobState) {
 	fmt.Fprintf(f.Out, "%s: %s%s\n", name, s.text, s.figures)
 }
 
-// once writes a line unless it has before.
+// once writes a line, unless it has already been written.
 func (f *Follower) once(prefix, text string) {
 	if !f.noted[prefix+text] {
 		f.noted[prefix+text] = true
@@ -182,7 +182,7 @@ func (f *Follower) note(job *Job, objects []object, running bool) {
 		for _, c := range o.Status.ContainerStatuses {
 			if end := c.State.Terminated; o.Status.Phase == "Failed" && end.ExitCode != 0 {
 				text := fmt.Sprintf("the worker %s has ended with exit code %d (%s)", o.Metadata.Name, end.ExitCode, cmp.Or(o.Status.Reason, end.Reason))
-				f.once(prefix, strings.TrimSuffix(text+": "+complaint(end.Message), ": "))
+				f.once(prefix, strings.TrimSuffix(text+": "+errorLine(end.Message), ": "))
 			}
 		}
 	}
@@ -193,7 +193,7 @@ func (f *Follower) list(ctx context.Context, kinds, component string) ([]object,
 	return list(ctx, f.Namespace, kinds, "-l", "app.kubernetes.io/component="+component)
 }
 
-// state finds out how a Job stands.
+// state finds out the state of a Job from the listed objects.
 func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobState {
 	i := slices.IndexFunc(objects, func(o object) bool { return o.Kind == "Job" && o.Metadata.Name == job.Name })
 	if i < 0 {
@@ -203,7 +203,7 @@ func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobSta
 	_, suspended := objects[i].condition("Suspended", "True")
 	switch {
 	case failure != "":
-		failure = f.lastWords(ctx, job.Name, objects, failure)
+		failure = f.failureMessage(ctx, job.Name, objects, failure)
 		return jobState{text: "failed: " + event.Parse(failure).Text, over: true, failure: failure}
 	case ended:
 		return jobState{text: "complete", over: true}
@@ -213,10 +213,10 @@ func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobSta
 	return f.stateOfPods(ctx, job, slices.DeleteFunc(slices.Clone(objects), func(o object) bool { return !o.podOf(job.Name) }))
 }
 
-// stateOfPods is that of an active Job and, if it does not train, why.
+// stateOfPods returns the state of an active Job, with the reason if it does not train.
 func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) jobState {
 	waits, phases := "", map[string]int{}
-	var started time.Time // when the first worker that runs did
+	var started time.Time // start time of the earliest running worker
 	for _, o := range pods {
 		if !o.wasStopped() {
 			phases[o.Status.Phase]++
@@ -224,7 +224,7 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 		if o.Status.Phase == "Running" && (started.IsZero() || o.Status.StartTime.Before(started)) {
 			started = o.Status.StartTime
 		}
-		if why, placed := whyPending(&o, job.Volumes, f.obstacles); why != "" && (placed || waits == "") { // a pod that has room knows more
+		if why, placed := whyPending(&o, job.Volumes, f.obstacles); why != "" && (placed || waits == "") { // a scheduled pod's reason is more informative
 			waits = why
 		}
 	}
@@ -238,7 +238,7 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 	case waits != "":
 		return jobState{text: waits}
 	case phases["Failed"] > 0:
-		return jobState{text: "a worker has failed: " + event.Parse(f.lastWords(ctx, job.Name, pods, "it left no message")).Text}
+		return jobState{text: "a worker has failed: " + event.Parse(f.failureMessage(ctx, job.Name, pods, "it left no message")).Text}
 	case len(pods) > 0:
 		return jobState{text: starting}
 	}
@@ -251,21 +251,21 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 
 const starting = "workers are being started"
 
-// lastWords is the last line of the newest worker that has failed, or what Kubernetes says.
-func (f *Follower) lastWords(ctx context.Context, name string, objects []object, why string) string {
+// failureMessage returns the last log line of the newest failed worker, or else why, the reason that Kubernetes gives.
+func (f *Follower) failureMessage(ctx context.Context, name string, objects []object, why string) string {
 	failed := slices.DeleteFunc(slices.Clone(objects), func(o object) bool { return !o.podOf(name) || o.Status.Phase != "Failed" || o.wasStopped() })
 	slices.SortStableFunc(failed, func(a, b object) int { return b.Status.StartTime.Compare(a.Status.StartTime) })
 	for _, o := range failed {
 		line, err := query(ctx, f.Namespace, "logs", o.Metadata.Name, "--tail=1")
-		if err == nil && complaint(line) != "" && !isMissingLog(line) {
+		if err == nil && errorLine(line) != "" && !isMissingLog(line) {
 			return strings.TrimSpace(line)
 		}
 	}
 	return why
 }
 
-// complaint is the last line of a worker's log, unless that only reports progress.
-func complaint(log string) string {
+// errorLine returns the last line of a worker's log, or "" if that line only reports progress.
+func errorLine(log string) string {
 	log = strings.TrimSpace(log)
 	last := event.Parse(log[strings.LastIndexByte(log, '\n')+1:])
 	if last.Code == event.Progress || strings.Contains(last.Text, " level=INFO ") {
@@ -277,7 +277,7 @@ func complaint(log string) string {
 // trainingOver is said until Kubernetes notices that the workers have ended.
 const trainingOver = "training is over"
 
-// kubectl runs it in the namespace.
+// kubectl runs kubectl in the follower's namespace, with in as its standard input.
 func (f *Follower) kubectl(ctx context.Context, in string, args ...string) (string, error) {
 	return kubectl(ctx, f.Namespace, in, args...)
 }

@@ -207,23 +207,23 @@ func someLog() string {
 
 // The lines of all pods count in the order of their times.
 func TestLogsTellHowASelfContainedJobStands(t *testing.T) {
-	var s story
+	var s logState
 	s.read(someLog())
-	require.Equal(t, story{"refitting", ", step 7 of 90, loss 1.5000, 80 images/s, 5s left", []event.Event{{Code: event.Incident, Text: "the leader is gone; the task on demo-1 takes over"}}}, s)
+	require.Equal(t, logState{"refitting", ", step 7 of 90, loss 1.5000, 80 images/s, 5s left", []event.Event{{Code: event.Incident, Text: "the leader is gone; the task on demo-1 takes over"}}}, s)
 
 	var tagged strings.Builder
 	for i, code := range []event.Code{event.TwinBegins, event.SetupNote, event.Progress} {
 		fmt.Fprintln(&tagged, i, event.Event{Code: code, Text: "any words"}.Tagged())
 	}
 	s.read(tagged.String())
-	require.Equal(t, story{"training without mixup", ", any words", []event.Event{{Code: event.SetupNote, Text: "any words"}}}, s)
-	require.Empty(t, complaint(tagged.String()))
+	require.Equal(t, logState{"training without mixup", ", any words", []event.Event{{Code: event.SetupNote, Text: "any words"}}}, s)
+	require.Empty(t, errorLine(tagged.String()))
 }
 
 func FuzzLogs(f *testing.F) {
 	f.Add(someLog())
 	f.Fuzz(func(t *testing.T, log string) {
-		var s story
+		var s logState
 		s.read(log)
 		require.NotContains(t, s.figures, "\n")
 	})

@@ -15,8 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/models/pretrained"
 )
 
-// A model of huggingface.co travels as a part of Hugging Face's cache, which the pods then read offline. It so keeps its name in the recipe,
-// in the checkpoints and in the model card.
+// A model from huggingface.co is copied to the cluster as a part of Hugging Face's cache, which the pods then read offline. That way it
+// keeps its name in the recipe, in the checkpoints and in the model card.
 
 // podHubCache is Hugging Face's cache in a pod, whose home is /tmp.
 const podHubCache = "/tmp/.cache/huggingface/hub"
@@ -26,8 +26,8 @@ const hubRemedy = "pods without internet get a model from this machine only with
 	"otherwise put the folder that 'hf download NAME --local-dir FOLDER' makes in the bucket, and give its URL with --set model.pretrained=URL"
 
 // missingModel returns the model that a pod says it cannot download.
-func missingModel(complaint string) (hub.Name, bool) {
-	e := event.Parse(complaint)
+func missingModel(errorLine string) (hub.Name, bool) {
+	e := event.Parse(errorLine)
 	if e.Code != event.ModelUnreachable {
 		return hub.Name{}, false
 	}
@@ -40,8 +40,8 @@ func hubName(r Planned) (hub.Name, bool) {
 	return name, named && pretrained.Shared(r.Pretrained)
 }
 
-// cachedModel returns what pods need of a model in this machine's cache, below the model's folder there. Of the files of weights, that
-// is the one with a hash, or else the shards. Without a hash, it is all.
+// cachedModel returns the files that pods need of a model in this machine's Hugging Face cache, relative to the model's folder there.
+// Of the weight files, it takes the one with the given hash, and any shards. If hash is empty, it takes all of them.
 func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) {
 	client := hub.New(name, nil)
 	config, err := client.File(ctx, "config.json")
@@ -58,7 +58,7 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 	if err != nil {
 		return t, err
 	}
-	names := []string{pretrained.OriginalsFile} // It is the only file that is needed from a subfolder.
+	names := []string{pretrained.OriginalsFile} // This is the only file that is needed from a subfolder.
 	for _, e := range found {
 		names = append(names, e.Name())
 	}
@@ -68,10 +68,10 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 			t.names = append(t.names, file)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(t.root, "refs")); err == nil { // which commit a branch is
+	if _, err := os.Stat(filepath.Join(t.root, "refs")); err == nil { // refs maps branches to commits
 		t.names = append(t.names, "refs")
 	}
-	// This machine has done without the optional files that it lacks. An offline pod must be told that it can, too.
+	// This machine has loaded the model without the optional files that it lacks. Empty .no_exist files tell an offline pod to do the same.
 	for _, optional := range append([]string{"config.json", "open_clip_config.json", "processor_config.json", "preprocessor_config.json"}, pretrained.OriginalsFiles()...) {
 		if !slices.Contains(t.names, path.Join("snapshots", commit, optional)) {
 			t.blank = append(t.blank, path.Join(".no_exist", commit, optional))
@@ -80,7 +80,7 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 	return t, nil
 }
 
-// neededOfModel reports whether a file below a root describes a model, or has the weights with a hash.
+// neededOfModel reports whether a file below root describes the model, or holds the weights with the given hash.
 func neededOfModel(root, file, hash string) bool {
 	name := path.Base(file)
 	info, err := os.Stat(filepath.Join(root, file))
@@ -115,7 +115,7 @@ func (in *input) findHubModel(ctx context.Context, name hub.Name, hash string) e
 	return nil
 }
 
-// mostModels bounds how many models the runs of one command begin from.
+// mostModels limits the number of initial models that one command lends to the pods.
 const mostModels = 32
 
 // askForPlan has a pod plan an order. It lends the pod each model of this machine that the pod cannot download.

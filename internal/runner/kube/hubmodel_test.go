@@ -69,9 +69,9 @@ func TestAPlanningPodIsLentAModel(t *testing.T) {
 
 func FuzzMissingModels(f *testing.F) {
 	f.Add(event.Event{Code: event.ModelUnreachable, Subject: "owner/net@main", Text: "it is not on this machine"}.Tagged())
-	f.Fuzz(func(t *testing.T, complaint string) {
-		if name, missing := missingModel(complaint); missing {
-			require.Contains(t, event.Parse(complaint).Subject, name.Repo)
+	f.Fuzz(func(t *testing.T, errorLine string) {
+		if name, missing := missingModel(errorLine); missing {
+			require.Contains(t, event.Parse(errorLine).Subject, name.Repo)
 		}
 	})
 }

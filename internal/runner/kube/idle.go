@@ -17,7 +17,8 @@ const idlePatch = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {kue
   annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "true"}}, spec: {terminationGracePeriodSeconds: 1,
   containers: [{name: worker, command: null, args: null, resources: {requests: {ephemeral-storage: null}}}]}}`
 
-// resources returns the cores and the memory of the pod, given those of the flags. They are at most a worker's, which a LimitRange admits.
+// resources returns the temporary pod's cores and memory, given the workers' values from the flags. They never exceed a worker's, so a
+// LimitRange that admits workers admits this pod too.
 func (v Visit) resources(cpu, memory string) (string, string) {
 	if v.Computes {
 		return least(cmp.Or(cpu, "1"), "2"), cmp.Or(memory, fmt.Sprint(leastMemoryGiB, "Gi"))
@@ -25,7 +26,7 @@ func (v Visit) resources(cpu, memory string) (string, string) {
 	return least("500m", cpu), least("1Gi", memory)
 }
 
-// least returns the smallest of some quantities. Of the others, those that are not valid are left out.
+// least returns the smallest of some Kubernetes quantities. It ignores invalid values in others.
 func least(first string, others ...string) string {
 	for _, text := range others {
 		if n := amount(text); n > 0 && n < amount(first) {
@@ -53,11 +54,11 @@ func (t *Temporary) manifest() (string, error) {
 			t.idle(worker)
 		}
 	}
-	text, _ = json.Marshal(pod) // it was JSON
+	text, _ = json.Marshal(pod) // the pod was decoded from JSON
 	return string(text), nil
 }
 
-// idle gives the container its command, and requests that equal its limits. A patch of the workers' resources can only lower those.
+// idle makes the container sleep, and sets its requests equal to its limits. A patch of the workers' resources can only lower them.
 func (t *Temporary) idle(container fields) {
 	container["command"] = []string{"sleep", "6h"}
 	if t.visit.Binds {

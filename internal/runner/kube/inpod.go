@@ -17,11 +17,11 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Question is what metrix job --in-pod is asked, in one line of JSON: by default, the plan of an order.
+// Question is a request to metrix job --in-pod, sent as one line of JSON. By default it asks for the plan of Order.
 type Question struct {
 	Order  Order
 	Ended  []Planned // asks for the summary of these runs
-	Volume *Volume   // asks for the permissions of Order.Out on it
+	Volume *Volume   // asks for the permissions of Order.Out on this volume
 	Names  bool      // asks only for the folders of the order's runs
 	Begun  []string  // asks for the recipes of the runs in these folders below Order.Out
 
@@ -36,29 +36,29 @@ type Question struct {
 	Fetched []string
 }
 
-// Answer is the reply.
+// Answer is the pod's reply to a Question.
 type Answer struct {
-	Protocol    int // copyProtocol of the pod
+	Protocol    int // the pod's copyProtocol
 	Runs        []Planned
 	Folders     []string
 	Begun       Recipes
 	Permissions Permissions
 	Entries     map[string]Entry
 	Files       []File
-	Lacking     []Piece // of the folder Put
+	Lacking     []Piece // the pieces that the folder Put still lacks
 	Emptied     bool
 	Text, Error string
 }
 
-// copyProtocol is the version of how files are copied. An image with another one is refused.
+// copyProtocol is the version of the protocol for copying files. A container image with another version is refused.
 const copyProtocol = 1
 
 // Entry is a file or folder on a volume.
 type Entry struct {
-	Hash string // of the parameters, if it holds a finished run
+	Hash string // the parameter hash, if the entry holds a finished run
 }
 
-// Serve is the pod's side of one question. Those about recipes and results are left to other.
+// Serve answers one question inside the pod. It passes questions about recipes and results to other.
 //
 // It returns only when the client closes its input. Kubernetes drops what is still on its way to the client once the process has ended,
 // which on a slow link is the end of every long reply (kubernetes/kubernetes#60140).
@@ -90,7 +90,7 @@ func Serve(input io.Reader, out io.Writer, other func(Question) (Answer, error))
 	return err
 }
 
-// heartbeat writes white space until stop is called, by which the client tells long work from a dead connection.
+// heartbeat writes white space until stop is called, so that the client can distinguish long work from a dead connection.
 func heartbeat(out io.Writer) (stop func()) {
 	quit := make(chan struct{})
 	ended := make(chan struct{})
@@ -100,7 +100,7 @@ func heartbeat(out io.Writer) (stop func()) {
 			select {
 			case <-quit:
 				return
-			case <-time.After(longestSilence / 12):
+			case <-time.After(silenceTimeout / 12):
 				_, _ = io.WriteString(out, "\n") // writing the answer reports the error
 			}
 		}
@@ -130,7 +130,7 @@ func (q Question) answer(in io.Reader, other func(Question) (Answer, error)) (a 
 	return a, err
 }
 
-// entries lists a folder. One that does not exist is empty.
+// entries lists a folder. A missing folder counts as empty.
 func entries(folder string) (map[string]Entry, error) {
 	found, err := os.ReadDir(folder)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -143,7 +143,7 @@ func entries(folder string) (map[string]Entry, error) {
 	return all, err
 }
 
-// finishedHash is the hash of the parameters of the run in a folder, or empty unless that has finished.
+// finishedHash returns the parameter hash of the run in a folder, or "" unless the run has finished.
 func finishedHash(out string) string {
 	result, err := rundir.ReadResult(out)
 	if err != nil || !result.Finished {
@@ -152,7 +152,7 @@ func finishedHash(out string) string {
 	return result.ParameterHash
 }
 
-// describe lists the files below a folder. It begins again if one vanishes, since a run that goes on deletes old checkpoints.
+// describe lists the files below a folder. It starts over if a file vanishes, since an active run deletes old checkpoints.
 func describe(folder string) (files []File, err error) {
 	for range 3 {
 		files, err = tree{root: folder, names: []string{"."}}.list()
@@ -163,16 +163,17 @@ func describe(folder string) (files []File, err error) {
 	return files, err
 }
 
-// accept adds pieces to a hidden copy of some files, and returns those that it still lacks. The complete copy becomes the folder.
+// accept adds pieces to a hidden partial copy of the files, and returns the pieces that are still lacking. Once the copy is complete,
+// it is renamed to folder.
 func accept(folder string, files []File, pieces []Piece, from io.Reader) ([]Piece, error) {
-	if _, err := os.Stat(folder); err == nil { // the same contents have the same name
+	if _, err := os.Stat(folder); err == nil { // the name is a hash of the contents, so the folder is the same
 		return nil, nil
 	}
 	parent := path.Dir(folder)
 	prefix := "." + path.Base(folder) + "-"
 	partial := path.Join(parent, prefix+keyOf(files))
 	err := receive(partial, pieces, from)
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) { // the next round makes up for these
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) { // the next round repairs these errors
 		return nil, err
 	}
 	pieces, err = lacking(partial, files)
@@ -184,7 +185,7 @@ func accept(folder string, files []File, pieces []Piece, from io.Reader) ([]Piec
 	}
 	earlier, _ := fs.Glob(os.DirFS(parent), prefix+"*") // the pattern is valid
 	for _, name := range earlier {
-		_ = os.RemoveAll(path.Join(parent, name)) // it only takes room
+		_ = os.RemoveAll(path.Join(parent, name)) // a leftover copy only wastes space
 	}
 	return nil, disk.Sync(parent)
 }

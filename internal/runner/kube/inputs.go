@@ -27,10 +27,10 @@ import (
 // command finds it, and changed images never pass for the old ones.
 type input struct {
 	source  string
-	reading dataset.Reading // of a dataset
-	name    string          // of the copy's folder
+	reading dataset.Reading // how a dataset is read
+	name    string          // name of the copy's folder
 	inside  string          // the path that pods use, below that folder
-	files   tree            // has no root until a dataset that is no pack has been packed
+	files   tree            // the files to copy; for a dataset that is not a pack, root is empty until it has been packed
 
 	needsUnlabelled bool // a run trains on the images without a label
 }
@@ -90,7 +90,7 @@ func setPretrained(r Planned, full *recipe.Recipe) (string, error) {
 	return r.textOf(moved), nil
 }
 
-// input returns that of a source, which find completes the first time.
+// input returns the input for a source. On first use, it creates the input and calls find to complete it.
 func (s *Submission) input(source string, reading dataset.Reading, find func(*input) error) (*input, error) {
 	i := slices.IndexFunc(s.inputs, func(in *input) bool { return in.source == source && in.reading == reading })
 	if i >= 0 {
@@ -101,6 +101,7 @@ func (s *Submission) input(source string, reading dataset.Reading, find func(*in
 	return in, find(in)
 }
 
+// findData names the copy of a dataset after a hash of its contents. A dataset that is already a pack is copied as it is.
 func (in *input) findData(ctx context.Context) error {
 	set, err := in.reading.OpenContext(ctx, in.source)
 	if err != nil {
@@ -142,7 +143,7 @@ func (in *input) findModel(m recipe.Model) error {
 		return err
 	}
 	in.files = tree{root: filepath.Dir(source), names: []string{filepath.Base(source)}}
-	if tested := rundir.BeforeRefit(source); tested != source { // a run that inherits the split starts from that one
+	if tested := rundir.BeforeRefit(source); tested != source { // a run that inherits the split starts from the model before the refit
 		run := filepath.Dir(tested)
 		in.files = tree{root: run, names: []string{strings.TrimPrefix(source, run+"/"), filepath.Base(tested)}}
 	} else if !info.IsDir() {
@@ -153,7 +154,7 @@ func (in *input) findModel(m recipe.Model) error {
 	return nil
 }
 
-// companions lists the files beside a file of weights that describe its model, and the shards of an index.
+// companions lists the files beside a weights file that describe its model. For an index file, it also lists the shards.
 func companions(file string) (names []string) {
 	entries, _ := os.ReadDir(filepath.Dir(file)) // the weights may be all that can be read
 	for _, e := range entries {
@@ -171,7 +172,8 @@ func companions(file string) (names []string) {
 	return names
 }
 
-// pack packs a dataset below a folder, unless the input has its files. The same images give the same bytes, so a copy can continue.
+// pack packs a dataset below folder, unless the input already has its files. The same images always give the same bytes, so an
+// interrupted copy can continue.
 func (in *input) pack(ctx context.Context, folder string) error {
 	if in.files.root != "" {
 		return nil

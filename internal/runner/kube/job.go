@@ -23,10 +23,10 @@ import (
 //go:embed job.yaml.tmpl
 var jobManifest string
 
-// MaxJobName is how long the name of a Job may be, so that its pods can have -INDEX behind it as host names.
+// MaxJobName is the longest name of a Job that leaves room for the suffix -INDEX in its pods' host names.
 const MaxJobName = 57
 
-// quantity is an amount as Kubernetes writes it.
+// quantity matches a Kubernetes resource quantity, such as 500m or 8Gi.
 var quantity = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)(m|k|M|G|T|Ki|Mi|Gi|Ti)?$`)
 
 // Pods says where and with what the workers of Jobs run.
@@ -34,30 +34,30 @@ type Pods struct {
 	Namespace          string // empty in a manifest that leaves it to kubectl
 	CPU, Memory, Image string
 	Disk               int // GiB of ephemeral storage; 0 for the default
-	GPUs               int // of a worker
+	GPUs               int // GPUs of each worker
 	Transport          cli.Transport
 	Volumes            []Volume
 	Patch              Patch
-	Pool               map[string]string // labels of nodes
+	Pool               map[string]string // labels that the nodes must have
 	Queue              string
-	More               string // name of a Job with more workers for runs that there are
+	More               string // name suffix of additional Jobs, whose workers join existing runs
 	Place              string // spread or pack
 	AnyUser            bool
 	SelfContained      bool          // the pods run metrix train, and need no control plane
 	Timeout            time.Duration // how long a command waits while no pod runs; 0 for no limit
-	Owner              *User         // as whom pods run, if the default user cannot write to the output volume
-	Unused             bool          // the output volume has no files of others, so Kubernetes may give it to the pods' group
-	Caller             string        // the same in a repeated command, and in no other; see Identify
+	Owner              *User         // the user that pods run as, if the default user cannot write to the output volume
+	Unused             bool          // the output volume has no files of other users, so Kubernetes may give it to the pods' group
+	Caller             string        // identifies the command: equal for a repeated command, and different for any other; see Identify
 
 	Events event.Sink `json:"-"` // takes notes for people
 
-	haste time.Duration // shortens interval in tests
+	testInterval time.Duration // replaces interval in tests
 }
 
-// interval is the time between two looks at a claim, and before the second try of an exchange.
-func (p *Pods) interval() time.Duration { return cmp.Or(p.haste, time.Second) }
+// interval is the time between two polls of a claim, and before the first retry of an exchange.
+func (p *Pods) interval() time.Duration { return cmp.Or(p.testInterval, time.Second) }
 
-// Validate refuses what the API server would, without saying which flag it was.
+// Validate refuses values that the API server would refuse too, but without naming the flag.
 func (p *Pods) Validate() error {
 	if p.Place != "spread" && p.Place != "pack" {
 		return fmt.Errorf("--place is %q; it must be spread or pack", p.Place)
@@ -70,7 +70,7 @@ func (p *Pods) Validate() error {
 	return nil
 }
 
-// transport is how the workers exchange gradients, or empty for the default. A patch overrides the flag, as it does all of a manifest.
+// transport is how the workers exchange gradients, or empty for the default. A patch overrides the flag, as it overrides the whole manifest.
 func (p *Pods) transport() string {
 	flag, patched := string(p.Transport), p.Patch.variable("METRIX_TRANSPORT")
 	if flag != "" && patched != "" && patched != flag {
@@ -79,20 +79,20 @@ func (p *Pods) transport() string {
 	return cmp.Or(patched, flag)
 }
 
-// Job is what the manifest of one run is filled with.
+// Job has the values that fill the manifest of one run.
 type Job struct {
 	*Pods
 	Planned
 	Name              string
-	Run               string // which may have several Jobs
+	Run               string // name of the run, which may have several Jobs
 	Output            string // identifies the run: a URL, a claim with a path on it, or a folder of the user's machine
 	CPULimit          string
-	MemoryLimit       string // if it is above the request
-	DiskGiB, CacheGiB int    // the second is the part that keeps images
-	Small             bool   // it needs the object store of deploy/k8s/s3
-	SmallKey          bool   // and the key of that store, whatever the Secret storage holds
-	Idle              bool   // its pod goes where workers may, but takes no GPU
-	Kept              bool   // it stays after its end until its run has been fetched, however long the user's machine is away
+	MemoryLimit       string // empty unless the limit is above the request
+	DiskGiB, CacheGiB int    // CacheGiB is the part of DiskGiB that caches images
+	Small             bool   // the Job needs the object store of deploy/k8s/s3
+	SmallKey          bool   // the Job also needs that store's key, whatever the Secret storage holds
+	Idle              bool   // the pod is placed like a worker, but takes no GPU
+	Kept              bool   // the Job stays after its end until its run has been fetched, however long the user's machine is away
 }
 
 // Devices is the number of GPUs that a pod requests.
@@ -113,7 +113,7 @@ func (j *Job) ServesMetrics() bool {
 	return !j.SelfContained || !j.Patch.claimsMetricsPort()
 }
 
-// Job returns that of a run, if pods can read what it needs and have room for it.
+// Job returns the Job of a run. It fails if pods cannot read what the run needs, or have no room for it.
 func (p Pods) Job(ctx context.Context, r Planned) (*Job, error) {
 	j := &Job{Pods: &p, Planned: r, Output: r.Out}
 	j.name(nil)
@@ -149,17 +149,17 @@ func (j *Job) warnOfEngine() {
 // TmpGiB is the most that a worker may write to its disk.
 func (j *Job) TmpGiB() int { return max(100, j.DiskGiB) }
 
-// Settings is a hash of all that a Job has been made with but what can change: the number of its workers, and how long it stays.
+// Settings is a hash of the Job's manifest, without the parts that may change: the number of workers, and how long the Job stays.
 func (j *Job) Settings() string {
 	same := *j
 	same.Workers = 0
 	same.Kept = false
-	same.NearDuplicates = ""   // They change no result.
+	same.NearDuplicates = ""   // The near-duplicates change no result.
 	text, _ := same.render("") // manifest reports the error
 	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }
 
-// Manifests returns those of all Jobs, or nothing if two have one name.
+// Manifests returns the manifests of all Jobs. It fails if two Jobs have the same name.
 func Manifests(jobs []*Job) (string, error) {
 	var all strings.Builder
 	for i, job := range jobs {
@@ -180,20 +180,20 @@ func (j *Job) manifest() ([]byte, error) { return j.render(j.Settings()) }
 func (j *Job) render(settings string) ([]byte, error) {
 	manifest := template.Must(template.New("job").Funcs(template.FuncMap{"indent": indent, "quote": strconv.Quote, "literal": literal, "line": usertext.Line}).Parse(jobManifest))
 	var text bytes.Buffer
-	if err := manifest.Execute(&text, filling{j, settings}); err != nil {
+	if err := manifest.Execute(&text, templateData{j, settings}); err != nil {
 		return nil, err
 	}
 	return j.Patch.apply(text.Bytes())
 }
 
-// filling is what the template sees.
-type filling struct {
+// templateData is the data of the manifest's template.
+type templateData struct {
 	*Job
-	Hash string // of the settings
+	Hash string // the result of Job.Settings
 }
 
-// jobName writes a name as Kubernetes wants it. Of a long one, such as that of a sweep of several keys, only the beginning and a
-// hash are left.
+// jobName converts a name to a valid Kubernetes name. A long name, as in a sweep of several keys, is shortened to its beginning and
+// a hash.
 func jobName(name string) string {
 	job := strings.Trim(strings.Map(func(c rune) rune {
 		if c >= 'a' && c <= 'z' || c >= '0' && c <= '9' {

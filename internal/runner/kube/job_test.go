@@ -188,7 +188,8 @@ func TestAJobRunsIfBatchNormLimitsItsGPUs(t *testing.T) {
 	require.Contains(t, said, "live batch norm needs")
 }
 
-// Several pods with GPUs also need cores for the all-reduce. Their request stays that of one, since workers may be added to a Job.
+// Several pods with GPUs also need cores for the all-reduce. They still request what a single pod would, since workers may be
+// added to a Job.
 func TestSeveralGPUPodsAreToldTheirCores(t *testing.T) {
 	var notes strings.Builder
 	say := func(e event.Event) { fmt.Fprintln(&notes, e.Line()) }

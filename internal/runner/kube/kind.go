@@ -14,7 +14,7 @@ import (
 // PlaneChoice is the value of --control-plane. If it is empty, the cluster and the runs decide the kind of the Jobs.
 type PlaneChoice string
 
-// The choices.
+// The explicit values of PlaneChoice.
 const (
 	WithPlane    PlaneChoice = "yes"
 	WithoutPlane PlaneChoice = "no"
@@ -76,7 +76,7 @@ func (s *Submission) usesSmallStore() bool {
 // severalPodsInBucket is why the pods of a run need the control plane.
 const severalPodsInBucket = "several pods cannot find each other in a bucket; one pod, or an --out on a shared --volume, needs none"
 
-// needOfRuns says why the runs cannot do without the control plane, given that they cannot.
+// needOfRuns says why the runs need the control plane. The caller has already found that they do.
 func (s *Submission) needOfRuns() string {
 	if s.usesSmallStore() {
 		return "s3://metrix is its object store"
@@ -84,7 +84,8 @@ func (s *Submission) needOfRuns() string {
 	return severalPodsInBucket
 }
 
-// reasonForPlane says why Jobs without files of this machine use the control plane, or is empty if only an obstacle would make them.
+// reasonForPlane says why Jobs without local files should use the control plane. If it is empty, they use it only if they cannot be
+// self-contained.
 func (s *Submission) reasonForPlane() string {
 	choseSeveral := func(r Planned) bool { return r.Workers > 1 && slices.Contains(strings.Fields(r.OwnKeys), "workers") }
 	switch {
@@ -96,7 +97,7 @@ func (s *Submission) reasonForPlane() string {
 		return ""
 	case s.usesSmallStore(), bucket.Is(s.Order.Out) && slices.ContainsFunc(s.Runs, choseSeveral):
 		return s.needOfRuns()
-	case s.Wait: // A team's role may not allow it to look.
+	case s.Wait: // A team's role may not allow kubectl to look for the control plane.
 		return "kubectl cannot tell whether it is installed; --control-plane=no does without it"
 	}
 	return ""
@@ -116,7 +117,7 @@ func (s *Submission) obstacleToSelfContained(ctx context.Context) error {
 	return nil
 }
 
-// usePlane says that the Jobs need the control plane for a reason, unless it is known to be there.
+// usePlane says that the Jobs need the control plane, and why, unless it is known to be installed.
 func (s *Submission) usePlane(reason string) {
 	switch {
 	case s.plane == installed && s.DryRun:
@@ -141,7 +142,7 @@ func (s *Submission) useOwnCoordinator() {
 	s.Events.Fieldf("namespace", "that of kubectl's context; each Job brings its own coordinator")
 }
 
-// needs is the comment of a manifest on what must be installed for its Job, or is empty.
+// needs returns the manifest's comment on what must be installed for the Job, or "".
 func (j *Job) needs() string {
 	namespace := usertext.Line(j.Namespace)
 	switch {

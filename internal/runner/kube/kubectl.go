@@ -13,15 +13,15 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 )
 
-// longestError bounds what is passed on of kubectl's, which quotes whole objects.
+// longestError limits the bytes that are shown of an error from kubectl, which quotes whole objects.
 const longestError = 1500
 
-// kubectl runs it in a namespace. What it printed is returned also with an error.
+// kubectl runs kubectl in a namespace, with in as its standard input. It returns the standard output even if there is an error.
 func kubectl(ctx context.Context, namespace, in string, args ...string) (string, error) {
 	return call(ctx, nil, namespace, in, args...)
 }
 
-// call is kubectl with the limit of command.
+// call is kubectl with a timeout timer; see limit in command.
 func call(ctx context.Context, limit *time.Timer, namespace, in string, args ...string) (string, error) {
 	var out strings.Builder
 	cmd, explain := command(ctx, limit, namespace, args...)
@@ -45,7 +45,7 @@ func query(ctx context.Context, namespace string, args ...string) (string, error
 }
 
 // command prepares kubectl for a namespace of the pinned cluster. explain turns an error of running it into one for people.
-// limit, if not nil, is the timer that ends ctx. It is put off while the user signs in.
+// limit, if not nil, is the timer that ends ctx. It is extended while the user signs in.
 func command(ctx context.Context, limit *time.Timer, namespace string, args ...string) (cmd *exec.Cmd, explain func(error) error) {
 	place := []string{"--namespace", namespace}
 	if name := pinned(ctx); name != "" {
@@ -56,7 +56,7 @@ func command(ctx context.Context, limit *time.Timer, namespace string, args ...s
 	cmd.Stderr = said
 	cmd.WaitDelay = 5 * time.Second
 	return cmd, func(err error) error {
-		text := said.end(err == nil && args[0] != "config") // which needs no credentials
+		text := said.end(err == nil && args[0] != "config") // kubectl config needs no credentials
 		switch {
 		case errors.Is(err, exec.ErrNotFound):
 			return cli.Usage(errors.New("--wait needs kubectl; install it, or leave out --wait and take what is printed to where it is"))
@@ -83,7 +83,8 @@ func Configured(ctx context.Context) bool {
 	return err == nil || errors.As(err, new(refusal)) && os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 }
 
-// FindImage takes the image that the chart has recorded, or else the one that was built with this program, unless one is given.
+// FindImage sets Image, unless the user has given one. It takes the container image that the Helm chart has recorded, or else the one
+// that was built with this program.
 func (p *Pods) FindImage(ctx context.Context) {
 	key, name := "image", "metrix-worker"
 	if p.GPUs > 0 {
@@ -99,7 +100,7 @@ func (p *Pods) FindImage(ctx context.Context) {
 	}
 }
 
-// refusal is all that kubectl has said.
+// refusal is the error of a failed kubectl call. It holds the call's whole standard error.
 type refusal string
 
 func (r refusal) Error() string {

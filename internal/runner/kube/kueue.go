@@ -13,7 +13,7 @@ const inQueue = "waits in its queue"
 // queued is the state of a suspended Job, by its Workloads in Kueue. A Job that was resized has several.
 func (f *Follower) queued(ctx context.Context, job *object) string {
 	workloads, err := list(ctx, f.Namespace, "workloads.kueue.x-k8s.io", "-l", "kueue.x-k8s.io/job-uid="+job.Metadata.UID)
-	if err != nil || len(workloads) == 0 { // Kueue has not seen it yet, or somebody else has suspended it
+	if err != nil || len(workloads) == 0 { // Kueue has not seen the Job yet, or somebody else has suspended it
 		return inQueue
 	}
 	slices.SortStableFunc(workloads, func(a, b object) int {
@@ -28,10 +28,10 @@ func (f *Follower) queued(ctx context.Context, job *object) string {
 		}
 		return inQueue
 	}
-	// Times have whole seconds, so the first may be one that another of the same second has replaced.
+	// Timestamps have whole seconds, so the first Workload may have been replaced by another from the same second.
 	last := max(0, slices.IndexFunc(workloads, func(w object) bool { return !strings.HasPrefix(w.whyGivenUp(), "WorkloadSliceReplaced") }))
 	return fmt.Sprintf("Kueue has given up on the Job (%s); delete it with '%s', and repeat this command to resume the run",
-		workloads[last].whyGivenUp(), advice(ctx, f.Namespace, "delete", "job", job.Metadata.Name))
+		workloads[last].whyGivenUp(), kubectlHint(ctx, f.Namespace, "delete", "job", job.Metadata.Name))
 }
 
 // whyGivenUp says why Kueue no longer tries to admit a Workload, or is empty. It has then finished or deactivated it, as after too

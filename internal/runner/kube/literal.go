@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// literal writes a text as the value of a container's variable or argument, in which Kubernetes expands $(NAME) and turns $$ into $.
+// literal escapes a text for a container's variable or argument, in which Kubernetes expands $(NAME) and turns $$ into $.
 func literal(text string) string { return strings.ReplaceAll(text, "$", "$$") }
 
 // checkUnicode refuses paths that pods are to open, but that a manifest or a question to a pod would change.
@@ -21,7 +21,7 @@ func checkUnicode(paths ...string) error {
 	return nil
 }
 
-// checkPaths is checkUnicode for the paths of the command line that are in the cluster. Those of this machine get other names there.
+// checkPaths applies checkUnicode to the command line's paths on volumes. Local paths are not checked, since their copies get other names.
 func (s *Submission) checkPaths() error {
 	var paths []string
 	for _, v := range s.Volumes {

@@ -16,13 +16,13 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// move says how the paths that a run has in its pods become those of this machine.
+// move maps the paths that a run has in its pods to the paths on this machine.
 type move struct {
-	from, to          string // the run's folder
-	model, localModel string // its initial model
+	from, to          string // the run's folder in the pods, and on this machine
+	model, localModel string // the run's initial model in the pods, and on this machine
 }
 
-// apply makes the runs in a folder those that this machine would have written. The weights stay as they are.
+// apply rewrites the runs in a folder as if this machine had trained them. The weights stay as they are.
 func (m move) apply(folder string) error {
 	return filepath.WalkDir(folder, func(out string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
@@ -39,7 +39,7 @@ func (m move) apply(folder string) error {
 }
 
 func (m move) applyToRun(out string) error {
-	if err := os.RemoveAll(rundir.Coordinator(out)); err != nil { // its log has the pods' recipe and paths, and a resumed run needs none
+	if err := os.RemoveAll(rundir.Coordinator(out)); err != nil { // the coordinator's log has the pods' recipe and paths, and a resumed run does not need it
 		return err
 	}
 	r, err := rundir.Begun(out)
@@ -59,7 +59,7 @@ func (m move) applyToRun(out string) error {
 
 // jsonPrefix is how the paths below a folder begin in JSON.
 func jsonPrefix(folder string) []byte {
-	text, _ := json.Marshal(folder + "/") // it is a text
+	text, _ := json.Marshal(folder + "/") // a string always marshals
 	return text[:len(text)-1]
 }
 
@@ -80,7 +80,7 @@ func (m move) applyToCheckpoint(folder string) error {
 	})
 }
 
-// recipe reads one of the run, with the initial model of this machine.
+// recipe parses a recipe of the run, and replaces its initial model by the local one.
 func (m move) recipe(text []byte) (*recipe.Recipe, error) {
 	return recipe.Parse("the recipe of "+m.from, text, []string{"model.pretrained=" + strconv.Quote(m.localModel)})
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// A run is identified by its output folder. Its Job has the name of the run, unless a Job with another output has that already.
+// A run is identified by its output folder. Its Job has the run's name, unless a Job with another output already has that name.
 
-// writes reports whether an existing Job has the output of j. One without the annotation is recognised by its variable, so that no
+// writes reports whether an existing Job has the output of j. A Job without the annotation is recognised by METRIX_OUT, so that no
 // second Job trains its run.
 func (o *object) writes(j *Job) bool {
 	if output, ok := o.Metadata.Annotations["metrix.dev/output"]; ok {
@@ -67,7 +67,8 @@ func (s *Submission) existingJob(j *Job) *object {
 	return &s.existing[i]
 }
 
-// compareJobs reports whether all Jobs exist already, and names those that renew must delete. It refuses running ones with other settings.
+// compareJobs reports whether all Jobs exist already, and names the Jobs that renew must delete. It refuses running Jobs with
+// other settings.
 func (s *Submission) compareJobs(ctx context.Context) (attached bool, stale []string, err error) {
 	var others []string
 	attached = true
@@ -125,7 +126,7 @@ func (s *Submission) anotherRun(ctx context.Context) string {
 
 func otherSettings(ctx context.Context, namespace string, jobs []string) error {
 	return cli.Usage(fmt.Errorf("there is a Job with other settings, which cannot be changed: '%s' stops it, and this command then makes it again",
-		advice(ctx, namespace, append([]string{"delete", "job"}, jobs...)...)))
+		kubectlHint(ctx, namespace, append([]string{"delete", "job"}, jobs...)...)))
 }
 
 // remove deletes objects, and waits until they and their pods are gone.

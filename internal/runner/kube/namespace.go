@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// DefaultNamespace is that of deploy/k8s.
+// DefaultNamespace is the namespace of deploy/k8s.
 const DefaultNamespace = "metrix"
 
 // presence is what kubectl knows of the control plane of a namespace.
@@ -31,7 +31,7 @@ func controlPlane(ctx context.Context, namespace string) presence {
 }
 
 // FindNamespace returns the namespace of a command that names none: DefaultNamespace if the user may have a control plane there, and
-// otherwise that of kubectl's context.
+// otherwise the namespace of kubectl's context.
 func FindNamespace(ctx context.Context) string {
 	if !Configured(ctx) {
 		return DefaultNamespace
@@ -40,7 +40,7 @@ func FindNamespace(ctx context.Context) string {
 	case installed:
 		return DefaultNamespace
 	case unknown:
-		answer, _ := query(ctx, DefaultNamespace, "auth", "can-i", "create", "jobs") // it fails if the answer is no
+		answer, _ := query(ctx, DefaultNamespace, "auth", "can-i", "create", "jobs") // kubectl fails if the answer is no
 		if !strings.HasPrefix(answer, "no") {
 			return DefaultNamespace
 		}

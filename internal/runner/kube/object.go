@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 )
 
-// object is what counts here of a Job, a pod, a claim, an event or a Workload.
+// object has the fields that this package reads from a Job, a pod, a claim, an event or a Workload. One struct serves for all five kinds.
 type object struct {
 	Kind     string
 	Metadata struct {
@@ -20,10 +20,10 @@ type object struct {
 		Labels, Annotations map[string]string
 	}
 	Spec struct {
-		AccessModes      []string // of a claim
-		StorageClassName string   // likewise
-		Hostname         string   // of a pod
-		Active           *bool    // of a Workload of Kueue
+		AccessModes      []string // set for a claim
+		StorageClassName string   // set for a claim
+		Hostname         string   // set for a pod
+		Active           *bool    // set for a Workload of Kueue
 		Completions      int
 		Template         struct {
 			Metadata struct{ Labels, Annotations map[string]string }
@@ -39,7 +39,7 @@ type object struct {
 	Status struct {
 		Phase, Reason     string
 		Succeeded         int
-		Capacity          struct{ Storage string } // of a claim
+		Capacity          struct{ Storage string } // set for a claim
 		StartTime         time.Time
 		Conditions        []struct{ Type, Status, Reason, Message string }
 		ContainerStatuses []struct {
@@ -53,7 +53,7 @@ type object struct {
 		}
 	}
 
-	// These belong to an event.
+	// These fields are set for an event.
 	InvolvedObject        struct{ Kind, Name, UID string }
 	Type, Reason, Message string
 	LastTimestamp         string
@@ -83,7 +83,7 @@ func getClaim(ctx context.Context, namespace, name string) (*object, error) {
 	return o, json.Unmarshal([]byte(text), o)
 }
 
-// condition returns what a condition that holds says.
+// condition reports whether the object has a condition with the given type and status, and returns its message.
 func (o *object) condition(kind, status string) (message string, holds bool) {
 	for _, c := range o.Status.Conditions {
 		if c.Type == kind && c.Status == status {

@@ -21,17 +21,17 @@ type Order struct {
 	Paths, Set, Grid     []string
 	Data, From, Out      string
 	Workers, Seeds, GPUs int
-	CPU                  string // of a worker, for the estimates; empty if no flag gives it
-	Transport            string // of the workers, likewise
+	CPU                  string // cores of a worker, for the estimates; empty if no flag gives them
+	Transport            string // the workers' transport, for the estimates; empty for the default
 
 	Dir   string            // the working directory of the command
 	Files map[string][]byte // the recipe files, and the records of runs that are on this machine, by their absolute paths
 
-	Begun         Recipes // of the runs that are known to have begun
-	ReachesBucket bool    // an Out in an object store is worth a try, even if no input is there
+	Begun         Recipes // stored recipes of the runs that are known to have begun
+	ReachesBucket bool    // this process should try to read an Out in an object store, even if no input is there
 }
 
-// ReadFiles reads the recipe files and those that they extend. Plan says what is wrong with them.
+// ReadFiles reads the recipe files, and the files that they extend, into Files. It leaves errors in the recipes to Plan.
 func (o *Order) ReadFiles() (err error) {
 	o.Files = map[string][]byte{}
 	o.Dir, err = os.Getwd()
@@ -77,7 +77,7 @@ func (o *Order) inputs() []string {
 	return names
 }
 
-// unquoted is the text of an override's value, which may be in YAML's quotes, as that of --model is.
+// unquoted returns an override's value without YAML's quotes. The override that --model makes has such quotes.
 func unquoted(value string) string {
 	value = strings.TrimSpace(value)
 	if strings.IndexAny(value, `"'`) != 0 {
@@ -96,7 +96,8 @@ func (o *Order) relative(path string) string {
 	return relative
 }
 
-// addRecords adds the files with which a pod can compare runs with those in their folders on this machine, and reports whether there are any.
+// addRecords adds to Files the recipe, split and result of each run whose folder is on this machine, so that a pod can compare the runs
+// with them. It reports whether there are any.
 func (o *Order) addRecords(runs []Planned) (added bool) {
 	o.Files = maps.Clone(o.Files)
 	for _, r := range runs {
@@ -130,7 +131,7 @@ func (o *Order) Unpack(root string) (err error) {
 func (o *Order) ReadsSmallStore() bool {
 	text := fmt.Append(nil, o.Paths, o.Set, o.Grid, o.Data+"/", o.From+"/")
 	for _, file := range o.Files {
-		values, _ := yaml.YAMLToJSON(file) // without comments
+		values, _ := yaml.YAMLToJSON(file) // the conversion drops the comments
 		text = append(text, values...)
 	}
 	return bytes.Contains(text, []byte(SmallStore))

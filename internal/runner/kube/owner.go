@@ -10,18 +10,18 @@ import (
 	"syscall"
 )
 
-// A pod with an fsGroup has Kubernetes change the group and the mode of every file on its writable volumes. Pods therefore get one only if
-// that cannot touch files of others. Otherwise they write as the default user, or as the owner of the output folder.
+// If a pod has an fsGroup, Kubernetes changes the group and the mode of every file on its writable volumes. Pods therefore get an fsGroup
+// only if that cannot touch other people's files. Otherwise they write as the default user, or as the owner of the output folder.
 
 // User is the user and the group of a process or a file.
 type User struct{ UID, GID int }
 
-// imageUser is the user and the group of the images.
+// imageUser is the user ID and the group ID of metrix's container images.
 const imageUser = 65532
 
 // Permissions say who may write to a folder on a volume.
 type Permissions struct {
-	Folder string // itself, or its nearest parent that exists
+	Folder string // the folder in question, or its nearest parent that exists
 	Owner  User
 	Mode   fs.FileMode
 	Empty  bool // the whole volume has no files
@@ -85,7 +85,7 @@ func (p *Pods) writeTo(out Permissions) error {
 	return nil
 }
 
-// readFrom decides as whom a pod reads a folder.
+// readFrom decides as which user a pod reads a folder.
 func (p *Pods) readFrom(folder Permissions) error {
 	if p.choosesUser() && folder.Owner.UID != 0 && folder.Owner.UID != imageUser && folder.Mode&0o005 != 0o005 {
 		p.Owner = &folder.Owner
@@ -114,7 +114,7 @@ func (j *Job) HasFSGroup() bool {
 	return !j.AnyUser && (len(j.Volumes) == 0 || j.Unused && j.Mounted(j.Out))
 }
 
-// SecretMode is the mode of the files of Secrets. They belong to root, and without an fsGroup also to its group.
+// SecretMode is the mode of the mounted files of Secrets. They belong to root and, without an fsGroup, also to root's group.
 func (p *Pods) SecretMode() string {
 	if len(p.Volumes) > 0 {
 		return "0444"

@@ -13,8 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// lacking returns the pieces that a folder needs to hold exactly some files. It creates those that are missing, empties those that are
-// wrong, and deletes all others. If nothing is lacking, the folder is synced.
+// lacking returns the pieces that a folder needs in order to hold exactly the given files. It creates missing files, empties files with
+// wrong contents, and deletes all unlisted files. If nothing is lacking, the folder is synced.
 func lacking(folder string, files []File) (pieces []Piece, err error) {
 	wanted := map[string]bool{".": true} // files and their folders
 	for _, f := range files {
@@ -29,7 +29,7 @@ func lacking(folder string, files []File) (pieces []Piece, err error) {
 		return nil, err
 	}
 	for _, f := range files {
-		kept, err := keep(folder, f)
+		kept, err := bytesPresent(folder, f)
 		if err != nil {
 			return nil, err
 		}
@@ -63,8 +63,9 @@ func prune(folder string, wanted map[string]bool) error {
 	})
 }
 
-// keep returns how many bytes of a file the folder has already. Those of a partial file are verified once the rest has arrived.
-func keep(folder string, f File) (int64, error) {
+// bytesPresent returns how many bytes of a file the folder already has. It creates a missing file, and empties a wrong one.
+// The bytes of a partial file are verified once the rest has arrived.
+func bytesPresent(folder string, f File) (int64, error) {
 	file := filepath.Join(folder, f.Name)
 	info, err := os.Stat(file)
 	if err == nil && info.Size() < f.Bytes {
@@ -82,8 +83,8 @@ func keep(folder string, f File) (int64, error) {
 	return 0, os.WriteFile(file, nil, 0o666)
 }
 
-// receive writes pieces that lacking has returned. It writes at their offsets, so the process of a broken connection that still delivers
-// the same bytes does no harm. The error is io.EOF if the stream ends early.
+// receive writes pieces that lacking has returned. It writes at their offsets, so it does no harm if the process of a broken connection
+// still delivers the same bytes. The error is io.EOF if the stream ends early.
 func receive(folder string, pieces []Piece, from io.Reader) error {
 	if slices.ContainsFunc(pieces, func(p Piece) bool { return !filepath.IsLocal(p.Name) || p.From < 0 }) {
 		return errors.New("a piece belongs to no file below the folder")

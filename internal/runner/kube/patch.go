@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// maxFile is the most bytes of a recipe or a patch.
+// maxFile is the largest size of a recipe file or a patch, in bytes.
 const maxFile = 1 << 20
 
 type fields = map[string]any
@@ -62,8 +62,8 @@ func (p Patch) variable(name string) string {
 	return value
 }
 
-// claimsMetricsPort reports whether the patch sets the address for metrics itself, or may make their port one that another program has:
-// a further container, or on the host's network any program of the node.
+// claimsMetricsPort reports whether the patch sets the metrics address itself, or may put the metrics port in conflict with another
+// program: a further container or, on the host's network, any program of the node.
 func (p Patch) claimsMetricsPort() bool {
 	return itemNamed(p.worker()["env"], "METRIX_HTTP") != nil || p.Spec["hostNetwork"] == true || strings.Contains(fmt.Sprint(p.Spec), "containerPort:8080")
 }

@@ -8,7 +8,8 @@ import (
 
 const claimKind = "PersistentVolumeClaim"
 
-// obstacles returns the events of a namespace that can say why a pod is pending, the most telling last. Without them, only less is known.
+// obstacles returns the events of a namespace that can explain a pending pod, the most informative last. It ignores errors, which only
+// leave less to report.
 func obstacles(ctx context.Context, namespace string) []object {
 	warnings, _ := list(ctx, namespace, "events", "--field-selector", "type=Warning")
 	warnings = slices.DeleteFunc(warnings, func(e object) bool { return e.InvolvedObject.Kind == claimKind })
@@ -18,7 +19,7 @@ func obstacles(ctx context.Context, namespace string) []object {
 	return append(claimEvents(ctx, namespace, claims...), warnings...)
 }
 
-// claimEvents returns the events that say why some claims have no volume, the most telling last.
+// claimEvents returns the events that say why some claims have no volume, the most informative last.
 //
 // Kubernetes hands a claim to its provisioner with the Normal event ExternalProvisioning, and repeats that until there is a volume.
 // If the provisioner is not installed, no other event follows.

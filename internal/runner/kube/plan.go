@@ -27,24 +27,24 @@ type Planned struct {
 	Data, Pretrained, Out string
 	Folder                string // Out, below the folder of all runs
 	HubCache              string // the folder in which pods find a copy of Pretrained, if that is a model of huggingface.co
-	Twin                  bool   // it is the run without mixing that precedes another
+	Twin                  bool   // this is the run without mixup that precedes another run
 	Row                   *Row   // nil unless it belongs to a sweep
 	Workers               int
 	AnyPrecision          bool   // Recipe leaves engine.precision to the first pod
 	AnyDecoder            bool   `json:",omitempty"` // Recipe leaves data.decoder to the first pod
-	RawPack               bool   `json:",omitempty"` // its images are decoded already
-	OwnKeys               string // follows Recipe in the pods
-	NearDuplicates        string `json:",omitempty"` // follows OwnKeys, so that the pods decode no thumbnails
+	RawPack               bool   `json:",omitempty"` // the dataset is a raw pack, whose images are already decoded
+	OwnKeys               string // a line that follows Recipe in the pods; see recipe.OwnKeys
+	NearDuplicates        string `json:",omitempty"` // a line that follows OwnKeys, so that the pods decode no thumbnails
 	Unreadable            string // why the data could not be read, so that the recipe is not fitted to it
 	Needs                 dryrun.Pod
-	Nodes                 *dryrun.Nodes    // if its pods have GPUs and are several; each counts as a node
-	Time                  *dryrun.Estimate // if its pods have GPUs
+	Nodes                 *dryrun.Nodes    // set if there are several pods with GPUs; each counts as a node
+	Time                  *dryrun.Estimate // set if the pods have GPUs
 	Pack                  int64            // bytes of the images, if they are in an object store
 	Outline               job.Outline
 
 	Finished  bool   // the run has finished before, with the same recipe and data
-	Unchecked bool   // its recipe is only in its checkpoints, as workers leave it, so that they must compare it
-	Differs   string // how the recipe differs from that of a finished run in Out
+	Unchecked bool   // the finished run's recipe is only in its checkpoints, as workers leave it, so the pods must compare it
+	Differs   string // how the recipe differs from the recipe of a finished run in Out
 	Failure   string // why its Job has failed
 }
 
@@ -88,25 +88,26 @@ func isResized(r *recipe.Recipe) bool {
 	return r.Batch.GPUs > 0 || base > 0 && base != r.Batch.Classes*r.Batch.Images+r.Semi.Unlabelled
 }
 
-// gpuAdvice is that for all GPUs of a run's pods. What it says about idle ones comes last.
+// gpuAdvice returns the advice for all GPUs of a run's pods. Any advice about idle GPUs comes last.
 func (o *Order) gpuAdvice(j *job.Job, r *recipe.Recipe) []string {
 	return j.GPUAdvice(r, func(workers int) int { return max(workers, o.Workers) * o.GPUs })
 }
 
+// plan makes the Planned of one run: it compares the run with its output folder, and estimates what its pods need.
 func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision bool) (p Planned, err error) {
 	r := *own.Recipe
 	p = Planned{
 		ID: string(own.ID), Title: own.Title, Workers: r.Workers, Outline: j.Outline(), AnyPrecision: anyPrecision, AnyDecoder: j.LeavesDecoder && canLeaveDecoder(&r), OwnKeys: j.OwnKeys,
 		Data: j.Data, Pretrained: r.Model.Pretrained, Out: o.folder(own.Out), Folder: own.Out, Twin: own.Out == rundir.Twin(j.Out),
 	}
-	data, train, _ := dryrun.Expected(&r)           // or none
-	packed := bucket.Is(j.Data) && r.Data.Store > 0 // whether it is a raw pack, if it cannot be read
+	data, train, _ := dryrun.Expected(&r)           // empty if the numbers are unknown
+	packed := bucket.Is(j.Data) && r.Data.Store > 0 // a guess at whether the dataset is a raw pack, in case it cannot be read
 	switch {
 	case j.Data == "" && r.Data.Synth.Classes == 0:
 		return p, fmt.Errorf("recipe %s names no dataset; give its URL with --data", r.Name)
 	case o.GPUs > r.Batch.Shards && !isResized(&r):
-		advice := o.gpuAdvice(j, &r)
-		return p, fmt.Errorf("%s. As it is, %s runs with --devices %d", advice[len(advice)-1], r.Name, r.Batch.Shards)
+		gpuNotes := o.gpuAdvice(j, &r)
+		return p, fmt.Errorf("%s. As it is, %s runs with --devices %d", gpuNotes[len(gpuNotes)-1], r.Name, r.Batch.Shards)
 	case j.Images != nil:
 		data, train = dryrun.Describe(j.Data, j.Images, j.Split, &r)
 		_, packed = j.Images.Packed()
@@ -129,12 +130,12 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 		p.Nodes = j.Nodes(at, loading)
 		p.Time = j.Estimate(at, loading)
 	}
-	r.Workers = 1 // their number can change during training, the text in the pods cannot
+	r.Workers = 1 // the number of workers can change during training, but the pods' recipe text cannot
 	p.Recipe = p.textOf(&r)
 	return p, err
 }
 
-// nearDuplicates returns the line that tells the pods what the plan has found, unless it is too long for an annotation.
+// nearDuplicates returns the line that passes the split's near-duplicates to the pods, or "" if it is too long for an annotation.
 func nearDuplicates(j *job.Job) string {
 	const mostBytes = 128 << 10 // All annotations of an object may have 256 KiB.
 	line := j.Split.NearDuplicates()
@@ -150,8 +151,8 @@ func nearDuplicates(j *job.Job) string {
 // recallTimeout limits the wait for an output folder, which perhaps only the workers can reach.
 const recallTimeout = 10 * time.Second
 
-// recall refuses other data than that of the run in the output folder, whose Job would train nothing or fail. An unfinished run goes on
-// without the images that were added. The workers check the same, so a folder that cannot be read from here is left to them.
+// recall refuses a dataset that differs from the dataset of the run in the output folder, since the Job would train nothing or fail.
+// An unfinished run continues without any added images. The workers check the same, so a folder that is unreadable here is left to them.
 func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) error {
 	if bucket.Is(p.Out) && (j.Images == nil || !bucket.Is(j.Data)) { // nothing shows that this machine reaches the object store
 		return nil
@@ -187,15 +188,15 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 	return nil
 }
 
-// compare finds out whether the run that has finished in the output folder, if one has, is that of the recipe. The place of the initial
-// model does not count, since model.parent identifies it, nor does what the pods decide.
+// compare checks whether a finished run in the output folder has the recipe r, and sets Finished, Unchecked and Differs. It ignores
+// the keys that the pods decide, and the location of the initial model, which model.parent identifies.
 func (p *Planned) compare(ctx context.Context, j *job.Job, r *recipe.Recipe, finished bool) {
 	if !finished {
 		return
 	}
 	out := p.Out
 	if bucket.Is(out) {
-		out, _ = rundir.Fetch(ctx, out) // then it has no recipe
+		out, _ = rundir.Fetch(ctx, out) // on an error, no recipe is found
 	}
 	old, _ := rundir.Begun(out)
 	p.Finished = true
@@ -209,7 +210,7 @@ func (p *Planned) compare(ctx context.Context, j *job.Job, r *recipe.Recipe, fin
 	}
 }
 
-// changes names the first keys in which a recipe differs from an old one, which it may change.
+// changes names the first keys in which the recipe r differs from old. It may modify old.
 func (p *Planned) changes(j *job.Job, r, old *recipe.Recipe) string {
 	if old.Model.Parent != "" {
 		old.Model.Pretrained = r.Model.Pretrained
@@ -224,12 +225,13 @@ func (p *Planned) changes(j *job.Job, r, old *recipe.Recipe) string {
 		old.Data.Decoder = r.Data.Decoder
 	}
 	changes := r.Changes(old)
-	if t := r.Eval.Threshold; t != 0 && t != old.Eval.Threshold { // the hash lacks it, and no pod would store it
+	if t := r.Eval.Threshold; t != 0 && t != old.Eval.Threshold { // the recipe's hash omits the threshold, and no pod would store it
 		changes = append(changes, fmt.Sprintf("eval.threshold is %g instead of %g (metrix train with --resume stores it)", t, old.Eval.Threshold))
 	}
 	return strings.Join(changes[:min(3, len(changes))], ", ")
 }
 
+// packBytes returns the size of the images of a pack in an object store, or 0 if the dataset is not in an object store.
 func packBytes(ctx context.Context, data string) (int64, error) {
 	if !bucket.Is(data) {
 		return 0, nil
@@ -255,7 +257,7 @@ func packBytes(ctx context.Context, data string) (int64, error) {
 	return size, nil
 }
 
-// visit takes a run with its job, and its row if it belongs to a sweep.
+// visit is a callback that takes a run with its job, and its row if it belongs to a sweep.
 type visit func(*job.Job, job.Run, *Row) error
 
 // eachRun prepares what is to be trained, with the folders that metrix train and metrix sweep would write.

@@ -31,7 +31,7 @@ func TestPodsDecodeNoThumbnailsThatTheCommandHas(t *testing.T) {
 	require.False(t, decodes(p.Recipe+p.OwnKeys+p.NearDuplicates))
 }
 
-// The size of a pack decides that of the pods' disks.
+// The size of a pack decides the size of the pods' disks.
 func TestPackInPartsHasTheBytesOfAll(t *testing.T) {
 	dir := t.TempDir()
 	_, err := packBytes(t.Context(), "file://"+dir)

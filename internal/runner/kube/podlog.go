@@ -10,14 +10,14 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// story is what the logs of a self-contained Job have told so far.
-type story struct {
+// logState is what the logs of a self-contained Job have shown so far.
+type logState struct {
 	stage, figures string
-	notes          []event.Event // of the last reading
+	notes          []event.Event // notes in the most recently read log
 }
 
 // read takes lines of kubectl logs --timestamps, of several pods.
-func (s *story) read(log string) {
+func (s *logState) read(log string) {
 	lines := strings.Split(log, "\n")
 	slices.Sort(lines)
 	s.notes = nil
@@ -41,16 +41,16 @@ func (s *story) read(log string) {
 	}
 }
 
-// logged says how a self-contained Job with some running pods stands. Its coordinator answers only inside the Job, so the logs tell.
+// logged returns the state of a self-contained Job with running pods. It reads the logs, since the coordinator answers only inside the Job.
 func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState {
-	log, _ := query(ctx, f.Namespace, "logs", "-l", "batch.kubernetes.io/job-name="+job.Name, "-c", "worker", "--tail=50", "--timestamps", "--ignore-errors") // the next look may tell
-	s := f.stories[job]
+	log, _ := query(ctx, f.Namespace, "logs", "-l", "batch.kubernetes.io/job-name="+job.Name, "-c", "worker", "--tail=50", "--timestamps", "--ignore-errors") // on an error, the next look may succeed
+	s := f.logStates[job]
 	s.read(log)
-	f.stories[job] = s
+	f.logStates[job] = s
 	for _, e := range s.notes {
 		switch {
 		case slices.Contains(f.Shown, e.Text):
-		case e.Code == event.SetupNote: // the runs of a sweep have the same ones
+		case e.Code == event.SetupNote: // all runs of a sweep have the same setup notes
 			f.once("", e.Text)
 		default:
 			f.once(job.Name+": ", e.Text)

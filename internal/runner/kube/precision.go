@@ -10,7 +10,7 @@ import (
 )
 
 // The default of engine.precision depends on the GPU or the processor, which is known only in the pod. A recipe that has that default
-// therefore goes to the pods without the key, and the first worker decides, as metrix train does. So it does for data.decoder
+// therefore goes to the pods without the key, and the first worker decides, as metrix train does. The same applies to data.decoder
 // (job.Request.LeavesDecoder).
 
 // withoutBF16 returns the recipe that each run, by its folder, would have on GPUs without bf16. It is nil for an order without GPUs.
@@ -45,13 +45,13 @@ func leavesPrecision(j *job.Job, r, older *recipe.Recipe) bool {
 	return err == nil && read.Hash() == older.Hash()
 }
 
-// canLeaveDecoder reports whether the text of a recipe means the same without data.decoder, but for that key.
+// canLeaveDecoder reports whether removing data.decoder from a recipe's text changes no other key.
 func canLeaveDecoder(r *recipe.Recipe) bool {
 	read, err := recipe.Parse(r.Name, []byte(Planned{AnyDecoder: true}.textOf(r)), r.Settings("data.decoder"))
 	return err == nil && read.Hash() == r.Hash()
 }
 
-// textOf is what the pods of a run get of its recipe.
+// textOf returns the recipe text that a run's pods get, without the keys that are left to them.
 func (p Planned) textOf(r *recipe.Recipe) string {
 	text := string(r.Canonical())
 	if p.AnyPrecision {

@@ -27,7 +27,7 @@ type RunPlan struct {
 	Plan   *dryrun.Plan // nil if the size of the dataset is unknown
 }
 
-// Request completes that with which this machine plans the runs.
+// Request completes the request with which this machine plans the runs.
 func (s *Submission) Request(q job.Request) job.Request {
 	if s.DryRun {
 		q.Previews = true
@@ -71,7 +71,7 @@ func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, e
 	q = s.Order.request(q)
 	defer q.Datasets.Close()
 	err = s.Order.eachRun(ctx, q, func(j *job.Job, r job.Run, row *Row) error {
-		if r.Out == rundir.Twin(j.Out) || row != nil && row.Seed > 1 { // The plan of the run has its twin, and all seeds have the same.
+		if r.Out == rundir.Twin(j.Out) || row != nil && row.Seed > 1 { // A run's plan includes its twin, and all seeds have the same plan.
 			return nil
 		}
 		pods := s.all[slices.IndexFunc(s.all, func(own *Job) bool { return own.Folder == r.Out })]

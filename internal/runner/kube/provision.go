@@ -14,21 +14,21 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
-// The role edit cannot read storage classes, and a class does not say which access modes it offers. The command therefore makes its claim,
-// and learns from what becomes of that.
+// The Kubernetes role "edit" cannot read storage classes, and a class does not say which access modes it offers. The command therefore
+// makes its claim, and learns from what happens to the claim.
 
-// classlessLooks is how often a claim without a class is looked at. Only a volume that exists can be bound to it, and that takes a moment.
+// classlessLooks is how often a claim without a storage class is polled. Only an existing volume can be bound to it, which is quick.
 const classlessLooks = 5
 
 // errNoClass says that a claim can never get a volume.
 var errNoClass = errors.New("name a storage class with --storage-class; 'kubectl get storageclass' lists them, or the cluster's administrator knows them")
 
-// unshared is why a class gives no ReadWriteMany volume.
+// unshared is an error that says why a storage class gives no ReadWriteMany volume.
 type unshared string
 
 func (u unshared) Error() string { return string(u) }
 
-// provideClaim makes the command's own claim unless that is in use, and reports whether it has.
+// provideClaim makes the command's own claim, or adopts an existing one that is in use. It reports whether it has made the claim.
 func (s *Submission) provideClaim(ctx context.Context) (created bool, err error) {
 	found, err := s.findClaim(ctx)
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *Submission) provideClaim(ctx context.Context) (created bool, err error)
 	if errors.As(err, &why) {
 		s.Events.Noticef("the storage class %s gives no ReadWriteMany volume: %s", s.StorageClass, why)
 		own := s.volumeOf(ownMount)
-		own.OneNode = true // also for the Jobs, which share the slice
+		own.OneNode = true // this also changes the Jobs, which share the slice of volumes
 		s.sayOneNode(*own)
 		err = s.provision(ctx, true)
 	}
@@ -52,14 +52,14 @@ func (s *Submission) provideClaim(ctx context.Context) (created bool, err error)
 	return true, err
 }
 
-// discardClaim deletes a claim that is empty and of no use for a reason, which it returns.
+// discardClaim deletes the command's empty claim, which is useless for the given reason. It returns that reason as an error.
 func (s *Submission) discardClaim(ctx context.Context, reason error) error {
 	err := errors.Join(cli.Usage(reason), s.removeClaim(ctx))
 	s.dropBookmark(ctx)
 	return err
 }
 
-// provision makes the claim, if need be in place of an empty one, and finds out whether it gets a volume.
+// provision makes the claim, and finds out whether it gets a volume. With replace, it first deletes the existing empty claim.
 func (s *Submission) provision(ctx context.Context, replace bool) error {
 	if replace {
 		if err := s.removeClaim(ctx); err != nil {
@@ -93,8 +93,8 @@ func (s *Submission) claimDeleted() error {
 	return fmt.Errorf("the claim %s was deleted; repeat the command", s.claim)
 }
 
-// bind waits until the claim has a volume, if its access mode is in doubt or its place matters. Most classes make the volume only for the
-// first pod, in its zone or on its node. That pod therefore asks for a worker's GPUs, and gives them back at once.
+// bind waits until the claim has a volume, if its access mode is in doubt or its location matters. Most classes make the volume only for
+// the first pod, in that pod's zone or on its node. So bind starts a pod that requests a worker's GPUs, and gives them back at once.
 func (s *Submission) bind(ctx context.Context) error {
 	if s.StorageClass == "" && (s.GPUs == 0 || s.Queue != "" || len(s.inputs) == 0) {
 		return nil
@@ -111,7 +111,7 @@ func (s *Submission) bind(ctx context.Context) error {
 		}
 		claim, err := getClaim(ctx, s.Namespace, s.claim)
 		switch {
-		case err != nil: // the next look may tell
+		case err != nil: // the next poll may succeed
 			why = err.Error()
 			continue
 		case claim == nil:
@@ -120,7 +120,7 @@ func (s *Submission) bind(ctx context.Context) error {
 			s.sayBound(claim)
 			return nil
 		}
-		pod, _ := t.look(ctx) // the events may tell
+		pod, _ := t.look(ctx) // without the pod, the events may still give the reason
 		events := claimEvents(ctx, s.Namespace, *claim)
 		if err := refusalOf(claim, pod, events); err != nil {
 			return err
@@ -134,7 +134,7 @@ func (s *Submission) bind(ctx context.Context) error {
 	return fmt.Errorf("the claim %s has had no volume for %v (--timeout): %s", s.claim, s.Timeout, why)
 }
 
-// refusalOf is errNoClass or unshared if the events of a claim, or its first pod, show that waiting is of no use. pod may be nil.
+// refusalOf returns errNoClass or an unshared error if a claim's events, or its first pod, show that waiting is useless. pod may be nil.
 func refusalOf(claim, pod *object, events []object) error {
 	shared := slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
 	for _, e := range events {
@@ -159,8 +159,8 @@ func refusalOf(claim, pod *object, events []object) error {
 var errUnwritable = errors.New("choose another --storage-class, or name a user who may write there in a --patch: " +
 	"{spec: {securityContext: {runAsUser: UID, runAsGroup: GID}}}")
 
-// checkVolume says the size of the volume that a pod has mounted, and has the pod make the folder of the runs on it. Only writing tells
-// whether pods may: most drivers ignore fsGroup for ReadWriteMany, and some, such as that of EFS, also ignore who the pod is.
+// checkVolume says the size of the volume that a pod has mounted, and has the pod make the runs' folder on it. Only an attempt shows whether
+// pods may write: most drivers ignore fsGroup for ReadWriteMany, and some, such as the EFS driver, also ignore the pod's user.
 func (s *Submission) checkVolume(ctx context.Context, pod *Temporary) error {
 	if s.capacity == "" {
 		claim, _ := getClaim(ctx, s.Namespace, s.claim) // collect looks again

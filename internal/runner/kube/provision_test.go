@@ -55,7 +55,7 @@ func TestTheClaimIsSharedIfItsClassAllowsThat(t *testing.T) {
 			t.Setenv("NEVER", map[bool]string{true: "yes"}[test.never])
 			var notes string
 			s := Submission{StorageClass: test.class, Order: Order{Out: "runs"}, pods: 2}
-			s.GPUs, s.Timeout, s.haste = 1, time.Minute, time.Millisecond
+			s.GPUs, s.Timeout, s.testInterval = 1, time.Minute, time.Millisecond
 			s.Events = func(e event.Event) { notes += e.Line() + "\n" }
 			require.NoError(t, s.addClaim(t.Context()))
 			job := Job{Pods: new(s.Pods)}

@@ -7,12 +7,12 @@ import (
 
 // This file has every match of the words in which kubectl and Kubernetes report a failure. They give no codes.
 
-// immutable finds a Job that exists and cannot become what was asked for. kubectl words that differently for one Job and for several.
+// immutable matches kubectl's error for an existing Job that cannot be changed as asked. The wording differs for one Job and for several.
 var immutable = regexp.MustCompile(`(?:The Job|Job\.batch) "([^"]*)" is invalid: .*field is immutable`)
 
 var (
-	// missingClass and refusedMode find messages of the event ProvisioningFailed. Any other failure may pass, as that of a new node whose
-	// driver has not registered yet. CSI calls the access mode a volume capability.
+	// missingClass and refusedMode match messages of the event ProvisioningFailed. Any other failure may be temporary, as on a new node
+	// whose driver has not registered yet. CSI calls the access mode a volume capability.
 	missingClass = regexp.MustCompile(`storageclass\.storage\.k8s\.io ".*" not found`)
 	refusedMode  = regexp.MustCompile(`(?i)access.?mode|capabilit|multi.?(node|writer)|ReadWrite(Once|Many)`)
 )

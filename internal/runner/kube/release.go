@@ -10,8 +10,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// Release ends a command whose Execute has succeeded. Unless a Job has failed, it deletes the Jobs on the command's own claim, and the
-// claim with its files unless that has other runs or Jobs.
+// Release cleans up after a successful Execute, unless a Job has failed. It deletes the Jobs on the command's own claim. It then deletes
+// the claim with its files, unless the claim has other runs or Jobs.
 func (s *Submission) Release(ctx context.Context) error {
 	if s.claim != "" {
 		if err := s.releaseClaim(ctx); err != nil {
@@ -24,7 +24,7 @@ func (s *Submission) Release(ctx context.Context) error {
 	return nil
 }
 
-// failed reports whether any Job has.
+// failed reports whether any Job has failed.
 func (s *Submission) failed() bool {
 	return slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure != "" })
 }
@@ -110,9 +110,9 @@ func (s *Submission) objects(planned bool) []string {
 	return s.jobsLeft(planned)
 }
 
-// deletion is the command that deletes those of some objects that exist.
+// deletion returns the kubectl command line that deletes the given objects, ignoring missing ones.
 func deletion(ctx context.Context, namespace string, objects []string) string {
-	return advice(ctx, namespace, slices.Concat([]string{"delete"}, objects, []string{"--ignore-not-found"})...)
+	return kubectlHint(ctx, namespace, slices.Concat([]string{"delete"}, objects, []string{"--ignore-not-found"})...)
 }
 
 // Left names what the command has left in the cluster, and how to delete it. It is empty if there is nothing.

@@ -18,7 +18,7 @@ const leastMemoryGiB = 2
 
 func gib(bytes int64) int { return int((bytes + 1<<30 - 1) >> 30) }
 
-// amount is the value of a quantity of Kubernetes, or 0 if it is none.
+// amount returns the value of a Kubernetes quantity, or 0 if the text is not one.
 func amount(text string) float64 {
 	m := quantity.FindStringSubmatch(text)
 	if m == nil {

@@ -13,29 +13,29 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// A pod of a self-contained Job can run without having joined the leader, and its log says nothing of that for ten minutes. metrix status
-// in a pod tells both: who has joined, or that this pod cannot reach the leader.
+// A pod of a self-contained Job can run without having joined the leader, and its log says nothing of that for ten minutes. So the
+// Follower makes roll calls: it runs metrix status in one pod, which either lists who has joined or says that it cannot reach the leader.
 const (
-	looksPerCall     = 1 // between two roll calls while a pod is missing
-	looksPerFullCall = 5 // and while none is
-	looksOfGrace     = 5 // for which a pod may be missing before it is asked itself
-	probesToReport   = 2 // that it must fail; one may be due to a change of the leader
+	looksPerCall     = 1 // looks between two roll calls while a pod is missing
+	looksPerFullCall = 5 // looks between two roll calls while no pod is missing
+	looksOfGrace     = 5 // looks for which a pod may be missing before it is overdue, and is probed directly
+	probesToReport   = 2 // failed probes before a pod is reported; one failure may be due to a change of the leader
 )
 
-// roll is what is known of the pods of a self-contained Job.
+// roll has the results of the roll calls among the pods of a self-contained Job.
 type roll struct {
-	joined int // workers at the last answer; 0 before
+	joined int // number of workers in the last answer; 0 before the first
 	called time.Time
-	pods   map[string]*attendance // by their names
+	pods   map[string]*attendance // state of each pod, by its name
 	probed bool                   // the last call went to a pod that is overdue
 	cutOff string                 // the first pod that cannot reach the leader
 }
 
-// attendance is how one pod stands with the leader.
+// attendance is the state of one pod's contact with the leader.
 type attendance struct {
-	missing  time.Time // since when it is not known to be in contact; zero if it is
-	probes   int       // that it has failed since it became overdue
-	failures int       // of all calls since its last answer
+	missing  time.Time // since when the pod is not known to be in contact; zero if it is in contact
+	probes   int       // failed probes since the pod became overdue
+	failures int       // failed calls of any kind since the pod's last answer
 }
 
 func (a *attendance) miss() { a.missing = cmp.Or(a.missing, time.Now()) }
@@ -55,7 +55,7 @@ func (r *roll) fail(name string) {
 
 // joined returns how many workers take part in the run of a Job with some running pods, or 0 if that is not known.
 func (f *Follower) joined(ctx context.Context, job *Job, pods []object) int {
-	if len(pods) == 1 && job.More == "" { // it leads
+	if len(pods) == 1 && job.More == "" { // a single pod is the leader
 		return 1
 	}
 	r := cmp.Or(f.rolls[job], &roll{pods: map[string]*attendance{}})
@@ -79,8 +79,8 @@ func (f *Follower) joined(ctx context.Context, job *Job, pods []object) int {
 	return r.joined
 }
 
-// choose returns the pod to ask: by turns the one that is most likely to answer, and one that has been missing for longer than grace. A
-// worker that trains over an old connection may be unable to open a new one, and the answer in between clears it.
+// choose returns the pod to ask. It alternates between the pod that is most likely to answer, and one that has been missing for longer
+// than grace. A worker that trains over an old connection may be unable to open a new one; the answer in between then clears that pod.
 func (r *roll) choose(pods []object, grace time.Duration) string {
 	overdue := slices.IndexFunc(pods, func(o object) bool {
 		since := r.pods[o.Metadata.Name].missing
@@ -106,7 +106,7 @@ func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []objec
 		return
 	}
 	members := trainers(status)
-	r.joined = cmp.Or(len(members), r.joined) // between two stages there are none
+	r.joined = cmp.Or(len(members), r.joined) // between two stages there are no members
 	for _, o := range pods {
 		own := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, o.Spec.Hostname+"-") }
 		a := r.pods[o.Metadata.Name]

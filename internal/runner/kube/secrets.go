@@ -10,9 +10,10 @@ import (
 	"slices"
 )
 
-// Secrets is the list of those that pods mount, to be written as JSON: the certificates in dir and, if key, one of the object store.
+// Secrets returns the list of Secrets that pods mount, to be written as JSON. They hold the certificates in dir and, if key is set, an
+// access key for the cluster's object store.
 func Secrets(dir, namespace string, key bool) (any, error) {
-	names := map[string]string{"nats": "nats-tls", "coordinator": "coordinator-tls", "worker": "worker-tls"} // by folder
+	names := map[string]string{"nats": "nats-tls", "coordinator": "coordinator-tls", "worker": "worker-tls"} // the Secret's name for each folder
 	if key {
 		names["s3"] = "s3"
 		if err := storeKey(dir); err != nil {
@@ -44,7 +45,8 @@ func Secrets(dir, namespace string, key bool) (any, error) {
 	return object{"apiVersion": "v1", "kind": "List", "items": secrets}, nil
 }
 
-// storeKey makes the folder s3 with a key of the object store in the cluster, for it and for workers, if the folder is not there.
+// storeKey creates the folder dir/s3 with a new access key, which the cluster's object store and the workers share. It keeps an
+// existing folder.
 func storeKey(dir string) error {
 	dir = filepath.Join(dir, "s3")
 	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {

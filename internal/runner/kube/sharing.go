@@ -42,7 +42,7 @@ func (s *Submission) sayOneNode(v Volume) {
 	}
 }
 
-// findVolumes finds out how far pods can share the volumes, of which they write only to that of a folder.
+// findVolumes reads the claims' access modes, and sets OneNode and OnePod of each volume. Pods write only to the volume that holds out.
 func (p *Pods) findVolumes(ctx context.Context, out string) error {
 	for i, v := range p.Volumes {
 		claim, err := getClaim(ctx, p.Namespace, v.Claim)
@@ -50,7 +50,7 @@ func (p *Pods) findVolumes(ctx context.Context, out string) error {
 			return err
 		}
 		if claim == nil {
-			return fmt.Errorf("the namespace %s has no PersistentVolumeClaim %s; '%s' lists its claims, and --namespace names another", p.Namespace, v.Claim, advice(ctx, p.Namespace, "get", "pvc"))
+			return fmt.Errorf("the namespace %s has no PersistentVolumeClaim %s; '%s' lists its claims, and --namespace names another", p.Namespace, v.Claim, kubectlHint(ctx, p.Namespace, "get", "pvc"))
 		}
 		has := func(mode string) bool { return slices.Contains(claim.Spec.AccessModes, mode) }
 		shared := has("ReadWriteMany") || has("ReadOnlyMany") && !v.Holds(out)

@@ -15,7 +15,7 @@ import (
 // That can happen in any call of kubectl. The prompt is shown while it is valid, and the call gets the time that a person needs.
 
 const (
-	// promptDelay tells a prompt, after which kubectl waits, from an error, after which it ends.
+	// promptDelay distinguishes a prompt from an error: after a prompt kubectl waits, and after an error it ends within this time.
 	promptDelay = time.Second
 	// signInTimeout is how long a device code of Microsoft Entra ID is valid.
 	signInTimeout = 15 * time.Minute
@@ -34,7 +34,7 @@ type promptsKey struct{}
 // prompts is where the prompts of a command's calls go.
 type prompts struct {
 	out        io.Writer
-	unanswered atomic.Bool // the last prompt was, so the next calls do not wait for a user who may be away
+	unanswered atomic.Bool // the last prompt went unanswered, so the next calls do not wait for a user who may be away
 }
 
 // ShowPrompts returns a context in which kubectl's prompts to sign in are written to out, unless ctx shows them already.
@@ -47,12 +47,12 @@ func ShowPrompts(ctx context.Context, out io.Writer) context.Context {
 
 // stderr keeps the standard error of one call of kubectl, and passes a prompt on.
 type stderr struct {
-	prompts *prompts    // nil if nobody reads them
+	prompts *prompts    // nil if nobody reads prompts
 	limit   *time.Timer // ends the call; nil for none
 
 	mu      sync.Mutex
 	text    strings.Builder
-	shown   int         // bytes of text
+	shown   int         // bytes of text that have been shown
 	pending *time.Timer // shows the rest of text
 	ended   bool
 }
@@ -89,7 +89,7 @@ func (s *stderr) show() {
 	fmt.Fprintln(s.prompts.out, text)
 }
 
-// end returns what a call that is over has said. kubectl's log is left out if there is more, since it repeats the error with a time.
+// end returns the standard error of a finished call. It omits kubectl's log if there is other text, since the log only repeats the error.
 func (s *stderr) end(signedIn bool) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

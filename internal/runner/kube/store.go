@@ -26,13 +26,14 @@ func (r Planned) usesSmallStore() bool {
 	return slices.ContainsFunc([]string{r.Data, r.Pretrained, r.Out}, InSmallStore)
 }
 
-// useSmallStore gives the pods the small store, if they need it. The file of keys and the region in the Secret storage are then meant for
-// another store, unless that Secret or this machine names the endpoint too, or the Secret has the key with which the small store starts.
+// useSmallStore gives the pods the small store, if they need it. The credentials file and the region in the Secret storage are then
+// assumed to be for another store, and the pods get the small store's key instead (SmallKey). The exceptions are that this Secret or this
+// machine also names an endpoint, or that the Secret has the key with which the small store starts.
 func (j *Job) useSmallStore(ctx context.Context, needed bool) {
 	j.Small = needed
 	j.SmallKey = needed && !bucket.HasEndpoint(ctx)
 	if j.SmallKey && Configured(ctx) {
-		own, _ := query(ctx, j.Namespace, "get", "secret", "storage", "-o", "jsonpath={.data.AWS_ENDPOINT_URL}{.data.AWS_ACCESS_KEY_ID}") // there may be none
+		own, _ := query(ctx, j.Namespace, "get", "secret", "storage", "-o", "jsonpath={.data.AWS_ENDPOINT_URL}{.data.AWS_ACCESS_KEY_ID}") // the Secret may not exist
 		j.SmallKey = own == ""
 	}
 }
@@ -57,8 +58,8 @@ func (j *Job) oneStore(ctx context.Context) error {
 // ErrNoStore says that kubectl finds no small object store in a namespace.
 var ErrNoStore = errors.New("kubectl finds no small object store")
 
-// forwardPatience is how long kubectl may take to reach the store.
-const forwardPatience = 30 * time.Second
+// forwardTimeout is how long kubectl may take to reach the store.
+const forwardTimeout = 30 * time.Second
 
 // ForwardStore forwards a free port of 127.0.0.1 to the small object store of a namespace until stop is called. It returns the variables
 // with which a client of S3 reaches the store there.
@@ -71,7 +72,7 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 		return nil, nil, ErrNoStore
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	late := time.AfterFunc(forwardPatience, cancel)
+	late := time.AfterFunc(forwardTimeout, cancel)
 	defer late.Stop()
 	cmd, _ := command(ctx, late, namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
 	said := cmd.Stderr.(*stderr)
@@ -84,12 +85,12 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 		cancel()
 		return nil, nil, err
 	}
-	line, _ := bufio.NewReader(out).ReadString('\n') // without one, kubectl has ended
+	line, _ := bufio.NewReader(out).ReadString('\n') // without a line, kubectl has ended
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = io.Copy(io.Discard, out) // a line for every connection
-		_ = cmd.Wait()                  // it is killed
+		_, _ = io.Copy(io.Discard, out) // kubectl prints a line for every connection
+		_ = cmd.Wait()                  // stop kills kubectl, so an error is expected
 	}()
 	address := forwarded.FindStringSubmatch(line)
 	if address == nil && line == "" {
@@ -108,8 +109,8 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 
 var forwarded = regexp.MustCompile(`^Forwarding from (127\.0\.0\.1:\d+) `)
 
-// storeKeys takes the key of the store from a list of the Secrets s3 and storage, of which the second has precedence. It is nil if there
-// is no store, or if workers use another one.
+// storeKeys returns the S3 client variables for the small store, given a JSON list of the Secrets s3 and storage. The Secret storage
+// has precedence. The result is nil if there is no small store, or if workers use another store.
 func storeKeys(list string) map[string]string {
 	var secrets struct {
 		Items []struct {
@@ -117,7 +118,7 @@ func storeKeys(list string) map[string]string {
 			Data     map[string][]byte
 		}
 	}
-	_ = json.Unmarshal([]byte(list), &secrets) // then it has none
+	_ = json.Unmarshal([]byte(list), &secrets) // invalid JSON counts as an empty list
 	byName := map[string]map[string][]byte{}
 	for _, s := range secrets.Items {
 		byName[s.Metadata.Name] = s.Data

@@ -18,19 +18,19 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// Submission is the course of one metrix job: Begin, Locate, Plan and Prepare decide on the Jobs, Execute makes them and waits, and Release
-// cleans up. Nothing but a temporary pod that reads is created before Execute. A dry run ends with Preview, and creates not even that.
+// Submission is the course of one metrix job command. Begin, Locate, Plan and Prepare decide on the Jobs, Execute makes them and waits,
+// and Release cleans up. Before Execute, at most a read-only temporary pod is created. A dry run ends with Preview, and creates nothing.
 type Submission struct {
 	Pods
 	Order        Order
 	Wait         bool // Execute will be called
-	DryRun       bool // Preview will be called in its place, and no pod may be created
+	DryRun       bool // Preview will be called instead of Execute, and no pod may be created
 	ControlPlane PlaneChoice
-	StorageClass string            // of the command's own claim; empty for the cluster's default
+	StorageClass string            // storage class of the command's own claim; empty for the cluster's default
 	Live         func(text string) // as in Follower
 
-	Runs  []Planned // with the paths that the user has given
-	Jobs  []*Job    // that are to run
+	Runs  []Planned // the runs, with the paths that the user has given
+	Jobs  []*Job    // the Jobs that are to run
 	Shown []string  // the lines of the notes on the runs so far, which their pods may repeat
 
 	fetches    bool // the output is a folder of this machine
@@ -38,17 +38,17 @@ type Submission struct {
 	named      bool // the user has chosen the namespace
 	plane      presence
 	existing   []object // the Jobs of the namespace
-	all        []*Job   // also those of runs that have finished
-	pods       int      // of all runs together
+	all        []*Job   // Jobs, plus the Jobs of runs that have already finished
+	pods       int      // number of pods of all runs together
 
-	readsVolumes  bool // a temporary pod does so before the Jobs are made
+	readsVolumes  bool // a temporary pod reads the volumes before the Jobs are made
 	plannedInPod  bool
 	lent          []hub.Name // the models that the pod could not download
 	inputs        []*input
 	stored        map[string]Entry // the runs on the command's own claim, after the Jobs have ended
-	fetcher       *Temporary       // that has fetched them; Release empties the claim with it, after the summary
+	fetcher       *Temporary       // the pod that has fetched the runs; Release empties the claim with it, after the summary
 	claim, output string           // the command's own claim, if it needs one, and the output that it is named after
-	capacity      string           // of that claim's volume, once it is known
+	capacity      string           // size of that claim's volume, once it is known
 	retained      bool             // the claim was not emptied before its deletion
 
 	applied, claimed, copied bool // what is in the cluster: the Jobs, the own claim, inputs
@@ -128,7 +128,8 @@ func (s *Submission) namesLocalInput() bool {
 	})
 }
 
-// planIn asks a pod for the plan. If runs of it are in a folder of this machine, it asks again with their records, to compare their data.
+// planIn asks a pod for the plan. If some runs already have folders on this machine, it asks again with their records, so that the pod
+// can compare their data.
 func (s *Submission) planIn(ctx context.Context, pod *Temporary) error {
 	order := s.Order
 	if s.fetches {
@@ -166,7 +167,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 		return err
 	}
 	if s.configured {
-		s.existing, _ = list(ctx, s.Namespace, "jobs") // applying them says what is wrong
+		s.existing, _ = list(ctx, s.Namespace, "jobs") // applying the Jobs reports any error
 	}
 	if local && !s.Mounted(s.Order.Out) {
 		if err := s.addClaim(ctx); err != nil {
@@ -176,7 +177,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 		s.Events.Noticef("--storage-class has no effect, because this command makes no claim.")
 	}
 	for i, r := range s.Runs {
-		if s.SelfContained && r.Unchecked { // metrix train may continue it
+		if s.SelfContained && r.Unchecked { // metrix train may continue the run
 			s.Runs[i].Finished = false
 		}
 	}
@@ -204,7 +205,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 	return err
 }
 
-// job makes that of a run, with the paths that its pods see.
+// job makes the Job of a run, with the paths that its pods see.
 func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, err error) {
 	output := s.outputOf(r.Out)
 	if s.fetches {
@@ -219,12 +220,12 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 			return nil, err
 		}
 	}
-	if s.DryRun && r.Unreadable == "" { // Its plan has these estimates.
+	if s.DryRun && r.Unreadable == "" { // The dry run's plan already shows these estimates.
 		r.Needs.GPU, r.Needs.GPUFit, r.Nodes, r.Time = 0, nil, nil, nil
 	}
 	switch {
 	case r.Unreadable == "" || !s.isUnread(r.Data):
-	case s.DryRun && s.readsVolumes: // The command itself would read it.
+	case s.DryRun && s.readsVolumes: // The real command would read the dataset.
 		r.Unreadable = ""
 	default:
 		r.Unreadable = r.Data + " is on a volume, which only a pod can read"

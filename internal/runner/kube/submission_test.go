@@ -60,7 +60,7 @@ func TestWhichJobsAreSelfContained(t *testing.T) {
 	for name, test := range map[string]struct {
 		s                Submission
 		installed        bool
-		has, lacks, says string // in the manifests, and in the notes or the error
+		has, lacks, says string // has and lacks are checked in the manifests, and says in the notes or the error
 		refused          bool
 	}{
 		"a control plane is used":    {s: Submission{Order: Order{Out: "s3://b"}}, installed: true, has: "METRIX_NATS", lacks: "--in-pod"},
@@ -124,7 +124,7 @@ func TestUnlabelledRowsOfALocalTableAreCopied(t *testing.T) {
 	require.ErrorContains(t, submit("semi.unlabelled=8").pack(t.Context(), t.TempDir()), "`metrix data verify")
 }
 
-// A Job is that of a command if it has its output. It is followed while it runs, and replaced once it has failed.
+// A Job belongs to a command if it has the command's output. It is followed while it runs, and replaced once it has failed.
 func TestARunIsIdentifiedByItsOutput(t *testing.T) {
 	t.Chdir(t.TempDir())
 	submit := func(out string, steps int, jobs ...fields) *Submission {

@@ -16,7 +16,7 @@ import (
 
 // Row places a run in the table of its sweep. Unlike report.Row, it can be sent to a pod.
 type Row struct {
-	Name, File, Baseline string // the last is the Name of another row
+	Name, File, Baseline string // Baseline is the Name of another row
 	Point                []report.Setting
 	Published            []retrieval.RecallAt
 	Warnings             []string

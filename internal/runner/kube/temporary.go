@@ -10,10 +10,11 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
-// Temporary is an idle pod with the workers' image, identity, placement and volumes, which does what this machine cannot.
+// Temporary is an idle pod with the workers' image, identity, placement and volumes. The command execs into it (see Ask) to plan runs and
+// to copy files on volumes that this machine cannot see.
 type Temporary struct {
 	name  string
-	job   *Job // from whose template the pod is made
+	job   *Job // the Job from whose template the pod is made
 	visit Visit
 
 	afterFunc func(time.Duration, func()) *time.Timer // starts the watchdog of an exchange
@@ -24,12 +25,12 @@ type Temporary struct {
 // Visit says what a temporary pod needs.
 type Visit struct {
 	Writes   string // a path on the one volume that is mounted writable; empty for none
-	Small    bool   // it uses the small object store
-	Computes bool   // it plans or summarizes runs, and does not only copy files
-	Binds    bool   // it only has its claim bound where a worker could run, and ends at once. No other pod takes GPUs.
+	Small    bool   // the pod uses the small object store
+	Computes bool   // the pod plans or summarises runs, and does not only copy files
+	Binds    bool   // the pod only gets its claim bound where a worker could run, and ends at once; no other temporary pod takes GPUs
 }
 
-// temporaryName is that of the pod of a key.
+// temporaryName is the name of the temporary pod for a key; see turn.go.
 func temporaryName(key string) string { return "metrix-temporary-" + key }
 
 // temporary describes the pod of a key.
@@ -43,7 +44,7 @@ func (p Pods) temporary(ctx context.Context, key string, v Visit) *Temporary {
 	return &Temporary{name: name, job: j, visit: v, afterFunc: time.AfterFunc}
 }
 
-// visit starts the temporary pod of a key, whose turn the caller has, and deletes it after use.
+// visit starts the temporary pod of a key, and deletes it after use. The caller must hold the key's lock; see takeTurn.
 func (p Pods) visit(ctx context.Context, key string, v Visit, use func(*Temporary) error) error {
 	t := p.temporary(ctx, key, v)
 	defer t.delete(ctx)
@@ -143,10 +144,10 @@ func (t *Temporary) revive(ctx context.Context) error {
 
 // delete deletes the pod, also after ctx has ended. It waits for a moment, because workers might otherwise be pinned to its node.
 func (t *Temporary) delete(ctx context.Context) {
-	_, _ = query(context.WithoutCancel(ctx), t.job.Namespace, "delete", "pod", t.name, "--timeout=20s") // or else the repeated command does
+	_, _ = query(context.WithoutCancel(ctx), t.job.Namespace, "delete", "pod", t.name, "--timeout=20s") // on an error, the repeated command deletes the pod
 }
 
-// read is visit for a pod of the Caller that only reads. If a folder is on a volume, decide first gets its permissions, to set the Owner.
+// read is visit for a read-only pod whose key is Caller. If folder is on a volume, decide first gets its permissions, and may set Owner.
 func (p *Pods) read(ctx context.Context, folder string, v Visit, decide func(Permissions) error, use func(*Temporary) error) error {
 	end, err := p.takeTurn(ctx, p.Caller)
 	if err != nil {
@@ -172,5 +173,5 @@ func (p *Pods) read(ctx context.Context, folder string, v Visit, decide func(Per
 	if err != nil || p.Owner == nil {
 		return err
 	}
-	return p.visit(ctx, p.Caller, v, use) // the files may be private
+	return p.visit(ctx, p.Caller, v, use) // start again as Owner, since the files may be private
 }

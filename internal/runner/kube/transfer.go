@@ -14,7 +14,7 @@ var (
 	errOtherVersion = errors.New("the image has another version of metrix; give --image one of this version")
 )
 
-// entries lists a folder on a volume. One that does not exist is empty. It also makes sure that files can be copied.
+// entries lists a folder on a volume; a missing folder counts as empty. It also checks that the pod has the same copyProtocol.
 func (t *Temporary) entries(ctx context.Context, folder string) (map[string]Entry, error) {
 	a, err := t.Ask(ctx, Question{List: folder})
 	if err == nil && a.Protocol != copyProtocol {
@@ -48,17 +48,17 @@ func (t *Temporary) put(ctx context.Context, source tree, to string) error {
 	})
 }
 
-// get makes a folder of this machine a copy of one on a volume. It keeps what has arrived there before.
+// get copies the folder from, on a volume, to the local folder to. It keeps what has already arrived there.
 func (t *Temporary) get(ctx context.Context, from, to string) error {
 	fewest := remainder(math.MaxInt64)
 	return t.persist(ctx, func() (bool, error) {
-		a, err := t.ask(ctx, Question{Describe: from}, nil) // in every round, since the run may go on
+		a, err := t.ask(ctx, Question{Describe: from}, nil) // asked in every round, since the run may still be training
 		if err != nil {
 			return false, err
 		}
 		pieces, err := lacking(to, a.Files)
 		if err != nil {
-			return false, final{err}
+			return false, permanentError{err}
 		}
 		if len(pieces) == 0 {
 			return false, nil
@@ -73,7 +73,7 @@ func (t *Temporary) get(ctx context.Context, from, to string) error {
 		}
 		pieces, err = lacking(to, a.Files)
 		if err != nil {
-			return false, final{err}
+			return false, permanentError{err}
 		}
 		if len(pieces) > 0 {
 			return advanced, errIncomplete
@@ -82,7 +82,7 @@ func (t *Temporary) get(ctx context.Context, from, to string) error {
 	})
 }
 
-// remainder is the fewest bytes that a copy has lacked. It can be lowered only so often, which bounds the rounds.
+// remainder is the fewest bytes that a copy has lacked so far. A round counts as progress only if it lowers that, which bounds the rounds.
 type remainder int64
 
 // lower reports whether fewer bytes are lacking than ever before.
@@ -92,7 +92,7 @@ func (r *remainder) lower(lacking []Piece) bool {
 	return *r < before
 }
 
-// meter shows the progress of a round, as the pieces that some files lack are written to the result.
+// meter returns a writer that shows the progress of a round as the lacking pieces are written to it.
 func (t *Temporary) meter(ctx context.Context, what string, files []File, lacking []Piece) io.Writer {
 	var total int64
 	for _, f := range files {

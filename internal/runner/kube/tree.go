@@ -44,8 +44,8 @@ type tree struct {
 	blank []string // empty files that only the copy has
 }
 
-// deepest bounds the depth of a tree, whose links may form a loop.
-const deepest = 32
+// maxDepth limits the depth of a tree, whose links may form a loop.
+const maxDepth = 32
 
 // walk visits the files, by their paths below the root. It follows links, and leaves out hidden files, such as leases and .git.
 func (t tree) walk(visit func(name string, size int64) error) error {
@@ -58,7 +58,7 @@ func (t tree) walk(visit func(name string, size int64) error) error {
 			return err
 		case info.Mode().IsRegular():
 			return visit(name, info.Size())
-		case !info.IsDir() || depth > deepest:
+		case !info.IsDir() || depth > maxDepth:
 			return fmt.Errorf("%s cannot be copied: it is no plain file, or its links form a loop", file)
 		}
 		entries, err := os.ReadDir(file)

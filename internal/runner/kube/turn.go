@@ -16,9 +16,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// A command can be killed at any moment. Its temporary pod and its packs therefore have names that follow from a key, which the repeated
-// command has too. Commands with one key take turns, by a file lock that ends with its process. Whoever has the turn knows that a pod or
-// a pack of that name was abandoned.
+// A command can be killed at any moment. Its temporary pod and its packs therefore have names that follow from a key, a hash that the
+// repeated command computes too. Commands with the same key take turns, by a file lock that ends with its process. So the command that
+// holds the lock knows that an existing pod or pack of that name was abandoned.
 
 // A folder of packs in the user's cache is named pack-for-KEY-on-HOST.
 const (
@@ -26,25 +26,26 @@ const (
 	hostInfix  = "-on-"
 )
 
-// packFolderName matches those folders, which had no host in earlier releases.
+// packFolderName matches the names of pack folders. In earlier releases they had no host.
 var packFolderName = regexp.MustCompile(`^` + packPrefix + `[0-9a-f]{12}(` + hostInfix + `[0-9a-f]{12})?$`)
 
+// keyOf returns a hash of some values, as 12 hexadecimal digits.
 func keyOf(facts ...any) string {
 	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%#v", facts)))
 }
 
 // Identify sets Caller by the machine, the user, the working directory and the arguments that a repeated command has too.
 func (p *Pods) Identify(arguments ...any) {
-	host, _ := os.Hostname() // the other facts remain
+	host, _ := os.Hostname() // without a host name, the other values still count
 	p.Caller = keyOf(host, os.Getuid(), vfs.Abs("."), arguments)
 }
 
-// packFolder has the packs of the command that has the turn of a key.
+// packFolder is the folder for the packs of the command that holds a key's lock.
 func packFolder(key string) string { return filepath.Join(bucket.Cache(), packPrefix+key+hostSuffix()) }
 
 // hostSuffix ends the names of this machine's packs. Machines can share a home without seeing each other's locks.
 func hostSuffix() string {
-	host, _ := os.Hostname() // then the name is empty
+	host, _ := os.Hostname() // on an error, the name is empty
 	return hostInfix + keyOf(host)
 }
 
@@ -61,14 +62,14 @@ func lockKey(key string) (unlock func(), busy error) {
 	return disk.Claim(filepath.Join(bucket.Cache(), packPrefix+key))
 }
 
-// takeTurn waits for up to Timeout until no other command has the key. end deletes the packs, and lets the next command go on.
+// takeTurn takes the lock of a key, and waits for up to Timeout if another command holds it. end deletes the packs, and releases the lock.
 func (p *Pods) takeTurn(ctx context.Context, key string) (end func(), err error) {
 	removeAbandonedPacks()
 	for began := time.Now(); p.Timeout == 0 || time.Since(began) < p.Timeout; {
 		unlock, busy := lockKey(key)
 		if busy == nil {
 			return func() {
-				_ = os.RemoveAll(packFolder(key)) // or else the next command does
+				_ = os.RemoveAll(packFolder(key)) // on an error, the next command deletes the packs
 				unlock()
 			}, nil
 		}
@@ -80,17 +81,17 @@ func (p *Pods) takeTurn(ctx context.Context, key string) (end func(), err error)
 	return nil, fmt.Errorf("another command has worked on the same files in the cluster for %v (--timeout); repeat this one when that has ended", p.Timeout)
 }
 
-// removeAbandonedPacks deletes the packs of all commands that were killed. Without file locks, they look like those of live ones.
+// removeAbandonedPacks deletes the packs of all killed commands. Without file locks it deletes nothing, since live commands look the same.
 func removeAbandonedPacks() {
 	cache := bucket.Cache()
-	entries, _ := os.ReadDir(cache) // then it has none
+	entries, _ := os.ReadDir(cache) // an unreadable cache has no packs
 	for _, e := range entries {
 		if !packFolderName.MatchString(e.Name()) || mayBeUsedElsewhere(e) || !disk.Lockable(cache) {
 			continue
 		}
 		key, _, _ := strings.Cut(strings.TrimPrefix(e.Name(), packPrefix), hostInfix)
 		if unlock, busy := lockKey(key); busy == nil {
-			_ = os.RemoveAll(filepath.Join(cache, e.Name())) // or else the next command does
+			_ = os.RemoveAll(filepath.Join(cache, e.Name())) // on an error, the next command tries again
 			unlock()
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"path"
 )
 
-// key is that of the temporary pod which copies. All commands with the same claim have the same one, whatever their recipes are.
+// key returns the key of the temporary pod that copies files. All commands with the same claim have the same key, whatever their recipes.
 func (s *Submission) key() string {
 	if s.claim != "" {
 		return keyOf(s.claim)

@@ -11,7 +11,7 @@ import (
 // Volume is a PersistentVolumeClaim, and where pods mount it.
 type Volume struct {
 	Claim, Path     string
-	OneNode, OnePod bool // how few can mount it at a time
+	OneNode, OnePod bool // only one node, or only one pod, can mount the claim at a time
 }
 
 var volumeForm = regexp.MustCompile(`^([a-z0-9][a-z0-9.-]*):(/[^:]+)$`)

@@ -104,7 +104,7 @@ type outcome struct {
 	Models    [2]string // the hashes of the best model, and of the one that other commands take
 	Hash      string
 	FinalLoss scoring.Loss
-	Recall    float64 // of the test
+	Recall    float64 // recall on the test images
 	Log       []string
 	Files     []string
 }
@@ -147,10 +147,10 @@ func newestStep(s disktest.State, folder string) (newest int64) {
 	return newest
 }
 
-// unread matches the files that no resumed run reads: temporary ones, and those for TensorBoard.
+// unread matches the files that no resumed run reads: temporary files, and TensorBoard's files.
 var unread = regexp.MustCompile(`(^|/)(\.(new|tmp|old|can-be-written)-|events\.|steps\.jsonl\.next-|cluster\.json)|/$`)
 
-// distinguishing returns what tells a state from others. Only make chaos also resumes those that differ in unread files alone.
+// distinguishing returns what distinguishes a state from others. Only make chaos also resumes states that differ only in unread files.
 func distinguishing(s disktest.State) disktest.State {
 	if os.Getenv("METRIX_CHAOS_FAULTS") != "" {
 		return s
@@ -184,7 +184,7 @@ func statesOf(t *testing.T, inputs, dir, out string, steps int) (states []diskte
 }
 
 // A run is killed after every single write to its output, and resumed. It delivers the model that it reports, and its model and its log
-// are those of an undisturbed run. That also holds if the resumed run ends before a best model that the killed one had written.
+// equal an undisturbed run's. That also holds if the resumed run ends before a best model that the killed run had written.
 func TestARunThatIsKilledAfterAnyWrite(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts processes")

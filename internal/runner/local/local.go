@@ -1,4 +1,4 @@
-// Package local executes a job that this process leads, with a coordinator of its own.
+// Package local executes a job that this process leads. It starts the job's own coordinator, and supervises the workers of each run.
 package local
 
 import (
@@ -25,15 +25,15 @@ import (
 // Runner says how the workers of a job are run.
 type Runner struct {
 	launch.Settings
-	NATS      string          // URL of a server; empty for an embedded one
-	Cluster   *launch.Cluster // of the tasks that this process leads; nil to start one
+	NATS      string          // URL of a NATS server; empty for an embedded one
+	Cluster   *launch.Cluster // the cluster of the tasks that this process leads; nil to start one
 	Volatile  bool            // see launch.Options
 	InProcess bool            // one worker trains in this process, which is not the metrix command
 	Board     *watch.Board
 	Notes     *rundir.Notes          // are kept in the output folder; may be nil
-	Named     func(out string) error // is told the output folder that an unnamed run has taken; may be nil
-	Recorded  func(address string)   // is told the output folder once that holds the run; may be nil
-	Assembled func(gpus int)         // is told how many GPUs the tasks of Cluster take; may be nil
+	Named     func(out string) error // called with the output folder that an unnamed run has taken; may be nil
+	Recorded  func(address string)   // called with the output folder once it holds the run; may be nil
+	Assembled func(gpus int)         // called with the number of GPUs that the tasks of Cluster take; may be nil
 }
 
 // Screen shows how a job goes.
@@ -77,7 +77,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		ctx, release = o.Cluster.Guard(ctx)
 		defer release()
 		defer func() {
-			if err != nil && errors.As(context.Cause(ctx), new(*claim.Taken)) { // whatever that has interrupted
+			if err != nil && errors.As(context.Cause(ctx), new(*claim.Taken)) { // report the lost claim, and not the operation that it has interrupted
 				err = cli.Usage(context.Cause(ctx))
 			}
 		}()
@@ -94,7 +94,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	if spares := j.Spares(workers); spares != "" {
 		show.Send(event.Advice(spares))
 	}
-	if old, err := rundir.Begun(j.Out); old == nil && err == nil { // its twin may train first
+	if old, err := rundir.Begun(j.Out); old == nil && err == nil { // store the recipe now, since the twin may train first
 		if err := rundir.WriteRecipe(j.Out, j.Recipe); err != nil {
 			return nil, err
 		}
@@ -199,7 +199,7 @@ func recordEngine(ctx context.Context, t *launch.Run, result *scoring.Result) er
 	return errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx))
 }
 
-// heading says what begins.
+// heading prints the model, the batch and the workers of a run that begins.
 func heading(t *launch.Run, size string, workers int, show Screen) {
 	r := t.Recipe
 	event.Sink(show.Send).Detailf("  %s, %s px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
@@ -241,7 +241,7 @@ func trainHere(ctx context.Context, stop <-chan struct{}, t *launch.Run, out str
 		return nil, err
 	}
 	defer log.Close()
-	devices.FixISA(&t.Recipe.Engine) // A resume on another processor needs it in the stored recipe.
+	devices.FixISA(&t.Recipe.Engine) // A resume on another processor needs the instruction set in the stored recipe.
 	if err := errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx)); err != nil {
 		return nil, err
 	}

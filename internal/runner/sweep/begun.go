@@ -14,9 +14,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// A run that has begun keeps its stored recipe. If that differs from the one of a new run, as after a change of the defaults, the row's
-// new seeds copy it. A row without such a run is resolved as a new one, but for its precision. So what a command has trained before an
-// interruption, or what its other tasks have begun, changes no recipe.
+// A run that has begun keeps its stored recipe. If that differs from the recipe of a new run, as after a change of the defaults, the row's
+// new seeds copy it. A row without such a run is resolved afresh, except for its precision. So no recipe depends on what a command has
+// trained before an interruption, or on what its other tasks have begun.
 
 const precisionKey = "engine.precision"
 
@@ -28,7 +28,7 @@ func hasBegunInF32(rows []*report.Row) bool {
 	})
 }
 
-// storedRecipe returns that of the run in a folder below Out, or nil.
+// storedRecipe returns the stored recipe of the run in a folder below Out, or nil.
 func (o Grid) storedRecipe(ctx context.Context, folder string, stored *rundir.Mirror) (*recipe.Recipe, error) {
 	if o.Purpose == job.Submit {
 		return o.Elsewhere[folder], nil
@@ -46,7 +46,7 @@ type seedRun struct {
 	seed    uint64
 	folder  string
 	stored  *recipe.Recipe // nil if the run has not begun
-	refusal error          // of a run that has begun
+	refusal error          // why the command cannot continue the stored run
 }
 
 // folderOf returns where this process looks for a run.
@@ -58,7 +58,7 @@ func (o Grid) folderOf(r *seedRun) string {
 func (o Grid) resolveSeeds(ctx context.Context, path string, point []report.Setting, stored *rundir.Mirror) (_ []seedRun, err error) {
 	name := o.requestAt(path, point).Stated(ctx).Name
 	runs := make([]seedRun, o.Seeds)
-	var model *seedRun // the first run that differs from a new one
+	var reference *seedRun // the first run whose recipe differs from a new run's; the other seeds copy it
 	for i := range runs {
 		r := &runs[i]
 		r.seed = uint64(i + 1)
@@ -71,17 +71,17 @@ func (o Grid) resolveSeeds(ctx context.Context, path string, point []report.Sett
 			continue
 		}
 		r.Resolved, r.refusal = o.resolveSeed(ctx, path, point, r, stored)
-		if model == nil && r.refusal == nil && r.Differs {
-			model = r
-			model.SayKept(stored.Address(o.folderOf(r)))
+		if reference == nil && r.refusal == nil && r.Differs {
+			reference = r
+			reference.SayKept(stored.Address(o.folderOf(r)))
 		}
 	}
 	for i := range runs {
 		r := &runs[i]
 		switch {
 		case r.stored != nil && r.refusal == nil:
-		case model != nil:
-			err = r.copy(model)
+		case reference != nil:
+			err = r.copy(reference)
 		case r.stored != nil:
 			err = r.refusal
 		default:
@@ -116,12 +116,12 @@ func (o Grid) resolveSeed(ctx context.Context, path string, point []report.Setti
 }
 
 // copy gives a run the recipe of another seed. A run that has begun must have that recipe already.
-func (r *seedRun) copy(model *seedRun) error {
-	repeated := model.Recipe.WithSeed(r.seed)
+func (r *seedRun) copy(reference *seedRun) error {
+	repeated := reference.Recipe.WithSeed(r.seed)
 	if r.stored != nil && len(repeated.Changes(r.stored)) > 0 {
 		return r.refusal
 	}
-	r.Resolved = model.Resolved
+	r.Resolved = reference.Resolved
 	r.Recipe = repeated
 	return nil
 }

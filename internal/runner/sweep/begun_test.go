@@ -100,7 +100,7 @@ func TestNewSeedsCopyTheirRowAndNewRowsTakeTheDefaults(t *testing.T) {
 	require.ErrorContains(t, err, "another recipe, so it cannot continue with this one: mix.alpha is 5 instead of")
 }
 
-// The results of a rehearsal must not pass for those of the real sweep.
+// The results of a rehearsal must not pass for the results of the real sweep.
 func TestASettingThatIsLeftOutIsRefused(t *testing.T) {
 	for setting, store := range map[string]func(*testing.T, *report.Run){"train.steps=2": begin, "mix.alpha=5": begin, "mix.alpha=6": beginEarlier} {
 		rehearsal := grid(t, setting)

@@ -39,7 +39,7 @@ func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 		}
 	}
 	unfinished := slices.ContainsFunc(row.Runs, func(r *report.Run) bool { return r.State != report.Finished })
-	if o.Purpose == job.DryRun || unfinished && devices.OnGPU(j.Recipe) { // Estimate and Advice ask for it.
+	if o.Purpose == job.DryRun || unfinished && devices.OnGPU(j.Recipe) { // Estimate and Advice need the loading time, and the images are dropped below.
 		j.TimedLoading(ctx)
 	}
 	j = j.WithoutImages()
@@ -49,13 +49,13 @@ func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 	return j, nil
 }
 
-// prepareNew prepares a row as a new run, without its folders: what is wrong with a folder fails only its run.
+// prepareNew prepares a row as a new run, without looking at its folders. So a fault in one folder fails only that folder's run.
 func (o Grid) prepareNew(ctx context.Context, row *report.Row) (*job.Job, error) {
 	return o.Prepare(ctx, row, &report.Run{Recipe: row.Runs[0].Recipe, Likely: row.Runs[0].Likely})
 }
 
-// prepareRow is prepareNew, or else prepares the row's first run that has begun. That run keeps its own reading and split, also of a
-// dataset that new runs are refused on. Those then fail one by one. Its split also saves the search for near-duplicates.
+// prepareRow is prepareNew, but falls back to the row's first run that has begun. That run keeps its own reading and split, even of a
+// dataset on which new runs are refused; the new runs then fail one by one. Its stored split also saves the search for near-duplicates.
 func (o Grid) prepareRow(ctx context.Context, row *report.Row) (*job.Job, error) {
 	at := slices.IndexFunc(row.Runs, func(r *report.Run) bool { return job.HasBegun(r.Out) })
 	o.OnlyChecks = at >= 0
@@ -73,7 +73,7 @@ func (o Grid) prepareRow(ctx context.Context, row *report.Row) (*job.Job, error)
 
 // warnOfReading says if a run that has begun has other images or labels than a new run finds in the same files.
 func warnOfReading(ctx context.Context, j *job.Job, row *report.Row, r *report.Run) {
-	inventory, _ := split.ReadInventory(ctx, r.Out) // Recall has read it.
+	inventory, _ := split.ReadInventory(ctx, r.Out) // Recall has already read the inventory.
 	own, ownErr := j.Datasets.AsRun(ctx, inventory, j.Data, j.Recipe)
 	today, err := j.Datasets.Whole(ctx, j.Data, j.Recipe)
 	if ownErr == nil && err == nil && own != today && own.Digest() != today.Digest() {
@@ -89,7 +89,7 @@ func checkData(ctx context.Context, j *job.Job, row *report.Row, r *report.Run) 
 		return nil
 	}
 	earlier, err := j.Recall(ctx, r.Out)
-	if err != nil && !finished { // the run fails with it, and the others go on
+	if err != nil && !finished { // only this run fails with the error, and the others go on
 		return ctx.Err()
 	}
 	if err != nil {

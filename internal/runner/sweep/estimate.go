@@ -18,12 +18,12 @@ import (
 // Needs is an estimate for a run or a sweep. Hours are 0 for cached features.
 type Needs struct {
 	Name   string  `json:"name,omitempty"`
-	Runs   int     `json:"runs"` // that are left
-	GPUs   int     `json:"gpus"` // of a run, or of the whole sweep
+	Runs   int     `json:"runs"` // number of runs that are left
+	GPUs   int     `json:"gpus"` // GPUs of a run, or of the whole sweep
 	H100   float64 `json:"h100_hours"`
 	T4     float64 `json:"t4_hours"`
-	Busy   int     `json:"gpu_busy_percent"` // of the H100s
-	Cores  int     `json:"advised_cores"`    // of the whole sweep: for the runs that train together
+	Busy   int     `json:"gpu_busy_percent"` // percent of the time in which the H100s compute
+	Cores  int     `json:"advised_cores"`    // cores of a run; for the whole sweep, of the runs that train at the same time
 	Memory int64   `json:"memory_bytes"`
 	Disk   int64   `json:"disk_bytes"`
 
@@ -36,25 +36,25 @@ func (n *Needs) planned() *Needs { return cmp.Or(n.Widened, n) }
 
 // Estimate is the object that sweep --dry-run --json prints.
 type Estimate struct {
-	Data    dryrun.Data `json:"data"` // of the first row
-	Rows    []Needs     `json:"rows"` // of one run of each
+	Data    dryrun.Data `json:"data"` // the dataset of the first row
+	Rows    []Needs     `json:"rows"` // the needs of one run of each row
 	Total   Needs       `json:"total"`
-	Idle    float64     `json:"idle_h100_hours"`   // in which GPUs have no run, summed over the GPUs
+	Idle    float64     `json:"idle_h100_hours"`   // hours in which GPUs have no run, summed over the GPUs
 	Summary []string    `json:"summary,omitempty"` // sentences on the cores and the idle GPUs
-	GPUFit  []string    `json:"gpu_fit,omitempty"` // a sentence for each kind of card, and for the rows that differ
+	GPUFit  []string    `json:"gpu_fit,omitempty"` // a sentence for each kind of GPU, and for the rows that differ
 	Advice  []string    `json:"advice,omitempty"`
 
-	fit     string   // which GPUs all rows fit, as a predicate; empty if the plan is for CPUs
-	caveats []string // GPUFit without the cards that simply fit
+	fit     string   // which GPUs all rows fit, as a verb phrase; empty if the plan is for CPUs
+	caveats []string // GPUFit without the kinds of GPU that the runs simply fit
 	wide    string   // the sentence of Summary on the runs with several GPUs, if there are any
 
-	givenCores bool // the hours are for those of the launcher or of engine.threads
+	givenCores bool // the hours are for the cores that the launcher or engine.threads gives
 }
 
-// Estimate deals the runs that are left to the GPUs as Train does. jobs has what Check has returned for each row.
+// Estimate simulates how Train would schedule the remaining runs on the GPUs. jobs has what Check has returned for each row.
 func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job) *Estimate {
 	slots := max(1, min(o.Parallel*max(1, o.Tasks.Size), o.Left(rows)))
-	sharing := max(1, min(o.Parallel, o.Left(rows))) // the cores of a task
+	sharing := max(1, min(o.Parallel, o.Left(rows))) // number of runs that share a task's cores
 	e := &Estimate{Data: jobs[0].Needs.Data, GPUFit: gpuFit(rows, jobs), Total: Needs{Name: fmt.Sprintf("all, %d at a time", slots)}}
 	e.caveats = forRows(rows, jobs, (*dryrun.Plan).FitCaveats)
 	var plans []*dryrun.Plan
@@ -96,10 +96,10 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	for i := range e.Rows {
 		e.Rows[i].Runs = e.Rows[i].planned().Runs
 	}
-	dealt := deal(runs, models, wide, func(row *report.Row) float64 { return of(row).H100 })
+	dealt := simulateSchedule(runs, models, wide, func(row *report.Row) float64 { return of(row).H100 })
 	e.Total.Runs = len(runs)
 	e.Total.H100 = dealt.end()
-	e.Total.T4 = deal(runs, models, wide, func(row *report.Row) float64 { return of(row).T4 }).end()
+	e.Total.T4 = simulateSchedule(runs, models, wide, func(row *report.Row) float64 { return of(row).T4 }).end()
 	if e.Total.H100 == 0 {
 		return e
 	}
@@ -119,7 +119,7 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	return e
 }
 
-// leftOnGPUs is left, also for a plan that is not for GPUs. On CPUs, other rows may be the longest.
+// leftOnGPUs is left in the order that GPUs would have, even if the plan is for CPUs. On CPUs, other rows may be the longest.
 func (o Grid) leftOnGPUs(rows []*report.Row, forGPUs bool) []pending {
 	if forGPUs {
 		return o.left(rows)
@@ -132,12 +132,13 @@ func (o Grid) leftOnGPUs(rows []*report.Row, forGPUs bool) []pending {
 	})
 }
 
-// plannedWidths returns the models of so many slots, and what each row gets of them. They are this machine's if it has that many GPUs.
+// plannedWidths returns the GPU model of each slot, and the number of slots that each row takes. The GPU models are this machine's if
+// it has enough GPUs.
 func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]string, widths) {
 	runs := o.leftOnGPUs(rows, forGPUs)
-	models := alike(slots)
+	models := equalSlots(slots)
 	machine := gpusFor(runs)
-	if len(slices.Compact(slices.Clone(machine.kinds))) > 1 { // only then does it matter which are free
+	if len(slices.Compact(slices.Clone(machine.kinds))) > 1 { // only with mixed GPU models does it matter which are free
 		o.Events = nil
 		own := machine.modelsOf(o.slots(launch.Settings{}, runs, machine))
 		if len(own) == slots {
@@ -147,7 +148,7 @@ func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]stri
 	return models, o.widen(runs, models)
 }
 
-// summary says for which cores the hours are, and how long so many GPUs are idle.
+// summary says how many cores the hours assume, and how long the GPUs are idle.
 func (e *Estimate) summary(gpus float64) []string {
 	cores := "the hours assume that each run has its advised cores"
 	if e.givenCores {

@@ -1,4 +1,8 @@
 // Package sweep multiplies recipes by a grid of settings and by seeds, and trains the runs.
+//
+// A point is one combination of the grid's values. A row is one recipe at one point: it has a run for each seed, and becomes one line of
+// the sweep's table of scores. A built-in table, such as paper/sop, is a name for a list of recipes. Runs that train at the same time
+// each have a slot, which is a share of the machine's GPUs and cores.
 package sweep
 
 import (
@@ -18,25 +22,25 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Grid multiplies recipes. Out is the folder of all runs.
+// Grid describes a sweep: a request, and the values and seeds by which its recipes are multiplied. Out is the folder of all runs.
 type Grid struct {
 	job.Request
 	Seeds    int
-	Parallel int      // runs at the same time
+	Parallel int      // number of runs that train at the same time
 	Values   []string // each "key=a,b,c"
 
-	Tasks rendezvous.Job // if it has several tasks, they share the runs
+	Tasks rendezvous.Job // the launcher's job; if it has several tasks, they share the runs
 
 	// TryGPU returns an error if a GPU cannot compute. Train calls it for the GPUs of a run that has failed.
 	TryGPU func(ctx context.Context, precision string, gpu int) error
 	// TryNATS returns an error if the server of --nats does not answer. It is nil if the runs have their own.
 	TryNATS func(context.Context) error
 
-	Devices   int                       // that a cluster gives each run: its workers times their GPUs; 0 if there is no cluster
-	Elsewhere map[string]*recipe.Recipe // for job.Submit, those of the runs that have begun, by their folders
+	Devices   int                       // devices that a cluster gives each run: its workers times their GPUs; 0 if there is no cluster
+	Elsewhere map[string]*recipe.Recipe // for job.Submit, the stored recipes of the runs that have begun, by their folders
 	OutOfJobs string                    // for job.Submit, the address of those folders; Out is then empty
 
-	defaults        []string // overrides that a table gives its new runs, below those of the user
+	defaults        []string // overrides that a built-in table gives its new runs; the user's take precedence
 	mayTakeOneShard bool     // see withOneShard
 	keepsF32        bool     // see hasBegunInF32
 
@@ -104,7 +108,7 @@ func (o Grid) rowsOfFiles(ctx context.Context, paths []string, points [][]report
 
 // rowsOf returns the rows of a recipe file.
 func (o Grid) rowsOf(ctx context.Context, path string, points [][]report.Setting, ofTable bool, stored *rundir.Mirror) (rows []*report.Row, err error) {
-	var ofModel, ofPixels string // warnings
+	var ofModel, ofPixels string // warnings about the model and about the pixels
 	if ofTable {
 		o, ofModel = o.withFittingModel(path)
 		o, ofPixels = o.withAuthorsPixels(ctx, path)
@@ -213,7 +217,7 @@ func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job
 	return job.Prepare(ctx, o.Request)
 }
 
-// Folders names those of all runs, below Out, without opening a dataset. Rows says what is wrong with the arguments.
+// Folders returns the folders of all runs, below Out, without opening a dataset. It leaves errors in the arguments to Rows.
 func (o Grid) Folders(ctx context.Context, paths []string) (folders []string) {
 	points, _ := gridPoints(o.Values)
 	paths, _, _ = o.expand(paths)

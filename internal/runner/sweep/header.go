@@ -19,7 +19,7 @@ import (
 // It is free text, so lines of another form mean nothing. A recipe that extends another has changed it, and inherits neither line.
 type header struct {
 	scores    []retrieval.RecallAt
-	benchmark string // of the scores, in lower case; empty for that of the recipe's data.layout
+	benchmark string // the scores' benchmark, in lower case; empty if it follows from the recipe's data.layout
 	settings  string // how faithful the recipe is
 }
 
@@ -32,7 +32,7 @@ var (
 // headerBytes is how much of a file is read for its header.
 const headerBytes = 64 << 10
 
-// readHeader returns that of a recipe file, or else of the built-in recipe of that name.
+// readHeader returns the header of a recipe file, or else of the built-in recipe of that name.
 func readHeader(path string) header {
 	info, err := os.Stat(path)
 	if err != nil || info.IsDir() {
@@ -43,7 +43,7 @@ func readHeader(path string) header {
 		return header{}
 	}
 	f, err := os.Open(path)
-	if err != nil { // loading the recipe says so
+	if err != nil { // loading the recipe reports the error
 		return header{}
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
@@ -71,7 +71,7 @@ func parseHeader(text string) (h header) {
 func parseScores(text string) (scores []retrieval.RecallAt) {
 	last := 0
 	for _, found := range score.FindAllStringSubmatch(text, -1) {
-		k, _ := strconv.Atoi(found[1]) // scoreLine has only numbers
+		k, _ := strconv.Atoi(found[1]) // scoreLine has matched only digits
 		value, _ := strconv.ParseFloat(found[2]+"e-2", 64)
 		if k <= last || value > 1 {
 			return nil

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// MaxRuns is the most runs of a sweep. All are planned before the first one trains.
+// MaxRuns is the largest number of runs in a sweep. All are planned before the first one trains.
 const MaxRuns = 10_000
 
 // CheckSize refuses a sweep of more than MaxRuns runs, without listing them. Rows says what else is wrong with the arguments.

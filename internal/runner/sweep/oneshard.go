@@ -12,9 +12,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The paper's authors trained on one GPU, so their batch norm saw the whole batch. Its recipes have several shards, to run on several
-// workers. A table gives each run one device, and so the rows with live batch norm take one shard there. That does not apply to a
-// larger batch than theirs, or with the gradient cache: one shard has all its activations in memory at once.
+// The Metrix paper's authors trained on one GPU, so their batch norm saw the whole batch. The built-in recipes of the paper have several
+// shards, so that they can run on several workers. A built-in table gives each run one device, so there the rows with live batch norm
+// take one shard. That does not apply to a batch larger than the authors', or with the gradient cache, because one shard has all its
+// activations in memory at once.
 
 // withOneShard lets a recipe of a table take one shard, if it is the paper's and the user has said nothing of the shards.
 func (o Grid) withOneShard(file string) Grid {
@@ -26,7 +27,7 @@ func (o Grid) withOneShard(file string) Grid {
 	return o
 }
 
-// withShards returns the defaults of a table for the request of a run at a point of the grid, with its shards.
+// withShards returns a table's default overrides for a run at a point of the grid, including batch.shards=1 where that applies.
 func (o Grid) withShards(ctx context.Context, q job.Request, point []report.Setting, stored *rundir.Mirror) ([]string, error) {
 	if !o.mayTakeOneShard {
 		return o.defaults, nil
@@ -39,8 +40,8 @@ func (o Grid) withShards(ctx context.Context, q job.Request, point []report.Sett
 	return slices.Concat([]string{"batch.shards=1"}, o.defaults), err
 }
 
-// takesOneShard decides that for a run of one of the paper's recipes. A resume may change the workers and the gradient cache, so a sweep
-// that has begun keeps its shards whatever these are.
+// takesOneShard reports whether a run of one of the paper's recipes takes one shard. A resume may change the workers and the gradient
+// cache, so a sweep that has begun keeps its shards regardless of those settings.
 func (o Grid) takesOneShard(ctx context.Context, file string, set []string, point []report.Setting, stored *rundir.Mirror) (bool, error) {
 	r, _ := recipe.Load(file, set...) // resolving the row reports the error
 	if !hasShardsOfTable(r, file) {
@@ -68,7 +69,7 @@ func isEnlarged(r *recipe.Recipe, file string) bool {
 	return err == nil && images(r) > images(published)
 }
 
-// asksForGradientCache reports whether any run of a recipe file does. Rows that differ only in that must train alike.
+// asksForGradientCache reports whether any run of a recipe file has the gradient cache on. Rows that differ only in that must train alike.
 func (o Grid) asksForGradientCache(file string) bool {
 	points, _ := gridPoints(o.Values) // Rows has reported the error
 	return slices.ContainsFunc(points, func(point []report.Setting) bool {
@@ -91,8 +92,8 @@ func (o Grid) hasSeveralDevices() bool {
 	return several && o.Workers == 0 || o.Workers > 1 || o.Devices > 1
 }
 
-// begunWithLiveNorm returns the recipe of a begun run whose shards the table has decided, or nil. Those of the row itself come first, and
-// then those of the benchmark's other rows at its point.
+// begunWithLiveNorm returns the recipe of a begun run whose shards the table has decided, or nil. It looks at the row's own runs first,
+// and then at the benchmark's other rows at the same point.
 func (o Grid) begunWithLiveNorm(ctx context.Context, file string, point []report.Setting, stored *rundir.Mirror) (*recipe.Recipe, error) {
 	for _, row := range slices.Concat([]string{file}, paperRows(path.Dir(file))) {
 		name := strings.ReplaceAll(row, "/", "_")

@@ -11,19 +11,19 @@ import (
 type pending struct {
 	*report.Run
 	row    *report.Row
-	number int // among all runs, from 1, in the order of the table
+	number int // the run's number among all runs, from 1, in the order of the table
 }
 
-// measure gives a number for each run of a row.
+// measure returns a quantity, such as the duration, for one run of a row.
 type measure func(*report.Row) float64
 
 func lengthOf(row *report.Row) float64 { return row.Length }
 
-// left lists them in the order in which they start.
+// left lists the unfinished runs in the order in which they start.
 func (o Grid) left(rows []*report.Row) []pending { return o.leftBy(rows, lengthOf) }
 
-// leftBy lists the first seed of all rows, then the second, so that the table compares all rows early. Where runs train in parallel,
-// each seed begins with its longest, so that none of these trains alone at the end.
+// leftBy lists the first seed of all rows, then the second, so that the table compares all rows early. If runs train in parallel,
+// each seed begins with its longest runs, so that no long run trains alone at the end.
 func (o Grid) leftBy(rows []*report.Row, length measure) (runs []pending) {
 	for seed := range o.Seeds {
 		first := len(runs)
@@ -45,11 +45,11 @@ type span struct {
 	begin, end float64
 }
 
-// timetable is the runs of a sweep, by their beginning.
+// timetable has the runs of a sweep in the order of their start times.
 type timetable []span
 
-// deal starts each run as soon as it has its slots, as a schedule does. models has that of each slot's GPU.
-func deal(runs []pending, models []string, w widths, length measure) (t timetable) {
+// simulateSchedule starts each run as soon as it has its slots, as a schedule does. models has the GPU model of each slot.
+func simulateSchedule(runs []pending, models []string, w widths, length measure) (t timetable) {
 	busyUntil := make([]float64, len(models))
 	now := 0.0
 	for _, r := range runs {
@@ -79,8 +79,8 @@ func freeAt(busyUntil []float64, now float64) (slots []int) {
 	return slots
 }
 
-// alike returns the models of so many equal slots.
-func alike(slots int) []string { return make([]string, slots) }
+// equalSlots returns the GPU models of the given number of identical slots.
+func equalSlots(slots int) []string { return make([]string, slots) }
 
 func (t timetable) end() (end float64) {
 	for _, s := range t {

@@ -34,7 +34,7 @@ func TestEachSeedOfAParallelSweepStartsItsLongestRunsFirst(t *testing.T) {
 
 func TestTheTimetableFindsTheRunsThatNeedMostTogether(t *testing.T) {
 	rows := rowsOfLengths(4, 2, 1, 1)
-	dealt := deal(Grid{Seeds: 1, Parallel: 2}.left(rows), alike(2), nil, lengthOf)
+	dealt := simulateSchedule(Grid{Seeds: 1, Parallel: 2}.left(rows), equalSlots(2), nil, lengthOf)
 	require.Equal(t, 4.0, dealt.end())
 	cores := map[*report.Row]float64{rows[0]: 1, rows[1]: 5, rows[2]: 7, rows[3]: 6}
 	peak := dealt.peak(func(row *report.Row) float64 { return cores[row] })

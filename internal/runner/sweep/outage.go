@@ -21,39 +21,39 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// A command that has just been typed fails at once if it cannot reach its output, data or model. The later runs of a sweep begin when
-// nobody is watching. So after a failure, the sweep probes what it could reach at its start. If something is away, it waits for that, and
-// tries again.
+// A command that has just been typed fails at once if it cannot reach its output, data or model. But the later runs of a sweep begin when
+// nobody is watching. So after a failure, the sweep probes everything that it could reach at its start. If something is unreachable, the
+// sweep waits for it, and retries.
 
-// The pause between two tries doubles from the first to the last.
+// The pause between two attempts doubles from firstPause up to lastPause.
 const (
 	firstPause = time.Second
 	lastPause  = 15 * time.Second
 )
 
-// mostOutages is how many outages of one run each get the whole limit.
+// mostOutages is the number of outages during one run for which the timeout starts afresh.
 const mostOutages = 10
 
 // probe returns an error if something cannot be reached now.
 type probe func(context.Context) error
 
-// errOutage ends a sweep that has waited in vain for what all its runs need.
+// errOutage ends a sweep that has waited in vain for something that all its runs need.
 var errOutage = errors.New("the sweep cannot go on")
 
-// patience waits for outages to end. The zero value has nothing to probe, and so never waits.
-type patience struct {
-	limit  time.Duration // of one outage; 0 for none
+// outageWaiter retries work across outages. The zero value has nothing to probe, and so never waits.
+type outageWaiter struct {
+	limit  time.Duration // timeout of one outage; 0 for none
 	events event.Sink
-	shared []probe                 // of what all runs need
-	own    map[*report.Row][]probe // of what the runs of one row need
+	shared []probe                 // probes of what all runs need
+	own    map[*report.Row][]probe // probes of what the runs of one row need
 
 	mu    sync.Mutex
 	since time.Time // when the outage began, so that the runs of a queue do not each wait for it; zero if there is none
 }
 
 // newPatience keeps the probes that succeed now, for some runs. The probes repeat what Check has said, unless o.Events is nil.
-func (o Grid) newPatience(ctx context.Context, runs []pending, stored *rundir.Mirror, limit time.Duration) *patience {
-	p := &patience{limit: limit, own: map[*report.Row][]probe{}}
+func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundir.Mirror, limit time.Duration) *outageWaiter {
+	p := &outageWaiter{limit: limit, own: map[*report.Row][]probe{}}
 	if len(runs) == 0 {
 		return p
 	}
@@ -78,21 +78,22 @@ func (o Grid) newPatience(ctx context.Context, runs []pending, stored *rundir.Mi
 			}
 		}
 		p.own[r.row] = append(p.own[r.row], func(ctx context.Context) error {
-			_, err := o.prepareRow(ctx, r.row) // Check has done so
+			_, err := o.prepareRow(ctx, r.row) // this has succeeded in Check
 			return err
 		})
 	}
 	return p
 }
 
-// read probes a file, a folder or an address in an object store. An empty folder counts as away, as a mount point without its volume is.
+// read probes a file, a folder or an address in an object store. An empty folder counts as unreachable, since it may be a mount
+// point without its volume.
 func read(ctx context.Context, place string) error {
 	if bucket.Is(place) {
 		folder, err := bucket.Open(ctx, place)
 		if err != nil {
 			return err
 		}
-		_, err = folder.List(ctx, claim.Dir) // any prefix of few objects would do
+		_, err = folder.List(ctx, claim.Dir) // any prefix with few objects would do
 		return errors.Join(err, folder.Close())
 	}
 	f, err := os.Open(place)
@@ -111,8 +112,8 @@ func read(ctx context.Context, place string) error {
 	return err
 }
 
-// away returns the error of the first probe that fails for a row, which may be nil. That of a shared probe is an errOutage.
-func (p *patience) away(ctx context.Context, row *report.Row) error {
+// away returns the error of the first probe that fails for a row, which may be nil. The error of a shared probe is an errOutage.
+func (p *outageWaiter) away(ctx context.Context, row *report.Row) error {
 	for _, try := range p.shared {
 		if err := try(ctx); err != nil {
 			return outage{err}
@@ -126,19 +127,19 @@ func (p *patience) away(ctx context.Context, row *report.Row) error {
 	return nil
 }
 
-// outage is an errOutage with the words of its cause.
+// outage is an errOutage with the message of its cause.
 type outage struct{ error }
 
 func (outage) Is(target error) bool { return target == errOutage }
 
-// mayPass reports whether an error is that of a server which the sweep has reached before. It may be back before it is probed.
-func (p *patience) mayPass(err error) bool {
+// mayPass reports whether an error comes from a server that the sweep has reached before. The server may be back before it is probed.
+func (p *outageWaiter) mayPass(err error) bool {
 	return len(p.shared) > 0 && (errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, hub.ErrAway))
 }
 
-// do calls try until it succeeds, fails without an outage, or the outage outlasts the limit. The error is then an errOutage if no other run
-// could go on either. row is that of the run which is tried, or nil.
-func (p *patience) do(ctx context.Context, row *report.Row, try func() error) error {
+// do calls try until it succeeds, fails without an outage, or the outage outlasts the limit. In the last case, the error is an errOutage
+// if no other run could go on either. row is the row of the run that is tried, or nil.
+func (p *outageWaiter) do(ctx context.Context, row *report.Row, try func() error) error {
 	pause, outages := firstPause, 1
 	for {
 		began := time.Now()
@@ -176,7 +177,7 @@ func (p *patience) do(ctx context.Context, row *report.Row, try func() error) er
 }
 
 // wait pauses during an outage. If that has reached the limit, it returns the cause instead.
-func (p *patience) wait(ctx context.Context, cause error, pause time.Duration) error {
+func (p *outageWaiter) wait(ctx context.Context, cause error, pause time.Duration) error {
 	if ctx.Err() != nil {
 		return cli.ErrInterrupted
 	}
@@ -196,7 +197,7 @@ func (p *patience) wait(ctx context.Context, cause error, pause time.Duration) e
 }
 
 // lasted returns how long the outage has lasted, and announces a new one.
-func (p *patience) lasted(cause error) time.Duration {
+func (p *outageWaiter) lasted(cause error) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.since.IsZero() {
@@ -210,13 +211,13 @@ func (p *patience) lasted(cause error) time.Duration {
 	return time.Since(p.since)
 }
 
-func (p *patience) reset() {
+func (p *outageWaiter) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.since = time.Time{}
 }
 
-// removeOwnClaims frees the folder of a run from the claims of this process's earlier tries, which an outage has kept it from removing.
+// removeOwnClaims removes from a run's folder the claims of this process's earlier attempts, which an outage has left behind.
 func removeOwnClaims(ctx context.Context, folder *claim.Folder) error {
 	all, err := claim.NewObserver(folder).All(ctx)
 	for _, s := range all {

@@ -26,7 +26,7 @@ func TestASweepWaitsForAnOutageOnce(t *testing.T) {
 	const limit = 10 * time.Minute
 	for name, c := range map[string]struct {
 		away             string // which probe fails
-		failure          error  // of the runs meanwhile
+		failure          error  // the error of the runs during the outage
 		lasts, stop      time.Duration
 		finished, failed int
 		want             error
@@ -52,17 +52,17 @@ func TestASweepWaitsForAnOutageOnce(t *testing.T) {
 					}}
 				}
 				s := scheduleOf(t, gpus{}, nil)
-				s.patience = &patience{limit: limit, shared: probeOf("output"), own: map[*report.Row][]probe{}}
+				s.outageWaiter = &outageWaiter{limit: limit, shared: probeOf("output"), own: map[*report.Row][]probe{}}
 				for _, row := range s.queue.rows {
-					s.patience.own[row] = probeOf("data")
+					s.outageWaiter.own[row] = probeOf("data")
 				}
 				waiting, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				if c.stop > 0 {
 					time.AfterFunc(c.stop, cancel)
 				}
-				s.train = func(r *turn, _ launch.Settings) (*scoring.Result, error) {
-					return &scoring.Result{Finished: true}, s.patience.do(waiting, r.row, func() error {
+				s.train = func(r *assignedRun, _ launch.Settings) (*scoring.Result, error) {
+					return &scoring.Result{Finished: true}, s.outageWaiter.do(waiting, r.row, func() error {
 						if time.Since(began) < c.lasts {
 							return errors.Join(errors.New("the run has failed"), c.failure)
 						}

@@ -19,7 +19,7 @@ import (
 // comparison is the table of published methods on Stanford Online Products.
 const comparison = "published/sop"
 
-// comparisonRows are its recipes.
+// comparisonRows returns the recipes of the table comparison.
 func comparisonRows() []string {
 	return []string{
 		"sop/proxy_anchor_metrix_feature", "sop/oml_vit_s16", "sop/hyp_vit_s16", "sop/recall_at_k", "sop/recall_at_k_vit_b16",
@@ -37,8 +37,8 @@ func paperRows(benchmark string) (names []string) {
 	return names
 }
 
-// IsTable reports whether an argument of sweep stands for a table, such as paper/sop or published/sop. A file of that name comes first.
-// So does a folder below published, which can be the images unless --data names those.
+// IsTable reports whether an argument of sweep names a built-in table, such as paper/sop or published/sop. An existing file of that name
+// takes precedence. So does an existing folder below published, which may hold the images, unless --data names the images.
 func IsTable(path, data string) bool {
 	if strings.Contains(path, ".") {
 		return false
@@ -50,12 +50,12 @@ func IsTable(path, data string) bool {
 	return strings.HasPrefix(path, "paper/") && (err != nil || info.IsDir())
 }
 
-// HasTable reports whether any of some arguments does.
+// HasTable reports whether any of the arguments names a built-in table.
 func HasTable(paths []string, data string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool { return IsTable(path, data) })
 }
 
-// expand replaces the name of a table by the built-in recipes of its rows, and returns which those are. Tables may share a row.
+// expand replaces the name of each table by the built-in recipes of its rows. ofTable marks those recipes. Tables may share a row.
 func (o Grid) expand(args []string) (paths []string, ofTable map[string]bool, err error) {
 	ofTable = map[string]bool{}
 	for _, arg := range args {
@@ -146,7 +146,7 @@ func (o Grid) withFittingModel(path string) (_ Grid, warning string) {
 		needed = append(needed, "model.head="+projecting)
 	}
 	set := slices.Concat(needed, o.Set)
-	if _, err := recipe.Load(path, set...); err != nil { // resolving the row says why
+	if _, err := recipe.Load(path, set...); err != nil { // resolving the row reports the error
 		return o, ""
 	}
 	o.defaults = slices.Concat(needed, o.defaults)
@@ -154,7 +154,7 @@ func (o Grid) withFittingModel(path string) (_ Grid, warning string) {
 }
 
 // withAuthorsPixels returns the grid with the settings that prepare images as the authors' code does, for a recipe of a table.
-// The images of a raw pack are decoded already, so that has its own decoder, and a warning says so.
+// A raw pack has already been decoded with its own decoder; the warning says if its pixels differ from the authors'.
 func (o Grid) withAuthorsPixels(ctx context.Context, path string) (_ Grid, warning string) {
 	made, raw := o.rawPack(ctx, path)
 	if stated, err := recipe.Load(path); err == nil && stated.Data.Filter == "bilinear" { // the other filters have Pillow's pixels

@@ -38,8 +38,8 @@ func overridden(set []string) (keys []string) {
 	return slices.Compact(keys)
 }
 
-// MatchPublished takes a row's published scores away unless its job tests on their benchmark. A table that was asked for by its name keeps
-// them on a copy with other counts, of which the row warns, and on data that is not at hand.
+// MatchPublished removes a row's published scores unless its job tests on their benchmark. A row of a built-in table also keeps them on a
+// copy of the benchmark with other counts, about which the row warns, and if the dataset is not available here.
 func MatchPublished(row *report.Row, j *job.Job) {
 	benchmark, err := dataset.PublishedCounts(row.Benchmark)
 	switch {

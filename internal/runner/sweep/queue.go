@@ -27,25 +27,25 @@ type queue struct {
 	rows   []*report.Row
 	stored *rundir.Mirror
 
-	mu      sync.Mutex // guards the rest, and the states of the runs
+	mu      sync.Mutex // guards the other fields, and the states of the runs
 	waiting []pending
-	taken   map[string]*claim.Observer // of the runs in whose folders another process was found, by those folders
+	taken   map[string]*claim.Observer // observers of the run folders in which another process was found, by folder
 	memo    report.Memo
 	stale   bool // the stored table lacks a run that has ended
 
 	leases   *claim.Folder // nil if this process trains alone
 	observer *claim.Observer
 	owner    string
-	first    int            // the place in waiting at which this task begins, so that not all ask for the same run
-	kept     []*claim.Claim // of failed runs
+	first    int            // the index in waiting at which this task begins, so that not all tasks ask for the same run
+	kept     []*claim.Claim // leases of failed runs
 	tasks    int
 	acquired map[string]*claim.Claim // all leases that this task has had, by their names
 }
 
-// turn is a run that this process may train.
-type turn struct {
+// assignedRun is a run that this process may train.
+type assignedRun struct {
 	pending
-	lease *claim.Claim // nil if it trains alone
+	lease *claim.Claim // nil if this process trains alone
 }
 
 func (o Grid) newQueue(rows []*report.Row, stored *rundir.Mirror) *queue {
@@ -62,7 +62,7 @@ func (o Grid) newQueue(rows []*report.Row, stored *rundir.Mirror) *queue {
 }
 
 // next returns a run, or nil once none is left. It blocks while other tasks train the last ones.
-func (q *queue) next(ctx context.Context) (*turn, error) {
+func (q *queue) next(ctx context.Context) (*assignedRun, error) {
 	for ctx.Err() == nil {
 		t, left, err := q.take(ctx)
 		if t != nil || left == 0 || err != nil {
@@ -81,8 +81,8 @@ func (q *queue) next(ctx context.Context) (*turn, error) {
 	return nil, ctx.Err()
 }
 
-// take returns a run that nobody trains, or else how many runs other tasks have.
-func (q *queue) take(ctx context.Context) (_ *turn, left int, err error) {
+// take returns a run that nobody trains, if there is one, and the number of runs that are still waiting or held by other tasks.
+func (q *queue) take(ctx context.Context) (_ *assignedRun, left int, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	held := q.observe(ctx)
@@ -92,7 +92,7 @@ func (q *queue) take(ctx context.Context) (_ *turn, left int, err error) {
 		if held[filepath.Base(r.Out)] || q.isActive(ctx, r) {
 			continue
 		}
-		t := &turn{pending: r}
+		t := &assignedRun{pending: r}
 		t.lease, err = q.acquire(ctx, r)
 		if errors.As(err, new(*claim.Taken)) {
 			continue
@@ -133,11 +133,11 @@ func (q *queue) observe(ctx context.Context) map[string]bool {
 		return nil
 	}
 	held := map[string]bool{}
-	all, _ := q.observer.All(ctx) // acquire says what is wrong
+	all, _ := q.observer.All(ctx) // acquire reports the error
 	for _, lease := range all {
 		own := q.acquired[lease.Name]
 		if lease.Owner == q.owner && (own == nil || own.Ended()) {
-			_ = q.leases.Remove(ctx, lease.Holder) // or else the next look does
+			_ = q.leases.Remove(ctx, lease.Holder) // on an error, the next call tries again
 			continue
 		}
 		held[lease.Worker] = true
@@ -166,16 +166,16 @@ func (q *queue) readResult(ctx context.Context, r *report.Run) error {
 	return nil
 }
 
-// result reads that of a run which this process has trained.
-func (q *queue) result(ctx context.Context, t *turn) (*scoring.Result, error) {
+// result reads the result of a run that this process has trained.
+func (q *queue) result(ctx context.Context, t *assignedRun) (*scoring.Result, error) {
 	if err := q.stored.PullScores(ctx, t.Out); err != nil {
 		return nil, err
 	}
 	return rundir.ReadResult(t.Out)
 }
 
-// end records how a run has ended, by its result or else a failure, and stores the table. Its error is that of the table.
-func (q *queue) end(ctx context.Context, t *turn, result *scoring.Result, failure string) error {
+// end records a run's result or failure, and stores the table. It returns the error of storing the table.
+func (q *queue) end(ctx context.Context, t *assignedRun, result *scoring.Result, failure string) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	held := q.observe(ctx) // other tasks may leave once this lease is gone
@@ -196,16 +196,16 @@ func (q *queue) end(ctx context.Context, t *turn, result *scoring.Result, failur
 }
 
 // giveBack makes a run that has not ended the next one, for another slot or task.
-func (q *queue) giveBack(t *turn) {
+func (q *queue) giveBack(t *assignedRun) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = slices.Insert(q.waiting, 0, t.pending)
 	t.release()
 }
 
-// leaveToOther is giveBack of a run that another process trains, as a task does whose lease has expired during a stall. The run is handed
-// out again once its folder is free.
-func (q *queue) leaveToOther(t *turn) {
+// leaveToOther is giveBack for a run that another process trains, such as a task whose lease has expired during a stall. The run is
+// handed out again once its folder is free.
+func (q *queue) leaveToOther(t *assignedRun) {
 	q.mu.Lock()
 	q.taken[t.Out] = claim.NewObserver(q.stored.Claims(t.Out))
 	q.mu.Unlock()
@@ -218,14 +218,14 @@ func (q *queue) isActive(ctx context.Context, r pending) bool {
 	if observer == nil {
 		return false
 	}
-	claims, _ := observer.All(ctx) // training says what is wrong
+	claims, _ := observer.All(ctx) // training reports the error
 	return len(claims) > 0
 }
 
 // awaitOthers is for a process that cannot train any more. It waits while other tasks train the runs, because a launcher may end them
 // when this one exits. It returns how many runs are left.
 func (q *queue) awaitOthers(ctx context.Context) (left int) {
-	const patience = 8 // renewals without a lease, as between two runs
+	const maxIdleRenewals = 8 // renewal periods to wait while no task holds a lease, as between two runs
 	for idle := 0; ; idle++ {
 		q.mu.Lock()
 		held := q.observe(ctx)
@@ -235,7 +235,7 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 		}
 		left = len(q.waiting)
 		q.mu.Unlock()
-		if left == 0 || q.leases == nil || idle == patience {
+		if left == 0 || q.leases == nil || idle == maxIdleRenewals {
 			return left
 		}
 		if clock.Sleep(ctx, q.leases.Renewal) != nil {
@@ -245,13 +245,13 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 }
 
 // readOthers reads the results that other tasks have written, and drops those runs. Each task begins at its rank, and then takes the runs in
-// their order. So the search can end after so many runs that are neither finished nor held.
+// their order. So the search can end early: untouched is the number of runs, neither finished nor held, after which it stops.
 func (q *queue) readOthers(ctx context.Context, held map[string]bool, untouched int) {
 	if q.leases == nil {
 		return
 	}
 	for _, r := range q.waiting {
-		if untouched == 0 || q.readResult(ctx, r.Run) != nil { // a later look finds it
+		if untouched == 0 || q.readResult(ctx, r.Run) != nil { // a later call finds the result
 			break
 		}
 		if r.State != report.Finished && !held[filepath.Base(r.Out)] {
@@ -261,7 +261,7 @@ func (q *queue) readOthers(ctx context.Context, held map[string]bool, untouched 
 	q.waiting = slices.DeleteFunc(q.waiting, func(r pending) bool { return r.State == report.Finished })
 }
 
-func (t *turn) release() {
+func (t *assignedRun) release() {
 	if t.lease != nil {
 		t.lease.Release()
 	}

@@ -37,7 +37,7 @@ func queueOf(out string, rank int) *queue {
 func TestTasksShareTheRuns(t *testing.T) {
 	out := t.TempDir()
 	a, b := queueOf(out, 0), queueOf(out, 1)
-	next := func(q *queue, number int) *turn {
+	next := func(q *queue, number int) *assignedRun {
 		r, err := q.next(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, number, r.number)
@@ -53,7 +53,7 @@ func TestTasksShareTheRuns(t *testing.T) {
 	defer b.kept[0].Release()
 	third.release()
 	third = next(a, 3)
-	for _, r := range []*turn{first, third} {
+	for _, r := range []*assignedRun{first, third} {
 		require.NoError(t, os.Mkdir(r.Out, 0o777))
 		require.NoError(t, os.WriteFile(rundir.ResultFile(r.Out), []byte(`{"finished": true}`), 0o666))
 		require.NoError(t, a.end(t.Context(), r, &scoring.Result{Finished: true}, ""))
@@ -109,8 +109,8 @@ func TestATakenRunHasNotFailed(t *testing.T) {
 			other.Release()
 		})
 		var tried []int
-		s := &schedule{queue: q, patience: new(patience)}
-		s.train = func(r *turn, _ launch.Settings) (_ *scoring.Result, err error) {
+		s := &schedule{queue: q, outageWaiter: new(outageWaiter)}
+		s.train = func(r *assignedRun, _ launch.Settings) (_ *scoring.Result, err error) {
 			tried = append(tried, r.number)
 			if r.Out == out {
 				_, err = rundir.Claim(t.Context(), claim.OnDisk(out), out, claim.Holder{}, nil)

@@ -84,7 +84,7 @@ func only(cells [][]string, columns ...int) [][]string {
 	return kept
 }
 
-// sharedWords returns the words with which the names of several rows all begin and go on, with the separator after them.
+// sharedWords returns the leading words that the names of all rows share, with the separator after them. No name may consist of them alone.
 func sharedWords(rows []Needs) (prefix string) {
 	if len(rows) < 2 {
 		return ""

@@ -20,30 +20,30 @@ import (
 // waiting ends when the user asks to stop.
 type schedule struct {
 	Grid
-	queue    *queue
-	patience *patience
-	gpus     gpus
-	widths   widths
-	train    func(*turn, launch.Settings) (*scoring.Result, error)
+	queue        *queue
+	outageWaiter *outageWaiter
+	gpus         gpus
+	widths       widths
+	train        func(*assignedRun, launch.Settings) (*scoring.Result, error)
 
 	slots    []launch.Settings
-	crashes  []int        // of the last runs of each slot, in a row
-	working  atomic.Int64 // slots that are not retired
-	narrowed atomic.Bool  // a run has failed on several slots, so each takes one from now on
+	crashes  []int        // number of consecutive crashed runs of each slot
+	working  atomic.Int64 // number of slots that are not retired
+	narrowed atomic.Bool  // a run has failed on several slots, so every run takes one slot from now on
 }
 
-// ending is what a run leaves of its slots.
-type ending struct {
-	free []int // none if they are retired, or after an error
+// runOutcome is what a run's goroutine reports when it ends.
+type runOutcome struct {
+	free []int // the freed slots; none if they are retired, or after an error
 	err  error
 }
 
-// dispatch is the slots of a schedule, as the goroutine that starts the runs sees them.
+// dispatch is the state of the goroutine that starts the runs: the free slots, and the number of running runs.
 type dispatch struct {
 	free    []int
 	running int
-	endings chan ending
-	err     error // the first
+	endings chan runOutcome
+	err     error // the first error
 }
 
 // await waits until a run has ended.
@@ -59,7 +59,7 @@ func (s *schedule) all(ctx, waiting context.Context, slots []launch.Settings) er
 	s.slots = slots
 	s.crashes = make([]int, len(slots))
 	s.working.Store(int64(len(slots)))
-	d := &dispatch{endings: make(chan ending)}
+	d := &dispatch{endings: make(chan runOutcome)}
 	for slot := range slots {
 		d.free = append(d.free, slot)
 	}
@@ -83,9 +83,9 @@ func (s *schedule) all(ctx, waiting context.Context, slots []launch.Settings) er
 
 // startNext starts a run, or waits for one to end, which may return to the queue. It reports false when there is no more to start.
 func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
-	var r *turn
+	var r *assignedRun
 	if len(d.free) > 0 {
-		err := s.patience.do(waiting, nil, func() (err error) {
+		err := s.outageWaiter.do(waiting, nil, func() (err error) {
 			r, err = s.queue.next(waiting)
 			return err
 		})
@@ -110,8 +110,8 @@ func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
 	return true
 }
 
-// take waits for the slots of a run, of which one is free already. It takes fewer if the others are gone.
-func (s *schedule) take(d *dispatch, r *turn) []int {
+// take waits for the slots that a run needs; one slot is already free. It takes fewer if the others have been retired.
+func (s *schedule) take(d *dispatch, r *assignedRun) []int {
 	models := s.gpus.modelsOf(s.slots)
 	for width := s.widths.of(r.row); ; {
 		if s.narrowed.Load() {
@@ -130,8 +130,8 @@ func (s *schedule) take(d *dispatch, r *turn) []int {
 	}
 }
 
-// one trains a run in some slots.
-func (s *schedule) one(ctx, waiting context.Context, r *turn, slots []int) ending {
+// one trains one run in the given slots, and decides whether a failure is the run's or its GPUs' fault.
+func (s *schedule) one(ctx, waiting context.Context, r *assignedRun, slots []int) runOutcome {
 	share := s.slots[slots[0]]
 	if len(slots) > 1 {
 		var cards []int
@@ -146,10 +146,10 @@ func (s *schedule) one(ctx, waiting context.Context, r *turn, slots []int) endin
 	case errors.As(err, &taken):
 		s.Events.Infof("Run %d is left to %s, which trains it.", r.number, taken.By)
 		s.queue.leaveToOther(r)
-		return ending{free: slots}
+		return runOutcome{free: slots}
 	case errors.Is(err, errOutage):
 		s.queue.giveBack(r)
-		return ending{err: err}
+		return runOutcome{err: err}
 	}
 	failure, fault := "", ""
 	if err != nil && !errors.Is(err, cli.ErrInterrupted) && waiting.Err() == nil {
@@ -165,25 +165,25 @@ func (s *schedule) one(ctx, waiting context.Context, r *turn, slots []int) endin
 	case err == nil:
 	case errors.Is(err, cli.ErrInterrupted) || waiting.Err() != nil:
 		r.release()
-		return ending{err: cli.ErrInterrupted}
+		return runOutcome{err: cli.ErrInterrupted}
 	case len(slots) > 1: // only a failure on one GPU says whether the run or the GPU is to blame
 		s.narrowed.Store(true)
 		s.Events.Infof("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, devices.GPUsText(share.Cards), failure)
 		s.queue.giveBack(r)
-		return ending{free: slots}
+		return runOutcome{free: slots}
 	case fault != "":
 		s.working.Add(-1)
 		s.Events.Infof("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
 		s.Events.Noticef("the sweep goes on without %s: %s", devices.GPUsText(share.Cards), fault)
 		s.queue.giveBack(r)
-		return ending{}
+		return runOutcome{}
 	default:
 		s.Events.Infof("Run %d failed: %s", r.number, failure)
 	}
 	if err := s.queue.end(ctx, r, result, failure); err != nil {
 		s.Events.Noticef("the table could not be stored, which the sweep tries again: %s", usererror.Sentence(err))
 	}
-	return ending{free: slots}
+	return runOutcome{free: slots}
 }
 
 // countCrash notes how the run of a slot has ended.
@@ -195,9 +195,9 @@ func (s *schedule) countCrash(slot int, err error) {
 	}
 }
 
-// faultOfGPUs says what is wrong with the GPUs on which a run has failed, or returns "" if the run is to blame. A GPU may pass the trial
-// and fail under load, so two crashes in a row count as its fault, too. The last slot is retired only if it fails the trial.
-func (s *schedule) faultOfGPUs(ctx context.Context, r *turn, cards []int, crashes int) string {
+// faultOfGPUs says what is wrong with the GPUs on which a run has failed, or returns "" if the run is to blame. A GPU may pass TryGPU
+// and fail under load, so two crashes in a row count as its fault, too. The last slot is retired only if TryGPU fails.
+func (s *schedule) faultOfGPUs(ctx context.Context, r *assignedRun, cards []int, crashes int) string {
 	for _, gpu := range cards {
 		if err := s.TryGPU(ctx, r.Recipe.Engine.Precision, gpu); err != nil {
 			return usererror.Sentence(err)

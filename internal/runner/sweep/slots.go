@@ -17,12 +17,12 @@ import (
 
 // gpus is what a sweep knows of this machine's GPUs, which it numbers among the visible ones.
 type gpus struct {
-	count int                // 0 if none of the runs trains on one
-	busy  func(gpu int) bool // another process has filled it, or it does not answer
+	count int                // number of visible GPUs; 0 if no run trains on a GPU
+	busy  func(gpu int) bool // reports whether another process has filled a GPU, or the GPU does not answer
 	kinds []string           // see devices.Kinds
 }
 
-// modelsOf returns that of the first GPU of each slot. GPUs whose model is unknown may all differ.
+// modelsOf returns the GPU model of each slot's first GPU. GPUs of an unknown model are assumed to all differ.
 func (g gpus) modelsOf(slots []launch.Settings) (models []string) {
 	for i, slot := range slots {
 		model := fmt.Sprint("that of slot ", i)
@@ -84,8 +84,9 @@ func (o Grid) slots(all launch.Settings, runs []pending, machine gpus) []launch.
 	return slots
 }
 
-// coresOf is launch.Settings.Cores for a run in a slot, of a task that has so many. A run on GPUs mostly loads images, and so can
-// use any core that the others leave idle. The threads of a run that computes on the host would spin against theirs.
+// coresOf returns launch.Settings.Cores for a run in a slot; ofTask is the cores of the whole task. A run on GPUs mostly loads images, and
+// so can use any core that the other runs leave idle. A run that computes on the CPU keeps to its share, since its threads would spin
+// against theirs.
 func coresOf(r *recipe.Recipe, slot launch.Settings, ofTask int) int {
 	if len(slot.Cards) > 0 && devices.OnGPU(r) && !r.KeepsFeatures() {
 		return ofTask
@@ -93,7 +94,7 @@ func coresOf(r *recipe.Recipe, slot launch.Settings, ofTask int) int {
 	return slot.Cores
 }
 
-// taskCores are those of this process, or 0 for all that it may use.
+// taskCores returns the number of cores of this process, or 0 for all that it may use.
 func (o Grid) taskCores(machine launch.Settings) int {
 	if o.Tasks.Size > 1 {
 		return o.Tasks.Cores(runtime.GOMAXPROCS(0))
@@ -101,7 +102,7 @@ func (o Grid) taskCores(machine launch.Settings) int {
 	return machine.Cores
 }
 
-// freeGPUs returns up to so many GPUs as are wanted. Only if the free ones are fewer than one run needs, it adds busy ones.
+// freeGPUs returns up to wanted free GPUs. needed is the number of GPUs of one run; only if fewer are free does it add busy GPUs.
 func (o Grid) freeGPUs(machine gpus, wanted, needed int) []int {
 	var free, busy []int
 	for gpu := 0; gpu < machine.count && len(free) < wanted; gpu++ {
@@ -123,7 +124,7 @@ func (o Grid) freeGPUs(machine gpus, wanted, needed int) []int {
 	return append(free, shared...)
 }
 
-// Advice is that of job.Job for the runs that are left and train at the same time. jobs has what Check has returned for each row.
+// Advice is like job.Job.Advice, for the remaining runs that train at the same time. jobs has what Check has returned for each row.
 func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (all []string) {
 	runs := o.left(rows)
 	if len(runs) == 0 {
@@ -137,7 +138,7 @@ func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (
 		all = append(all, fmt.Sprintf("%d of the %d GPUs of this machine are idle; --parallel %d trains more runs at once", machine.count-count*workers, machine.count, fit))
 	}
 	example := jobs[slices.Index(rows, runs[0].row)]
-	if machine.count == 0 { // where memory is the limit
+	if machine.count == 0 { // on CPUs, memory is the limit
 		example = slices.MaxFunc(jobs, func(a, b *job.Job) int { return cmp.Compare(a.Needs.MemoryBytes, b.Needs.MemoryBytes) })
 	}
 	all = append(all, example.SweepAdvice(count)...)
@@ -152,7 +153,7 @@ func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (
 			together = append(together, demands[rows[i]].Later())
 		}
 	}
-	for _, row := range deal(runs, alike(count), nil, lengthOf).peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
+	for _, row := range simulateSchedule(runs, equalSlots(count), nil, lengthOf).peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
 		together = append(together, demands[row])
 	}
 	cores := cmp.Or(o.taskCores(launch.Settings{}), runtime.GOMAXPROCS(0))

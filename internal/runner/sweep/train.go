@@ -19,28 +19,28 @@ import (
 // Execute trains one run of a sweep with its share of the machine. Several goroutines call it.
 type Execute func(j *job.Job, name string, share launch.Settings) error
 
-// Train trains the runs that are left, and stores the table after each and at the end. Its error is an interruption, an outage that has
-// outlasted machine.Timeout, or that no GPU is left.
+// Train trains the remaining runs, and stores the table after each run and at the end. It returns an error if it is interrupted, if an
+// outage outlasts machine.Timeout, or if no working GPU is left.
 func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Row, stored *rundir.Mirror, machine launch.Settings, execute Execute) (*report.Table, error) {
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
 	q, quiet := o.newQueue(rows, stored), o
 	quiet.Events = nil // Check has sent them.
 	s := &schedule{Grid: o, queue: q, gpus: gpusFor(q.waiting)}
-	s.patience = quiet.newPatience(waiting, q.waiting, stored, machine.Timeout)
-	s.patience.events = o.Events
+	s.outageWaiter = quiet.newOutageWaiter(waiting, q.waiting, stored, machine.Timeout)
+	s.outageWaiter.events = o.Events
 	quiet.Events = o.RunEvents
-	once := func(r *turn, share launch.Settings) error {
+	once := func(r *assignedRun, share launch.Settings) error {
 		j, err := quiet.Prepare(waiting, r.row, r.Run)
 		if err != nil {
 			return err
 		}
 		return errors.Join(execute(j, fmt.Sprint("run ", r.number), share), j.Close(ctx))
 	}
-	s.train = func(r *turn, share launch.Settings) (result *scoring.Result, err error) {
+	s.train = func(r *assignedRun, share launch.Settings) (result *scoring.Result, err error) {
 		o.Events.Infof("\nRun %d of %d: %s, seed %d, in %s", r.number, len(rows)*o.Seeds, r.row.Name, r.Seed, r.Place)
 		share.Cores = coresOf(r.Recipe, share, o.taskCores(machine))
-		err = s.patience.do(waiting, r.row, func() error {
+		err = s.outageWaiter.do(waiting, r.row, func() error {
 			if err := removeOwnClaims(waiting, stored.Claims(r.Out)); err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 		if err != nil {
 			return nil, err
 		}
-		err = s.patience.do(waiting, nil, func() (err error) {
+		err = s.outageWaiter.do(waiting, nil, func() (err error) {
 			result, err = q.result(ctx, r)
 			return err
 		})
@@ -67,7 +67,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 	stopRetrying()
 	q.close(waiting)
 	var table *report.Table
-	unsaved := s.patience.do(waiting, nil, func() (err error) {
+	unsaved := s.outageWaiter.do(waiting, nil, func() (err error) {
 		table, err = q.lastTable(context.WithoutCancel(ctx))
 		return err
 	})

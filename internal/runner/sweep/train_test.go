@@ -58,7 +58,7 @@ func TestNoMoreRunsAtOnceThanTheGPUsTake(t *testing.T) {
 
 // machineWith has some GPUs, of which others use some.
 func machineWith(count int, busy ...int) gpus {
-	return gpus{count, func(gpu int) bool { return slices.Contains(busy, gpu) }, alike(count)}
+	return gpus{count, func(gpu int) bool { return slices.Contains(busy, gpu) }, equalSlots(count)}
 }
 
 func TestRunsTakeFreeGPUs(t *testing.T) {
@@ -103,7 +103,7 @@ func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := scheduleOf(t, machineWith(2, c.busy...), c.trial)
-				s.train = func(_ *turn, share launch.Settings) (*scoring.Result, error) {
+				s.train = func(_ *assignedRun, share launch.Settings) (*scoring.Result, error) {
 					if share.Cards[0] == 0 {
 						return nil, c.onFirst
 					}
@@ -121,15 +121,15 @@ func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 
 func TestRunsKeepWaitingIfAllGPUsFail(t *testing.T) {
 	s := scheduleOf(t, machineWith(2), errors.New("no device"))
-	s.train = func(*turn, launch.Settings) (*scoring.Result, error) { return nil, errors.New("no device") }
+	s.train = func(*assignedRun, launch.Settings) (*scoring.Result, error) { return nil, errors.New("no device") }
 	err := s.all(t.Context(), t.Context(), []launch.Settings{{Cards: []int{0}}, {Cards: []int{1}}})
 	require.ErrorContains(t, err, "3 run(s) are left")
 	require.Zero(t, report.Tabulate(s.queue.rows).Failed())
 }
 
-// scheduleOf is that of a process which trains three runs alone, and whose trials of GPUs all end alike.
+// scheduleOf returns the schedule of a process that trains three runs alone, and whose TryGPU always returns trial.
 func scheduleOf(t *testing.T, machine gpus, trial error) *schedule {
 	o := Grid{Seeds: 1, TryGPU: func(context.Context, string, int) error { return trial }}
 	o.Out = t.TempDir()
-	return &schedule{Grid: o, queue: o.newQueue(queueOf(o.Out, 0).rows, nil), gpus: machine, patience: new(patience)}
+	return &schedule{Grid: o, queue: o.newQueue(queueOf(o.Out, 0).rows, nil), gpus: machine, outageWaiter: new(outageWaiter)}
 }

@@ -26,8 +26,8 @@ func (w widths) length(row *report.Row) float64 { return row.LengthOn(w.of(row))
 // leastGain is the share of a sweep's time that wider runs must save. A smaller gain is within the error of the estimate.
 const leastGain = 0.05
 
-// widen returns the widths with which some runs end soonest on slots of one GPU each, which have these models. It gives the longest run
-// one more useful GPU again and again, and keeps the best of these timetables. Nothing is timed, so a plan and its sweep agree.
+// widen returns the widths with which the runs end soonest on slots of one GPU each; models has the slots' GPU models. It repeatedly gives
+// the longest run one more useful GPU, and keeps the best of these timetables. Nothing is timed, so a dry run and its sweep agree.
 func (o Grid) widen(runs []pending, models []string) widths {
 	if len(models) < 2 || !o.mayWiden(runs) {
 		return nil
@@ -39,7 +39,7 @@ func (o Grid) widen(runs []pending, models []string) widths {
 	most := slices.Max(slices.Collect(maps.Values(slotsOf)))
 	tried := widths{}
 	var best widths
-	toBeat := (1 - leastGain) * deal(runs, models, tried, tried.length).end()
+	toBeat := (1 - leastGain) * simulateSchedule(runs, models, tried, tried.length).end()
 	for tried.work(runs)/float64(len(models)) < toBeat { // the widths only grow, and with them the work
 		longest := slices.MaxFunc(runs, func(a, b pending) int { return cmp.Compare(tried.length(a.row), tried.length(b.row)) }).row
 		width := nextWidth(longest, tried.of(longest), most)
@@ -47,7 +47,7 @@ func (o Grid) widen(runs []pending, models []string) widths {
 			break
 		}
 		tried[longest] = width
-		if end := deal(runs, models, tried, tried.length).end(); end < toBeat {
+		if end := simulateSchedule(runs, models, tried, tried.length).end(); end < toBeat {
 			best = maps.Clone(tried)
 			toBeat = end
 		}
@@ -55,8 +55,8 @@ func (o Grid) widen(runs []pending, models []string) widths {
 	return best
 }
 
-// mayWiden reports whether the GPUs of the runs are the sweep's to choose, and their times known. The tasks of a launcher divide the
-// runs as these come, so none of them knows its own.
+// mayWiden reports whether the sweep may choose the runs' GPUs, and knows the runs' times. That is not so with several tasks: they divide
+// the runs as they go, so no task knows its runs in advance.
 func (o Grid) mayWiden(runs []pending) bool {
 	stated := o.Workers != 0 || os.Getenv("METRIX_DEVICES") != "" || os.Getenv("METRIX_DEVICE") != ""
 	unfit := func(r pending) bool {
@@ -65,7 +65,7 @@ func (o Grid) mayWiden(runs []pending) bool {
 	return !stated && o.Tasks.Size <= 1 && !slices.ContainsFunc(runs, unfit)
 }
 
-// nextWidth is the least number of GPUs above a row's on which it is clearly faster, or 0 if there is none.
+// nextWidth returns the smallest number of GPUs above width, up to most, on which a row is clearly faster. It is 0 if there is none.
 func nextWidth(row *report.Row, width, most int) int {
 	if row.Chosen["workers"] != "" {
 		return 0
@@ -86,7 +86,7 @@ func (w widths) work(runs []pending) (seconds float64) {
 	return seconds
 }
 
-// sentence says who gets what, for some rows in their order. It is empty if every run has one slot.
+// sentence says which rows get several GPUs, in the order of rows. It is empty if every run has one slot.
 func (w widths) sentence(rows []*report.Row) string {
 	var clauses []string
 	for _, row := range rows {
@@ -100,7 +100,7 @@ func (w widths) sentence(rows []*report.Row) string {
 	return strings.Join(clauses, ", ") + ", and every other run one. By estimate, that ends the sweep sooner; it changes no result"
 }
 
-// pick returns so many of the free slots, all of one model and as early in the list as they can be. It returns nil if there are too few.
+// pick returns width of the free slots, all of one GPU model and as early in the list as possible. It returns nil if there are too few.
 func pick(free []int, models []string, width int) []int {
 	ofModel := map[string][]int{}
 	for _, slot := range slices.Sorted(slices.Values(free)) {

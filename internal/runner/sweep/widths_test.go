@@ -52,15 +52,15 @@ func TestTheLongestRunsGetMoreGPUsIfThatEndsTheSweepSooner(t *testing.T) {
 		models  []string
 		want    []int
 	}{
-		"one long run":          {[]float64{10, 100, 10, 10}, alike(4), []int{1, 4, 1, 1}},
-		"and enough short ones": {[]float64{25, 100, 25, 25, 25}, alike(4), []int{1, 2, 1, 1, 1}},
-		"two as long":           {[]float64{100, 100, 1, 1}, alike(4), []int{2, 2, 1, 1}},
-		"equal runs":            {[]float64{10, 10, 10, 10}, alike(4), []int{1, 1, 1, 1}},
-		"too little to gain":    {[]float64{100, 97, 97, 97}, alike(4), []int{1, 1, 1, 1}},
-		"no more than shards":   {[]float64{1000, 1, 1, 1, 1, 1, 1, 1}, alike(8), []int{4, 1, 1, 1, 1, 1, 1, 1}},
+		"one long run":          {[]float64{10, 100, 10, 10}, equalSlots(4), []int{1, 4, 1, 1}},
+		"and enough short ones": {[]float64{25, 100, 25, 25, 25}, equalSlots(4), []int{1, 2, 1, 1, 1}},
+		"two as long":           {[]float64{100, 100, 1, 1}, equalSlots(4), []int{2, 2, 1, 1}},
+		"equal runs":            {[]float64{10, 10, 10, 10}, equalSlots(4), []int{1, 1, 1, 1}},
+		"too little to gain":    {[]float64{100, 97, 97, 97}, equalSlots(4), []int{1, 1, 1, 1}},
+		"no more than shards":   {[]float64{1000, 1, 1, 1, 1, 1, 1, 1}, equalSlots(8), []int{4, 1, 1, 1, 1, 1, 1, 1}},
 		"two models":            {[]float64{100, 1, 1, 1}, []string{"a", "b", "a", "b"}, []int{2, 1, 1, 1}},
 		"all different":         {[]float64{100, 1}, []string{"a", "b"}, []int{1, 1}},
-		"one at a time":         {[]float64{100, 1}, alike(1), []int{1, 1}},
+		"one at a time":         {[]float64{100, 1}, equalSlots(1), []int{1, 1}},
 	} {
 		require.Equal(t, c.want, widthsOf(Grid{}, divisibleRows(c.seconds...), c.models), name)
 	}
@@ -78,9 +78,9 @@ func TestStatedWorkersAndDevicesHold(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			rows := divisibleRows(100, 1)
 			var o Grid
-			require.Equal(t, []int{2, 1}, widthsOf(o, rows, alike(2)))
+			require.Equal(t, []int{2, 1}, widthsOf(o, rows, equalSlots(2)))
 			change(t, &o, rows[0])
-			require.Equal(t, []int{1, 1}, widthsOf(o, rows, alike(2)))
+			require.Equal(t, []int{1, 1}, widthsOf(o, rows, equalSlots(2)))
 		})
 	}
 }
@@ -109,10 +109,10 @@ func TestAScheduleKeepsItsTimetableAndSharesNoGPU(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, slots := wideSchedule(t, divisibleRows(seconds...), models)
 			widened += len(s.widths)
-			planned := deal(s.queue.waiting, models, s.widths, s.widths.length).end()
-			require.LessOrEqual(t, planned, deal(s.queue.waiting, models, nil, lengthOf).end())
+			planned := simulateSchedule(s.queue.waiting, models, s.widths, s.widths.length).end()
+			require.LessOrEqual(t, planned, simulateSchedule(s.queue.waiting, models, nil, lengthOf).end())
 			var inUse sync.Map
-			s.train = func(r *turn, share launch.Settings) (*scoring.Result, error) {
+			s.train = func(r *assignedRun, share launch.Settings) (*scoring.Result, error) {
 				for _, gpu := range share.Cards {
 					_, shared := inUse.LoadOrStore(gpu, true)
 					assert.False(t, shared)
@@ -131,10 +131,10 @@ func TestAScheduleKeepsItsTimetableAndSharesNoGPU(t *testing.T) {
 }
 
 func TestARunThatFailsOnSeveralGPUsGoesOnWithOne(t *testing.T) {
-	s, slots := wideSchedule(t, divisibleRows(100, 1), alike(2))
+	s, slots := wideSchedule(t, divisibleRows(100, 1), equalSlots(2))
 	var mu sync.Mutex
 	var tried []int
-	s.train = func(_ *turn, share launch.Settings) (*scoring.Result, error) {
+	s.train = func(_ *assignedRun, share launch.Settings) (*scoring.Result, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		tried = append(tried, len(share.Cards))
@@ -149,11 +149,11 @@ func TestARunThatFailsOnSeveralGPUsGoesOnWithOne(t *testing.T) {
 }
 
 func TestARunTakesFewerGPUsIfTheOthersAreRetired(t *testing.T) {
-	s, slots := wideSchedule(t, divisibleRows(1, 1, 1), alike(3))
+	s, slots := wideSchedule(t, divisibleRows(1, 1, 1), equalSlots(3))
 	s.widths = widths{s.queue.rows[1]: 3}
 	s.gpus.busy = func(gpu int) bool { return gpu == 0 }
 	var onSeveral []int
-	s.train = func(_ *turn, share launch.Settings) (*scoring.Result, error) {
+	s.train = func(_ *assignedRun, share launch.Settings) (*scoring.Result, error) {
 		if len(share.Cards) > 1 {
 			onSeveral = share.Cards
 		}

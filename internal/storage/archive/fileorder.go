@@ -9,9 +9,9 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// FileOrder plans a pass over the files name(0) to name(n-1), and returns their numbers in batches. A pass that reads one batch
-// after the other decodes each Parquet page once, however many readers share a batch. Other files keep their order, in the
-// first batch.
+// FileOrder plans a pass over the files name(0) to name(n-1), and returns their indices in batches. A pass that reads one batch
+// after the other decodes each Parquet page once, however many readers share a batch. Files outside Parquet files keep their
+// order, in the first batch.
 func (t *Tree) FileOrder(n int, name func(i int) string) [][]int {
 	type stored struct {
 		number, row int
@@ -74,7 +74,7 @@ func (t *Tree) rowOf(name string, tables map[string]*Table) (*Table, int) {
 }
 
 // SlowCodec returns the codec of a Parquet file that the tree has opened, if reading one of its images out of order decodes a
-// large page. It returns "" if there is no such file. It must not run beside the first use of an archive.
+// large page. It returns "" if there is no such file. It must not run concurrently with the first use of an archive.
 func (t *Tree) SlowCodec() string {
 	const large = 4 << 20
 	if t == nil {

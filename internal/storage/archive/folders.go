@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/dircache"
 )
 
-// BeginScan makes the tree list each folder of the disk only once, and fail when a context has ended, until end is called.
-// end returns the error of the context, which voids what was found.
+// BeginScan starts a scan, which lasts until end is called. During the scan, the tree lists each folder on disk only once, and
+// its operations fail once ctx is done. end returns the error of ctx, which invalidates what the scan has found.
 func (t *Tree) BeginScan(ctx context.Context) (end func() error) {
 	scan := dircache.Begin(ctx)
 	if t.remote == nil { // A bucket is listed already.
@@ -22,7 +22,7 @@ func (t *Tree) BeginScan(ctx context.Context) (end func() error) {
 	}
 }
 
-// Folders returns the scan of the disk, which is nil unless one has begun.
+// Folders returns the current scan with its cached folder listings. It is nil outside a scan; see BeginScan.
 func (t *Tree) Folders() *dircache.Scan {
 	if t == nil {
 		return nil
@@ -42,7 +42,8 @@ func (t *Tree) Type(name string) (fs.FileMode, error) {
 	return info.Mode().Type(), nil
 }
 
-// knownError returns why an operation on the disk need not be tried, or nil.
+// knownError returns the error that an operation on a path is already known to have: the scan was cancelled, or its listings
+// lack the path. Otherwise it returns nil.
 func (t *Tree) knownError(op, name string) error {
 	err := t.Folders().Err()
 	if err == nil && t.Folders().Lacks(name) {

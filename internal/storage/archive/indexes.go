@@ -8,15 +8,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// A tar file has no index, so a Tree reads the header of each member. It can pass what it has found to the trees of other processes.
+// A tar file has no index, so a Tree builds one by reading the header of each member. A Tree can pass these indexes to the
+// trees of other processes, which then skip that work.
 
-// Stamp returns a text that is another one for a file that has changed, and for a copy.
+// Stamp returns a fingerprint of a file's metadata. It differs for a file that has changed, and for a copy.
 type Stamp func(fs.FileInfo) string
 
 // indexesFormat is raised whenever earlier releases would misread what Indexes returns.
 const indexesFormat = 1
 
-// Indexes returns those of the uncompressed tar files that the tree has opened, or nil if there are none.
+// Indexes returns the encoded indexes of the uncompressed tar files that the tree has opened, or nil if there are none.
 func (t *Tree) Indexes(stamp Stamp) []byte {
 	if t == nil {
 		return nil
@@ -37,12 +38,12 @@ func (t *Tree) Indexes(stamp Stamp) []byte {
 		w.Text(key)
 		list.encode(w)
 	}
-	_ = w.Close() // A buffer takes everything.
+	_ = w.Close() // Writing to a bytes.Buffer cannot fail.
 	return data.Bytes()
 }
 
-// Adopt makes a new tree use what Indexes has returned, for the files that still have their stamps. It ignores damaged data, since it can
-// read the files themselves.
+// Adopt makes a new tree use the indexes that Indexes has returned, for the files whose stamps are unchanged. It ignores damaged
+// indexes, since the tree can read the tar files themselves.
 func (t *Tree) Adopt(indexes []byte, stamp Stamp) {
 	r := record.NewReader(bytes.NewReader(indexes))
 	r.UpTo(indexesFormat)
@@ -63,7 +64,7 @@ func WithIndexes(ctx context.Context, indexes []byte) context.Context {
 	return context.WithValue(ctx, indexesKey{}, indexes)
 }
 
-// IndexesFrom returns those of a context, or nil.
+// IndexesFrom returns the indexes that WithIndexes has put in a context, or nil.
 func IndexesFrom(ctx context.Context) []byte {
 	indexes, _ := ctx.Value(indexesKey{}).([]byte)
 	return indexes

@@ -9,15 +9,16 @@ import (
 	"sync/atomic"
 )
 
-// Joined reads the beginnings of many files as one. It keeps only as many open as a Tree does, and is safe for concurrent use.
+// Joined reads the beginnings of many files as one file. It keeps at most as many files open as a Tree does, and is safe for
+// concurrent use.
 type Joined struct {
 	paths []string
-	ends  []int64 // ends has the offset behind each file.
+	ends  []int64 // ends has the offset at which each file ends in the joined file.
 	files []atomic.Pointer[os.File]
-	room  atomic.Int64 // room counts the files that may still stay open.
+	room  atomic.Int64 // room is the number of further files that may stay open.
 }
 
-// Join joins the first sizes[i] bytes of each file. It refuses a file that has fewer.
+// Join joins the first sizes[i] bytes of each file. It refuses a file that is shorter.
 func Join(paths []string, sizes []int64) (*Joined, error) {
 	j := &Joined{paths: paths, files: make([]atomic.Pointer[os.File], len(paths))}
 	j.room.Store(maxOpenFiles())

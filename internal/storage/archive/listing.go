@@ -9,14 +9,14 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// Listing is a tar or Parquet file with a short text in place of each member's contents. Scan makes it. A Tree shows it in place of the file, so that
-// one machine can open a dataset whose shards others have read.
+// Listing describes a tar or Parquet file, with a short text in place of each member's contents. Scan makes a Listing, and
+// Tree.Show puts it in place of the file, so that one machine can open a dataset whose shards other machines have read.
 type Listing struct {
-	members *memberList // members are those of a tar file, or the images of a table's rows.
+	members *memberList // members lists the members of a tar file, or the images of a table's rows.
 	table   *listedTable
 }
 
-// listedTable is what a Table answers without its file.
+// listedTable holds the data from which a Table answers when it has only a Listing, and not its Parquet file.
 type listedTable struct {
 	about  Table // Only its exported fields are set.
 	cells  map[string][]string
@@ -56,7 +56,7 @@ func (l *Listing) contents() (contents, error) {
 	return l.members.contents(nil)
 }
 
-// Table returns that of a Parquet file, or nil.
+// Table returns the table of a listed Parquet file. It returns nil for a tar file.
 func (l *Listing) Table() *Table {
 	if l.table == nil {
 		return nil
@@ -96,7 +96,7 @@ func encodeLists(w *record.Writer, lists map[string][]string) {
 	}
 }
 
-// DecodeListing reads what Encode has written. r has the error.
+// DecodeListing reads what Encode has written. Any error is recorded in r.
 func DecodeListing(r *record.Reader) *Listing {
 	l := &Listing{members: decodeMembers(r)}
 	if !r.Bool() {

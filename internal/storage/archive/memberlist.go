@@ -13,17 +13,19 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// memberList lists the members of an archive in their order. It needs 24 bytes for each besides its text, and has no pointers to them.
+// memberList lists the members of an archive in their stored order. It needs 24 bytes per member besides the text, and holds
+// no pointer per member.
 type memberList struct {
-	text    strings.Builder // text has the name of each member, and behind it what its kind says.
+	text    strings.Builder // text has the name of each member, followed by its content or its error; see kind.
 	entries []entry
 }
 
+// entry is the packed form of one member of a memberList.
 type entry struct {
-	start int   // start is the place of the name in the text.
-	at    int64 // at is the offset in the archive.
+	start int   // start is the offset of the name in the list's text.
+	at    int64 // at is the offset of the content in the archive.
 	size  int32
-	name  uint16 // name is its length.
+	name  uint16 // name is the length of the name.
 	kind  kind
 }
 
@@ -36,7 +38,7 @@ const (
 	faulty         // The text says why the member cannot be read.
 )
 
-// listed is a member of a memberList.
+// listed is the unpacked form of one member of a memberList.
 type listed struct {
 	name     string
 	kind     kind
@@ -71,7 +73,7 @@ func (l *memberList) get(i int) listed {
 	return m
 }
 
-// opener opens a member of an archive, which is nil if only its listing is at hand.
+// opener returns the function that opens the member. archive is nil if only the archive's listing is available.
 func (m listed) opener(archive io.ReaderAt) opener {
 	return func() (io.ReadCloser, int64, error) {
 		switch {
@@ -113,7 +115,7 @@ func decodeMembers(r *record.Reader) *memberList {
 	return l
 }
 
-// contents checks the names, and returns the members as a folder. archive is that of listed.opener.
+// contents checks the names, and returns the members as a folder. archive may be nil, as in listed.opener.
 func (l *memberList) contents(archive io.ReaderAt) (contents, error) {
 	all := newMembers()
 	sorted := &sortedMembers{list: l, archive: archive, order: make([]int32, len(l.entries))}
@@ -133,21 +135,22 @@ func (l *memberList) contents(archive io.ReaderAt) (contents, error) {
 	return sorted, nil
 }
 
-// sortedMembers finds the members of a list whose names have one spelling each. Unlike members, it keeps no object for each.
+// sortedMembers finds the members of a list by binary search. It needs names with only one spelling: clean paths in valid UTF-8.
+// Unlike the type members, it keeps no object per member.
 type sortedMembers struct {
 	list    *memberList
 	archive io.ReaderAt
-	order   []int32 // order has the places in the list, sorted by name.
+	order   []int32 // order has the indices into the list, sorted by name.
 }
 
 func (s *sortedMembers) name(k int) string { return s.list.name(int(s.order[k])) }
 
-// from returns the place in the order of the first member that does not precede a name.
+// from returns the index in order of the first member whose name does not sort before name.
 func (s *sortedMembers) from(name string) int {
 	return sort.Search(len(s.order), func(k int) bool { return s.name(k) >= name })
 }
 
-// pastSlash is the character that follows the slash, and so sorts behind all that is in a folder.
+// pastSlash is the character after the slash, so folder+pastSlash sorts after every path in the folder.
 const pastSlash = "0"
 
 func (s *sortedMembers) find(name string) *member {
@@ -170,7 +173,7 @@ func (s *sortedMembers) file(k int) *member {
 	return &member{path: m.name, size: m.size, open: m.opener(s.archive)}
 }
 
-// children returns what lies directly in a folder, whose members have a prefix and a range of the order.
+// children returns the files and folders directly in a folder, whose members are order[first:end] and begin with prefix.
 func (s *sortedMembers) children(prefix string, first, end int) (all []*member) {
 	for k := first; k < end; {
 		folder, _, deeper := strings.Cut(s.name(k)[len(prefix):], "/")

@@ -19,10 +19,10 @@ type opener func() (io.ReadCloser, int64, error)
 type member struct {
 	path     string
 	size     int64
-	open     opener // nil for a folder
+	open     opener // open is nil for a folder.
 	children []*member
 	list     func() []*member // list, if not nil, returns the children.
-	content  io.ReaderAt      // content is that of a file of a remote tree.
+	content  io.ReaderAt      // content reads a file of a remote tree. It is nil for other members.
 	needs    func() int64     // needs, if not nil, returns the bytes that open needs besides those of the member.
 }
 

@@ -20,7 +20,8 @@ type merged struct {
 }
 
 // Merged returns a view of t in which the folder dir, an absolute path, holds only the files that Place adds. Several archives
-// can thus be read as if they were unpacked into it. The view need not be closed, and Place must not run beside its readers.
+// can thus be read as if they were unpacked into that folder. The view need not be closed. Place must not run concurrently
+// with reads of the view.
 func (t *Tree) Merged(dir string) *Tree {
 	return &Tree{ZipNames: t.ZipNames, merged: &merged{base: t, dir: dir, members: newMembers(), origins: map[string][]string{}}}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
-// mount is an archive with its index.
+// mount is an archive that a Tree has opened, with the index of its members.
 type mount struct {
 	path  string
 	info  fs.FileInfo
@@ -47,12 +47,12 @@ func (t *Tree) mount(file string, info fs.FileInfo) (contents, error) {
 	return m.contents, m.err
 }
 
-// keyOf returns the one path by which a tree knows an archive, so that a relative path and an absolute one share its index.
+// keyOf returns the key of an archive in Tree.mounts, so that a relative path and an absolute one share the archive's index.
 func (t *Tree) keyOf(file string) string {
 	if filepath.IsAbs(file) {
 		return file
 	}
-	t.findsFolder.Do(func() { t.workingFolder, _ = os.Getwd() }) // Without one, the path will do.
+	t.findsFolder.Do(func() { t.workingFolder, _ = os.Getwd() }) // Without a working folder, the relative path will do.
 	return filepath.Join(t.workingFolder, file)
 }
 

@@ -32,7 +32,7 @@ func (t *Tree) zipNames(files []*zip.File) ([]string, error) {
 	return names, nil
 }
 
-// withSlashes replaces the backslashes of a name, unless it is in a code page and has slashes already.
+// withSlashes replaces the backslashes in a name with slashes, unless the name is not UTF-8 and has slashes already.
 func withSlashes(name string) string {
 	if !utf8.ValidString(name) && strings.Contains(name, "/") {
 		return name

@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// The limits of a pageCache. A single page may exceed those in bytes.
+// These are the limits of a pageCache. A single page may exceed the limits in bytes.
 const (
 	keptBytes  = 32 << 20  // Pages that nobody reads are dropped beyond this size.
-	keptPages  = 64        // Such pages are also dropped beyond this number.
+	keptPages  = 64        // Pages that nobody reads are also dropped beyond this number.
 	inUseBytes = 256 << 20 // A reader of another page waits if the pages in use would exceed this size.
 )
 
@@ -17,8 +17,8 @@ const (
 type pageCache struct {
 	mu        sync.Mutex
 	changed   *sync.Cond
-	slots     []*slot // The slot that was used last is the last.
-	decodings int     // Tests compare it with the number of pages.
+	slots     []*slot // slots are ordered from the least to the most recently used.
+	decodings int     // decodings counts the decoded pages, for tests.
 }
 
 // slot holds a decoded page.
@@ -78,7 +78,8 @@ func (c *pageCache) acquire(p *page) (s *slot, mustDecode bool) {
 	}
 }
 
-// addSlot drops the unused slots that exceed the limits, oldest first, and adds one for p with the buffers of the largest.
+// addSlot drops the unused slots that exceed the limits, oldest first. It then adds a slot for p, which reuses the buffers of
+// the largest dropped slot.
 func (c *pageCache) addSlot(p *page) *slot {
 	largest := new(slot)
 	for range len(c.slots) {
@@ -102,7 +103,7 @@ func (c *pageCache) release(s *slot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.readers--
-	if !s.ready { // Its decoding has failed.
+	if !s.ready { // Decoding the page has failed.
 		c.slots = slices.DeleteFunc(c.slots, func(other *slot) bool { return other == s })
 	}
 	c.changed.Broadcast()

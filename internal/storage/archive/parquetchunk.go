@@ -13,17 +13,18 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// Parquet readers decode whole pages, which hold up to a thousand images, and training wants one image of each. So a page is decoded
-// once, to learn where its values lie. After that, an image is read alone if the page is uncompressed or uses Snappy, as those of
-// pyarrow and Hugging Face do. With other codecs, each read decodes the page, unless the pageCache still has it.
+// Parquet readers decode whole pages, which hold up to a thousand images, but training wants one image of a page at a time.
+// So a page is decoded once, to learn where its values lie. After that, an image is read alone if the page is uncompressed or
+// uses Snappy, as the pages of pyarrow and Hugging Face do. With other codecs, each read decodes the page, unless the pageCache
+// still has it.
 
-// chunk is the image column of a row group. Its methods number the rows of the whole file.
+// chunk is the image column of a row group. Its methods take and return row numbers of the whole file.
 type chunk struct {
 	tree       *Tree
 	file       *mount
 	first      int  // first is the first row.
 	defined    int  // defined is the definition level of a value that is not null.
-	hasNulls   bool // The statistics count nulls.
+	hasNulls   bool // hasNulls says that the chunk's statistics count at least one null.
 	dictionary *page
 	pages      []*page
 }

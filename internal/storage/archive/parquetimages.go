@@ -14,8 +14,8 @@ var auxiliaryName = regexp.MustCompile(`(?i)(^|[^a-z])(mask|seg|segmentation|dep
 // IsAuxiliary reports whether a column or a field of a sample is named like something that accompanies an image, such as a mask.
 func IsAuxiliary(name string) bool { return auxiliaryName.MatchString(name) }
 
-// chooseImages finds the column of the images and indexes it. That is the first of these: the column "image", one that is
-// declared as images, a binary one that begins with an image file, and one that is declared but seems auxiliary.
+// chooseImages finds the column of the images and indexes it. It takes the first that exists of: the column "image", a column
+// that is declared as images, a binary column that begins with an image file, and a declared column that seems auxiliary.
 func (t *Table) chooseImages() error {
 	var declared, binary []string
 	leaves := map[string]*parquet.Column{}

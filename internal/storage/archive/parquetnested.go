@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// A Listing stores what Nested returns among its cells, under names that no column has, so that its encoding stays that of every release.
+// A Listing stores the results of Nested among its cells, under these keys, which no column has as its name. The encoding of a
+// Listing thus stays the same in every release.
 const (
 	listsKey     = "\x00lists"
 	structPrefix = "\x00struct "
@@ -46,7 +47,8 @@ func (l *listedTable) nested() (lists []string, structs map[string][]string) {
 	return lists, structs
 }
 
-// nestedByText is for the listing of an earlier release, which has only the names and the texts of the columns.
+// nestedByText guesses the results of Nested for the listing of an earlier release, which has only the names and the texts of
+// the columns.
 func (l *listedTable) nestedByText() (lists []string, structs map[string][]string) {
 	isList := func(cell string) bool { return strings.HasPrefix(cell, "[") && json.Valid([]byte(cell)) }
 	isOther := func(cell string) bool { return cell != "" && !isList(cell) }

@@ -22,18 +22,19 @@ type page struct {
 	codec            format.CompressionCodec
 	encoding         format.Encoding
 	first, rows      int
-	nulls            int   // Only the header of a version 2 page counts them.
-	at, stored, size int64 // The compressed part begins at at, has stored bytes, and expands to size.
+	nulls            int   // nulls counts the null values. Only the header of a version 2 page has this count.
+	at, stored, size int64 // The compressed part begins at the offset at, has stored bytes, and expands to size bytes.
 	levels           int64 // levels is the number of bytes before that part.
 	crc              uint32
 
 	mu       sync.Mutex // mu guards the first decoding, which sets the following fields.
-	spans    []span     // spans has the value of each row.
-	verbatim bool       // The spans are also places in the decompressed page.
+	spans    []span     // spans has the position of each row's value.
+	verbatim bool       // verbatim says that the spans are also offsets in the decompressed page.
 	restarts []restart
 }
 
-// span is where a value lies in its decoded page, or, in lo, its number in the dictionary. lo is -1 for null.
+// span is the byte range of a value in its decoded page. With dictionary encoding, lo is the value's index in the dictionary
+// instead. lo is -1 for null.
 type span struct{ lo, hi int32 }
 
 func (s span) isNull() bool { return s.lo < 0 }
@@ -42,11 +43,11 @@ func (s span) isNull() bool { return s.lo < 0 }
 type decoded struct {
 	stored, buffer []byte
 	spans          []span
-	values         []byte // The spans are places in it.
+	values         []byte // values is the data that the spans point into.
 	verbatim       bool
 }
 
-// isIndexed reports whether the values of a page are numbers in the dictionary.
+// isIndexed reports whether the values of a page are indices into the dictionary.
 func (p *page) isIndexed() bool {
 	//lint:ignore SA1019 files of format version 1 have this encoding
 	return p.encoding == format.RLEDictionary || p.encoding == format.PlainDictionary
@@ -165,7 +166,7 @@ func resized(buffer []byte, n int64) []byte {
 	return buffer[:n]
 }
 
-// findValues returns the values that are not null, which begin at data[start], and sets d.values and d.verbatim.
+// findValues returns the spans of the values that are not null, which begin at data[start]. It sets d.values and d.verbatim.
 func (p *page) findValues(d *decoded, data []byte, start int) (present []span, err error) {
 	d.values = data
 	d.verbatim = true
@@ -209,7 +210,7 @@ func (p *page) findValues(d *decoded, data []byte, start int) (present []span, e
 	return present, nil
 }
 
-// lengthPrefixed returns the place of the value whose length is stored at data[at].
+// lengthPrefixed returns the span of the value whose length is stored at data[at].
 func lengthPrefixed(data []byte, at int) span {
 	value := data[at+4:][:binary.LittleEndian.Uint32(data[at:])]
 	return span{int32(at + 4), int32(at + 4 + len(value))}

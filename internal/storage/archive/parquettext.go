@@ -94,7 +94,7 @@ func distinctNames(names []string) []string {
 	return distinct
 }
 
-// typedText is text that also knows dates and times, which it writes as in ISO 8601, UUIDs and unsigned numbers.
+// typedText is like text, but also handles dates and times (written as in ISO 8601), UUIDs and unsigned numbers.
 func typedText(v parquet.Value, logical *format.LogicalType, classes []string) string {
 	const clock = "15:04:05.999999999"
 	if v.IsNull() {

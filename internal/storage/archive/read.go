@@ -21,8 +21,8 @@ func (t *Tree) Open(name string) (io.ReadCloser, int64, error) {
 
 func anyFits(int64) bool { return true }
 
-// open is Open that also returns the metadata of a file on disk, and nil for a member. It first asks whether any page that it must
-// decode fits in memory.
+// open is like Open, but also returns the metadata of a file on disk (nil for a member). If it must decode a Parquet page, it
+// first asks fits whether the page fits in memory.
 func (t *Tree) open(name string, fits func(bytes int64) bool) (io.ReadCloser, int64, fs.FileInfo, error) {
 	if !t.isOnDisk(name) {
 		info, err := t.Stat(name)
@@ -57,7 +57,8 @@ func (t *Tree) isOnDisk(name string) bool {
 	return t == nil || t.remote == nil && t.merged == nil
 }
 
-// openPlain is disk.Open without its stat of the path, which is a request to a file server. The flags keep a pipe from blocking.
+// openPlain is like disk.Open, but skips the stat of the path, which costs a request to a file server. The flags keep the
+// opening of a pipe from blocking.
 func openPlain(name string) (*os.File, fs.FileInfo, error) {
 	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
 	if errors.Is(err, syscall.EAGAIN) { // Another program, such as Samba, must first give up its lease.
@@ -100,8 +101,9 @@ func (t *Tree) ReadFile(name string, limit int64) ([]byte, error) {
 	return data, err
 }
 
-// ReadIfFits is ReadFile that first asks whether the file's bytes fit in memory, and before that those of its page. It also returns the metadata that a file on disk has
-// after the read, and nil for a member.
+// ReadIfFits is like ReadFile, but asks fits before it allocates: first for any Parquet page that it must decode, and then for
+// the file's bytes. If fits refuses, the error is ErrNoRoom. ReadIfFits also returns the metadata that a file on disk has after
+// the read (nil for a member).
 func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool) ([]byte, fs.FileInfo, error) {
 	began := time.Now()
 	f, size, info, err := t.open(name, fits)
@@ -120,7 +122,7 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 		return data, nil, err
 	}
 	data := make([]byte, size)
-	defer t.Gauge().Observe(time.Now().Add(-opening), len(data)) // The allocation is no wait for the disk.
+	defer t.Gauge().Observe(time.Now().Add(-opening), len(data)) // The allocation does not count as disk time.
 	if _, err := io.ReadFull(f, data); err != nil {              // A file that is shorter by now is not damaged: another worker may read it whole.
 		return nil, nil, err
 	}
@@ -130,14 +132,14 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 
 func readToChecksum(f io.Reader, size int64) ([]byte, error) {
 	data := make([]byte, size+1)
-	n, err := io.ReadFull(f, data) // one more, to reach the checksum
+	n, err := io.ReadFull(f, data) // Asking for one more byte makes the reader verify the checksum.
 	if int64(n) >= size && (err == nil || err == io.EOF || err == io.ErrUnexpectedEOF) {
 		return data[:size], nil
 	}
 	return nil, damaged(err)
 }
 
-// Gauge returns the one that observes the tree's reads of the disk. That of a nil Tree is nil.
+// Gauge returns the gauge that observes the tree's disk reads. It returns nil for a nil Tree.
 func (t *Tree) Gauge() *prefetch.Gauge {
 	if t == nil {
 		return nil
@@ -145,5 +147,5 @@ func (t *Tree) Gauge() *prefetch.Gauge {
 	return &t.gauge
 }
 
-// Readers returns how many files may be prefetched at a time, beside the archives that stay open.
+// Readers returns how many files may be prefetched at a time, in addition to the archives that stay open.
 func Readers() int { return int(min(prefetch.Readers, maxOpenFiles())) }

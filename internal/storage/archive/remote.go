@@ -23,7 +23,7 @@ func Remote(dir string) *Tree {
 	return &Tree{remote: &remoteFolder{dir: dir, members: newMembers()}}
 }
 
-// Add gives the folder of a remote tree a file with a slash-separated name. It must not run beside the tree's readers.
+// Add adds a file with a slash-separated name to the folder of a remote tree. It must not run concurrently with reads of the tree.
 func (t *Tree) Add(name string, content io.ReaderAt, size int64) error {
 	const request = 8 << 20
 	err := t.remote.members.add(name, size, func() (io.ReadCloser, int64, error) {

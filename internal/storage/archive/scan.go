@@ -16,28 +16,29 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Scannable reports whether a name is that of a file that Scan reads.
+// Scannable reports whether a file name has a format that Scan reads.
 func Scannable(name string) bool {
 	return IsParquet(name) || IsGzip(name) || strings.EqualFold(filepath.Ext(name), ".tar")
 }
 
-// StandIn returns what a Listing has in place of a member, and owns its data. The name of an image in a Parquet file is empty.
+// StandIn returns the text that a Listing stores in place of a member's content. It may keep or change data. The name of an image
+// in a Parquet file is empty.
 type StandIn func(name string, data []byte) (string, error)
 
-// Wanted says how many of the first bytes of a large member a StandIn needs, given its name, its size and the first of them. With an
-// error, the member is not read, and the Listing has the error in its place.
+// Wanted returns how many leading bytes of a large member a StandIn needs, given the member's name, size and first bytes. If it
+// returns an error, the member is not read, and the Listing stores the error in its place.
 type Wanted func(name string, size int64, head []byte) (int64, error)
 
-// Scan reads the members of a tar file, or the images of a Parquet file, once and in the order in which they are stored. name is that of
-// the archive, and gives its format.
+// Scan makes the Listing of an archive. It reads the members of a tar file, or the images of a Parquet file, once and in their
+// stored order. name is the name of the archive, and determines its format.
 func Scan(name string, file *os.File, wanted Wanted, standIn StandIn) (*Listing, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
 	}
 	in := bufio.NewReaderSize(io.NewSectionReader(file, 0, info.Size()), 1<<20)
-	head, _ := in.Peek(512) // a shorter file has fewer
-	var failed error        // of standIn, which says nothing about the archive
+	head, _ := in.Peek(512) // A shorter file gives fewer bytes.
+	var failed error        // failed is the error of standIn, which says nothing about the archive.
 	watched := func(name string, data []byte) (content string, _ error) {
 		content, failed = standIn(name, data)
 		return content, failed
@@ -69,7 +70,7 @@ func scanGzip(in io.Reader, size int64, wanted Wanted, standIn StandIn) (*Listin
 	limited := &io.LimitedReader{R: z, N: MaxBytes + maxExpansion*size}
 	l, err := scanTar(limited, wanted, standIn)
 	if err == nil {
-		_, err = io.Copy(io.Discard, limited) // up to the checksum
+		_, err = io.Copy(io.Discard, limited) // Reading to the end verifies the checksum.
 		err = damaged(err)
 	}
 	if limited.N == 0 {
@@ -84,7 +85,7 @@ func scanTar(file io.Reader, wanted Wanted, standIn StandIn) (*Listing, error) {
 		return readMember(content, m, wanted, standIn)
 	})
 	if err == nil {
-		_, err = list.contents(nil) // which refuses the names that a Tree would
+		_, err = list.contents(nil) // This refuses the names that a Tree would refuse.
 	}
 	return &Listing{members: list}, err
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// restart is a place in a Snappy block, before and after decompression, at which decoding can begin. The reference compressor works on
-// fragments of 64 KiB that do not refer to each other. The format does not promise that, but a reference to an earlier fragment is
-// an error of the decoder, and never a wrong result.
+// restart is a point in a Snappy block at which decoding can begin, as offsets before (in) and after (out) decompression. The
+// reference compressor works on fragments of 64 KiB that do not refer to each other. The format does not promise that, but a
+// reference to an earlier fragment makes the decoder fail, and never gives a wrong result.
 type restart struct{ in, out int32 }
 
-// snappyRestarts walks the elements of a valid block. Its end is the last restart.
+// snappyRestarts returns the restarts of a valid block by walking its elements. The last restart is the end of the block.
 func snappyRestarts(block []byte) (all []restart) {
 	_, in := binary.Uvarint(block)
 	out := 0
@@ -44,7 +44,7 @@ type fragment struct {
 	data []byte
 }
 
-// snappyValue decodes only the fragments that hold a value. The tree keeps them, since they may hold many small images.
+// snappyValue decodes only the fragments that hold a value. The tree caches the last result, since it may hold many small images.
 func (p *page) snappyValue(v span) ([]byte, error) {
 	last := p.chunk.tree.fragment.Load()
 	if last != nil && last.page == p && last.from <= v.lo && int(v.hi-last.from) <= len(last.data) {

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// statAgain is f.Stat of a file that had some metadata when it was opened. It asks no file server, unless this machine knows of a change.
+// statAgain is like f.Stat, given the metadata that the file had when it was opened. It sends no request to a file server unless
+// this machine knows of a change.
 func statAgain(f *os.File, opened fs.FileInfo) (fs.FileInfo, error) {
 	var now unix.Statx_t
 	err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_SIZE|unix.STATX_CTIME, &now)

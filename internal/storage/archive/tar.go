@@ -19,8 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// IsGzip reports whether a name is that of a compressed tar archive. It has no random access, so a Tree decompresses it to a
-// temporary file.
+// IsGzip reports whether a name has the extension of a compressed tar archive. Such an archive has no random access, so a Tree
+// decompresses it to a temporary file.
 func IsGzip(name string) bool {
 	name = strings.ToLower(filepath.Base(name))
 	return strings.HasSuffix(name, ".tar.gz") || strings.HasSuffix(name, ".tgz")
@@ -81,12 +81,12 @@ func openGzip(_ *Tree, f *mount) (contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = os.Remove(f.file.Name()) // its space is freed however the process ends
+	_ = os.Remove(f.file.Name()) // The file's space is then freed however the process ends.
 	in := &io.LimitedReader{R: z, N: MaxBytes + maxExpansion*f.info.Size()}
 	copied := &counting{Reader: io.TeeReader(in, scratch.Writer{File: f.file})}
 	list, err := listTar(copied, copied.position, keepLabel)
 	if err == nil {
-		_, err = io.Copy(io.Discard, in) // up to the checksum
+		_, err = io.Copy(io.Discard, in) // Reading to the end verifies the checksum.
 		err = damaged(err)
 	}
 	if in.N == 0 {

@@ -11,17 +11,17 @@ import (
 	"github.com/metrixml/metrix/internal/storage/dircache"
 )
 
-// listTar reads the headers of a tar file. position says how far in has been read. take returns the entry of a plain file, whose content
-// it may read.
+// listTar reads the headers of a tar file. position returns the current offset in the file. take makes the list entry of a plain
+// member, whose content it may read.
 func listTar(in io.Reader, position func() int64, take func(m listed, content io.Reader) (listed, error)) (*memberList, error) {
 	headers, list := tar.NewReader(in), &memberList{}
 	places := map[string]int{}
 	for end := int64(0); ; {
 		h, err := headers.Next()
-		if err == io.EOF && position() >= end+tarBlock { // otherwise it was cut between two members
+		if err == io.EOF && position() >= end+tarBlock { // Without the end marker, the file was cut between two members.
 			return list, nil
 		}
-		if err != nil && !errors.Is(err, tar.ErrInsecurePath) { // members.add names the member.
+		if err != nil && !errors.Is(err, tar.ErrInsecurePath) { // members.add refuses such a path, and names the member.
 			return nil, damaged(err)
 		}
 		end = position()
@@ -46,7 +46,7 @@ func listTar(in io.Reader, position func() int64, take func(m listed, content io
 			m = faultyMember(errUnreadable(specialFile))
 		}
 		m.name = name
-		if path.IsAbs(name) { // It may have begun with ".//".
+		if path.IsAbs(name) { // The name may have begun with ".//".
 			m.name = withSlashes(h.Name)
 		}
 		places[path.Clean(m.name)] = len(list.entries)
@@ -64,7 +64,7 @@ func keepLabel(m listed, content io.Reader) (listed, error) {
 	return listed{text: string(text)}, damaged(err)
 }
 
-// counting counts the bytes that were read.
+// counting is a reader that counts the bytes that were read.
 type counting struct {
 	io.Reader
 	bytes int64
@@ -78,8 +78,8 @@ func (c *counting) Read(p []byte) (int, error) {
 
 func (c *counting) position() int64 { return c.bytes }
 
-// skimming reads the headers of a tar file, and seeks past the contents. One read brings the end of an image, a label file and the header
-// of the next image.
+// skimming is a reader for the headers of a tar file, which seeks past the contents. One read of its buffer covers the end of an
+// image, a label file and the header of the next image.
 type skimming struct {
 	scan   *dircache.Scan // scan may be nil.
 	file   io.ReaderAt

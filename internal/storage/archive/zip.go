@@ -19,7 +19,7 @@ func openZip(t *Tree, f *mount) (contents, error) {
 			filepath.Base(firstPart))
 	}
 	z, err := zip.NewReader(f, f.info.Size())
-	if err != nil && !errors.Is(err, zip.ErrInsecurePath) { // add names the member
+	if err != nil && !errors.Is(err, zip.ErrInsecurePath) { // members.add refuses such a path, and names the member.
 		return nil, damaged(err)
 	}
 	names, err := t.zipNames(z.File)

@@ -9,7 +9,7 @@ func WithZipNames(ctx context.Context, names func([]string) []string) context.Co
 	return context.WithValue(ctx, zipNamesKey{}, names)
 }
 
-// ZipNamesFrom returns that of a context, or nil.
+// ZipNamesFrom returns the function that WithZipNames has put in a context, or nil.
 func ZipNamesFrom(ctx context.Context) func([]string) []string {
 	names, _ := ctx.Value(zipNamesKey{}).(func([]string) []string)
 	return names

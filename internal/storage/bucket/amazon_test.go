@@ -122,7 +122,7 @@ func (a *amazon) open(calculation string) *Folder {
 	server := httptest.NewTLSServer(a)
 	t.Cleanup(server.Close)
 	transport := server.Client().Transport.(*http.Transport)
-	transport.TLSClientConfig.ServerName = "example.com" // of the server's certificate
+	transport.TLSClientConfig.ServerName = "example.com" // the name in the server's certificate
 	transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
 	}

@@ -17,7 +17,7 @@ func Is(path string) bool { return strings.Contains(path, "://") }
 // Folder is a folder in an object store. It is safe for concurrent use.
 type Folder struct {
 	url    string
-	prefix string // of its objects' names, "" or with a slash at the end
+	prefix string // prefix begins the names of the folder's objects. It is empty or ends in a slash.
 	store  Store
 }
 
@@ -29,7 +29,7 @@ func Open(ctx context.Context, address string) (*Folder, error) {
 		return nil, fmt.Errorf("%s is no address of a folder in an object store; write it like s3://BUCKET/FOLDER", address)
 	}
 	f := &Folder{url: strings.TrimRight(address, "/")}
-	if folder := strings.Trim(u.Path, "/"); u.Host != "" { // otherwise the path names the bucket
+	if folder := strings.Trim(u.Path, "/"); u.Host != "" { // Without a host, the path names the bucket.
 		if folder != "" {
 			f.prefix = folder + "/"
 		}
@@ -53,7 +53,7 @@ func Open(ctx context.Context, address string) (*Folder, error) {
 	return f, nil
 }
 
-// Address is that of an object or a folder below.
+// Address returns the address of an object or a subfolder of the folder.
 func (f *Folder) Address(name string) string { return strings.TrimRight(f.url+"/"+name, "/") }
 
 // Close releases the connections.

@@ -39,7 +39,7 @@ func noise(t *testing.T, bytes int) (path string, content []byte) {
 func TestFilesInAFolder(t *testing.T) {
 	address := buckettest.Folder(t)
 	f, ctx := open(t, address), context.Background()
-	path, content := noise(t, 9<<20+17) // in two parts
+	path, content := noise(t, 9<<20+17) // The file is uploaded in two parts.
 	require.NoError(t, f.Put(ctx, "run/large", path, ""))
 	small := filepath.Join(t.TempDir(), "small")
 	require.NoError(t, os.WriteFile(small, []byte("one"), 0o644))

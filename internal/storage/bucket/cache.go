@@ -7,15 +7,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// Cache is the folder of this machine for what can be made or read again.
+// Cache returns the local cache folder, for data that can be computed or downloaded again.
 func Cache() string { return scratch.Cache() }
 
-// Copies is the folder of this machine for copies of this one's files.
+// Copies returns the local folder that holds the cached copies of this folder's objects.
 func (f *Folder) Copies() string {
 	return filepath.Join(Cache(), scratch.Objects, url.PathEscape(f.url))
 }
 
-// Name is that of the object of which a file below the folder dir of this machine is a copy.
+// Name returns the object name of a local file: its slash-separated path below dir, the local copy of a folder.
 func Name(file, dir string) string {
 	name, err := filepath.Rel(dir, file)
 	if err != nil || name == "." {
@@ -24,7 +24,7 @@ func Name(file, dir string) string {
 	return filepath.ToSlash(name)
 }
 
-// Of is the address of that object, or, of no folder, the path of the file.
+// Of returns the address of the object of which a local file below dir is a copy. For a nil Folder, it returns the file's path.
 func (f *Folder) Of(file, dir string) string {
 	if f == nil {
 		return file

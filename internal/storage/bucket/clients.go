@@ -22,19 +22,19 @@ type S3 interface {
 	Options() s3.Options
 }
 
-// The patience of a client.
+// These are the retry limit and the timeouts of a client; see patience.
 const (
 	Tries      = 5
 	Silence    = 15 * time.Second
 	completion = 15 * time.Minute
 )
 
-// clients are those of the folders that are opened with one context.
+// clients holds the S3 clients that are shared by the folders opened with one context.
 type clients struct {
 	given S3 // given, if not nil, serves every address.
 
 	mu     sync.Mutex
-	opened map[string]*s3Store // by the bucket
+	opened map[string]*s3Store // opened has the store of each bucket, by name.
 }
 
 type clientsKey struct{}
@@ -47,7 +47,7 @@ func ShareClients(ctx context.Context) context.Context {
 	return WithClient(ctx, nil)
 }
 
-// WithClient returns a context with which Open uses a client for addresses of any scheme.
+// WithClient returns a context with which Open uses the given client, for addresses of any scheme.
 func WithClient(ctx context.Context, client S3) context.Context {
 	return context.WithValue(ctx, clientsKey{}, &clients{given: client, opened: map[string]*s3Store{}})
 }

@@ -12,15 +12,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// ErrChanged is in the error of a conditional write whose object has another version.
+// ErrChanged matches the error of a conditional write whose object does not have the expected version.
 var ErrChanged = errors.New("another process has written or deleted it meanwhile")
 
 // Absent is the version of an object that does not exist.
 const Absent = ""
 
-// PutIf is PutFrom, provided that the object still has a version, which may be Absent. Otherwise the error is an ErrChanged.
+// PutIf is like PutFrom, but writes only if the object still has the given version, which may be Absent. Otherwise the error is
+// an ErrChanged.
 //
-// Only a store with conditional writes compares and writes in one step. In others, a write that comes in between is overwritten.
+// Only a store with conditional writes compares and writes atomically. In other stores, a write between the two is overwritten.
 func (f *Folder) PutIf(ctx context.Context, name string, content io.ReaderAt, size int64, version string) error {
 	now, err := f.Look(ctx, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -37,18 +38,19 @@ func (f *Folder) PutIf(ctx context.Context, name string, content io.ReaderAt, si
 	return f.explain("write", name, store.writeIf(ctx, newUpload(f.prefix+name, content, size), version))
 }
 
-// WriteIf is PutIf of bytes.
+// WriteIf is like PutIf for a byte slice.
 func (f *Folder) WriteIf(ctx context.Context, name string, content []byte, version string) error {
 	return f.PutIf(ctx, name, bytes.NewReader(content), int64(len(content)), version)
 }
 
-// writeIf makes an upload the object, if that has a version. When the store refuses although it has, writeIf finds out which dialect
-// the store takes. Each try is a whole upload, since Amazon never completes a multipart upload that it has answered with 409.
+// writeIf uploads an object if its current version is the given one. If the store refuses although the version matches, writeIf
+// finds out which dialect the store accepts. Each try is a whole upload, since Amazon never completes a multipart upload that
+// it has answered with 409.
 func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err error) {
 	u.replaces = version
 	u.conditional = true
 	d := s.dialectOf(u.kind())
-	passing := false // The store's refusal may have been a passing fault.
+	passing := false // passing says that the store's refusal may have been a transient fault.
 	for try := range s.tries {
 		var unexplained bool
 		unexplained, err = s.tryCondition(ctx, u, d)
@@ -86,7 +88,7 @@ func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexp
 	}
 	o, failure := s.head(ctx, u.name)
 	switch {
-	case refused(failure): // The answer to the write says more, since it has a text.
+	case refused(failure): // The error of the write says more, since its response has a body.
 		return false, err
 	case failure != nil:
 		return false, failure

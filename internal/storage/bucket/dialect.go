@@ -11,13 +11,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 )
 
-// dialect is the form in which a store accepts a condition that holds. Whether it enforces one that does not hold is another question.
+// dialect is the form in which a store accepts the condition of a conditional write, when that condition holds. Whether the store
+// also refuses a condition that does not hold is another question; see HasConditionalWrites.
 type dialect int
 
 const (
-	quotedETags  dialect = iota // the standard
-	bareETags                   // Ceph 16
-	noConditions                // Ceph 16 with versioning, which refuses every If-Match
+	quotedETags  dialect = iota // The ETag is in quotes, as the standard says.
+	bareETags                   // The ETag has no quotes, as Ceph 16 needs.
+	noConditions                // No condition is sent. Ceph 16 with versioning refuses every If-Match.
 )
 
 // writeKind tells apart the conditional writes for which one store may have different dialects.
@@ -28,7 +29,7 @@ func (u *upload) kind() writeKind { return writeKind{u.replaces == Absent, u.inP
 // condition has the headers of a conditional write. The zero condition always holds.
 type condition struct{ ifMatch, ifNoneMatch *string }
 
-// condition demands that an object has a version.
+// condition returns the headers that require an object to have the given version.
 func (d dialect) condition(version string) condition {
 	switch {
 	case d == noConditions:
@@ -50,7 +51,8 @@ func (s *s3Store) dialectOf(kind writeKind) dialect {
 	return found.(dialect)
 }
 
-// keepDialect remembers the dialect of a write that has succeeded. One that a passing fault may have caused must be found for several writes in a row.
+// keepDialect remembers the dialect of a write that has succeeded. If passing is true, a transient fault may have caused the
+// change of dialect, so it is kept only after several such writes in a row.
 func (s *s3Store) keepDialect(kind writeKind, d dialect, passing bool) {
 	const convincing = 3
 	if !passing || d == quotedETags {
@@ -71,8 +73,8 @@ func newProbe(name string, inParts bool) *upload {
 	return u
 }
 
-// findDialect repeats a kind of write beside the object of an upload, under a name that no other process writes. A failure on the
-// object itself proves nothing, since rivals may have changed it and changed it back.
+// findDialect finds the dialect for a failed upload. It repeats that kind of write in the same folder, under a name that no other
+// process writes. A failure on the object itself proves nothing, since other writers may have changed it and changed it back.
 func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, error) {
 	folder, _ := path.Split(failed.name)
 	name := folder + ProbePrefix + rand.Text()
@@ -121,7 +123,7 @@ func rejectsConditions(err error) bool {
 	return statusOf(err) == http.StatusNotImplemented
 }
 
-// codeOf is the name that a store has given to an error, or empty.
+// codeOf returns the store's error code, such as NoSuchKey, or "" if the error has none.
 func codeOf(err error) string {
 	var answer interface{ ErrorCode() string }
 	if !errors.As(err, &answer) {

@@ -13,8 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// dir is a folder of this machine in the place of a bucket, for tests: file:///FOLDER. What is noted with an object is in a file
-// beside it.
+// dir is a Store in a local folder, for tests: file:///FOLDER. The metadata of an object is in a file beside it, whose name ends
+// in notesEnding.
 type dir string
 
 const notesEnding = ".attrs"
@@ -31,7 +31,7 @@ func (d dir) path(name string) string { return filepath.Join(string(d), filepath
 // List implements Store.
 func (d dir) List(_ context.Context, prefix string) (names []string, err error) {
 	err = filepath.WalkDir(string(d), func(path string, e fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) { // deleted meanwhile
+		if errors.Is(err, fs.ErrNotExist) { // The file was deleted meanwhile.
 			return nil
 		}
 		name := Name(path, string(d))
@@ -49,7 +49,7 @@ func (d dir) Look(_ context.Context, name string) (Object, error) {
 	if err != nil {
 		return Object{}, err
 	}
-	if info.IsDir() { // as in a bucket, a folder is no object
+	if info.IsDir() { // As in a bucket, a folder is not an object.
 		return Object{}, &fs.PathError{Op: "stat", Path: d.path(name), Err: fs.ErrNotExist}
 	}
 	o := Object{Size: info.Size(), Version: info.ModTime().String()}

@@ -15,13 +15,13 @@ import (
 	"github.com/aws/smithy-go"
 )
 
-// What an error of a folder can be, besides an fs.ErrNotExist.
+// The error of a Folder's method can match one of these errors, or fs.ErrNotExist.
 var (
-	ErrRefused = errors.New("the store wants other credentials or another bucket") // trying again is of no use
-	ErrAway    = errors.New("the store is away")                                   // and may come back
+	ErrRefused = errors.New("the store wants other credentials or another bucket") // A retry is of no use.
+	ErrAway    = errors.New("the store is away")                                   // The store may come back.
 )
 
-// sentence is an error in one line for what the packages below say over many.
+// sentence is an error with a one-line message, in place of the long messages of the SDK. It wraps the original error.
 type sentence struct {
 	text string
 	kind error // ErrRefused, ErrAway or nil
@@ -38,10 +38,11 @@ func (s *sentence) Unwrap() []error {
 
 const credentials = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the service account of the pod a role that may use the bucket"
 
-// ended is what Amazon says of session keys that are no longer valid; the last one where an answer has no text.
+// ended matches Amazon's error codes for session credentials that are no longer valid. BadRequest is the code of a response
+// without a body.
 var ended = regexp.MustCompile(`^(ExpiredToken|InvalidToken|BadRequest\b)`)
 
-// explain says in one sentence what could not be done with an object.
+// explain wraps an error in one sentence that says what could not be done with an object, and why.
 func (f *Folder) explain(doing, name string, err error) error {
 	if err == nil || errors.Is(err, context.Canceled) {
 		return err
@@ -96,13 +97,13 @@ func statusOf(err error) int {
 	return status.HTTPStatusCode()
 }
 
-// untrusted reports whether a request has failed for the store's certificate, which another try does not change.
+// untrusted reports whether a request failed because the store's certificate was not accepted, which a retry does not change.
 func untrusted(err error) bool {
 	var certificate *tls.CertificateVerificationError
 	return errors.As(err, &certificate)
 }
 
-// transient reports whether a status is worth another try. Amazon throttles with 503, and Google with 429.
+// transient reports whether an HTTP status is worth a retry. Amazon throttles with 503, and Google with 429.
 func transient(status int) bool {
 	return status >= 500 && status != http.StatusNotImplemented || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
 }

@@ -8,7 +8,7 @@ import (
 	"sort"
 )
 
-// NewJoinedReader is NewReader of the first sizes[i] bytes of some objects, as if they were one object with a name.
+// NewJoinedReader is like NewReader, but reads the first sizes[i] bytes of each object as if they were one object called name.
 func (f *Folder) NewJoinedReader(ctx context.Context, name string, objects []string, sizes []int64) (*Reader, error) {
 	store := &joined{Store: f.store, starts: []int64{0}}
 	for i, object := range objects {
@@ -18,11 +18,11 @@ func (f *Folder) NewJoinedReader(ctx context.Context, name string, objects []str
 	return (&Folder{url: f.url, prefix: f.prefix, store: store}).NewReader(ctx, name)
 }
 
-// joined is a store in which every name stands for some objects in a row.
+// joined is a Store in which every name stands for the concatenation of the same objects.
 type joined struct {
 	Store
 	names  []string
-	starts []int64 // starts has the offset of each object, and then the size of all.
+	starts []int64 // starts has the offset of each object, and then the total size.
 }
 
 // Look implements Store.
@@ -30,7 +30,7 @@ func (j *joined) Look(context.Context, string) (Object, error) {
 	return Object{Size: j.starts[len(j.names)]}, nil
 }
 
-// Read implements Store. It ends with the object that has the offset, and Folder.fetch goes on from there.
+// Read implements Store. It stops at the end of the object that holds the offset, and Folder.fetch continues from there.
 func (j *joined) Read(ctx context.Context, _, _ string, offset, length int64) (io.ReadCloser, error) {
 	i := sort.Search(len(j.names), func(i int) bool { return j.starts[i+1] > offset })
 	if i == len(j.names) {
@@ -39,7 +39,8 @@ func (j *joined) Read(ctx context.Context, _, _ string, offset, length int64) (i
 	return j.Store.Read(ctx, j.names[i], "", offset-j.starts[i], min(length, j.starts[i+1]-offset))
 }
 
-// Copy writes an object from its beginning to its end, in one request if the connection holds. It must still be what Look has found.
+// Copy writes a whole object to dst, in one request if the connection holds. It fails if the object no longer has the version in o,
+// which is a result of Look.
 func (f *Folder) Copy(ctx context.Context, dst io.Writer, name string, o Object) error {
 	err := f.fetch(ctx, name, o.Version, dst, 0, o.Size)
 	if statusOf(err) == http.StatusPreconditionFailed {

@@ -7,13 +7,13 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
-// Listed is an object of a listing, which does not have its owner.
+// Listed is an object in a listing. Listings do not include the owner.
 type Listed struct {
 	Name string
 	Object
 }
 
-// Entries is List with the sizes and versions that the listing has. Where it has none, the version is empty.
+// Entries is like List, but also returns the sizes and versions. If the store's listing has none, the versions are empty.
 func (f *Folder) Entries(ctx context.Context, prefix string) ([]Listed, error) {
 	store, isS3 := f.store.(*s3Store)
 	if !isS3 {
@@ -31,7 +31,7 @@ func (f *Folder) Entries(ctx context.Context, prefix string) ([]Listed, error) {
 	return all, f.explain("list", prefix, err)
 }
 
-// Objects is Entries that asks for what the listing lacks.
+// Objects is like Entries, but looks up each object whose size and version the listing lacks.
 func (f *Folder) Objects(ctx context.Context, prefix string) ([]Listed, error) {
 	const lookers = 32
 	all, err := f.Entries(ctx, prefix)

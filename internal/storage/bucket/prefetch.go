@@ -6,48 +6,51 @@ import (
 	"sync"
 )
 
-// Span is a part of an object that will be read, with what Read checks it by. Spans are equal or do not overlap.
+// Span is a byte range of an object that will be read. Valid checks its bytes, as in Reader.Read. Any two spans must be equal or
+// disjoint.
 type Span struct {
 	Offset, Length int64
 	Valid          func([]byte) bool
 }
 
 const (
-	transfers     = 256       // at a time; at 30 ms each, they deliver 8 500 scattered images/s
-	prefetchBytes = 128 << 20 // wait in memory for their reads; further requests wait for room
+	transfers     = 256       // concurrent requests; at 30 ms each, they deliver 8 500 scattered images/s
+	prefetchBytes = 128 << 20 // bytes that may wait in memory for their reads; further requests wait for room
 	requestBytes  = 4 << 20   // a request ends with the span that reaches this size
 	maxAge        = 64        // calls of Ahead, after which a span is no longer expected to be read
 )
 
-// prefetcher fetches announced spans in order, and keeps each in memory until it has been read as often as it was announced.
+// prefetcher fetches the spans that Reader.Ahead announces, in order. It keeps each span in memory until it has been read as often
+// as it was announced.
 type prefetcher struct {
 	fetchers sync.WaitGroup
 
 	mu      sync.Mutex
-	wanted  map[int64]*wanted // by offset
+	wanted  map[int64]*wanted // the announced spans, by offset
 	calls   [][]*wanted       // the spans of the last calls of Ahead
 	queue   []*request
 	held    int64 // bytes of the requests that have left the queue and are still wanted
 	running int
 }
 
+// wanted is an announced span that has yet to be read.
 type wanted struct {
 	Span
 	request      *request
-	reads, calls int // that are still expected; that list it
+	reads, calls int // the reads that are still expected, and the recent calls of Ahead that list the span
 }
 
 // request fetches adjacent spans.
 type request struct {
 	spans        []Span
 	offset, size int64
-	wanted       int   // spans
+	wanted       int   // the number of its spans that are still wanted
 	held         int64 // its share of prefetcher.held
 	once         sync.Once
 	data         []byte
 }
 
-// Ahead begins to fetch spans, and does not wait.
+// Ahead announces spans that will be read, and starts to prefetch them. It does not wait.
 func (r *Reader) Ahead(spans []Span) {
 	slices.SortFunc(spans, func(a, b Span) int { return cmp.Compare(a.Offset, b.Offset) })
 	p := &r.ahead
@@ -89,6 +92,7 @@ func (p *prefetcher) dropRead() {
 	}
 }
 
+// forget drops a span, and frees its request's share of the memory limit if no other span needs it. The caller holds the lock.
 func (p *prefetcher) forget(w *wanted) {
 	delete(p.wanted, w.Offset)
 	if w.request.wanted--; w.request.wanted == 0 {
@@ -117,20 +121,21 @@ func (r *Reader) advance() {
 	}
 }
 
-// serve returns the bytes of a request, which the first caller takes from this machine or the store. They are invalid if that fails.
+// serve returns the bytes of a request. The first caller loads them from the disk cache or the store. If that fails, the bytes do
+// not pass Span.Valid.
 func (r *Reader) serve(q *request) []byte {
 	q.once.Do(func() {
 		q.data = make([]byte, q.size)
 		_, _ = r.kept.ReadAt(q.data, q.offset)
 		if missing := slices.DeleteFunc(q.spans, func(s Span) bool { return s.Valid(q.data[s.Offset-q.offset:][:s.Length]) }); len(missing) > 0 {
 			first, last := missing[0], missing[len(missing)-1]
-			_ = r.fetch(q.data[first.Offset-q.offset:last.Offset+last.Length-q.offset], first.Offset) // Read tries again
+			_ = r.fetch(q.data[first.Offset-q.offset:last.Offset+last.Length-q.offset], first.Offset) // Read retries after an error.
 		}
 	})
 	return q.data
 }
 
-// take reads a span that was announced, and reports whether it was.
+// take copies the announced span at an offset into dst. It reports false if no such span was announced.
 func (r *Reader) take(dst []byte, offset int64) bool {
 	p := &r.ahead
 	p.mu.Lock()

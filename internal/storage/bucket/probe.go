@@ -34,7 +34,7 @@ func (f *Folder) Probe(ctx context.Context, prefix string) error {
 
 func (f *Folder) roundTrip(ctx context.Context, name string) error {
 	content := make([]byte, leastPart+1)
-	_, _ = rand.Read(content) // it never fails
+	_, _ = rand.Read(content) // rand.Read never fails.
 	if err := f.WriteSmall(ctx, name, content); err != nil {
 		return err
 	}

@@ -7,7 +7,8 @@ import (
 
 type progressKey struct{}
 
-// WithUploadProgress returns a context with which Put calls moved whenever the store takes bytes, from several goroutines.
+// WithUploadProgress returns a context with which Put calls moved whenever the store takes bytes. The calls may come from several
+// goroutines.
 func WithUploadProgress(ctx context.Context, moved func()) context.Context {
 	return context.WithValue(ctx, progressKey{}, moved)
 }

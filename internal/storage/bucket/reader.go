@@ -17,7 +17,7 @@ import (
 // CacheBytes is how much of an object a Reader keeps on this machine's disk, unless METRIX_CACHE or Limit says otherwise.
 const CacheBytes = 64 << 30
 
-// CacheLimit is CacheBytes, or what the environment says.
+// CacheLimit returns the limit that METRIX_CACHE sets, in bytes, or else CacheBytes.
 func CacheLimit() (int64, error) {
 	text := os.Getenv("METRIX_CACHE")
 	if text == "" {
@@ -30,32 +30,34 @@ func CacheLimit() (int64, error) {
 	return gib << 30, nil
 }
 
-// Reader reads a large object, of which this machine keeps what has been read, up to a limit: a file with holes, which
-// processes share. What it has there may be missing, damaged or of an earlier object: whoever reads checks it. It is safe
-// for concurrent use until it is closed.
+// Reader reads a large object, and caches what it has read on the local disk, up to a limit. The cache is a sparse file that
+// processes share. Its bytes may be missing, damaged or left from an earlier object, so every read passes a function that
+// validates them. A Reader is safe for concurrent use until it is closed.
 //
-// The part that is kept is always the beginning, because every epoch reads all images, and would find nothing in an LRU cache. Announced
-// spans wait in memory until they are used, and neighbours share a request. So even without a cache, an image is fetched once per use.
+// The cached part is always the beginning of the object, because every epoch reads all images, and would find nothing in an LRU
+// cache. Spans that Ahead has announced wait in memory until they are used, and adjacent spans share a request. So even without
+// a cache, an image is fetched once per use.
 type Reader struct {
 	folder  *Folder
 	name    string
 	size    int64
 	limit   int64
-	kept    *os.File // nil if the cache cannot have the object; reads and writes then fail
+	kept    *os.File // kept is the cache file. It is nil if it cannot be opened; its reads and writes then fail.
 	budget  scratch.Budget
 	ctx     context.Context
 	cancel  context.CancelFunc
 	fetches singleflight.Group
-	misses  atomic.Int64 // of reads that were not announced
+	misses  atomic.Int64 // misses counts the reads that neither the prefetcher nor the cache could serve.
 	ahead   prefetcher
 }
 
-const blockBytes = 1 << 20 // of a request of fetchBlocks
+const blockBytes = 1 << 20 // blockBytes is the size of a request of fetchBlocks.
 
-// samples is how many unannounced reads fetch only their own bytes. Who makes more reads everything, which blocks speed up.
+// samples is how many unannounced reads fetch only their own bytes. A caller that makes more such reads is taken to read the whole
+// object, which is faster in blocks.
 const samples = 256
 
-// NewReader opens an object of the folder, which it closes with itself.
+// NewReader opens an object of the folder. Closing the Reader also closes the folder.
 func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
 	limit, err := CacheLimit()
 	if err != nil {
@@ -73,33 +75,33 @@ func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
 	return r, nil
 }
 
-// openKept opens the file that has parts of an object, or returns nil. One of another user may only be read.
+// openKept opens the cache file of an object, or returns nil. A file of another user may be opened read-only.
 func openKept(path string) *os.File {
-	_ = os.MkdirAll(filepath.Dir(path), 0o777) // then the file cannot be opened
+	_ = os.MkdirAll(filepath.Dir(path), 0o777) // If this fails, so does the opening of the file.
 	kept, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
-		kept, _ = os.Open(path) // who reads does not depend on it
+		kept, _ = os.Open(path) // Reading works without a cache file too.
 	}
 	return kept
 }
 
-// Name is the address of the object, Size its bytes.
+// Name returns the address of the object, and Size returns its size in bytes.
 func (r *Reader) Name() string { return r.folder.Address(r.name) }
 func (r *Reader) Size() int64  { return r.size }
 
-// Limit bounds the part of the object that stays on this machine's disk. It must not be called while others read. The part is
-// always the same one, since those who read everything again and again would find nothing of what was read last.
+// Limit bounds the part of the object that is cached on the local disk. It must not be called concurrently with reads. The cached
+// part is always the beginning, since repeated passes over the whole object would find nothing in an LRU cache.
 func (r *Reader) Limit(bytes int64) { r.limit = bytes }
 
-// Close ends what Ahead has begun, and closes the folder.
+// Close cancels the prefetching, and closes the folder.
 func (r *Reader) Close() error {
 	r.cancel()
 	r.ahead.fetchers.Wait()
-	_ = r.kept.Close() // readers check what it has, and NFS reports a full quota here
+	_ = r.kept.Close() // NFS reports a full quota here. The error does not matter, since readers validate the cache.
 	return r.folder.Close()
 }
 
-// ReadAt reads from the store alone.
+// ReadAt reads directly from the store, without the cache.
 func (r *Reader) ReadAt(p []byte, offset int64) (int, error) {
 	if offset+int64(len(p)) > r.size {
 		return 0, fmt.Errorf("%s has only %d bytes: %w", r.Name(), r.size, io.ErrUnexpectedEOF)
@@ -107,7 +109,8 @@ func (r *Reader) ReadAt(p []byte, offset int64) (int, error) {
 	return len(p), r.folder.Range(r.ctx, r.name, p, offset)
 }
 
-// Read reads len(p) bytes from an offset on: what was prefetched or what this machine has, if that is valid, or else the store.
+// Read reads len(p) bytes at an offset. It uses the prefetched or cached bytes if valid accepts them, and otherwise reads from
+// the store.
 func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
 	if r.take(p, offset) && valid(p) {
 		return nil
@@ -116,7 +119,7 @@ func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
 		return nil
 	}
 	read := r.fetch
-	if r.size <= r.limit && r.misses.Add(1) > samples && r.kept != nil && r.budget.Take(0) { // no byte is fetched twice
+	if r.size <= r.limit && r.misses.Add(1) > samples && r.kept != nil && r.budget.Take(0) { // The cache keeps whole blocks, so no byte is fetched twice.
 		read = r.fetchBlocks
 	}
 	if err := read(p, offset); err != nil {
@@ -128,7 +131,7 @@ func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
 	return nil
 }
 
-// fetch reads from the store and keeps the bytes, if the disk has room: who reads does not depend on it.
+// fetch reads from the store, and caches the bytes if the disk has room. The read succeeds even if caching fails.
 func (r *Reader) fetch(p []byte, offset int64) error {
 	_, err := r.ReadAt(p, offset)
 	if err == nil && offset < r.limit {
@@ -137,7 +140,8 @@ func (r *Reader) fetch(p []byte, offset int64) error {
 	return err
 }
 
-// keep stores bytes while the disk has its reserve. A quota shows only once it is full, and then gets half of the file back.
+// keep writes bytes to the cache file while the disk has its reserve of free space. A quota shows only once it is full; keep then
+// stops caching, and frees half of the file.
 func (r *Reader) keep(p []byte, offset int64) {
 	if !r.budget.Take(int64(len(p))) {
 		return
@@ -147,11 +151,11 @@ func (r *Reader) keep(p []byte, offset int64) {
 		return
 	}
 	if info, err := r.kept.Stat(); err == nil {
-		_ = r.kept.Truncate(info.Size() / 2) // or else the next result that does not fit empties it
+		_ = r.kept.Truncate(info.Size() / 2) // Otherwise the next result that does not fit would empty the file.
 	}
 }
 
-// fetchBlocks is fetch of the whole blocks in which the bytes lie.
+// fetchBlocks is like fetch, but fetches and caches the whole blocks in which the bytes lie.
 func (r *Reader) fetchBlocks(p []byte, offset int64) error {
 	for at := offset - offset%blockBytes; at < offset+int64(len(p)); at += blockBytes {
 		b, err, _ := r.fetches.Do(fmt.Sprint(at), func() (any, error) {
@@ -166,7 +170,7 @@ func (r *Reader) fetchBlocks(p []byte, offset int64) error {
 	return nil
 }
 
-// PutFrom makes an object of size bytes, whole or not at all. It may read them in any order, and more than once.
+// PutFrom writes an object of size bytes, whole or not at all. It may read content in any order, and more than once.
 func (f *Folder) PutFrom(ctx context.Context, name string, content io.ReaderAt, size int64) error {
 	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, content, size, ""))
 }

@@ -24,35 +24,36 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// patience is how often a request is made before its error counts, with growing pauses; how long a store may say nothing,
-// and take nothing, before a request has failed; and how long it may take to put the parts of an object together.
+// patience holds the retry limit and the timeouts of a store. tries is how often a request is made, with growing pauses, before
+// its error counts. silence is how long a connection may move no bytes before its request fails. completion is how long the store
+// may take to complete a multipart upload.
 type patience struct {
 	tries      int
 	silence    time.Duration
 	completion time.Duration
 }
 
-// s3Store is a bucket of S3, or of another store that speaks its language.
+// s3Store is a bucket of Amazon S3, or of an S3-compatible store.
 type s3Store struct {
 	patience
 	client S3
 	bucket *string
 	doubts atomic.Int32   // doubts counts the writes in a row that went without conditions after a transient error.
-	slow   aws.HTTPClient // for requests that may be answered late
+	slow   aws.HTTPClient // slow is the client for requests that may be answered late.
 
 	dialects sync.Map // the dialect that has last worked for each writeKind
 }
 
-// variableStyle says how another store than Amazon's is addressed: with the name of the bucket in the "path", or as a
-// "virtual" host.
+// variableStyle is the environment variable that says how a store other than Amazon's is addressed: with the name of the bucket
+// in the "path", or as a "virtual" host.
 const variableStyle = "METRIX_S3_ADDRESSING_STYLE"
 
 // ClusterBucket is the bucket of deploy/k8s/s3. At Amazon, that name is somebody else's, so it needs an endpoint.
 const ClusterBucket = "metrix"
 
-// openS3 opens a bucket. Other stores than Amazon's mostly want its name in the path and not in the host, do not care for the
-// region, though the client does, and may not know the checksums that Amazon's clients add to requests. Checksums of answers
-// are left out: whoever reads has his own.
+// openS3 opens a bucket. Most stores other than Amazon's want the bucket's name in the path and not in the host. They ignore the
+// region, though the client needs one, and may not know the checksums that Amazon's clients add to requests. The checksums of
+// responses are not validated, since the callers have their own.
 func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithHTTPClient(clientWith(p.silence)), config.WithRetryMaxAttempts(p.tries),
 		config.WithResponseChecksumValidation(aws.ResponseChecksumValidationWhenRequired))
@@ -111,7 +112,7 @@ func HasEndpoint(ctx context.Context) bool {
 	return err == nil && s3.NewFromConfig(cfg).Options().BaseEndpoint != nil
 }
 
-// wantsHosts reports whether a store takes the name of a bucket in that of the host alone. Alibaba's does.
+// wantsHosts reports whether a store needs virtual-hosted addressing, with the bucket's name in the host name. Alibaba's does.
 func wantsHosts(endpoint string) bool {
 	if style := os.Getenv(variableStyle); style != "" {
 		return style == "virtual"
@@ -120,8 +121,8 @@ func wantsHosts(endpoint string) bool {
 	return err == nil && strings.HasSuffix(u.Hostname(), ".aliyuncs.com")
 }
 
-// clientWith makes a client whose connections fail once nothing has moved for a while. A slow store may take its time; one that
-// has fallen silent would hold up a run for ever.
+// clientWith makes an HTTP client whose connections fail once no bytes have moved for the time silence. A slow store may thus take
+// its time, while a store that has fallen silent cannot hold up a run for ever.
 func clientWith(silence time.Duration) *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
 		t.MaxIdleConnsPerHost = 2 * transfers // images are prefetched on more connections than the SDK keeps
@@ -129,16 +130,16 @@ func clientWith(silence time.Duration) *awshttp.BuildableClient {
 		dial := t.DialContext
 		t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			c, err := dial(ctx, network, address)
-			return &lively{Conn: c, silence: silence}, err
+			return &idleTimeoutConn{Conn: c, silence: silence}, err
 		}
 	})
 }
 
-// lively is a connection that fails after a silence.
-type lively struct {
+// idleTimeoutConn is a connection that fails when no bytes have moved for the time silence.
+type idleTimeoutConn struct {
 	net.Conn
 	silence    time.Duration
-	unanswered atomic.Int64 // bytes written since the last were read
+	unanswered atomic.Int64 // bytes written since the last read
 }
 
 // Written bytes wait in buffers, from which a slow link drains them unseen. So the silence after a large request may be longer.
@@ -147,21 +148,22 @@ const (
 	silencesToDrain = 3
 )
 
-func (c *lively) extend() {
+// extend moves the deadline to one timeout from now.
+func (c *idleTimeoutConn) extend() {
 	silence := c.silence
 	if c.unanswered.Load() >= largeRequest {
 		silence *= silencesToDrain
 	}
-	_ = c.SetDeadline(time.Now().Add(silence)) // fails if the connection is closed, as Read and Write do
+	_ = c.SetDeadline(time.Now().Add(silence)) // This fails only if the connection is closed, and then Read and Write fail too.
 }
 
-func (c *lively) Read(b []byte) (int, error) {
+func (c *idleTimeoutConn) Read(b []byte) (int, error) {
 	c.extend()
 	defer c.unanswered.Store(0)
 	return c.Conn.Read(b)
 }
 
-func (c *lively) Write(b []byte) (int, error) {
+func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 	c.unanswered.Add(int64(len(b)))
 	c.extend()
 	return c.Conn.Write(b)
@@ -176,7 +178,7 @@ func (s *s3Store) List(ctx context.Context, prefix string) (names []string, err 
 	return names, err
 }
 
-// entries lists objects. What consoles make for an empty folder, an object whose name ends in a slash, is none.
+// entries lists objects, sorted by name. It skips names that end in a slash, which web consoles create for empty folders.
 func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err error) {
 	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: s.bucket, Prefix: &prefix})
 	for seen := map[string]bool{"": true}; pages.HasMorePages(); {
@@ -195,7 +197,7 @@ func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b Listed) int { return strings.Compare(a.Name, b.Name) }) // Amazon's directory buckets do not
+	slices.SortFunc(all, func(a, b Listed) int { return strings.Compare(a.Name, b.Name) }) // Amazon's directory buckets do not sort.
 	return all, nil
 }
 
@@ -235,7 +237,7 @@ func (s *s3Store) Delete(ctx context.Context, name string) error {
 // Close implements Store.
 func (s *s3Store) Close() error { return nil }
 
-// absence marks the error of an object that is not there.
+// absence makes the error of a missing object match fs.ErrNotExist.
 func absence(err error) error {
 	if statusOf(err) == http.StatusNotFound {
 		return errors.Join(fs.ErrNotExist, err)

@@ -22,7 +22,7 @@ type shop struct {
 	mu     sync.Mutex
 	parts  map[string][]byte
 	object []byte
-	notes  http.Header // of the upload, then of the object
+	notes  http.Header // the metadata of the upload, and later of the object
 	asked  int
 	ready  chan struct{}
 	silent bool

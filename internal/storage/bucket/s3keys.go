@@ -10,13 +10,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 )
 
-// keys are the credentials of a store. Those of a role are renewed by Amazon's client before they end. Of keys in a file, such as
-// ~/.aws/credentials or a mounted Secret, nobody knows when they end, and the client reads them only once: so they are read again
+// keys provides the credentials of a store. Amazon's client renews the credentials of a role before they expire. But it reads keys
+// in a file, such as ~/.aws/credentials or a mounted Secret, only once, and their expiry is unknown. So those keys are read again
 // when the store refuses a request.
 type keys struct {
 	mu    sync.Mutex
 	found aws.CredentialsProvider
-	since time.Time // when they took the place of others
+	since time.Time // since is when the current credentials replaced earlier ones.
 }
 
 // Retrieve implements aws.CredentialsProvider.
@@ -27,10 +27,10 @@ func (k *keys) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	return found.Retrieve(ctx)
 }
 
-// justRenewed is for how long a refusal can still be that of earlier keys.
+// justRenewed is how long after a renewal a refusal may still be due to the earlier credentials.
 const justRenewed = time.Minute
 
-// renewed looks for other keys after a refusal, and reports whether there are any with which to try again.
+// renewed reloads the credentials after a refusal, and reports whether there are new ones with which to retry.
 func (k *keys) renewed() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), justRenewed)
 	defer cancel()
@@ -51,7 +51,7 @@ func (k *keys) renewed() bool {
 	return time.Since(k.since) < justRenewed
 }
 
-// renewing tries a request again that was refused, if there are other keys, and one that was throttled.
+// renewing is a retryer that also retries throttled requests, and refused requests if there are new credentials.
 type renewing struct {
 	aws.RetryerV2
 	keys *keys
@@ -70,7 +70,7 @@ func (renewing) GetRetryToken(context.Context, error) (func(error) error, error)
 	return func(error) error { return nil }, nil
 }
 
-// RetryDelay implements aws.Retryer. Other keys are there already.
+// RetryDelay implements aws.Retryer. A refused request is retried almost at once, since the new credentials are already loaded.
 func (r renewing) RetryDelay(attempt int, err error) (time.Duration, error) {
 	if refusesKeys(err) {
 		return 100 * time.Millisecond, nil
@@ -82,8 +82,8 @@ func (r renewing) RetryDelay(attempt int, err error) (time.Duration, error) {
 	return delay, failure
 }
 
-// refusesKeys reports whether a store may have refused a request for its keys. Of those that have ended, Amazon says that the
-// request is bad, and nothing else where an answer has no text.
+// refusesKeys reports whether a store may have refused a request because of its credentials. Amazon answers expired credentials
+// with 400 Bad Request, and a response without a body says no more than that.
 func refusesKeys(err error) bool {
 	code := statusOf(err)
 	return code == http.StatusBadRequest || code == http.StatusUnauthorized || code == http.StatusForbidden

@@ -59,7 +59,7 @@ func TestWrongKeysAreTriedOnce(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests++
 		if r.Method == http.MethodHead {
-			w.WriteHeader(http.StatusBadRequest) // as for session keys that have ended
+			w.WriteHeader(http.StatusBadRequest) // as Amazon does for expired session credentials
 			return
 		}
 		w.WriteHeader(http.StatusForbidden)

@@ -18,17 +18,17 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
-// The parts in which large files are sent: a store takes at most 10 000.
+// These constants size the parts of a multipart upload. A store accepts at most 10 000 parts.
 const (
 	leastPart = 8 << 20
 	mostParts = 9000
-	sending   = 5 // at a time
+	sending   = 5 // parts that are uploaded concurrently
 )
 
-// The names of what is noted with an object.
+// These are the keys of an object's user metadata.
 const (
 	ownerKey  = "owner"
-	uploadKey = "upload" // which upload wrote it
+	uploadKey = "upload" // the random ID of the upload that wrote the object
 )
 
 // upload is an object on its way to the store.
@@ -40,14 +40,14 @@ type upload struct {
 	inParts bool
 
 	replaces    string // the version that the object had before
-	conditional bool   // it must still have that
+	conditional bool   // conditional says that the object must still have the version replaces.
 }
 
 func newUpload(name string, content io.ReaderAt, size int64) *upload {
 	return &upload{name: name, content: content, size: size, notes: map[string]string{uploadKey: rand.Text()}, inParts: size > leastPart}
 }
 
-// made reports whether an object is that of this upload.
+// made reports whether this upload has written the object.
 func (u *upload) made(o *s3.HeadObjectOutput) bool {
 	return aws.ToInt64(o.ContentLength) == u.size && o.Metadata[uploadKey] == u.notes[uploadKey]
 }
@@ -84,7 +84,7 @@ func (s *s3Store) write(ctx context.Context, u *upload, c condition) error {
 	if err == nil {
 		err = s.complete(ctx, u, begun.UploadId, parts, c)
 	}
-	if err != nil { // parts that stay are paid for
+	if err != nil { // Abort the upload, since leftover parts cost money.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.silence)
 		defer cancel()
 		_, _ = s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: s.bucket, Key: &u.name, UploadId: begun.UploadId})
@@ -139,9 +139,9 @@ func (s *s3Store) send(ctx context.Context, name string, upload *string, content
 	return parts, g.Wait()
 }
 
-// complete has the store put the parts of an upload together. That can take minutes in which it says nothing, a connection may
-// break meanwhile, and who asks again is told by some that it is done when it is not, and by others that there is no such upload
-// when it is. So only the object itself counts, with the note of this upload.
+// complete asks the store to assemble the parts of an upload. That can take minutes without a response, and the connection may
+// break meanwhile. On a retry, some stores report success too early, and others report that there is no such upload although it
+// has succeeded. So only the object itself counts, with the ID of this upload in its metadata.
 //
 // Of two uploads to one name, Amazon keeps the one that began last. So the object of another upload ends the wait too.
 func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []types.CompletedPart, c condition) error {
@@ -154,7 +154,7 @@ func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []t
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
 		_, failure := s.client.CompleteMultipartUpload(ctx, in, func(o *s3.Options) { o.HTTPClient, o.Retryer = s.slow, aws.NopRetryer{} })
 		o, err := s.head(ctx, u.name)
-		_, noted := o.Metadata[uploadKey] // not all stores keep notes
+		_, noted := o.Metadata[uploadKey] // Not all stores keep user metadata.
 		replaced := o.ETag != nil && *o.ETag != u.replaces
 		switch {
 		case u.made(o), failure == nil && !noted && aws.ToInt64(o.ContentLength) == u.size:
@@ -172,7 +172,7 @@ func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []t
 	}
 }
 
-// refused reports whether a store will not complete an upload, however often it is asked.
+// refused reports whether an error is a permanent refusal, which no retry would change.
 func refused(err error) bool {
 	code := statusOf(err)
 	return untrusted(err) || code >= 400 && code != http.StatusNotFound && !transient(code)

@@ -97,7 +97,7 @@ func TestListingsAreWholeOrFail(t *testing.T) {
 }
 
 func TestTheClustersBucketIsNeverAmazons(t *testing.T) {
-	(&amazon{t: t}).open("") // for its variables
+	(&amazon{t: t}).open("") // This sets the environment variables.
 	_, err := Open(t.Context(), "s3://metrix/weights")
 	require.ErrorContains(t, err, "AWS_ENDPOINT_URL")
 }

@@ -90,7 +90,7 @@ func overPipes(t *testing.T, handler http.HandlerFunc) *Folder {
 	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		near, far := net.Pipe()
 		listener <- far
-		return &lively{Conn: near, silence: Silence}, nil
+		return &idleTimeoutConn{Conn: near, silence: Silence}, nil
 	}}
 	store := storeAt(t, "http://127.0.0.1:0", patience{tries: 2, silence: Silence})
 	store.client = s3.New(store.client.Options(), func(o *s3.Options) { o.HTTPClient = &http.Client{Transport: transport} })

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// small is the most bytes of an object that is read into memory.
+// small is the size limit of ReadSmall, in bytes.
 const small = 1 << 20
 
 // ReadSmall returns the content of an object of up to 1 MiB.
@@ -19,7 +19,7 @@ func (f *Folder) readUpTo(ctx context.Context, name string, most int64) ([]byte,
 	return content, err
 }
 
-// ReadVersion returns the content of an object of up to so many bytes, and its version for WriteIf.
+// ReadVersion returns the content of an object, and its version for WriteIf. It refuses an object of more than most bytes.
 func (f *Folder) ReadVersion(ctx context.Context, name string, most int64) (_ []byte, version string, err error) {
 	var content bytes.Buffer
 	err = f.oneVersion(ctx, name, func(o Object) error {
@@ -36,7 +36,7 @@ func (f *Folder) ReadVersion(ctx context.Context, name string, most int64) (_ []
 	return content.Bytes(), version, nil
 }
 
-// WriteSmall makes an object of bytes, whole or not at all.
+// WriteSmall writes a byte slice as an object, whole or not at all.
 func (f *Folder) WriteSmall(ctx context.Context, name string, content []byte) error {
 	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, bytes.NewReader(content), int64(len(content)), ""))
 }

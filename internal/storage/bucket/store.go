@@ -7,13 +7,13 @@ import (
 	"github.com/metrixml/metrix/internal/registry"
 )
 
-// Store is a bucket of an object store. Objects have names with slashes, from the bucket on. The error of what concerns one
-// that is not there is an fs.ErrNotExist. It is safe for concurrent use.
+// Store is a bucket of an object store. The names of objects are slash-separated paths from the root of the bucket. The error
+// for a missing object matches fs.ErrNotExist. A Store is safe for concurrent use.
 type Store interface {
 	// List returns the names that begin with prefix, sorted.
 	List(ctx context.Context, prefix string) ([]string, error)
 	Look(ctx context.Context, name string) (Object, error)
-	// Read returns length bytes from an offset on. A version, if given, is that of the object which it must still be.
+	// Read returns length bytes from an offset on. If version is not empty, the object must still have that version.
 	Read(ctx context.Context, name, version string, offset, length int64) (io.ReadCloser, error)
 	// Write makes an object of size bytes, whole or not at all. Once it returns nil, readers find it.
 	Write(ctx context.Context, name string, content io.ReaderAt, size int64, owner string) error
@@ -21,11 +21,11 @@ type Store interface {
 	Close() error
 }
 
-// Object is what a store knows of one.
+// Object is the metadata of an object.
 type Object struct {
 	Size    int64
-	Version string // another one for other content
-	Owner   string // that was noted with it
+	Version string // Version changes when the content does.
+	Owner   string // Owner is the owner that was given to Write.
 }
 
 // Opener opens the store of an address, which has no path unless that names the bucket.
@@ -33,5 +33,5 @@ type Opener func(ctx context.Context, address string) (Store, error)
 
 var others registry.List[Opener]
 
-// Register says what opens the stores that are not built in. A program does it before anything else.
+// Register sets the Opener for the stores that are not built in. A program must call it before anything else.
 func Register(open Opener) { others.Add("opener of object stores", "others", nil, open) }

@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// List returns the names of the objects that begin with prefix, sorted. They are below the folder, with slashes.
+// List returns the names of the objects that begin with prefix, sorted. The names are slash-separated and relative to the folder.
 func (f *Folder) List(ctx context.Context, prefix string) ([]string, error) {
 	names, err := f.store.List(ctx, f.prefix+prefix)
 	for i, name := range names {
@@ -26,7 +26,7 @@ func (f *Folder) List(ctx context.Context, prefix string) ([]string, error) {
 	return names, f.explain("list", prefix, err)
 }
 
-// Put makes a file of this machine an object, whole or not at all. The owner, if not "", is noted with it.
+// Put uploads a local file as an object, whole or not at all. The owner, if not "", is stored in the object's metadata.
 func (f *Folder) Put(ctx context.Context, name, path, owner string) error {
 	file, size, err := disk.Open(path)
 	if err != nil {
@@ -36,19 +36,19 @@ func (f *Folder) Put(ctx context.Context, name, path, owner string) error {
 	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, observed(ctx, file), size, owner))
 }
 
-// Look returns what the store knows of an object.
+// Look returns the metadata of an object.
 func (f *Folder) Look(ctx context.Context, name string) (Object, error) {
 	o, err := f.store.Look(ctx, f.prefix+name)
 	return o, f.explain("read", name, err)
 }
 
-// Large objects are fetched in parts, some at a time.
+// Large objects are downloaded in parts of fetchedPart bytes, with up to fetching parts at a time.
 const (
 	fetchedPart = 8 << 20
 	fetching    = 8
 )
 
-// Get makes an object a file of this machine, whole or not at all. Its folder is made if it is missing.
+// Get downloads an object to a local file, whole or not at all. It creates the file's folder if that is missing.
 func (f *Folder) Get(ctx context.Context, name, path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
@@ -76,7 +76,7 @@ func (f *Folder) download(ctx context.Context, name string, o Object, path strin
 		for at := int64(0); at < o.Size; at += fetchedPart {
 			g.Go(func() error {
 				err := f.fetch(ctx, name, o.Version, io.NewOffsetWriter(file, at), at, min(fetchedPart, o.Size-at))
-				if err == nil && at > 0 { // a run that only polls small objects has stalled
+				if err == nil && at > 0 { // Small objects are no progress: a run that only polls them has stalled.
 					progress.Advance()
 				}
 				return err
@@ -86,7 +86,7 @@ func (f *Folder) download(ctx context.Context, name string, o Object, path strin
 	})
 }
 
-// Keep returns the path of a copy of an object on this machine, which is fetched if there is none of its present content.
+// Keep returns the path of a local copy of an object. It downloads the object unless its current version is already cached.
 func (f *Folder) Keep(ctx context.Context, name string) (string, error) {
 	o, err := f.store.Look(ctx, f.prefix+name)
 	if err != nil {
@@ -104,7 +104,7 @@ func (f *Folder) Range(ctx context.Context, name string, dst []byte, offset int6
 	return f.fetch(ctx, name, "", (*filling)(&dst), offset, int64(len(dst)))
 }
 
-// filling writes to the beginning of a slice, which becomes the rest.
+// filling is an io.Writer that fills a slice from its beginning. After each write, it is the part that is still unfilled.
 type filling []byte
 
 func (d *filling) Write(b []byte) (int, error) {
@@ -113,7 +113,7 @@ func (d *filling) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// fetch copies length bytes of an object from an offset on. It goes on where a connection broke.
+// fetch copies length bytes of an object from an offset on. If a connection breaks, it resumes at the first missing byte.
 func (f *Folder) fetch(ctx context.Context, name, version string, dst io.Writer, offset, length int64) error {
 	for length > 0 {
 		r, err := f.store.Read(ctx, f.prefix+name, version, offset, length)
@@ -130,7 +130,7 @@ func (f *Folder) fetch(ctx context.Context, name, version string, dst io.Writer,
 	return nil
 }
 
-// Delete deletes objects, of which some may be gone.
+// Delete deletes objects. An object that is already gone is not an error.
 func (f *Folder) Delete(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		if err := f.store.Delete(ctx, f.prefix+name); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -6,17 +6,17 @@
 //
 // # Whole or not at all
 //
-// Save writes into a temporary folder beside the others, syncs every file and the folder to the
-// disk, and only then renames it to its name, which the file system does at once. Whatever stops a
-// save (a full disk, a killed process, a power cut) leaves at most a temporary folder, which Find
-// does not look at and a later Save removes. Deleting an old checkpoint goes the other way round:
-// it is renamed away first.
+// Save writes into a temporary folder beside the checkpoints, syncs every file and the folder to
+// the disk, and only then renames the folder, which is atomic. Whatever stops a save (a full disk,
+// a killed process, a power cut) leaves at most a temporary folder, which Find ignores and a later
+// Save removes. An old checkpoint is deleted in the reverse order: it is first renamed to a
+// temporary name.
 //
 // # Trust
 //
 // A checkpoint may come from anywhere. Reading checks everything before it believes it: sizes
 // against the file, headers against sizes, hashes against contents, names against a short alphabet,
-// and allocates no more than a small multiple of the bytes that are really there. The reader is our
-// own because the module at hand wants the file in memory twice over, decodes the header into a
-// generic tree of ten times its size, and lets a name stand for two tensors.
+// and allocates no more than a small multiple of the bytes that are really there. This package has
+// its own safetensors reader because the available Go module needs the file in memory twice, decodes
+// the header into a generic tree of ten times its size, and lets one name stand for two tensors.
 package checkpoint

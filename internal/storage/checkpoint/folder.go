@@ -28,7 +28,7 @@ var stepName = regexp.MustCompile(`^step-([0-9]{8,18})$`)
 
 func folderName(step int64) string { return fmt.Sprintf("step-%08d", step) }
 
-// StepOf returns the step of the checkpoint whose folder has the given name, if it is one's.
+// StepOf returns the step in the name of a checkpoint's folder. ok is false for any other name.
 func StepOf(name string) (step int64, ok bool) {
 	match := stepName.FindStringSubmatch(name)
 	if match == nil {
@@ -44,7 +44,7 @@ type saved struct {
 	step int64
 }
 
-// list returns the checkpoints of dir by name only, newest first.
+// list returns the checkpoints of dir, newest first. It looks only at the names of their folders.
 func list(dir string) ([]saved, error) {
 	entries, err := os.ReadDir(disk.Fresh(dir))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
@@ -64,8 +64,8 @@ func list(dir string) ([]saved, error) {
 }
 
 // Find returns the newest checkpoint of dir whose files are all there with the right hashes, and
-// the newer ones that it passed over. The error is ErrNone if dir holds none at all, ErrNewer if a newer
-// version has gone on there, and a sentence if it holds only unusable ones.
+// the newer ones that it skipped. The error is ErrNone if dir holds no checkpoint at all, and ErrNewer
+// if a newer release has continued the run there. Find also fails if all checkpoints are unusable.
 func Find(dir string) (path string, skipped []Skipped, err error) {
 	found, err := list(dir)
 	if err != nil {
@@ -86,8 +86,8 @@ func Find(dir string) (path string, skipped []Skipped, err error) {
 	return "", nil, fmt.Errorf("checkpoint: %s: %w", dir, ErrNone)
 }
 
-// After returns the newest checkpoint of dir whose files are all there with the right hashes, if it is of
-// a later step than the one given; otherwise it is "". Files are read only where a name promises that.
+// After returns the newest checkpoint of dir that is later than step and whose files are all there with
+// the right hashes, or else "". It reads only the checkpoints whose folder names have a later step.
 func After(dir string, step int64) (path string, err error) {
 	found, err := list(dir)
 	for _, s := range found {
@@ -98,7 +98,7 @@ func After(dir string, step int64) (path string, err error) {
 	return "", err
 }
 
-// verify is Verify of the step that the folder's name says.
+// verify calls Verify, and also checks that the manifest has the step in the folder's name.
 func (s saved) verify() error {
 	m, err := Verify(s.path)
 	if err == nil && m.Step != s.step {

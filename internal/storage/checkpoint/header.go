@@ -64,8 +64,8 @@ func decodeHeader(header []byte, dataSize int64) ([]entry, error) {
 	return entries, nil
 }
 
-// read reads the tensor's values, into room if that has their length. The header has been checked against the size of the file, so what
-// is allocated here is at most 4 times what is there.
+// read reads the tensor's values, into room if that has the right length. The header has been checked against the size of the file,
+// so read allocates at most 4 times the bytes that the file really has.
 func (e entry) read(r io.Reader, room []float32) (Tensor, error) {
 	t := Tensor{Name: e.name, Shape: make([]int, len(e.Shape))}
 	for i, d := range e.Shape {
@@ -82,7 +82,7 @@ func (e entry) read(r io.Reader, room []float32) (Tensor, error) {
 		if _, err := io.ReadFull(r, b); err != nil {
 			return Tensor{}, fmt.Errorf("tensor %q: the file ends inside its values", e.name)
 		}
-		if e.DType == "F32" { // what we write, and nearly all there is
+		if e.DType == "F32" { // Save writes F32, as do nearly all other writers.
 			copy(dtype.Bytes(dst), b)
 			continue
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// ReadIntegers reads a tensor of a safetensors file as the whole numbers that it holds, which float32 could not tell
-// apart from 2^24 on.
+// ReadIntegers reads a tensor of a safetensors file as exact integers. The other readers convert to float32, which cannot tell
+// integers apart from 2^24 on.
 func ReadIntegers(path, name string) ([]int64, error) {
 	f, size, err := disk.Open(path)
 	if err != nil {
@@ -61,7 +61,7 @@ func readIntegers(r io.Reader, size int64, name string) ([]int64, error) {
 		case e.DType == "F64":
 			v = math.Float64frombits(u)
 		}
-		if v != math.Trunc(v) { // NaN too
+		if v != math.Trunc(v) { // This also catches NaN.
 			return nil, fmt.Errorf("%q has the value %v at place %d; it must have whole numbers", name, v, i)
 		}
 		if limit := exact(e.DType); math.Abs(v) >= limit {
@@ -72,7 +72,7 @@ func readIntegers(r io.Reader, size int64, name string) ([]int64, error) {
 	return out, nil
 }
 
-// exact is the smallest whole number that another one turns into as a number of a type.
+// exact returns the magnitude from which a data type can no longer tell neighbouring integers apart.
 func exact(dtype string) float64 {
 	switch dtype {
 	case "F16":

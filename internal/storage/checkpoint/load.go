@@ -19,8 +19,8 @@ import (
 // what is wrong with it.
 func Load(folder string) (Manifest, map[string][]Tensor, error) { return LoadInto(folder, nil) }
 
-// LoadInto is Load without a second copy of large tensors: one whose name and length are those of a slice in dst is read into
-// that slice. After an error the contents of dst are undefined.
+// LoadInto is like Load, but avoids a second copy of large tensors: a tensor with the name and length of a slice in dst is read
+// into that slice. After an error the contents of dst are undefined.
 func LoadInto(folder string, dst map[string][]float32) (Manifest, map[string][]Tensor, error) {
 	groups := map[string][]Tensor{}
 	m, err := read(folder, func(group string, r io.Reader, size int64) (err error) {
@@ -59,6 +59,7 @@ func read(folder string, take func(group string, r io.Reader, size int64) error)
 	return m, nil
 }
 
+// read passes the content of the file at path to take, and checks its size and hash against want.
 func (want File) read(path string, take func(r io.Reader) error) error {
 	f, size, err := disk.Open(path)
 	if err != nil {
@@ -92,7 +93,8 @@ func ReadFile(path string) ([]Tensor, error) {
 	return tensors, nil
 }
 
-// unread goes on a sentence about a file that the system does not give, or about the folder if it is the manifest.
+// unread rewords a file system error to continue a sentence about the file, as in "is missing". For the manifest, the sentence
+// is about the checkpoint's folder. Other errors are returned unchanged.
 func unread(err error) error {
 	var p *fs.PathError
 	if !errors.As(err, &p) {

@@ -13,11 +13,12 @@ import (
 	"strings"
 )
 
-// Format is the version of the manifest that this package writes, and the newest it reads. More keys need no new version, as long as
-// those who do not know them may ignore them.
+// Format is the version of the manifest that this package writes, and the newest it reads. A new key needs no new version, as long
+// as older releases may ignore it.
 const Format = 1
 
-// ErrNewer says that a newer version has written a checkpoint. It is whole, and nothing here replaces or deletes it.
+// ErrNewer says that a newer release has written a checkpoint. Such a checkpoint counts as intact, and this package neither
+// replaces nor deletes it.
 var ErrNewer = errors.New("a newer metrix is needed")
 
 const (
@@ -33,35 +34,36 @@ type Manifest struct {
 	Run        string            `json:"run"`
 	RecipeHash string            `json:"recipe_hash"`
 	Recipe     string            `json:"recipe"` // canonical YAML
-	Step       int64             `json:"step"`   // updates applied
+	Step       int64             `json:"step"`   // optimizer steps applied
 	Seed       uint64            `json:"seed"`
-	Metrics    json.RawMessage   `json:"metrics,omitempty"` // of the evaluation at this step
-	Files      map[string]File   `json:"files"`             // by file name, "model.safetensors"
+	Metrics    json.RawMessage   `json:"metrics,omitempty"` // scores of the evaluation at this step
+	Files      map[string]File   `json:"files"`             // Files is indexed by file name, such as "model.safetensors".
 	Extra      map[string]string `json:"extra,omitempty"`
 
-	// Continues tells Save whether a run of another recipe comes to the same state at this step; nil if none does.
+	// Continues tells Save whether a run with another recipe reaches the same state at this step. It is nil if no other recipe does.
 	Continues func(recipe string) bool `json:"-"`
 	// Progress, if not nil, receives a copy of every tensor file while Save writes it.
 	Progress io.Writer `json:"-"`
 }
 
-// TrainedOn is the key in Manifest.Extra of the classes that the network was trained on, see dataset.Split.ClassDigest.
+// TrainedOn is the key in Manifest.Extra for the digest of the classes that the network was trained on; see
+// dataset.Split.ClassDigest.
 const TrainedOn = "classes"
 
-// Engine is the key in Manifest.Extra of the description of the engine xla, if that has computed the checkpoint. Version 0.1.0 did not
-// write it. OtherEngine is what is said when that engine resumes from a checkpoint with another description, or none.
+// Engine is the key in Manifest.Extra for the description of the engine xla, if that engine computed the checkpoint. Version 0.1.0
+// did not write the key. OtherEngine is the message for when xla resumes from a checkpoint with another description, or none.
 const (
 	Engine      = "engine"
 	OtherEngine = "the checkpoint is of an earlier version of the engine xla, or of other hardware or libraries; training resumes from it, but rounds differently from here on"
 )
 
-// File is what a file of the checkpoint must be.
+// File is the expected hash and size of a file of the checkpoint.
 type File struct {
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
 }
 
-// validGroup is what a group of tensors may be called; it becomes a file name.
+// validGroup matches the allowed names of a group of tensors. The name becomes a file name.
 var validGroup = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,63}$`)
 
 func (m *Manifest) check() error {
@@ -97,7 +99,7 @@ func readManifest(folder string) (Manifest, error) {
 }
 
 func decodeManifest(src []byte) (Manifest, error) {
-	// The format comes first: a newer one may have other types under the same keys.
+	// The format is decoded first, since a newer format may have other types under the same keys.
 	var version struct{ Format int }
 	if err := json.Unmarshal(src, &version); err != nil {
 		return Manifest{}, fmt.Errorf("its %s is not valid JSON: %w", manifestName, err)

@@ -16,8 +16,8 @@ import (
 // An object store has neither folders that can be renamed nor a disk to sync: there, a checkpoint exists once its
 // manifest does, which is written last and deleted first.
 
-// Publish copies a checkpoint, which Save has returned, to the folder dir of a store. Of it and the older ones there
-// the newest keep stay. Two writers cannot harm each other: what they write for a step is the same to the last bit.
+// Publish copies a checkpoint, whose folder Save has returned, to the folder dir of a store. Of this checkpoint and the older ones
+// there, only the newest keep stay. Two writers cannot harm each other: what they write for a step is the same to the last bit.
 func Publish(ctx context.Context, to *bucket.Folder, dir, folder string, keep int) error {
 	m, err := readManifest(folder)
 	if err != nil {
@@ -55,8 +55,8 @@ func stepOf(object string) int64 {
 	return -1
 }
 
-// published lists the steps of the checkpoints in the folder dir of a store, newest first, and their objects, manifests first,
-// also of those that are not whole.
+// published lists the steps of the checkpoints in the folder dir of a store, newest first. It also lists their objects, manifests
+// first, including the objects of incomplete checkpoints.
 func published(ctx context.Context, in *bucket.Folder, dir string) (steps []int64, files []string, err error) {
 	objects, err := in.List(ctx, path.Join(dir, "step-"))
 	for _, o := range objects {
@@ -73,8 +73,8 @@ func published(ctx context.Context, in *bucket.Folder, dir string) (steps []int6
 	return steps, files, err
 }
 
-// Newest returns the address of the newest checkpoint in the folder dir of a store, if it is of a later step than the one
-// given; otherwise it is "". It reads names alone.
+// Newest returns the address of the newest checkpoint in the folder dir of a store, if that checkpoint is later than step.
+// Otherwise it returns "". It looks only at the names of objects.
 func Newest(ctx context.Context, in *bucket.Folder, dir string, step int64) (address string, err error) {
 	steps, _, err := published(ctx, in, dir)
 	if len(steps) > 0 && steps[0] > step {
@@ -83,9 +83,9 @@ func Newest(ctx context.Context, in *bucket.Folder, dir string, step int64) (add
 	return address, err
 }
 
-// Fetch copies a checkpoint from the folder dir of a store to the same folder below to, on this machine, and returns
-// its path there: that of the newest of the steps first to last whose files have the right hashes, or "" if there is
-// none. The newer ones that it passed over are returned, too.
+// Fetch downloads a checkpoint from the folder dir of a store to the same folder below the local folder to, and returns its path
+// there. It takes the newest checkpoint of the steps first to last whose files have the right hashes; the path is "" if there is
+// none. It also returns the newer checkpoints that it skipped.
 func Fetch(ctx context.Context, from *bucket.Folder, dir, to string, first, last int64) (folder string, skipped []Skipped, err error) {
 	steps, files, err := published(ctx, from, dir)
 	for _, step := range steps {
@@ -94,12 +94,12 @@ func Fetch(ctx context.Context, from *bucket.Folder, dir, to string, first, last
 		}
 		name := path.Join(dir, folderName(step))
 		folder := filepath.Join(to, filepath.FromSlash(name))
-		for _, file := range slices.Backward(files) { // the manifest last
+		for _, file := range slices.Backward(files) { // The manifest is downloaded last.
 			if stepOf(file) == step {
 				err = errors.Join(err, from.Get(ctx, file, filepath.Join(folder, path.Base(file))))
 			}
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // otherwise a file of it is missing
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // A missing file is left to Verify.
 			return "", skipped, errors.Join(err, os.RemoveAll(folder))
 		}
 		err = nil

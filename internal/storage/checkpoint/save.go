@@ -20,21 +20,22 @@ import (
 )
 
 const (
-	temporary = ".tmp-"        // being written, or left by a save that was killed
-	retired   = disk.Discarded // being deleted
+	temporary = ".tmp-"        // prefix of a folder that is being written, or that a killed save has left
+	retired   = disk.Discarded // prefix of a folder that is being deleted
 	leftover  = time.Minute
 )
 
-// Save writes a checkpoint to dir/step-%08d (made if needed) and returns that folder. Files are
-// the tensors by group; group "model" becomes model.safetensors. Of this and the older checkpoints
-// the newest keep stay, of which this is one; the others are deleted. Later steps, which a run that
-// was started over may find, are left alone.
+// Save writes a checkpoint to dir/step-%08d, creating dir if needed, and returns that folder. files
+// has the tensors by group; group "model" becomes model.safetensors. Save keeps this checkpoint and
+// the newest keep-1 older ones, and deletes the other older ones. It leaves later steps alone, which
+// a run that was started over may find.
 //
-// On an error without a path nothing of this checkpoint is left and the others are untouched; an
-// error with a path says that it was saved but an old one could not be deleted. If dir already has
-// a valid checkpoint of the same step and recipe, that one stays and is returned: the state after a
-// step is a function of recipe and step. A damaged one is replaced; one of another recipe is an
-// error, unless m.Continues it. Only one process at a time may save to dir.
+// After an error without a path, nothing of this checkpoint is left and the others are untouched. An
+// error with a path says that the checkpoint was saved, but an old one could not be deleted. If dir
+// already has a valid checkpoint of the same step and recipe, that one stays and is returned: the
+// state after a step is a function of recipe and step. A damaged checkpoint of the step is replaced.
+// A checkpoint of another recipe is an error, unless m.Continues accepts that recipe. Only one
+// process at a time may save to dir.
 func Save(dir string, m Manifest, files map[string][]Tensor, keep int) (path string, err error) {
 	err = scratch.WithRoom(dir, func() (err error) {
 		path, err = creator(createFile).save(dir, m, files, keep)
@@ -46,7 +47,7 @@ func Save(dir string, m Manifest, files map[string][]Tensor, keep int) (path str
 	return path, err
 }
 
-// file is what saving needs of one.
+// file is the part of os.File that saving needs.
 type file interface {
 	io.Writer
 	Sync() error
@@ -180,8 +181,8 @@ func publish(dir, temp, final string) error {
 	return nil
 }
 
-// prune deletes the checkpoints older than step, except the newest keep-1 that look whole: with the
-// one of step they are keep. Damaged folders among those do not count.
+// prune deletes the checkpoints older than step, except the newest keep-1 that look whole. With the
+// checkpoint of step, keep of them remain. Damaged folders among the newest do not count.
 func prune(dir string, step int64, keep int) error {
 	found, err := list(dir)
 	if err != nil {
@@ -226,7 +227,7 @@ func removeLeftovers(dir string) {
 	}
 }
 
-// isDraftOfStep reports whether a name is a prefix and the name of a checkpoint, perhaps with a random end.
+// isDraftOfStep reports whether a name consists of a prefix, the folder name of a checkpoint, and perhaps a random suffix.
 func isDraftOfStep(name, prefix string) bool {
 	rest, found := strings.CutPrefix(name, prefix)
 	return found && draftOfStep.MatchString(rest)
@@ -234,7 +235,7 @@ func isDraftOfStep(name, prefix string) bool {
 
 var draftOfStep = regexp.MustCompile(`^step-[0-9]{8,18}(-[0-9A-Z]+)?$`)
 
-// lastWrite is when a folder or a file in it was last written to; now if that cannot be told.
+// lastWrite returns when a folder or a file in it was last modified, or the current time if that is unknown.
 func lastWrite(folder string) (last time.Time) {
 	err := filepath.WalkDir(folder, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil {

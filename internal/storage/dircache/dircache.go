@@ -1,7 +1,8 @@
-// Package dircache lists each folder once, and many at a time, since every call to a network file system waits for its server.
+// Package dircache lists each folder once, and many folders concurrently, since every call to a network file system waits for
+// its server.
 //
-// A Cache holds listings, and never looks at a folder again. It therefore lives no longer than one command, or one call of the Go API.
-// A Scan uses it under a context: it reports progress, and fails once the context has ended.
+// A Cache holds listings, and never looks at a folder again. It therefore lives no longer than one command, or one call of the
+// Go API. A Scan uses a Cache under a context: it reports progress, and fails once the context is done.
 package dircache
 
 import (

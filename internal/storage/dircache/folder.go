@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// folder is a listing. An entry takes 12 bytes beside its name.
+// folder is the listing of a folder. An entry takes 12 bytes besides its name.
 type folder struct {
 	id      ID
 	names   string
@@ -21,8 +21,9 @@ type folder struct {
 }
 
 type entry struct {
-	end  uint32      // end is that of its name in folder.names.
+	end  uint32      // end is the offset in folder.names at which the entry's name ends.
 	kind fs.FileMode // kind has the type bits.
+	// memo caches what was learnt about the file after the listing; see the flags followed and sniffed.
 	memo atomic.Uint32
 }
 
@@ -46,8 +47,9 @@ func (f *folder) name(i int) string {
 	return f.names[f.entries[i-1].end:f.entries[i].end]
 }
 
-// find returns the place of a name, or -1. absent says that no file system would find it either: some ignore case or the encoding of
-// accents, and some do not list folders such as .snapshot.
+// find returns the index of a name among the entries, or -1. absent says that no file system would find the name either. A name
+// that is not listed may still exist: some file systems ignore case or the encoding of accents, and some hide folders such as
+// .snapshot.
 func (f *folder) find(name string) (place int, absent bool) {
 	absent = !strings.HasPrefix(name, ".") && utf8.RuneCountInString(name) == len(name)
 	i := sort.Search(len(f.entries), func(i int) bool { return compareFolded(f.name(i), name) >= 0 })

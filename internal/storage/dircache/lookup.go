@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// entry returns the listing that has a path, and its place there. The listing is nil if there is none.
+// entry returns the cached listing that has a path, and the path's index in it. The listing is nil if there is none.
 func (s *Scan) entry(name string) (*folder, int) {
 	if s == nil {
 		return nil, 0
@@ -65,7 +65,8 @@ func (s *Scan) Type(name string) (kind fs.FileMode, known bool) {
 	return fs.FileMode(memo).Type(), memo&followed != 0
 }
 
-// Sniff returns what read makes of a file's first bytes. For a listed file, it is called only until it has succeeded.
+// Sniff returns the result of read, which classifies a file by its first bytes. For a listed file, the first successful result is
+// cached, and read is not called again.
 func (s *Scan) Sniff(name string, read func() (result byte, ok bool)) byte {
 	memo := new(atomic.Uint32)
 	if parent, place := s.entry(name); parent != nil {
@@ -81,10 +82,10 @@ func (s *Scan) Sniff(name string, read func() (result byte, ok bool)) byte {
 	return result
 }
 
-// ID is the same for all paths to a folder. It is zero if it is not known.
+// ID identifies a folder, and is the same for all paths to it. The zero ID means unknown.
 type ID struct{ device, inode uint64 }
 
-// ID returns that of a folder.
+// ID returns the ID of a folder.
 func (s *Scan) ID(dir string) ID {
 	if s != nil {
 		if f := s.cache.get(s.absolute(dir)); f != nil {

@@ -28,12 +28,12 @@ type Scan struct {
 	working, resolved string // These are the working folder, with its links and without.
 }
 
-// Begin begins a scan with the cache of a context, or with its own. The caller ends it.
+// Begin begins a scan with the cache of a context, or else with a new cache. The caller must call End.
 func Begin(ctx context.Context) *Scan {
 	s := &Scan{ctx: ctx, phase: progress.LoggedGrowing("folders listed or files identified")}
 	s.cache = With(ctx, new(Cache)).Value(contextKey{}).(*Cache)
 	s.open = func(dir string) (fs.ReadDirFile, error) { return os.OpenFile(dir, os.O_RDONLY|onlyFolders, 0) }
-	s.working, _ = os.Getwd() // Without one, relative paths will do.
+	s.working, _ = os.Getwd() // Without a working folder, relative paths will do.
 	s.resolved, _ = syscall.Getwd()
 	return s
 }
@@ -41,7 +41,7 @@ func Begin(ctx context.Context) *Scan {
 // End ends the display of progress.
 func (s *Scan) End() { s.phase.End() }
 
-// Err is that of the context. Once it is not nil, what callers have concluded from errors is void.
+// Err returns the error of the scan's context. Once it is not nil, callers must discard what they have concluded from other errors.
 func (s *Scan) Err() error {
 	if s == nil {
 		return nil
@@ -60,14 +60,15 @@ func (s *Scan) absolute(name string) string {
 	return filepath.Join(s.working, name)
 }
 
-// Each calls ask, which waits for the disk, with the numbers below n, many at a time. It stops when the context ends.
+// Each calls ask for every index below n, up to InFlight at a time, since ask waits for the disk. It stops when the context is
+// done.
 func (s *Scan) Each(n int, ask func(i int)) {
 	if s == nil {
 		parallel.For(1, n, func(_, i int) { ask(i) })
 		return
 	}
 	s.phase.Add(0, n)
-	_ = parallel.Each(s.ctx, InFlight, n, func(i int) error { // Err has the only error.
+	_ = parallel.Each(s.ctx, InFlight, n, func(i int) error { // The only error is the context's, which Err returns.
 		ask(i)
 		s.phase.Add(1, 0)
 		return nil
@@ -101,9 +102,9 @@ func (s *Scan) ReadDir(dir string) ([]fs.DirEntry, error) {
 	return f.dirEntries(dir), nil
 }
 
-// withNextSiblings returns a folder, and the next ones beside it if a caller seems to go through them all.
+// withNextSiblings returns a folder, and also its next siblings if the caller seems to go through all of them.
 func (s *Scan) withNextSiblings(dir string) []string {
-	const splits = 4 // A caller that asks for no more may want only these.
+	const splits = 4 // A caller that asks for at most this many subfolders may want only those.
 	dirs := []string{dir}
 	parent, place := s.entry(dir)
 	if parent == nil || parent.asked.Add(1) <= splits {
@@ -120,7 +121,7 @@ func (s *Scan) withNextSiblings(dir string) []string {
 
 // list returns a folder from the cache or the disk.
 func (s *Scan) list(dir string) (*folder, error) {
-	const entriesPerCall = 512 // Between two calls, a huge folder shows progress and notices the end of the context.
+	const entriesPerCall = 512 // Between two calls, the scan of a huge folder shows progress and notices cancellation.
 	key := s.absolute(dir)
 	if f := s.cache.get(key); f != nil || s.Err() != nil {
 		return f, s.Err()

@@ -39,7 +39,7 @@ func Head(path string) []byte {
 	}
 	defer f.Close()
 	head := make([]byte, 512)
-	n, _ := io.ReadFull(f, head) // a shorter file has fewer
+	n, _ := io.ReadFull(f, head) // A shorter file gives fewer bytes.
 	return head[:n]
 }
 

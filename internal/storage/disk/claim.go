@@ -9,7 +9,7 @@ import (
 )
 
 // Claim keeps other commands from writing path until release is called or the process ends. It does not wait: its only error
-// is that another one has the claim. The lock is held on a hidden file beside path, since path itself is replaced when it is
+// is that another command has the claim. The lock is held on a hidden file beside path, since path itself is replaced when it is
 // written. Where that file cannot be made or locked, as on a file system without locks, nobody is kept out.
 func Claim(path string) (release func(), err error) {
 	if isStream(path) {
@@ -17,12 +17,12 @@ func Claim(path string) (release func(), err error) {
 	}
 	target, _, err := outputOf(path)
 	if err != nil {
-		target = path // whoever writes there meets the error, too
+		target = path // The write that follows meets the same error.
 	}
 	name := filepath.Join(filepath.Dir(target), unfinished+filepath.Base(target)+".lock.tmp")
 	for {
 		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o666)
-		if os.IsPermission(err) { // it may be that of another user
+		if os.IsPermission(err) { // The lock file may belong to another user.
 			f, err = os.Open(name)
 		}
 		if err != nil {
@@ -38,7 +38,7 @@ func Claim(path string) (release func(), err error) {
 		if !removed(f) {
 			return func() { _, _ = os.Remove(name), f.Close() }, nil // a lock file that stays does no harm
 		}
-		_ = f.Close() // its last owner removed it before it was locked here
+		_ = f.Close() // The last owner removed the file before it was locked here.
 	}
 }
 
@@ -53,12 +53,13 @@ func removed(f *os.File) bool {
 func Lockable(folder string) bool {
 	f, err := os.CreateTemp(folder, unfinished+"*.tmp")
 	if err != nil {
-		return true // whoever writes there next says what is wrong
+		return true // The next write there reports what is wrong.
 	}
 	defer func() { _, _ = f.Close(), os.Remove(f.Name()) }()
 	locked, _ := TryLock(f)
 	return locked
 }
 
-// TryLock locks f until it is closed. busy says that somebody else has the lock; with neither, the file system has no locks.
+// TryLock locks f until it is closed. busy says that somebody else has the lock. If both results are false, the file system has
+// no locks.
 func TryLock(f *os.File) (locked, busy bool) { return flock.Try(f) }

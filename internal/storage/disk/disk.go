@@ -1,4 +1,5 @@
-// Package disk opens files of which only the name is known, and writes files that are there whole or not at all.
+// Package disk opens local files safely when only their names are known, and writes files atomically: whole or not at all.
+// It also handles pipes and devices as outputs, lock files, and the caches of network file systems.
 package disk
 
 import (
@@ -37,23 +38,23 @@ func Open(path string) (*os.File, int64, error) {
 	return f, info.Size(), nil
 }
 
-// unfinished begins the name of a file that Write has not finished; it ends in .tmp.
+// unfinished is the prefix of the temporary file that Write fills. The name ends in .tmp.
 const unfinished = ".new-"
 
-// Unfinished reports whether a path is that of such a file, or of the lock of Claim.
+// Unfinished reports whether a path names a temporary file of Write, or a lock file of Claim.
 func Unfinished(path string) bool {
 	name := filepath.Base(path)
 	return strings.HasPrefix(name, unfinished) && strings.HasSuffix(name, ".tmp")
 }
 
-// Write makes a file of what fill writes, in place of one that is there, or leaves everything as it was. A stream, such as /dev/null
-// or /dev/stdout, stays what it is and gets what is written. A symbolic link is replaced, and its target stays as it is: WriteOutput
-// is for files that the user names. The file keeps the permissions of the old one (owner.Inherit), and those of a new one follow the umask.
+// Write atomically creates or replaces a file with what fill writes. After an error, everything is as it was. A stream, such as
+// /dev/null or /dev/stdout, is written to and not replaced. A symbolic link is replaced, and its target stays as it is: WriteOutput
+// is for files that the user names. A replaced file keeps its permissions (owner.Inherit), and a new file's follow the umask.
 //
-// If the disk is full, the cache gives way, so that the next try can succeed.
+// If the disk is full, Write frees space in the cache (scratch.Free), so that the next try can succeed.
 func Write(path string, fill func(f *os.File) error) error { return WriteLike(path, path, fill) }
 
-// WriteLike is Write of a file that gets the permissions of a model, if that exists.
+// WriteLike is like Write, but the file gets the permissions of the file at the path model, if that exists.
 func WriteLike(path, model string, fill func(f *os.File) error) error {
 	if isStream(path) {
 		return writeStream(path, fill)
@@ -67,7 +68,7 @@ func WriteLike(path, model string, fill func(f *os.File) error) error {
 	})
 }
 
-// WritePrivate is Write of a file that only the user may read, whatever it replaces.
+// WritePrivate is like Write, but only the user may read the file, whatever it replaces.
 func WritePrivate(path string, fill func(f *os.File) error) error { return write(path, 0o600, fill) }
 
 func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err error) {
@@ -84,14 +85,15 @@ func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err erro
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // after the rename it is not there
+	defer os.Remove(f.Name()) // After the rename, there is nothing to remove.
 	if err := errors.Join(fill(f), f.Close()); err != nil {
 		return err
 	}
 	return replace(os.Rename, f.Name(), path)
 }
 
-// Rewrite is Write with a fill that can be called again. If the disk is full, it tries once more after the cache has given way.
+// Rewrite is like Write, for a fill that can be called again. If the disk is full, it retries once after freeing space in the
+// cache.
 func Rewrite(path string, fill func(f *os.File) error) error {
 	err := Write(path, fill)
 	if scratch.Full(err) && !isStream(path) {
@@ -100,10 +102,10 @@ func Rewrite(path string, fill func(f *os.File) error) error {
 	return err
 }
 
-// WriteFile is Rewrite of bytes.
+// WriteFile is like Rewrite for a byte slice.
 func WriteFile(path string, data []byte) error { return Rewrite(path, writing(data)) }
 
-// writing returns the fill of some bytes.
+// writing returns a fill function that writes data.
 func writing(data []byte) func(f *os.File) error {
 	return func(f *os.File) error {
 		_, err := f.Write(data)
@@ -111,7 +113,7 @@ func writing(data []byte) func(f *os.File) error {
 	}
 }
 
-// WriteDurably is WriteFile of a file that a power cut must not leave empty.
+// WriteDurably is like WriteFile, but syncs the file, so that a power cut cannot leave it empty.
 func WriteDurably(path string, data []byte) error {
 	return Rewrite(path, func(f *os.File) error {
 		if _, err := f.Write(data); err != nil {
@@ -121,7 +123,8 @@ func WriteDurably(path string, data []byte) error {
 	})
 }
 
-// WriteCached is WriteFile of a file of the cache, and makes its folder. It refuses to cut into the reserve of the disk.
+// WriteCached is like WriteFile for a file of the cache, and creates its folder. It refuses to cut into the disk's reserve of
+// free space.
 func WriteCached(path string, data []byte) error {
 	if err := scratch.CheckRoom(filepath.Dir(path), int64(len(data))); err != nil {
 		return err
@@ -132,18 +135,18 @@ func WriteCached(path string, data []byte) error {
 	return WriteFile(path, data)
 }
 
-// Discarded begins the name of a folder that Discard is deleting.
+// Discarded is the prefix of a folder that Discard is deleting.
 const Discarded = ".old-"
 
 // Discard deletes a folder. It is renamed first, so that it is never seen half deleted.
 //
-// NFS and SMB keep files that are open. These stay in the renamed folder, which is no error.
+// NFS and SMB keep files that are open. Those files stay in the renamed folder, which is not an error.
 func Discard(path string) error {
 	aside := filepath.Join(filepath.Dir(path), Discarded+filepath.Base(path))
 	if os.RemoveAll(aside) != nil {
 		aside += "-" + rand.Text()
 	}
-	if _, err := os.Lstat(path); err != nil { // on a read-only file system, the rename would not say that it is missing
+	if _, err := os.Lstat(path); err != nil { // On a read-only file system, the rename would not report a missing folder.
 		return err
 	}
 	if err := os.Rename(path, aside); err != nil {

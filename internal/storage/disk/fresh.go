@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// Fresh returns its path, once this machine sees whether another has created, replaced or deleted what is there. Every read of what
-// another node writes goes through it, as in os.ReadFile(disk.Fresh(path)).
+// Fresh returns path unchanged, after making this machine see whether another machine has created, replaced or deleted the file.
+// Every read of what another node writes goes through Fresh, as in os.ReadFile(disk.Fresh(path)).
 //
 // An NFS client caches names, also missing ones, for up to a minute. It asks the server when their folder is opened (nfs(5),
 // "Close-to-open cache consistency"). The size of a file that grows is current only once that file is opened too.
@@ -20,7 +20,8 @@ func Fresh(path string) string {
 	return path
 }
 
-// revalidate opens a folder. If that seems to be missing, its own name may be cached. Other errors are left to the read that follows.
+// revalidate opens a folder, so that an NFS client refreshes the names in it. If the folder seems to be missing, that answer may be
+// cached too, so its parent is revalidated first. Other errors are left to the read that follows.
 func revalidate(open func(folder string) error, folder string) {
 	parent := filepath.Dir(folder)
 	if errors.Is(open(folder), fs.ErrNotExist) && parent != folder {
@@ -30,7 +31,7 @@ func revalidate(open func(folder string) error, folder string) {
 }
 
 func openFolder(folder string) error {
-	f, err := os.Open(folder + string(filepath.Separator)) // a pipe is then refused, and not waited for
+	f, err := os.Open(folder + string(filepath.Separator)) // With the separator, a pipe is refused instead of blocking.
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// Text is a file's name or path as text. Archives from other systems unpack to names that are not UTF-8, which spoil
-// every file that they are written to: each such byte is written as in addresses, M%FCnchen.jpg.
+// Text returns a file's name or path as valid UTF-8. Archives from other systems unpack to names that are not UTF-8, which spoil
+// every file that they are written to. Each invalid byte is therefore percent-encoded, as in M%FCnchen.jpg.
 func Text(path string) string {
 	if utf8.ValidString(path) {
 		return path
@@ -26,8 +26,8 @@ func Text(path string) string {
 	return b.String()
 }
 
-// Find returns the path of the file that a text stands for: the text itself, or the name that Text made it of, if
-// there is such a file alone.
+// Find reverses Text. It returns the raw path from which Text made text, if a file has that path and none has the path text itself.
+// Otherwise it returns text.
 func Find(text string) string {
 	if !strings.Contains(text, "%") {
 		return text

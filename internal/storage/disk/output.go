@@ -14,8 +14,8 @@ import (
 // mostLinks is how many symbolic links Linux follows in a path.
 const mostLinks = 40
 
-// WriteOutput is Rewrite of a file that the user has named. A symbolic link stays, and its target is replaced. If the target is
-// read-only, as in a store of DVC or git-annex, the link is replaced, and the default log says so.
+// WriteOutput is like Rewrite, for a file that the user has named. A symbolic link stays, and its target is replaced. If the target
+// is read-only, as in a store of DVC or git-annex, the link is replaced, and the default log says so.
 func WriteOutput(path string, fill func(f *os.File) error) error {
 	if isStream(path) {
 		return Write(path, fill)
@@ -31,7 +31,7 @@ func WriteOutput(path string, fill func(f *os.File) error) error {
 	return err
 }
 
-// WriteOutputFile is WriteOutput of bytes.
+// WriteOutputFile is like WriteOutput for a byte slice.
 func WriteOutputFile(path string, data []byte) error { return WriteOutput(path, writing(data)) }
 
 // outputOf returns the file that WriteOutput replaces, and the read-only target of a link that it spares, or "".
@@ -43,7 +43,8 @@ func outputOf(path string) (file, spared string, err error) {
 	return target, "", err
 }
 
-// isReadOnly reports whether there is a file that this user may not write or replace. Without any write bit, that includes root.
+// isReadOnly reports whether there is a file that this user may not write or replace. A file without any write bit counts as
+// read-only even for root.
 func isReadOnly(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {

@@ -26,7 +26,7 @@ func modeInPlaceOf(path string) fs.FileMode {
 	return 0o600 | readers | readers>>1
 }
 
-// Replace moves a file in the place of another, which readers may have open. Links and permissions are treated as by Write.
+// Replace renames a file over another, which readers may have open. Links and permissions are treated as by Write.
 func Replace(from, to string) error {
 	f, err := os.Open(from)
 	if err != nil {
@@ -44,8 +44,8 @@ func Replace(from, to string) error {
 // replaceTries bounds the renames of replace, whose pauses add up to 2.5 s.
 const replaceTries = 9
 
-// replace renames a file over another. On an SMB share, Linux before 6.17 fails if a reader has the target open, says that it does not
-// exist, and deletes it. The name is free once the reader has closed the file, so the rename is repeated.
+// replace renames a file over another. On an SMB share, if a reader has the target open, Linux before 6.17 fails with "does not
+// exist" and deletes the target. The name is free once the reader has closed the file, so the rename is retried.
 func replace(rename func(from, to string) error, from, to string) error {
 	err := rename(from, to)
 	for try := 1; try < replaceTries && errors.Is(err, fs.ErrNotExist); try++ {

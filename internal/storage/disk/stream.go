@@ -13,34 +13,35 @@ import (
 
 // A stream is a device, a pipe or an open descriptor, such as /dev/stdout. It is written to, and never replaced.
 
-// descriptor is an open file of a process, which its path names by a number.
+// descriptor is a file descriptor of a process, as named by a path such as /proc/123/fd/1.
 type descriptor struct {
 	path   string
 	number int
-	own    bool // of this process
+	own    bool // own says that the descriptor belongs to this process.
 }
 
-// descriptorFolder matches the folders that list descriptors, without their links: Linux has one for each process and thread.
+// descriptorFolder matches the folders that list descriptors, with links resolved. Linux has such a folder for each process and
+// thread.
 var descriptorFolder = regexp.MustCompile(`^(/proc/[0-9]+)(/task/[0-9]+)?/fd$|^/dev/fd$`)
 
-// descriptorAt returns the descriptor whose entry a path is, or nil.
+// descriptorAt returns the descriptor that a path names directly, or nil.
 func descriptorAt(path string) *descriptor {
 	dir, name := filepath.Split(path)
 	number, err := strconv.Atoi(name)
 	if err != nil || number < 0 {
 		return nil
 	}
-	dir, _ = filepath.EvalSymlinks(dir + ".") // a missing folder lists none
+	dir, _ = filepath.EvalSymlinks(dir + ".") // A missing folder lists no descriptors.
 	dir, _ = filepath.Abs(dir)
 	match := descriptorFolder.FindStringSubmatch(dir)
 	if match == nil {
 		return nil
 	}
-	self, _ := filepath.EvalSymlinks("/proc/self") // its number is that in the namespace of /proc
+	self, _ := filepath.EvalSymlinks("/proc/self") // This gives the process ID in the namespace of /proc.
 	return &descriptor{path, number, match[1] == "" || match[1] == self}
 }
 
-// descriptorOf is descriptorAt for a path that may lead there by links.
+// descriptorOf is like descriptorAt, but follows symbolic links first.
 func descriptorOf(path string) *descriptor {
 	target, err := followLinks(path)
 	if err != nil {
@@ -67,8 +68,8 @@ func openStream(path string) (*os.File, error) {
 	return os.OpenFile(d.path, os.O_WRONLY|os.O_APPEND, 0)
 }
 
-// writeStream writes what fill writes to a stream. A fill may seek and sync, as a pipe or a log cannot, so it gets a nameless file
-// where one can be made.
+// writeStream sends what fill writes to a stream. fill may seek and sync, which a pipe or a log does not allow, so it writes to an
+// unnamed temporary file if one can be made.
 func writeStream(path string, fill func(f *os.File) error) error {
 	stream, err := openStream(path)
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
-// Unshare gives a path a copy of its own, if it is a symbolic link or its file has other hard links. It precedes writes in place, which
-// would also change the run or the index from which this one was copied. A file that a process has locked stays shared, so that the
-// lock goes on keeping others out.
+// Unshare replaces a symbolic link, or a file with other hard links, by a private copy. Call it before a write in place, which
+// would otherwise also change the run or the index from which the file was linked. A file that a process has locked stays
+// shared, so that the lock goes on keeping others out.
 func Unshare(path string) error {
 	info, err := os.Lstat(path)
 	if err != nil || !isLink(path) && (!info.Mode().IsRegular() || !scratch.HasOtherNames(info)) || isStream(path) {

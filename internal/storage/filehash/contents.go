@@ -2,8 +2,9 @@ package filehash
 
 import "slices"
 
-// contentsBudget is the number of bytes of files that a Table keeps in memory. They serve the images that a process looks at again: the
-// samples for its estimates, and those of its report. The first files stay, as every stage reads them in about the same order.
+// contentsBudget is the number of bytes of file contents that a Table keeps in memory. The contents serve the images that a
+// process reads again: the samples for its estimates and for its report. The first files stay, as every stage reads in about the
+// same order.
 const contentsBudget = 64 << 20
 
 // Keep stores a copy of a file's contents, if the budget allows it. MarshalText leaves contents out.

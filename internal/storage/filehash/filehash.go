@@ -1,5 +1,5 @@
-// Package filehash remembers the SHA-256 of files that were read, so that they need not be read again to identify them. A file is known by
-// its path and its metadata: one that was written to or replaced is another file.
+// Package filehash remembers the SHA-256 of files that were read, so that they need not be read again to identify them. A file is
+// known by its path and its metadata, so a file that was modified or replaced counts as another file.
 package filehash
 
 import (
@@ -27,7 +27,7 @@ func KeyOf(path string, metadata ...int64) Key {
 // Entry is what is known of a file's contents.
 type Entry struct {
 	Hash [sha256.Size]byte
-	WebP bool // it is an image of that format, whatever its name
+	WebP bool // WebP says that the file is a WebP image, whatever its name.
 }
 
 // Table has the hashes of files. The zero value is empty, and it is safe for concurrent use.
@@ -35,7 +35,7 @@ type Table struct {
 	mu      sync.Mutex
 	entries map[Key]Entry
 
-	contents  map[Key][]byte // of some files, see Keep
+	contents  map[Key][]byte // contents has the bytes of some files; see Keep.
 	keptBytes int
 }
 
@@ -92,7 +92,8 @@ type record struct {
 
 type contextKey struct{}
 
-// With returns a context that makes dataset.NewFiles use a table, which may be nil. So do all copies of that set from then on.
+// With returns a context that makes dataset.NewFiles use a table, which may be nil. All copies of the set that NewFiles is given
+// use the table from then on.
 func With(ctx context.Context, t *Table) context.Context {
 	return context.WithValue(ctx, contextKey{}, t)
 }

@@ -4,8 +4,8 @@ package flock
 
 import "os"
 
-// Try has no lock to give on systems without flock.
+// Try always reports that there are no locks, on systems without flock.
 func Try(*os.File) (locked, busy bool) { return false, false }
 
-// TryShared has none either.
+// TryShared always reports that there are no locks, on systems without flock.
 func TryShared(*os.File) (locked, busy bool) { return false, false }

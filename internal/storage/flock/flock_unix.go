@@ -8,10 +8,11 @@ import (
 	"syscall"
 )
 
-// Try locks f for this descriptor alone. busy says that somebody else has a lock; with neither, the file system has no locks.
+// Try takes an exclusive lock on f. busy says that somebody else has a lock. If both results are false, the file system has no
+// locks.
 func Try(f *os.File) (locked, busy bool) { return try(f, syscall.LOCK_EX) }
 
-// TryShared is Try of a lock that several may have.
+// TryShared is like Try, but takes a shared lock.
 func TryShared(f *os.File) (locked, busy bool) { return try(f, syscall.LOCK_SH) }
 
 func try(f *os.File, kind int) (locked, busy bool) {

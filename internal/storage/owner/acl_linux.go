@@ -21,6 +21,6 @@ func copyACL(f *os.File, path string) {
 	list := make([]byte, size)
 	size, err = unix.Getxattr(path, name, list)
 	if err == nil && size <= len(list) {
-		_ = unix.Fsetxattr(int(f.Fd()), name, list[:size], 0) // the mode follows in any case
+		_ = unix.Fsetxattr(int(f.Fd()), name, list[:size], 0) // The caller sets the mode in any case.
 	}
 }

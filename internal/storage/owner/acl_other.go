@@ -4,5 +4,5 @@ package owner
 
 import "os"
 
-// copyACL knows only the access control lists of Linux.
+// copyACL does nothing, since only the access control lists of Linux are supported.
 func copyACL(*os.File, string) {}

@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 )
 
-// Mine reports whether this user owns what is at a path. A link counts for itself.
+// Mine reports whether this user owns what is at a path. It does not follow a symbolic link.
 //
-// Some file systems record another owner than the user's id, as NFS does for root and SMB for everybody. There, what belongs to
-// the owner of a new folder beside it is the user's.
+// Some file systems record another owner than the user's ID, as NFS does for root and SMB for everybody. There, a file counts as
+// the user's if it has the same owner as a folder that the user creates beside it.
 func Mine(path string) bool {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -30,21 +30,21 @@ func Mine(path string) bool {
 	return user == maker
 }
 
-// sample describes a private folder that this user makes in a parent. It is nil if none can be made.
+// sample creates and removes a private folder in parent, and returns its metadata. It returns nil if no folder can be made.
 func sample(parent string) fs.FileInfo {
 	dir, err := os.MkdirTemp(parent, ".owner-")
 	if err != nil {
 		return nil
 	}
 	defer os.Remove(dir)
-	info, _ := os.Lstat(dir) // or else nil
+	info, _ := os.Lstat(dir) // info is nil after an error.
 	return info
 }
 
 // Private reports whether a path is a folder of this user, not a link, and as closed to others as its file system allows.
 //
-// With fsGroup, Kubernetes opens all files of a volume to a group at each mount, and chmod -R may have let everybody read them. Private
-// closes such a folder again, unless another user has put something into it, or everybody could have.
+// With fsGroup, Kubernetes opens all files of a volume to a group at each mount, and chmod -R may have let everybody read them.
+// Private restores the mode 0700 of such a folder, unless another user has put something into it, or everybody could write to it.
 func Private(path string) bool {
 	info, err := os.Lstat(path)
 	if err != nil || !info.IsDir() || !Mine(path) {
@@ -118,8 +118,8 @@ func Same(a, b string) bool {
 	return userA == userB
 }
 
-// Name returns the path for work in progress: base+suffix, or base.UID+suffix if another user has left that and this one cannot
-// take it over. Once the second exists, it stays the answer, so that a repeated command finds its work.
+// Name returns the path for work in progress. It is base+suffix, or base.UID+suffix if another user has left base+suffix and this
+// user cannot take it over. Once base.UID+suffix exists, it stays the answer, so that a repeated command finds its work.
 func Name(base, suffix string) string {
 	usual := base + suffix
 	own := fmt.Sprintf("%s.%d%s", base, os.Geteuid(), suffix)
@@ -135,8 +135,8 @@ func Name(base, suffix string) string {
 	return usual
 }
 
-// Inherit gives an open file or folder the mode and the access control list of what is at a path, and its owner and group where this
-// user may. If nothing is there, or the file system has no permissions, f stays as it is.
+// Inherit gives an open file or folder the mode and the access control list of what is at a path, and also its owner and group
+// where this user may set them. If nothing is there, or the file system has no permissions, f stays as it is.
 func Inherit(f *os.File, path string) {
 	old, errOld := os.Stat(path)
 	now, errNow := f.Stat()
@@ -146,11 +146,11 @@ func Inherit(f *os.File, path string) {
 	user, group := ids(old)
 	nowUser, nowGroup := ids(now)
 	if group != nowGroup {
-		_ = f.Chown(-1, group) // only a member may
+		_ = f.Chown(-1, group) // Only a member of the group may do this.
 	}
 	copyACL(f, path)
 	_ = f.Chmod(old.Mode() &^ fs.ModeSetuid)
 	if user != nowUser {
-		_ = f.Chown(user, -1) // only root may
+		_ = f.Chown(user, -1) // Only root may do this.
 	}
 }

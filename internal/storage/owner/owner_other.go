@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// ids takes every file for this user's where there are no numeric owners.
+// ids attributes every file to this user, on systems without numeric owners.
 func ids(fs.FileInfo) (user, group int) { return os.Geteuid(), os.Getegid() }
 
-// CanWrite assumes so where there is no access(2).
+// CanWrite always reports true, on systems without access(2).
 func CanWrite(string) bool { return true }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Begun reports whether the folder has a part of the job, which must replace no result.
+// Begun reports whether the job's folder has a part of the job. It works only for a job that replaces no earlier result.
 func (j Job) Begun(ctx context.Context) (bool, error) {
 	f, err := Open(ctx, j.Address)
 	if err != nil {

@@ -34,7 +34,7 @@ func (b bucketProtocol) commit(ctx context.Context, c commit) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	ctx = context.WithoutCancel(ctx) // A signal would leave the intent. The client's patience bounds each request.
+	ctx = context.WithoutCancel(ctx) // Cancellation would leave the intent behind. The client's timeouts bound each request.
 	intent := c.plan.newIntent()
 	if err := b.writeMark(ctx, intent, ""); err != nil {
 		return err

@@ -32,7 +32,7 @@ func (f *Folder) commit(ctx context.Context, base, m *Manifest) error {
 	})
 }
 
-// versionOf returns the version of the manifest's file, provided that it is still base.
+// versionOf returns the version of the manifest's file. It fails with an ErrOvertaken if the current manifest is no longer base.
 func (f *Folder) versionOf(ctx context.Context, base *Manifest) (string, error) {
 	m, err := f.reread(ctx, base)
 	switch {

@@ -18,7 +18,7 @@ type Folder struct {
 	files    vfs.Folder
 	protocol protocol
 
-	guard func(context.Context) error // guard, if not nil, can refuse a file of Write once it is filled.
+	guard func(context.Context) error // guard, if not nil, is called after Write has filled a file, and can refuse the file.
 }
 
 // protocol has the steps in which tasks rely on links and renames on a disk, and on conditional writes in a bucket.
@@ -76,7 +76,7 @@ func (f *Folder) Write(ctx context.Context, name string, fill func(*os.File) err
 	})
 }
 
-// Remove deletes files, of which some may be gone.
+// Remove deletes files. A file that is already gone is not an error.
 func (f *Folder) Remove(ctx context.Context, names ...string) error {
 	return f.files.Remove(ctx, names...)
 }

@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// Job is a result in parts. All its tasks must give the same ID, Parts and Ext.
+// Job describes how to write a result in parts. All its tasks must give the same ID, Parts and Ext.
 type Job struct {
-	Address string // of the folder
-	ID      string // covers all that decides the content of the parts: the model, the options and the data
-	Parts   int    // from 1 to MaxParts
-	Ext     string // of the parts' names: a dot, and lower-case letters or digits
+	Address string // Address is the path or the bucket address of the result's folder.
+	ID      string // ID must cover all that decides the content of the parts: the model, the options and the data.
+	Parts   int    // Parts is the number of parts, from 1 to MaxParts.
+	Ext     string // Ext is the extension of the parts: a dot, and lower-case letters or digits.
 
 	// Write writes one part. It may seek, and must not close the file. Its context ends if another task delivers the part.
 	Write func(ctx context.Context, part int, f *os.File) error
@@ -26,19 +26,19 @@ type Job struct {
 	Beside []string
 
 	// Published, if not nil, makes the parts temporary. Finish then publishes the result elsewhere, and the folder gets no manifest.
-	// Published reports whether a task has done that. Its error is an ErrOvertaken if another result has appeared there.
+	// Published reports whether a task has published the result. Its error is an ErrOvertaken if another result has appeared there.
 	Published func(context.Context) (bool, error)
 
-	Replaces  *Manifest // the result that the job may replace, or nil
-	Anew      bool      // it does so even if that has the same ID
-	Supersede bool      // unfinished parts of other jobs are deleted at the end, and are no reason to refuse
+	Replaces  *Manifest // Replaces is the result that the job may replace, or nil.
+	Anew      bool      // Anew makes the job replace that result even if it has the same ID.
+	Supersede bool      // Supersede accepts unfinished parts of other jobs in the folder, and deletes them at the end.
 
-	Progress func(finished, total int)        // may be nil; it is told of the parts of all tasks
-	Note     func(format string, args ...any) // may be nil; it is told what a user should know
-	Patience time.Duration                    // for other tasks to begin their parts; 0 means 5 s
+	Progress func(finished, total int)        // Progress, if not nil, gets the number of parts that all tasks have finished.
+	Note     func(format string, args ...any) // Note, if not nil, gets the messages for the user.
+	Patience time.Duration                    // Patience is how long to wait for other tasks to begin their parts; 0 means 5 s.
 }
 
-// The errors of a job that meets one with another ID. The caller adds the remedy.
+// These are the errors of a job that meets a job with another ID. The caller adds the remedy.
 var (
 	ErrOther     = errors.New("holds parts of another model, of other options or of data that has changed")
 	ErrOvertaken = errors.New("was written meanwhile by a task or command with another model, other options or other data")
@@ -50,18 +50,18 @@ type Outcome struct {
 	Written  int // parts that this task has written
 }
 
-// work is a job in the hands of one task.
+// work is the state of one task while it runs a job.
 type work struct {
 	Job
 	turn    *turn
 	plan    plan
 	folder  *Folder
-	base    *Manifest // must still be current when the job is published; nil if there must be none
-	first   *state    // of the folder when the task began
+	base    *Manifest // base is the manifest that must still be current when the job is published, or nil for none.
+	first   *state    // first is the state of the folder when the task began.
 	outcome Outcome
 
 	recent []string // the files that the task has written since it last found the job unpublished
-	warned bool     // of a live job with another ID
+	warned bool     // warned says that the user was warned of a running job with another ID.
 }
 
 func (j Job) hash() string { return hashOf(j.Ext + " " + j.ID) }
@@ -118,7 +118,7 @@ func (w *work) choosePlan(ctx context.Context) (err error) {
 		w.plan = w.base.plan()
 	case !replaces:
 		return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
-	case w.base.Job != "" || w.base.ID == w.plan.hash: // Otherwise an update of an earlier release continues under its names.
+	case w.base.Job != "" || w.base.ID == w.plan.hash: // Otherwise this job continues an update of an earlier release, under that release's names.
 		w.plan.hash = hashOf(w.plan.hash + w.base.ID + w.base.Commit)
 	}
 	m := &Manifest{Format: manifestFormat, ID: w.plan.hash, Job: w.hash()}
@@ -129,7 +129,7 @@ func (w *work) choosePlan(ctx context.Context) (err error) {
 	return nil
 }
 
-// repairs reports whether the job was published before the task began. It then writes only parts that somebody has removed.
+// repairs reports whether the job was published before the task began. The task then writes only parts that somebody has removed.
 func (w *work) repairs() bool { return w.base != nil && w.base.plan() == w.plan }
 
 // errPublished ends the work of a task once another has published the job.
@@ -154,9 +154,11 @@ func (w *work) checkOpen(ctx context.Context) error {
 	return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
 }
 
+// isClosed reports whether an error says that this task can no longer publish the job.
 func isClosed(err error) bool { return errors.Is(err, errPublished) || errors.Is(err, ErrOvertaken) }
 
-// leave returns the error of a task that has not published the job. Whatever has failed, it is nil if another task has.
+// leave cleans up after a task that has not published the job itself, and returns its error. Whatever has failed, the error is nil
+// if another task has published the job.
 func (w *work) leave(ctx context.Context, failure error) error {
 	closed := failure
 	if !errors.Is(failure, errPublished) {
@@ -172,8 +174,8 @@ func (w *work) leave(ctx context.Context, failure error) error {
 	return closed
 }
 
-// look lists the folder of a job that is still open. The check follows the listing, which therefore shows nothing of a cleanup, nor any
-// job that replaces this one.
+// look lists the folder of a job that can still be published. checkOpen runs after the listing, so a listing that passes shows
+// nothing of a cleanup, nor of any job that replaces this one.
 func (w *work) look(ctx context.Context) (*state, error) {
 	start := time.Now()
 	files, err := w.folder.files.List(ctx, "")
@@ -192,9 +194,9 @@ func (w *work) look(ctx context.Context) (*state, error) {
 	return s, nil
 }
 
-// checkFiles refuses a folder that a user has for something else.
+// checkFiles refuses a folder that holds the user's unrelated files.
 func (w *work) checkFiles(s *state) error {
-	begun := w.base != nil || s.missing < w.Parts || len(s.others) > 0 // otherwise even the files of Beside are somebody else's
+	begun := w.base != nil || s.missing < w.Parts || len(s.others) > 0 // Before a job has begun, even the files of Beside are somebody else's.
 	for _, name := range s.rest {
 		hidden := strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
 		if !hidden && !(begun && slices.Contains(w.Beside, name)) {
@@ -204,7 +206,7 @@ func (w *work) checkFiles(s *state) error {
 	return nil
 }
 
-// checkOthers refuses the parts of other jobs, or warns if they grow.
+// checkOthers refuses a folder with the parts of other jobs, or warns if their number grows.
 func (w *work) checkOthers(s *state) error {
 	for hash, parts := range s.others {
 		switch {

@@ -21,7 +21,7 @@ func (f *Folder) Foreign(ctx context.Context) (string, error) {
 	names, err := f.Names(ctx)
 	for _, name := range names {
 		_, ofPlan := parseEntry(name)
-		deleted := strings.HasPrefix(name, ".nfs") || strings.HasPrefix(name, ".__smb") // but still open on a network file system
+		deleted := strings.HasPrefix(name, ".nfs") || strings.HasPrefix(name, ".__smb") // These files are deleted, but still open on a network file system.
 		if !ofPlan && !deleted && name != ManifestName && name != onceName && !disk.Unfinished(name) {
 			return name, nil
 		}

@@ -26,16 +26,16 @@ type Manifest struct {
 	ID     string   `json:"id"`    // the hash of the plan, which is in the names
 	Parts  []string `json:"parts"` // the files, in order
 
-	// Earlier releases neither write nor need the following.
+	// Earlier releases neither write nor need the following fields.
 	Job      string          `json:"job,omitempty"`      // the hash of Job.ID
-	Commit   string          `json:"commit,omitempty"`   // random, if the manifest has replaced another
+	Commit   string          `json:"commit,omitempty"`   // a random ID, if the manifest has replaced another
 	Obsolete []string        `json:"obsolete,omitempty"` // the plans that this one has replaced or beaten
-	About    json.RawMessage `json:"about,omitempty"`    // what a late task must know of the result
+	About    json.RawMessage `json:"about,omitempty"`    // what a task that starts late must know about the result
 
-	// Unshared says that this task finishes the job, and has seen no sign of another one.
+	// Unshared says that this task finishes the job, and has seen no sign of another task.
 	Unshared bool `json:"-"`
 
-	version string // of its file
+	version string // the version of the manifest's file
 }
 
 func (m *Manifest) plan() plan { return plan{m.ID, len(m.Parts)} }
@@ -52,15 +52,15 @@ func (m *Manifest) Same(other *Manifest) bool {
 	return m.ID == other.ID && m.Commit == other.Commit
 }
 
-// ErrUnfinished is in the error of a result that lacks parts or its manifest.
+// ErrUnfinished matches the error of a result that lacks parts or its manifest.
 var ErrUnfinished = errors.New("unfinished")
 
-// Manifest returns the manifest of a complete result. The error is an fs.ErrNotExist if no result was begun in the folder,
-// and an ErrUnfinished that names the missing parts if one was.
-// With an ErrUnfinished, it also returns a manifest whose parts were removed, so that a job can replace it.
+// Manifest returns the manifest of a complete result. The error is an fs.ErrNotExist if no result was begun in the folder, and an
+// ErrUnfinished that names the missing parts if the result is incomplete. If parts of a published result were removed, the
+// manifest is returned with the ErrUnfinished, so that a job can replace it.
 func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 	var m *Manifest
-	for tries := 10; ; tries-- { // Each further try follows a commit.
+	for tries := 10; ; tries-- { // A retry follows only if another task has committed meanwhile.
 		files, err := f.files.List(ctx, "")
 		if err != nil {
 			return nil, err
@@ -83,9 +83,9 @@ func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 	}
 }
 
-// withoutManifest is the error of a folder with these files.
+// withoutManifest returns the error for a folder that has these files and no manifest.
 func (f *Folder) withoutManifest(files []vfs.Entry) error {
-	for _, file := range slices.Backward(files) { // Parts come after marks.
+	for _, file := range slices.Backward(files) { // In a listing, parts sort after marks.
 		if e, _ := parseEntry(file.Name); e.parts > 0 {
 			return f.unfinished(e.stateOf(files))
 		}
@@ -141,7 +141,7 @@ func (f *Folder) Current(ctx context.Context) (*Manifest, error) {
 	return m, nil
 }
 
-// reread is Current that does not download a known manifest again. That may be nil.
+// reread is like Current, but does not download the manifest again if it is still the known one. known may be nil.
 func (f *Folder) reread(ctx context.Context, known *Manifest) (*Manifest, error) {
 	if known != nil && known.version != "" {
 		o, err := f.protocol.look(ctx, ManifestName)

@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// mark is a task's file for a step. Its size tells its meaning, so that a listing is enough:
+// mark is the heartbeat file of a task for a step. A beat is beatBytes random characters. The file's size tells its meaning, so
+// that a listing is enough:
 //
 //	empty        the task has left the step
 //	a beat       it works on the step, as long as the file changes
@@ -40,7 +41,7 @@ func (w *work) mark(ctx context.Context, step int, content string) error {
 	return w.folder.protocol.writeMark(ctx, name, content)
 }
 
-// beat renews the mark of a step and calls check, until stop is called.
+// beat renews the mark of a step and calls check every beatInterval, until stop is called.
 func (w *work) beat(ctx context.Context, step int, check func(context.Context)) (stop func()) {
 	if w.turn.Alone() {
 		return func() {}
@@ -61,7 +62,8 @@ func (w *work) beat(ctx context.Context, step int, check func(context.Context)) 
 	}
 }
 
-// giveUp leaves a step to the others. They are given the error of a finish, since each would otherwise repeat it in turn.
+// giveUp leaves a step to the other tasks. If the finish has failed, the mark passes them its error, since each would otherwise
+// repeat the finish in turn.
 func (w *work) giveUp(ctx context.Context, step int, why error) {
 	if w.turn.Alone() {
 		return
@@ -76,7 +78,7 @@ func (w *work) giveUp(ctx context.Context, step int, why error) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), beatInterval)
 	defer cancel()
-	_ = w.mark(ctx, step, content) // Without it, the others wait until this task seems dead.
+	_ = w.mark(ctx, step, content) // Without the mark, the others wait until this task seems dead.
 }
 
 // failureOfFinish returns the error of a finish that has failed since this task began.
@@ -87,7 +89,7 @@ func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 			continue
 		}
 		text, _, err := w.folder.files.ReadFile(ctx, m.Name, mostBytes)
-		if err != nil || len(text) <= beatBytes { // Its task has started again.
+		if err != nil || len(text) <= beatBytes { // The mark's task has started again.
 			continue
 		}
 		err = fmt.Errorf("task %d has failed: %s", m.rank, text[beatBytes+1:])
@@ -99,7 +101,7 @@ func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 	return nil
 }
 
-// readMarks finds the sizes and versions that a listing lacks, for the steps that are not done.
+// readMarks looks up the sizes and versions of marks that the listing lacks, for the steps that are not done.
 func (w *work) readMarks(ctx context.Context, s *state) (err error) {
 	for i, m := range s.marks {
 		if m.Version != "" || m.step < w.Parts && s.finished[m.step] {

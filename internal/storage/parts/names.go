@@ -16,7 +16,7 @@ const ManifestName = "_manifest.json"
 // onceName is a file that earlier releases kept beside the parts.
 const onceName = ".once"
 
-// MaxParts is the most parts of a result.
+// MaxParts is the largest number of parts of a result.
 const MaxParts = 1_000_000
 
 // plan is what the names of one job's files have in common.
@@ -27,7 +27,7 @@ type plan struct {
 
 func hashOf(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
 
-// kind begins the name of a plan's file.
+// kind is the prefix of the name of a plan's file.
 type kind string
 
 const (
@@ -41,7 +41,7 @@ func (p plan) part(i int, ext string) string {
 	return fmt.Sprintf("%s-%05d-of-%05d-%s%s", partFile, i, p.parts, p.hash, ext)
 }
 
-// mark names that of a step. The steps of a job are its parts, and then its finish.
+// mark returns the file name of a task's mark for a step. The steps of a job are its parts, and then its finish.
 func (p plan) mark(step, rank int) string {
 	return fmt.Sprintf("%s-%05d-of-%05d-%s.%d", markFile, step, p.parts, p.hash, rank)
 }
@@ -54,10 +54,10 @@ type entry struct {
 	plan
 	kind  kind
 	index int
-	rank  int // of the task that has left a mark
+	rank  int // the rank of the task that has left a mark
 }
 
-// parseEntry reports whether a name is that of a plan's file.
+// parseEntry parses the name of a plan's file. It reports false for any other name.
 func parseEntry(name string) (entry, bool) {
 	const digits = "0123456789"
 	first, rest, _ := strings.Cut(name, "-")
@@ -99,7 +99,7 @@ type state struct {
 	missing  int
 	marks    []mark
 	others   map[string]int // the number of parts of every other plan that has files, by its hash
-	rest     []string       // the files of no plan
+	rest     []string       // the files that belong to no plan
 }
 
 func (p plan) stateOf(files []vfs.Entry) *state {
@@ -130,7 +130,7 @@ func (s *state) finish(part int) {
 	}
 }
 
-// due reports whether a step can and must be done.
+// due reports whether a step is still to be done and can begin. The finish can begin once no part is missing.
 func (s *state) due(step int) bool {
 	if step == len(s.finished) {
 		return s.missing == 0

@@ -15,26 +15,27 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
-// Once lets one of several processes do some work that all need, such as hashing the images of a shared disk. That process
-// rewrites a mark in their folder, and the others wait as long as the mark changes. It is no lock, so the work must bear being done twice.
+// Once lets one of several processes do some work that all need, such as hashing the images of a shared disk. That process keeps
+// rewriting a mark (a heartbeat file) in their folder, and the others wait as long as the mark changes. The mark is not a lock, so
+// the work must be safe to do twice.
 //
-// The mark has the owner, and on a second line its state, or failedState and its error.
+// The mark's first line is the owner. Its second line is the owner's state, or failedState and the owner's error.
 type Once struct {
 	Folder *Folder
-	Mark   string // Mark is the name of the file.
+	Mark   string // Mark is the name of the mark's file.
 	Owner  string // Owner names this process, such as "task 3".
 	// Done reports whether the work has been done.
 	Done func(context.Context) bool
 
 	Beat  time.Duration      // Beat is the time between two marks; 0 means 5 s.
 	State func() string      // State says how far the work is, if it is not nil. Work whose state stays the same is taken over.
-	Seen  func(state string) // Seen, if not nil, is told the state of the process for which this one waits.
+	Seen  func(state string) // Seen, if not nil, is called with the state of the process for which this one waits.
 }
 
 const (
 	failedState = "failed: "
 	settling    = 200 * time.Millisecond // Processes that mark at once have all done so after this time.
-	missedBeats = 6                      // After so many, an owner counts as dead.
+	missedBeats = 6                      // An owner counts as dead after this many missed beats.
 )
 
 // Do calls work, unless another process does it first. It returns the error of a process that it has waited for, as text.
@@ -51,19 +52,19 @@ func (o Once) Do(ctx context.Context, work func() error) error {
 	var heart sync.WaitGroup
 	heart.Go(func() {
 		for clock.Sleep(beating, o.Beat) == nil {
-			_ = o.mark(beating, o.State()) // Without it, another process repeats the work.
+			_ = o.mark(beating, o.State()) // If the mark is not renewed, another process repeats the work.
 		}
 	})
 	err = work()
 	stop()
 	heart.Wait()
 	if err != nil && ctx.Err() == nil {
-		_ = o.mark(ctx, failedState+err.Error()) // Without it, another process meets the error itself.
+		_ = o.mark(ctx, failedState+err.Error()) // Without the mark, another process meets the error itself.
 	}
 	return err
 }
 
-// await reports whether it is this process's turn, or else waits until the work is done.
+// await waits until the work is done or this process must do it. own is true in the second case.
 func (o Once) await(ctx context.Context) (own bool, err error) {
 	last, since := "", time.Now()
 	for round, marked := 0, false; !o.Done(ctx); round++ {
@@ -78,14 +79,14 @@ func (o Once) await(ctx context.Context) (own bool, err error) {
 			since = time.Now()
 		}
 		switch {
-		case owner == o.Owner && marked: // Of those that have marked at once, the last goes ahead.
+		case owner == o.Owner && marked: // Of the processes that have marked at once, the last goes ahead.
 			return true, nil
 		case failed && round > 0:
 			return false, fmt.Errorf("%s has failed: %s", owner, why)
 		case owner == "" || owner == o.Owner || failed || time.Since(since) > missedBeats*o.Beat:
 			err := o.mark(ctx, o.State())
 			marked = err == nil
-			if !marked && (!isGone(err) || time.Since(since) > 2*missedBeats*o.Beat) { // A cleanup may take its temporary file.
+			if !marked && (!isGone(err) || time.Since(since) > 2*missedBeats*o.Beat) { // A cleanup may delete the mark's temporary file.
 				return false, err
 			}
 		case o.Seen != nil:

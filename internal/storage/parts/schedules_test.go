@@ -103,7 +103,7 @@ func onBothServices(t *testing.T, run func(*world)) {
 func TestSimulatedJobsOf256Tasks(t *testing.T) {
 	type size struct {
 		parts  int
-		spread time.Duration // of the tasks' starts
+		spread time.Duration // the time over which the tasks' starts are spread
 	}
 	sizes := []size{{64, time.Second}}
 	if os.Getenv("METRIX_CHAOS_SEEDS") != "" {
@@ -128,7 +128,7 @@ func TestSimulatedJobsOf256Tasks(t *testing.T) {
 
 // One of the idle tasks takes over, 20 s after the last sign of life.
 func TestSimulatedKillCostsOneStep(t *testing.T) {
-	for _, at := range []time.Duration{10 * time.Second, 70 * time.Second} { // in the part, and in the finish
+	for _, at := range []time.Duration{10 * time.Second, 70 * time.Second} { // during the part, and during the finish
 		onBothServices(t, func(w *world) {
 			w.partTime = time.Minute
 			w.finishTime = time.Minute

@@ -13,7 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
-// complete does steps and waits. It returns nil once this task has published the job.
+// complete is the main loop of a task: it does steps, or waits for other tasks. It returns nil once this task has published the
+// job.
 func (w *work) complete(ctx context.Context) error {
 	s := w.first
 	if err := w.checkFiles(s); err != nil {
@@ -52,7 +53,7 @@ func (w *work) complete(ctx context.Context) error {
 	}
 }
 
-// lookAgain is look that fails if finished parts are gone, so that the work ends.
+// lookAgain is like look, but fails if finished parts are gone, so that the task does not write them for ever.
 func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 	s, err := w.look(ctx)
 	if err != nil {
@@ -71,7 +72,8 @@ func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 	return s, nil
 }
 
-// write returns nil once a part is there, whoever has written it.
+// write writes a part, and marks it first if unmarked is true. It returns nil once the part is there, whichever task has written
+// it.
 func (w *work) write(ctx context.Context, part int, unmarked bool) error {
 	err := ctx.Err()
 	if err == nil && unmarked {
@@ -129,6 +131,7 @@ func (w *work) finish(ctx context.Context) error {
 	return nil
 }
 
+// publish calls Job.Finish, and commits the manifest unless the parts are temporary.
 func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 	switch {
 	case w.repairs():

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Tidy repeats the cleanup of a published job, whose task may have been killed before it. One task should call it.
+// Tidy repeats the cleanup of a published job, whose task may have been killed before cleaning up. One task should call it.
 func (j Job) Tidy(ctx context.Context) {
 	f, err := Open(ctx, j.Address)
 	if err != nil {
@@ -31,7 +31,7 @@ func (j Job) published(ctx context.Context, f *Folder) *Manifest {
 	return m
 }
 
-// tidy deletes what is garbage since m was published, and names what stays.
+// tidy deletes the files that are garbage now that m is published, and reports those that stay.
 func (j Job) tidy(ctx context.Context, f *Folder, m *Manifest) {
 	garbage, doubtful, err := j.findGarbage(ctx, f, m)
 	if err == nil {
@@ -47,8 +47,8 @@ func (j Job) tidy(ctx context.Context, f *Folder, m *Manifest) {
 	}
 }
 
-// findGarbage returns the files that no result can need any more, and the parts of which that is not known. Nothing may be deleted if
-// there is an error.
+// findGarbage returns the files that no result can need any more, and the doubtful parts, which another job may still need.
+// Nothing may be deleted if there is an error.
 //
 // The plans of m.Obsolete were listed before m was published. Their base is older than m, so they fail the check of a commit from now on.
 // A plan that has appeared since may be based on m, and is left alone.
@@ -66,7 +66,7 @@ func (j Job) findGarbage(ctx context.Context, f *Folder, m *Manifest) (garbage, 
 			garbage = append(garbage, name)
 		case !ok && disk.Unfinished(name), strings.HasPrefix(name, bucket.ProbePrefix):
 			garbage = append(garbage, name)
-		case temporary && (name == ManifestName || name == onceName): // Earlier releases have left these.
+		case temporary && (name == ManifestName || name == onceName): // Earlier releases have left these files.
 			garbage = append(garbage, name)
 		case e.kind == partFile:
 			doubtful = append(doubtful, name)

@@ -9,8 +9,8 @@ import (
 
 // Task is one of the processes that run a job. The zero Task works alone.
 type Task struct {
-	Rank  int // from 0; another one in each task. It may exceed Count, as in a Slurm array with gaps.
-	Count int // of the tasks, or Unknown
+	Rank  int // Rank is unique to the task, from 0. It may exceed Count, as in a Slurm array with gaps.
+	Count int // Count is the number of tasks, or Unknown.
 }
 
 // Unknown is the Count of tasks that are told only their rank, as the pods of an Indexed Job are. They count the ranks in the marks.
@@ -21,12 +21,13 @@ func (t Task) Alone() bool { return t.Count == 0 || t.Count == 1 }
 
 const (
 	defaultPatience = 5 * time.Second
-	deadPatiences   = 4 // A task whose mark has not changed for so many counts as dead.
+	deadPatiences   = 4 // A task counts as dead if its mark has not changed for this many times the patience.
 
-	firstPause   = 20 * time.Millisecond // between two listings of a task that waits
+	firstPause   = 20 * time.Millisecond // the first pause between two listings of a waiting task
 	longestPause = time.Second
 
-	// A live task may hang in a read. Its part gets one more writer after so many times the longest part, and at least that time.
+	// A live task may hang in a read. Its part gets one more writer after hungFactor times the duration of the longest part, but not
+	// before hungTime.
 	hungFactor = 10
 	hungTime   = 10 * time.Minute
 )
@@ -36,33 +37,33 @@ type action int
 
 const (
 	wait     action = iota
-	take            // mark it, and do it
-	bid             // mark it, and see who else does
-	proceed         // do it
-	withdraw        // empty the mark
+	take            // mark the step, and do it
+	bid             // mark the step, and see who else marks it
+	proceed         // do the step
+	withdraw        // empty the mark, and leave the step
 )
 
-// turn chooses the steps of one task. The time arrives as data.
+// turn chooses the steps of one task. It reads no clock: its methods take the time as an argument.
 //
 // Task r of n takes the parts r, r+n, r+2n and so on. Then it gives the others a moment, and bids for any step that no live task has
 // marked. It proceeds once a listing shows only its own mark. Of several bidders, all but the lowest rank withdraw.
 type turn struct {
 	Task
 	patience time.Duration
-	longest  time.Duration // that a part has taken this task
+	longest  time.Duration // the longest time that a part has taken this task
 	idle     int           // pauses since the task has last worked
 	start    time.Time
 
 	shareDone time.Time // when the task first found nothing of its own to do
-	bidAt     time.Time // zero unless it is bidding
+	bidAt     time.Time // when the current bid began; zero unless the task is bidding
 	bidFor    int
 
-	pulses  map[string]pulse // by the name of the mark
-	live    map[int][]pulse  // of the other tasks, by the step
-	highest int              // rank in a mark
+	pulses  map[string]pulse // the other tasks' marks, by file name
+	live    map[int][]pulse  // the marks of the other live tasks, by step
+	highest int              // the highest rank that was seen in a mark
 }
 
-// pulse is what a task has seen of a mark. The times are of its own clock.
+// pulse is what a task has seen of another task's mark. The times come from the observer's own clock.
 type pulse struct {
 	mark
 	appeared, changed time.Time
@@ -109,7 +110,7 @@ func (t *turn) rivals(s *state, step int, now time.Time) (ranks []int) {
 	return ranks
 }
 
-// next says what to do now.
+// next returns the task's next action, and the step that it applies to.
 func (t *turn) next(s *state, now time.Time) (action, int) {
 	switch {
 	case t.Alone() && s.missing == 0:
@@ -140,11 +141,12 @@ func (t *turn) next(s *state, now time.Time) (action, int) {
 	}
 	t.idle = 0
 	t.bidAt = now
-	t.bidFor = free[len(free)-1-t.Rank%len(free)] // Its owner would reach it late, and other ranks choose other steps.
+	t.bidFor = free[len(free)-1-t.Rank%len(free)] // The step's owner would reach it late, and other ranks choose other steps.
 	return bid, t.bidFor
 }
 
-// settleBid waits a while for higher ranks to withdraw. One that stays has proceeded before it could see this bid.
+// settleBid decides a bid. It waits a while for higher ranks to withdraw. A rival that stays began the step before it could see
+// this bid.
 func (t *turn) settleBid(s *state, now time.Time) action {
 	rivals := t.rivals(s, t.bidFor, now)
 	if len(rivals) > 0 && slices.Min(rivals) > t.Rank && now.Sub(t.bidAt) < t.patience {
@@ -160,7 +162,8 @@ func (t *turn) settleBid(s *state, now time.Time) action {
 	return proceed
 }
 
-// count is the number of tasks. While the others of an unknown number may still be starting, it is so large that a share has one part.
+// count returns the number of tasks. While that is unknown and other tasks may still be starting, it returns MaxParts and false, so
+// that each task's share has at most one part.
 func (t *turn) count(now time.Time) (count int, counted bool) {
 	switch {
 	case t.Count != Unknown:

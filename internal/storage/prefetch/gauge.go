@@ -5,17 +5,19 @@ import (
 	"time"
 )
 
-// A read from the page cache takes less than cachedRead, and cachedByte for each byte. Any further time is waiting.
+// A read from the page cache takes less than cachedRead plus cachedByte for each byte. Any further time counts as waiting.
 const (
 	cachedRead = 250 * time.Microsecond
 	cachedByte = 2 * time.Nanosecond
-	// mostWait is the most that one read counts, so that a thread which has lost its core does not make the storage slow.
+	// mostWait caps the wait of one read, so that a thread which has lost its core does not make the storage seem slow.
 	mostWait = 2 * time.Millisecond
 )
 
-// Gauge tells whether recent reads have waited for their storage. The zero value says no, and it is safe for concurrent use.
+// Gauge tells whether recent reads have waited for their storage. The zero value is not Slow. A Gauge is safe for concurrent use.
 type Gauge struct {
-	waited atomic.Int64 // Slow reads raise it, and fast ones lower it. It does not matter if a concurrent update is lost.
+	// waited is the recent waiting time, in nanoseconds. Slow reads raise it, and fast reads lower it. It does not matter if a
+	// concurrent update is lost.
+	waited atomic.Int64
 }
 
 // Observe counts a read that ends now. A nil Gauge ignores it.
@@ -27,5 +29,5 @@ func (g *Gauge) Observe(began time.Time, bytes int) {
 	g.waited.Store(min(max(g.waited.Load()+int64(wait), 0), int64(8*mostWait)))
 }
 
-// Slow reports whether prefetching would save time. A nil Gauge says no.
+// Slow reports whether prefetching would save time. It is false for a nil Gauge.
 func (g *Gauge) Slow() bool { return g != nil && g.waited.Load() > int64(2*mostWait) }

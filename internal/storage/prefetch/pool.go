@@ -10,13 +10,13 @@ import (
 	"sync"
 )
 
-// The limits of a pool. Bytes count from the start of an item's read until it is taken.
+// These are the limits of a pool. An item's bytes count from the start of its read until it is taken.
 const (
-	Readers   = 64 // At 3 ms for a file, they deliver 21 000 files/s.
+	Readers   = 64 // concurrent reads; at 3 ms for a file, they deliver 21 000 files/s
 	MostBytes = 64 << 20
 
-	// Reads begin only below these sizes, which leave room for items that are larger than expected. A list from which nothing was
-	// taken has the lower one, so that the batches of a paused loader leave room for an evaluation.
+	// Reads begin only while the pool holds less than these sizes, which leave room for items that are larger than expected. A list
+	// from which nothing was taken yet has the lower limit, so that the batches of a paused loader leave room for an evaluation.
 	inUseBytes   = MostBytes / 4 * 3
 	waitingBytes = inUseBytes / 2
 
@@ -24,7 +24,7 @@ const (
 )
 
 // Fetch reads an item. It calls fits before it allocates the item's bytes, and fails if they do not fit. It may call fits again
-// with another size, which replaces the first.
+// with another size, which replaces the first size.
 type Fetch[K, V any] func(key K, fits func(bytes int64) bool) (V, error)
 
 // Pool prefetches the items of one storage in the order of their announcement. It is safe for concurrent use.
@@ -39,11 +39,12 @@ type Pool[K comparable, V any] struct {
 	wanted  map[K][]*item[K, V] // wanted has an item for each list with the key, the oldest first.
 	running int
 	held    int64
-	usual   int64 // usual is a moving average of the items' bytes, which a read reserves until it knows its own.
+	usual   int64 // usual is a moving average of the items' bytes. A read reserves that much until it knows its size.
 }
 
+// list has the items of one call of Announce.
 type list[K, V any] struct {
-	queue    []*item[K, V] // queue is the end of items, whose reads may not have begun.
+	queue    []*item[K, V] // queue is the tail of items, whose reads may not have begun.
 	items    []*item[K, V]
 	wanted   int
 	inUse    bool
@@ -54,7 +55,7 @@ type list[K, V any] struct {
 type item[K, V any] struct {
 	key   K
 	list  *list[K, V]
-	takes int // takes is the number that are still expected.
+	takes int // takes is the number of calls of Take that are still expected.
 	bytes int64
 	read  *read[V] // read is nil before the read begins, and after the item is dropped.
 }
@@ -65,13 +66,13 @@ type read[V any] struct {
 	err   error
 }
 
-// NewPool returns a pool that has at most so many reads in flight. It has goroutines only while it reads.
+// NewPool returns a pool with at most readers reads in flight. It has goroutines only while it reads.
 func NewPool[K comparable, V any](gauge *Gauge, readers int, fetch Fetch[K, V]) *Pool[K, V] {
 	return &Pool[K, V]{gauge: gauge, fetch: fetch, readers: readers, wanted: map[K][]*item[K, V]{}}
 }
 
-// Announce says that some items will be taken soon, once for each time that they are listed. Each is read only once.
-// release drops those that were not taken, and waits for their reads.
+// Announce says that some items will be taken soon, once for each time that they are listed. Each item is read only once.
+// release drops the items that were not taken, and waits for their reads.
 func (p *Pool[K, V]) Announce(keys []K) (release func()) {
 	if len(keys) == 0 {
 		return func() {}
@@ -105,7 +106,7 @@ func (p *Pool[K, V]) Announce(keys []K) (release func()) {
 	}
 }
 
-// Take returns an item if it was prefetched, and waits for a read in flight. Those who take one item share its value.
+// Take returns an item if it was prefetched, and waits for a read in flight. Callers that take the same item share its value.
 // A nil Pool has nothing.
 func (p *Pool[K, V]) Take(key K) (value V, found bool) {
 	if p == nil {
@@ -154,7 +155,7 @@ func (p *Pool[K, V]) Close() {
 	p.fetchers.Wait()
 }
 
-// advance begins reads while there is room. Its caller holds the lock, as do those of begin, drop and dropList.
+// advance begins reads while there is room. Its caller holds the lock, as do the callers of begin, drop and dropList.
 func (p *Pool[K, V]) advance() {
 	if !p.gauge.Slow() {
 		return
@@ -192,7 +193,7 @@ func (p *Pool[K, V]) begin(it *item[K, V]) {
 	})
 }
 
-// reserve replaces the expected bytes of an item by the real ones, if they fit.
+// reserve replaces the expected size of an item by its real size, and reports whether that fits.
 func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -22,12 +22,12 @@ type Window struct {
 	releases []func()
 }
 
-// NewWindow returns the window over a number of items, which the caller closes. announce is called with consecutive ranges of them.
+// NewWindow returns a window over a number of items, which the caller must close. announce is called with consecutive index ranges.
 func NewWindow(items int, announce func(lo, hi int) (release func())) *Window {
 	return &Window{items: items, announce: announce}
 }
 
-// Reach is called before item k is taken.
+// Reach must be called before item k is taken. It announces the items ahead of k, and releases the lists far behind it.
 func (w *Window) Reach(k int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -35,14 +35,15 @@ func (w *Window) Reach(k int) {
 		end := min(w.next+listItems, w.items)
 		w.releases = append(w.releases, w.announce(w.next, end))
 		w.next = end
-		if len(w.releases) > 2*listsAhead+1 { // As many lists stay behind k, for consumers that lag.
+		if len(w.releases) > 2*listsAhead+1 { // listsAhead lists also stay behind k, for consumers that lag.
 			w.releases[0]()
 			w.releases = w.releases[1:]
 		}
 	}
 }
 
-// Close releases all lists, after the last call of Reach. The last goes first, so that no read begins only to be dropped.
+// Close releases all lists, after the last call of Reach. It releases the newest list first, so that no read begins only to be
+// dropped.
 func (w *Window) Close() {
 	for _, release := range slices.Backward(w.releases) {
 		release()

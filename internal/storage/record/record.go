@@ -37,7 +37,8 @@ func NewWriter(w io.Writer) *Writer {
 	return writerTo(zip)
 }
 
-// NewLightWriter begins a stream for NewLightReader. It is compressed with S2, which is several times as fast and saves less.
+// NewLightWriter begins a stream for NewLightReader. It is compressed with S2, which is several times as fast as gzip but
+// compresses less.
 func NewLightWriter(w io.Writer) *Writer {
 	return writerTo(s2.NewWriter(w, s2.WriterConcurrency(1), s2.WriterBlockSize(lightBytes)))
 }
@@ -69,7 +70,7 @@ func (w *Writer) Bool(set bool) {
 	}
 }
 
-// Text writes any bytes.
+// Text writes a string, which need not be UTF-8.
 func (w *Writer) Text(text string) {
 	w.Int(len(text))
 	_, _ = w.out.WriteString(text) // Close returns the error.
@@ -89,7 +90,7 @@ func (w *Writer) Texts(texts []string) {
 	}
 }
 
-// Fixed writes bytes whose number the reader knows.
+// Fixed writes bytes without their length, which the reader must know.
 func (w *Writer) Fixed(data []byte) {
 	w.Encoded(append(w.out.AvailableBuffer(), data...)) // The copy lets data stay on its caller's stack.
 }
@@ -99,20 +100,20 @@ func (w *Writer) Encoded(texts []byte) {
 	_, _ = w.out.Write(texts) // Close returns the error.
 }
 
-// AppendText appends a text as a stream has it.
+// AppendText appends a text in the encoding of a stream.
 func AppendText(dst []byte, text string) []byte {
 	return append(binary.AppendVarint(dst, int64(len(text))), text...)
 }
 
-// Close ends the stream, and returns the first error. It does not close what the stream is written to.
+// Close ends the stream, and returns the first error. It does not close the underlying writer.
 func (w *Writer) Close() error { return cmp.Or(w.out.Flush(), w.zip.Close()) }
 
 // Reader reads a stream. Its memory grows with what it has read, and never with what a length in the stream claims.
 type Reader struct {
 	in     io.Reader
 	buffer []byte
-	unread []byte // unread is the end of what the buffer holds.
-	end    error  // end is why nothing follows that.
+	unread []byte // unread is the part of the buffer that has not been read yet.
+	end    error  // end is the error of in that follows unread, such as io.EOF.
 	err    error
 }
 
@@ -130,10 +131,10 @@ func NewLightReader(r io.Reader) *Reader {
 	return &Reader{in: s2.NewReader(r, s2.ReaderMaxBlockSize(lightBytes)), buffer: make([]byte, bufferBytes)}
 }
 
-// NewPlainReader reads what Writer.Encoded takes.
+// NewPlainReader reads uncompressed data, such as AppendText makes.
 func NewPlainReader(data []byte) *Reader { return &Reader{buffer: data, unread: data, end: io.EOF} }
 
-// fill makes n bytes unread, or all that are left. n must not exceed the buffer.
+// fill reads until unread has n bytes, or the stream ends. n must not exceed the size of the buffer.
 func (r *Reader) fill(n int) {
 	for len(r.unread) < n && r.end == nil {
 		kept := copy(r.buffer, r.unread)
@@ -165,10 +166,10 @@ func unexpected(err error) error {
 	return err
 }
 
-// OK reports whether there has been no error. A loop over a length from the stream must ask.
+// OK reports whether there has been no error. A loop over a length from the stream must check it.
 func (r *Reader) OK() bool { return r.err == nil }
 
-// Fail records an error, unless there is one.
+// Fail records an error, unless the reader already has one.
 func (r *Reader) Fail(err error) { r.err = cmp.Or(r.err, unexpected(err)) }
 
 // Int64 reads a number.

@@ -11,19 +11,20 @@ import (
 	"slices"
 )
 
-// A merge reads up to fanIn runs at a time, each through a buffer of runBytes. Runs are not compressed, which would take longer than writing them.
+// A merge reads up to fanIn sorted runs at a time, each through a buffer of runBytes. Runs are not compressed, since compressing
+// them would take longer than writing them.
 const (
 	fanIn    = 256
 	runBytes = 16 << 10
 )
 
 // Spill is a list that outgrows memory, in an unnamed temporary file. With Compare, it is a stable external merge sort.
-// After its first error, it drops what is added and ends every iteration, so callers must ask Err.
+// After its first error, it drops what is added and ends every iteration, so callers must check Err.
 type Spill[T any] struct {
 	Encode func(*Writer, T)
-	// Decode may use the memory of a value that All has passed on before, or else gets the zero value.
+	// Decode may reuse the memory of used, which is a value that All has yielded before, or else the zero value.
 	Decode  func(r *Reader, used T) T
-	Compare func(a, b T) int // Compare is nil for the order of Add.
+	Compare func(a, b T) int // Compare is nil to keep the order in which values were added.
 	Buffer  int              // Buffer is the number of values that are sorted in memory.
 
 	file     *os.File
@@ -34,7 +35,7 @@ type Spill[T any] struct {
 	err      error
 }
 
-// run is a stream of sorted values in the file, each after a true, and then a false.
+// run is the byte range of a sorted sequence of values in the file. A Bool precedes each value (true), and ends the run (false).
 type run struct{ start, end int64 }
 
 // Add appends a value. It must not be called during an iteration. Only a list with Compare keeps the value's memory.
@@ -49,7 +50,7 @@ func (s *Spill[T]) Add(value T) {
 	}
 }
 
-// AddSorted appends values that are in their order already.
+// AddSorted appends values that are already sorted.
 func (s *Spill[T]) AddSorted(values iter.Seq[T]) {
 	s.flush()
 	s.runs = append(s.runs, s.write(values))
@@ -113,7 +114,7 @@ func (s *Spill[T]) endRun() run {
 	return written
 }
 
-// All returns the values in their order, as often as it is asked.
+// All iterates over the values in their order. It may be called more than once.
 func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		if len(s.runs) == 0 && s.open == nil {
@@ -194,5 +195,5 @@ func (s *Spill[T]) Err() error {
 
 // Close frees the file.
 func (s *Spill[T]) Close() {
-	_ = s.file.Close() // Nothing in it is needed any more, and it may be nil.
+	_ = s.file.Close() // The content is no longer needed, and the file may be nil.
 }

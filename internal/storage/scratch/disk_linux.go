@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spaceOf asks the file system of a path. Some of FUSE report no size.
+// spaceOf returns the free and total space of the file system of a path. Some FUSE file systems report no size.
 func spaceOf(path string) (_ space, known bool) {
 	var s unix.Statfs_t
 	if unix.Statfs(path, &s) != nil || s.Blocks == 0 {

@@ -2,7 +2,7 @@
 
 package scratch
 
-// Other systems keep no reserve, and empty the cache whichever disk is full.
+// Systems other than Linux keep no reserve of free space, and empty the cache whichever disk is full.
 
 func spaceOf(string) (_ space, known bool) { return space{}, false }
 

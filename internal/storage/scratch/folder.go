@@ -15,20 +15,20 @@ import (
 
 const (
 	folderPrefix = "metrix-tmp-"
-	// markName is the file in a Folder that names its host and that host's boot. The Folder's process has it locked.
+	// markName is the name of a Folder's mark: a file with the host's name and boot ID. The Folder's process keeps it locked.
 	markName = ".in-use"
 )
 
-// Folder is a private temporary folder. If its process is killed, a later one on the same host removes it.
+// Folder is a private temporary folder. If its process is killed, a later process on the same host removes it.
 type Folder struct {
 	Path string
 
-	mark     *os.File // nil on a file system without locks, where nothing proves the end of a process
+	mark     *os.File // mark is nil on a file system without locks, where nothing proves the end of a process.
 	inTMPDIR bool
 }
 
-// NewFolder makes a Folder in a parent, or in TMPDIR if that is "". It first removes those of dead processes there. Remove or Keep
-// must be called.
+// NewFolder makes a Folder in a parent, or in TMPDIR if that is "". It first removes the Folders of dead processes there. Remove or
+// Keep must be called.
 func NewFolder(parent string) (*Folder, error) {
 	f := &Folder{inTMPDIR: parent == ""}
 	if f.inTMPDIR {
@@ -55,7 +55,7 @@ func NewFolder(parent string) (*Folder, error) {
 	return f, nil
 }
 
-// newMark makes a mark, or returns nil. The mark gets its text only once it is locked, and an empty one says nothing.
+// newMark creates and locks a mark, or returns nil. The mark gets its text only once it is locked, and an empty mark is ignored.
 func newMark(path string) *os.File {
 	mark, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -70,7 +70,7 @@ func newMark(path string) *os.File {
 }
 
 func hostName() string {
-	name, _ := os.Hostname() // the boot's id remains
+	name, _ := os.Hostname() // Without a host name, the boot ID still identifies the host.
 	return name
 }
 
@@ -83,7 +83,7 @@ func bootID() string {
 // Keep leaves the folder for the user, because it has the only copy of something.
 func (f *Folder) Keep() {
 	if f.mark != nil {
-		_ = f.mark.Truncate(0) // the removal below has the same effect
+		_ = f.mark.Truncate(0) // Either this or the removal below is enough.
 		_ = os.Remove(f.mark.Name())
 		_ = f.mark.Close()
 	}
@@ -96,12 +96,13 @@ func (f *Folder) Remove() error {
 	}
 	err := os.RemoveAll(f.Path)
 	if f.inTMPDIR {
-		_ = os.Remove(filepath.Dir(f.Path)) // it stays while it has others
+		_ = os.Remove(filepath.Dir(f.Path)) // The parent stays while it holds other folders.
 	}
 	return err
 }
 
-// Tidy removes the Folders of dead processes from TMPDIR and from the cache, and closes a cache that is open to other users.
+// Tidy removes the Folders of dead processes from TMPDIR and from the cache. It also restricts the permissions of a cache that is
+// open to other users.
 func Tidy() {
 	tidyTMPDIR()
 	for _, dir := range caches() {
@@ -113,7 +114,7 @@ func Tidy() {
 func tidyTMPDIR() {
 	for _, dir := range privateFolders() {
 		if tidy(dir) {
-			_ = os.Remove(dir) // it stays while it has others
+			_ = os.Remove(dir) // The folder stays while it holds other folders.
 		}
 	}
 }
@@ -143,7 +144,7 @@ func removeMarkLast(dir string) {
 }
 
 func foldersIn(parent string) (dirs []string) {
-	entries, _ := os.ReadDir(parent) // then it has none
+	entries, _ := os.ReadDir(parent) // A folder that cannot be read counts as empty.
 	for _, e := range entries {
 		if e.IsDir() && strings.HasPrefix(e.Name(), folderPrefix) {
 			dirs = append(dirs, filepath.Join(parent, e.Name()))
@@ -152,7 +153,7 @@ func foldersIn(parent string) (dirs []string) {
 	return dirs
 }
 
-// abandoned reports whether the process of a Folder is certainly dead, and no other works in a Folder inside it.
+// abandoned reports whether the process of a Folder is certainly dead, and no other process works in a Folder inside it.
 func abandoned(dir string) bool {
 	mark := filepath.Join(dir, markName)
 	if !markedHere(mark) || !owner.Mine(dir) || !unlocked(mark) {
@@ -167,8 +168,8 @@ func abandoned(dir string) bool {
 	return true
 }
 
-// markedHere reports whether this host has written a mark, and so would see its lock. Two hosts can have one name, so a mark of
-// another boot counts only on a disk that no other host has mounted.
+// markedHere reports whether this host has written a mark, and so would see its lock. Two hosts can have the same name, so a mark
+// with another boot ID counts only on a disk that no other host has mounted.
 func markedHere(mark string) bool {
 	text, _ := os.ReadFile(mark) // a missing mark is an empty one
 	lines := strings.Split(string(text), "\n")

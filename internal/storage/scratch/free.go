@@ -39,11 +39,11 @@ func Free(path string) {
 	}
 }
 
-// removeOwn deletes those of some files that belong to this user, and returns their bytes.
+// removeOwn deletes the given files that belong to this user, and returns the bytes that it has freed.
 func removeOwn(files []string) (bytes int64) {
 	for _, file := range files {
 		info, err := os.Lstat(file)
-		if err == nil && owner.Mine(file) && os.Remove(file) == nil { // what stays only frees less
+		if err == nil && owner.Mine(file) && os.Remove(file) == nil { // A file that stays only means that less is freed.
 			bytes += allocated(info)
 		}
 	}
@@ -53,7 +53,7 @@ func removeOwn(files []string) (bytes int64) {
 // emptyPacks truncates the user's packs among the copies of a bucket's folder, and returns their bytes. A removal would free nothing
 // while a reader has the file open.
 func emptyPacks(copies string) (bytes int64) {
-	_ = filepath.WalkDir(copies, func(file string, d fs.DirEntry, err error) error { // it returns no error
+	_ = filepath.WalkDir(copies, func(file string, d fs.DirEntry, err error) error { // The callback returns no error.
 		if err != nil || d.Name() != PackFile || !d.Type().IsRegular() || !owner.Mine(file) {
 			return nil
 		}
@@ -66,7 +66,7 @@ func emptyPacks(copies string) (bytes int64) {
 	return bytes
 }
 
-// SayFreed writes to the default log what has left a folder of the cache, if anything has.
+// SayFreed writes to the default log how much was deleted from a folder of the cache, if anything was.
 func SayFreed(bytes int64, what, folder, why string) {
 	if bytes == 0 {
 		return

@@ -1,8 +1,8 @@
-// Package scratch manages the space of this machine that holds no results: the cache and the temporary folders.
+// Package scratch manages the local disk space that holds no results: the cache and the temporary folders.
 //
-// Whatever metrix keeps by name in TMPDIR lies in one folder for each user, which only that user can enter. So is the cache closed
-// to other users, unless it is a team's. The cache gives way to results:
-// it leaves a reserve on its disk (Budget), and is emptied when a result does not fit (WithRoom).
+// Whatever metrix keeps by name in TMPDIR lies in one folder for each user, which only that user can enter. The cache is closed to
+// other users too, unless a team shares it (see isTeams). The cache gives way to results: it leaves a reserve of free space on its
+// disk (Budget), and is emptied when a result does not fit (WithRoom).
 package scratch
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
-// The folders of the cache whose files can be fetched or computed again.
+// These are the folders of the cache whose files can be fetched or computed again.
 const (
 	Features = "features"
 	Objects  = "objects"
@@ -27,19 +27,20 @@ const (
 // fallbackName is the folder of the cache in the user's private folder.
 const fallbackName = "cache"
 
-// Cache returns the folder for what can be made or read again: metrix in the user's cache, or in Fallback if that cannot be written or
-// is another user's.
+// Cache returns the folder for data that can be computed or downloaded again. It is the folder metrix in the user's cache, or in
+// Fallback if the usual folder cannot be written or belongs to another user.
 func Cache() string {
 	dir := usualCache()
 	if dir != "" && makeCache(dir) == nil && closeCache(dir) && owner.CanWrite(dir) {
 		return dir
 	}
 	dir = filepath.Join(Fallback(), "metrix")
-	_ = os.Mkdir(dir, 0o700) // whoever writes there meets the error, too
+	_ = os.Mkdir(dir, 0o700) // The next write there meets the same error.
 	return dir
 }
 
-// Cached returns the path of a file in Cache, unless the user's cache has it and is only read-only, as on some compute nodes.
+// Cached returns the path of a file in Cache. If the user's usual cache has the file, it returns that path even if the cache is
+// read-only, as on some compute nodes.
 func Cached(name ...string) string {
 	if dir := usualCache(); dir != "" {
 		path := filepath.Join(dir, filepath.Join(name...))
@@ -62,8 +63,8 @@ func makeCache(dir string) error {
 	return os.MkdirAll(dir, 0o700)
 }
 
-// closeCache closes the user's cache to others, since it has copies of images. It reports whether the folder may take more of them,
-// which the open folder of another user may not. A team's folder stays as it is.
+// closeCache removes the permissions of other users from the cache, since it has copies of images. It reports whether the folder
+// may take more images, which another user's open folder may not. A team's folder stays as it is.
 func closeCache(dir string) (usable bool) {
 	target, err := filepath.EvalSymlinks(dir)
 	if err != nil {
@@ -82,7 +83,7 @@ func closeCache(dir string) (usable bool) {
 	return true
 }
 
-// isTeams reports whether a folder or its parent has the setgid bit.
+// isTeams reports whether a folder is shared by a team, which the setgid bit on it or on its parent indicates.
 func isTeams(dir string) bool {
 	return slices.ContainsFunc([]string{dir, filepath.Dir(dir)}, func(path string) bool {
 		info, err := os.Stat(path)
@@ -99,7 +100,7 @@ func usualCache() string {
 	return filepath.Join(dir, "metrix")
 }
 
-// caches returns the places that Cache can have, without making any.
+// caches returns the folders that Cache can return, without creating any.
 func caches() (dirs []string) {
 	if dir := usualCache(); dir != "" {
 		dirs = append(dirs, dir)
@@ -110,7 +111,8 @@ func caches() (dirs []string) {
 	return dirs
 }
 
-// Fallback returns the folder that takes the place of ~/.cache. If TMPDIR cannot be written, it is missing, and nobody can guess its name.
+// Fallback returns the folder that takes the place of ~/.cache. If TMPDIR cannot be written, it returns a path that does not exist
+// and that nobody can guess.
 func Fallback() string {
 	dir, err := makePrivate(fallbackName)
 	if err != nil {
@@ -144,7 +146,7 @@ func privateFolders() []string {
 	return slices.DeleteFunc(others, func(dir string) bool { return !owner.Private(dir) })
 }
 
-// makePrivate makes a folder in the user's private one, unless it is there, and returns its path.
+// makePrivate makes a folder in the user's private folder, unless it exists, and returns its path.
 //
 // The private folder is removed when it becomes empty, and another user could then take its name. So its owner is checked again
 // once it has the new folder.
@@ -182,7 +184,7 @@ func privateFolder() (string, error) {
 	if found := privateFolders(); len(found) > 0 {
 		return found[0], nil
 	}
-	if _, err := os.Lstat(usual); err != nil || owner.Private(usual) { // another process of the user has just removed or made it
+	if _, err := os.Lstat(usual); err != nil || owner.Private(usual) { // Another process of the user has just removed or made the folder.
 		return usual, nil
 	}
 	return os.MkdirTemp(filepath.Dir(usual), filepath.Base(usual)+"-")

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// mostReserve is what the cache leaves free on a disk. On a small one, it leaves a quarter.
+	// mostReserve is the space that the cache leaves free on a disk. On a small disk, it leaves a quarter.
 	mostReserve = 2 << 30
 	// mostGrant bounds the bytes that a Budget allows between two looks at its disk, which other processes fill too.
 	mostGrant = 32 << 20
 )
 
-// space is what a file system says of itself, in bytes. It need not show a quota.
+// space is the free and total size that a file system reports, in bytes. It need not reflect a quota.
 type space struct{ free, total int64 }
 
 func (s space) reserve() int64 { return min(mostReserve, s.total/4) }
@@ -24,7 +24,7 @@ func (s space) reserve() int64 { return min(mostReserve, s.total/4) }
 // spare is what the cache may still take.
 func (s space) spare() int64 { return s.free - s.reserve() }
 
-// CheckRoom returns an error if so many more bytes in a folder of the cache would cut into the reserve of its disk.
+// CheckRoom returns an error if writing bytes more bytes to a folder of the cache would cut into the reserve of its disk.
 func CheckRoom(dir string, bytes int64) error {
 	s, known := spaceOf(nearest(dir))
 	if known && s.spare() < bytes {
@@ -33,8 +33,8 @@ func CheckRoom(dir string, bytes int64) error {
 	return nil
 }
 
-// Budget is CheckRoom for many small writes, which seldom asks the file system. Once it has refused, it always does. It is safe
-// for concurrent use.
+// Budget is like CheckRoom for many small writes to Dir, and seldom asks the file system. Once it has refused a write, it refuses
+// all later ones. It is safe for concurrent use.
 type Budget struct {
 	Dir string
 
@@ -43,7 +43,7 @@ type Budget struct {
 	ended   bool
 }
 
-// Take reports whether so many bytes may be written.
+// Take reports whether the given number of bytes may be written, and counts them.
 func (b *Budget) Take(bytes int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -58,7 +58,7 @@ func (b *Budget) Take(bytes int64) bool {
 	return !b.ended
 }
 
-// End refuses all further writes, and reports whether some were allowed until now.
+// End refuses all further writes, and reports whether writes were allowed until now.
 func (b *Budget) End() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -67,7 +67,7 @@ func (b *Budget) End() bool {
 	return !was
 }
 
-// Full reports whether an error is that of a full disk or quota.
+// Full reports whether an error is due to a full disk or quota.
 func Full(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // WithRoom calls write, which writes at or below a path. If the disk or the quota is full, it empties the cache there, and calls
@@ -77,7 +77,7 @@ func WithRoom(path string, write func() error) error {
 	if !Full(err) {
 		return err
 	}
-	Free(path) // also if that finds nothing, another process may just have made room
+	Free(path) // Even if Free finds nothing, another process may just have made room.
 	return write()
 }
 

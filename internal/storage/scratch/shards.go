@@ -13,13 +13,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
-// ShardsPrefix begins the name of a dataset among the copies of a bucket's folder. It has links to the copies of its shards.
+// ShardsPrefix begins the name of a dataset's folder among the cached copies of a bucket's folder. The dataset's folder has
+// symbolic links to the copies of its shards.
 const ShardsPrefix = "shards-"
 
-// readerPrefix begins the name of a file among those copies, and a host's name follows. That host's readers have it locked.
+// readerPrefix begins the name of a lock file among the cached copies, and a host's name follows. That host's readers hold shared
+// locks on the file.
 const readerPrefix = ".read-on-"
 
-// held has the locks of HoldShards by their paths. They end with the process, since a dataset's files are opened at any time.
+// held has the lock files of HoldShards, by path. The locks last as long as the process, since a dataset's files are opened at
+// any time.
 var held sync.Map
 
 // HoldShards keeps Free from deleting the shards among the copies of a bucket's folder, for as long as this process lives.
@@ -29,13 +32,13 @@ func HoldShards(copies string) {
 		return
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
-	if os.IsPermission(err) { // it is that of another user
+	if os.IsPermission(err) { // The file belongs to another user.
 		f, err = os.Open(path)
 	}
 	if err != nil {
 		return
 	}
-	for range 600 { // Free may be at work
+	for range 600 { // Wait up to a minute, since Free may hold the lock.
 		if _, busy := flock.TryShared(f); !busy {
 			break
 		}
@@ -64,7 +67,7 @@ func freeUnread(copies string) (bytes int64) {
 		return 0
 	}
 	for _, dataset := range entriesNamed(copies, shardsName, fs.ModeDir) {
-		_ = filepath.WalkDir(dataset, func(link string, _ fs.DirEntry, _ error) error { // it returns no error
+		_ = filepath.WalkDir(dataset, func(link string, _ fs.DirEntry, _ error) error { // The callback returns no error.
 			shard, err := os.Readlink(link)
 			if err == nil && strings.HasPrefix(shard, copies+string(filepath.Separator)) {
 				bytes += removeOwn([]string{shard})

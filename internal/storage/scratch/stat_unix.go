@@ -11,7 +11,7 @@ import (
 func allocated(info fs.FileInfo) int64 {
 	const block = 512
 	blocks := info.Sys().(*syscall.Stat_t).Blocks
-	if blocks == 0 { // some file systems do not count them
+	if blocks == 0 { // Some file systems do not count blocks.
 		return info.Size()
 	}
 	return min(info.Size(), blocks*block)

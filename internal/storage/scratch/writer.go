@@ -5,7 +5,8 @@ import (
 	"path/filepath"
 )
 
-// Writer writes a file to which the cache gives way. It is for content that cannot be produced a second time for WithRoom.
+// Writer writes to a file, and empties the cache and retries if the disk is full. It is for content that cannot be produced a
+// second time, as WithRoom would need.
 type Writer struct{ File *os.File }
 
 // Write implements io.Writer.

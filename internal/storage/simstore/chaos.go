@@ -14,8 +14,8 @@ func AnyService(seed uint64) Service {
 	return []Service{Amazon(), Google(), old, Ceph(), VersionedCeph()}[seed%5]
 }
 
-// Disturb strikes clients just as they make a request, with the odds of 1 in odds(request), until calm is called. It takes Store.Delay.
-// A client is killed, or is stopped or has a fault for up to some time. Or the whole store has that fault.
+// Disturb injects faults as clients make requests, with a probability of 1 in odds(request), until calm is called. It sets
+// Store.Delay. A client is killed, or is frozen or has another fault for up to longest. Or the whole store has that fault.
 func (s *Store) Disturb(trace *Trace, seed uint64, longest time.Duration, odds func(Request) int) (calm func()) {
 	var mu sync.Mutex
 	dice, calmed := random.Of(seed, 0, 1), false

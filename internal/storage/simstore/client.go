@@ -23,7 +23,7 @@ const (
 	Get      Verb = "GET"
 	Put      Verb = "PUT"
 	Delete   Verb = "DELETE"
-	Begin    Verb = "BEGIN" // This and the following are of multipart uploads.
+	Begin    Verb = "BEGIN" // Begin and the following verbs belong to multipart uploads.
 	Part     Verb = "PART"
 	Complete Verb = "COMPLETE"
 	Abort    Verb = "ABORT"
@@ -33,8 +33,8 @@ const (
 type Request struct {
 	Client string
 	Verb   Verb
-	Name   string // of the object, or the prefix of a listing
-	Bytes  int64  // that are sent or asked for
+	Name   string // Name is the object's name, or the prefix of a listing.
+	Bytes  int64  // Bytes is the number of bytes that are sent or asked for.
 
 	from *Client
 }
@@ -44,11 +44,11 @@ func (r Request) Changes() bool { return r.Verb == Put || r.Verb == Complete || 
 
 // Client is the store as one process reaches it. It implements bucket.S3.
 type Client struct {
-	MayNotDelete bool // Its keys lack s3:DeleteObject.
+	MayNotDelete bool // MayNotDelete simulates credentials without s3:DeleteObject.
 
 	store  *Store
 	name   string
-	faults faults // store.mu guards them.
+	faults faults // store.mu guards faults.
 	killed atomic.Bool
 }
 
@@ -60,7 +60,7 @@ func (c *Client) String() string { return c.name }
 // Context returns a context with which bucket.Open uses this client.
 func (c *Client) Context(ctx context.Context) context.Context { return bucket.WithClient(ctx, c) }
 
-// Fail gives this client a fault from now on.
+// Fail gives this client a fault from now on, for the duration d.
 func (c *Client) Fail(kind Fault, d time.Duration) {
 	c.store.mu.Lock()
 	defer c.store.mu.Unlock()
@@ -72,14 +72,14 @@ func (c *Client) Kill() { c.killed.Store(true) }
 
 var errKilled = errors.New("the process was killed")
 
-// left is the rest of a fault.
+// left returns how much longer a fault lasts for this client.
 func (c *Client) left(kind Fault) time.Duration {
 	c.store.mu.Lock()
 	defer c.store.mu.Unlock()
 	return max(0, time.Until(c.faults[kind]), time.Until(c.store.faults[kind]))
 }
 
-// refusal is an answer of the store, in the form of Amazon's client.
+// refusal is an error response of the store, in the form that Amazon's client returns.
 type refusal struct {
 	smithy.GenericAPIError
 	status int

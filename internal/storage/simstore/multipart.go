@@ -12,7 +12,7 @@ import (
 
 // The limits of a multipart upload, at Amazon and at Google.
 const (
-	leastPart = 5 << 20 // but for the last one
+	leastPart = 5 << 20 // bytes; the last part may be smaller
 	mostParts = 10_000
 )
 

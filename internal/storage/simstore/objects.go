@@ -21,16 +21,16 @@ type option = func(*s3.Options)
 // pageSize is the most names in one answer to a listing.
 const pageSize = 1000
 
-// object never changes once it is stored.
+// object is an object of the store. It never changes once it is stored.
 type object struct {
 	name  string
 	data  []byte
 	notes map[string]string
 	begun int // Store.begun at the start of its upload
 	size  int64
-	etag  string // As in real stores, equal content has the same.
+	etag  string // As in real stores, equal content has the same ETag.
 
-	overtaken bool // Its name was written or deleted during its multipart upload.
+	overtaken bool // overtaken says that the object's name was written or deleted during its multipart upload.
 }
 
 // write stores an object if the conditions hold, and returns the status.

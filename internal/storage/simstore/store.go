@@ -29,7 +29,7 @@ const (
 	Broken   // If-Match fails with 412 even if it holds, and If-None-Match is ignored.
 )
 
-// Service has the rules of a store. A limit of zero is none.
+// Service has the rules of a store. A limit of zero means no limit.
 type Service struct {
 	Reads, Writes int           // requests a second; a deletion is a write
 	NameInterval  time.Duration // the least time between two writes to one name
@@ -37,10 +37,10 @@ type Service struct {
 	Conditions    Conditions
 	BareETags     bool // If-Match in a write holds only for an ETag without its quotes.
 	Conflicts     bool // A conditional multipart upload fails for good, with 409, if its object was written or deleted since it began.
-	LastBegunWins bool // among uploads to one name; otherwise the one that is completed last
+	LastBegunWins bool // Of several uploads to one name, the last to begin wins. If false, the last to complete wins.
 
-	Latency   time.Duration // of a request, on average
-	Bandwidth int64         // of a request, in bytes a second
+	Latency   time.Duration // the average time of a request
+	Bandwidth int64         // bytes per second, for each request
 }
 
 // Amazon is S3 before it has scaled a prefix, with versioning.
@@ -76,19 +76,20 @@ type Store struct {
 	Service
 	// Delay, if not nil, is called as a request starts, and says how much later it reaches the store.
 	Delay func(Request) time.Duration
-	// Served, if not nil, is called after a request has reached the store. Both may be called concurrently, and may use the store.
+	// Served, if not nil, is called after a request has reached the store. Delay and Served may be called concurrently, and may use
+	// the store.
 	Served func(r Request, status int)
 
 	mu      sync.Mutex
 	random  *random.Rand
 	faults  faults
 	objects map[string]*object
-	names   []string // of the objects, sorted
+	names   []string // the names of the objects, sorted
 	uploads map[string]*upload
 	begun   int                  // counts the writes that have begun
 	written map[string]time.Time // when each name was last written
 
-	second        int64 // in which reads and writes were counted
+	second        int64 // the Unix second in which reads and writes were counted
 	reads, writes int
 }
 
@@ -104,15 +105,15 @@ func New(service Service, seed uint64) *Store {
 type Fault int
 
 const (
-	Unavailable Fault = iota // They are answered with 503.
-	Silent                   // They are lost, and time out.
-	Unanswered               // They take effect, and time out.
-	Slow                     // They take up to 3 s longer.
-	Frozen                   // They wait for the end of the fault, as those of a stopped process do.
+	Unavailable Fault = iota // Requests are answered with 503.
+	Silent                   // Requests are lost, and time out.
+	Unanswered               // Requests take effect, and time out.
+	Slow                     // Requests take up to 3 s longer.
+	Frozen                   // Requests wait for the end of the fault, as the requests of a stopped process do.
 	faultKinds
 )
 
-// faults has the end of each.
+// faults has the time at which each kind of fault ends.
 type faults [faultKinds]time.Time
 
 func (f *faults) extend(kind Fault, d time.Duration) {
@@ -121,7 +122,7 @@ func (f *faults) extend(kind Fault, d time.Duration) {
 	}
 }
 
-// Fail gives all clients a fault from now on.
+// Fail gives all clients a fault from now on, for the duration d.
 func (s *Store) Fail(kind Fault, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +161,7 @@ func (s *Store) upTo(most time.Duration) time.Duration {
 	return time.Duration(s.random.Float64() * float64(most))
 }
 
-// admits counts a request against the limits.
+// admits counts a request, and reports whether it is within the rate limits.
 func (s *Store) admits(r Request) bool {
 	now := time.Now()
 	if now.Unix() != s.second {

@@ -1,7 +1,8 @@
 // Package textfile opens the text that users save: tables, lists, label files and recipes.
 //
-// Text is in UTF-8, or in UTF-16 with a byte-order mark, and its lines end in LF, CRLF or CR. No code page is guessed, since a wrong
-// guess would rename classes. File paths need not be text, so a reader of tables or lists checks all but those.
+// Text is in UTF-8, or in UTF-16 with a byte-order mark, and its lines end in LF, CRLF or CR. No code page is guessed, since a
+// wrong guess would rename classes. File paths need not be valid text, so a reader of tables or lists checks everything except
+// the paths.
 package textfile
 
 import (
@@ -16,7 +17,7 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// ErrEncoding is the refusal of all bytes that are not text. It follows the file and the line.
+// ErrEncoding is the error for bytes that are not text. In a message, it follows the file and the line.
 var ErrEncoding = errors.New(`the text is not in UTF-8; save the file in UTF-8 (for a table, Excel calls it "CSV UTF-8")`)
 
 // decoders returns the stages that turn a file into UTF-8 with LF, without a byte-order mark. Invalid UTF-8 passes unchanged.
@@ -46,7 +47,8 @@ func Valid(text string) bool {
 	return utf8.ValidString(text) && !strings.Contains(text, "\x00")
 }
 
-// Check returns ErrEncoding with the first line that is not Valid, or nil. The text begins in the line first of the file name.
+// Check returns an ErrEncoding that names the first line that is not Valid, or nil. name is the file's name, and first is the
+// number of the line at which text begins.
 func Check(name string, first int, text string) error {
 	line := first
 	for piece := range strings.Lines(text) {

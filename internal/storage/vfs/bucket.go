@@ -110,12 +110,12 @@ func (b inBucket) Write(ctx context.Context, name, _ string, fill func(*os.File)
 	return upload(fill, func(file *os.File, size int64) error { return b.store.PutFrom(ctx, name, file, size) })
 }
 
-// UploadIf is bucket.Folder.PutIf of what fill writes.
+// UploadIf uploads what fill writes with bucket.Folder.PutIf.
 func UploadIf(ctx context.Context, to *bucket.Folder, name, version string, fill func(*os.File) error) error {
 	return upload(fill, func(file *os.File, size int64) error { return to.PutIf(ctx, name, file, size, version) })
 }
 
-// upload fills a file without a name, of which a kill leaves nothing, and sends it.
+// upload fills an unnamed temporary file, of which a kill leaves nothing, and passes it to send.
 func upload(fill func(*os.File) error, send func(file *os.File, size int64) error) error {
 	cache := scratch.Cache()
 	scratch.MakeRoom(cache)

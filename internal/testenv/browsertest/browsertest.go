@@ -28,8 +28,8 @@ func Find(t *testing.T) Browser {
 	return Browser(path)
 }
 
-// patience ends a browser that hangs.
-const patience = 5 * time.Minute
+// browserTimeout is the time after which a browser that hangs is killed.
+const browserTimeout = 5 * time.Minute
 
 // command starts a browser with a profile of its own. It reaches no host but 127.0.0.1.
 func (b Browser) command(ctx context.Context, t *testing.T, more ...string) *exec.Cmd {
@@ -37,7 +37,7 @@ func (b Browser) command(ctx context.Context, t *testing.T, more ...string) *exe
 		"--headless=new", "--disable-gpu", "--no-first-run", "--user-data-dir=" + t.TempDir(),
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic",
 		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-		"--no-sandbox", // it refuses root, and needs user namespaces; the pages are the tests' own
+		"--no-sandbox", // The sandbox refuses root, and needs user namespaces. The pages are the tests' own.
 	}
 	cmd := exec.CommandContext(ctx, string(b), append(args, more...)...)
 	cmd.Stderr = new(strings.Builder) // Wait then also waits for the browser's child processes, which write to the profile.
@@ -48,7 +48,7 @@ func (b Browser) command(ctx context.Context, t *testing.T, more ...string) *exe
 // Open returns the HTML of a page after its scripts have run for a simulated time.
 func (b Browser) Open(t *testing.T, url string, simulated time.Duration) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), browserTimeout)
 	defer cancel()
 	cmd := b.command(ctx, t, fmt.Sprint("--virtual-time-budget=", simulated.Milliseconds()), "--dump-dom", url)
 	page, err := cmd.Output()

@@ -22,8 +22,8 @@ type View struct {
 	Path    string
 	Width   int
 	Clipped []string // what is cut off, needs scrolling sideways, or runs out of its box
-	Errors  []string // of the script
-	Text    string   // that is visible
+	Errors  []string // errors of the script
+	Text    string   // visible text of the page
 }
 
 // Inspect opens pages of a site at 1280 and at 390 pixels, unfolds their details, and runs a script in each.

@@ -28,7 +28,7 @@ func (b Browser) NewTab(t *testing.T, url string) *Tab {
 	require.NoError(t, err)
 	answers, browserWrites, err := os.Pipe()
 	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), browserTimeout)
 	cmd := b.command(ctx, t, "--remote-debugging-pipe")
 	cmd.ExtraFiles = []*os.File{browserReads, browserWrites}
 	require.NoError(t, cmd.Start())
@@ -50,7 +50,7 @@ func (b Browser) NewTab(t *testing.T, url string) *Tab {
 	return tab
 }
 
-// Call calls a method of the DevTools protocol, and decodes its result unless that is nil.
+// Call calls a method of the DevTools protocol, and decodes the answer into result, unless result is nil.
 func (tab *Tab) Call(method string, params map[string]any, result any) {
 	tab.t.Helper()
 	require.NoError(tab.t, tab.call(method, params, result))

@@ -1,5 +1,5 @@
-// Package proxytest stands between clients and a server of a test and can fall silent, as a server does that
-// is frozen or behind a dead link: connections stay open, and nothing passes.
+// Package proxytest is a TCP proxy between a test's clients and its server. The proxy can fall silent, like a server that is
+// frozen or behind a dead link: connections stay open, and nothing passes.
 package proxytest
 
 import (
@@ -8,12 +8,12 @@ import (
 	"sync"
 )
 
-// Proxy passes on what comes to its address.
+// Proxy forwards the connections to its address to a server.
 type Proxy struct {
 	listener net.Listener
 	to       string
-	gate     sync.RWMutex // whoever writes holds it for reading
-	frozen   bool         // the gate is held for writing; owned by the test
+	gate     sync.RWMutex // read-locked for each write to a connection, and locked by Freeze
+	frozen   bool         // Freeze holds the gate; only the test's goroutine uses this field
 	running  sync.WaitGroup
 }
 
@@ -39,7 +39,7 @@ func (r *Proxy) Freeze() {
 	}
 }
 
-// Thaw lets everything pass again, also what came meanwhile.
+// Thaw resumes forwarding, including the data that has arrived since Freeze.
 func (r *Proxy) Thaw() {
 	if r.frozen {
 		r.gate.Unlock()
@@ -82,5 +82,5 @@ func (r *Proxy) pass(to, from net.Conn) {
 		r.gate.RUnlock()
 		err = errors.Join(readErr, writeErr)
 	}
-	_, _ = to.Close(), from.Close() // the other direction may have been first
+	_, _ = to.Close(), from.Close() // The other direction may have closed them already.
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Reserve returns an address on which nothing listens, and on which a server can listen again and again. Until the test ends, an open
-// connection keeps the system from giving its port to those who ask for any.
+// connection keeps the system from giving the port to a program that asks for any free port.
 func Reserve(t testing.TB) *net.TCPAddr {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

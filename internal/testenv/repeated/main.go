@@ -29,7 +29,8 @@ func main() {
 	fmt.Println(strings.Join(names, "\n"))
 }
 
-// repeated returns the names of the tests to skip. go test skips a name in all packages, so none of them may need a test of that name.
+// repeated returns the names of the tests to skip. go test skips a name in all packages, so a name is returned only if no package
+// needs its test of that name in the plain pass.
 func repeated(both, plainOnly []string) ([]string, error) {
 	needed := map[string]bool{}
 	for i, dir := range slices.Concat(both, plainOnly) {
@@ -87,7 +88,7 @@ func readUses(dir string) (uses, error) {
 	return u, nil
 }
 
-// reaching returns the given names, and all that use one of them, directly or not.
+// reaching returns the given names, and all names that use one of them, directly or indirectly.
 func (u uses) reaching(names ...string) map[string]bool {
 	found := map[string]bool{}
 	for i := 0; i < len(names); i++ {

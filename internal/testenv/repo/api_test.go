@@ -20,8 +20,8 @@ import (
 
 var update = flag.Bool("update", false, "write the types of the documented names")
 
-// documentedNames has a line for each Go name that programs may rely on: its package, the name, and its type. The names are those that
-// the manual and the examples show, the types in their signatures, and those of the package comments to which the manual sends readers.
+// documentedNames has a line for each Go name that programs may rely on: its package, the name, and its type. It lists the names in
+// the manual and the examples, the types in their signatures, and the names in the package comments to which the manual refers.
 const documentedNames = "testdata/documented.txt"
 
 func TestDocumentedNamesKeepTheirTypes(t *testing.T) {

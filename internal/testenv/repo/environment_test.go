@@ -45,7 +45,7 @@ func variablesInCode(t *testing.T) map[string]string {
 			switch n := node.(type) {
 			case *ast.BasicLit:
 				note(s.path, n.Value)
-			case *ast.CallExpr: // for names of a single word
+			case *ast.CallExpr: // finds variables whose name is a single word
 				for _, match := range variableRead.FindAllStringSubmatch(types.ExprString(n), 1) {
 					found[match[1]] = s.path
 				}

@@ -20,7 +20,7 @@ var (
 	namedPage    = regexp.MustCompile(`\b(docs/[a-z/-]+\.md)(?:#([a-z0-9-]+))?`)
 )
 
-// anchors lists those that GitHub makes of a page's headings.
+// anchors lists the anchors that GitHub makes of a page's headings.
 func anchors(page string) []string {
 	var all []string
 	seen := map[string]int{}

@@ -30,8 +30,8 @@ type pkg struct {
 	name      string
 	isCommand bool
 	dir       string
-	imports   []string // of the package itself
-	deps      []string // of everything it links, standard library left out
+	imports   []string // direct imports of the package
+	deps      []string // all packages that it links, without the standard library
 }
 
 var listed = sync.OnceValues(listPackages)

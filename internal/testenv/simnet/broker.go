@@ -16,7 +16,7 @@ type Broker struct {
 	host   Host
 }
 
-// StartBroker starts a server with the limits of the embedded one.
+// StartBroker starts a NATS server with the same limits as the server that metrix embeds.
 func StartBroker(host Host) (*Broker, error) {
 	options := server.Options{DontListen: true, NoSigs: true, NoLog: true, NoSystemAccount: true, MaxPayload: 2 << 20, MaxPending: 256 << 20}
 	s, err := server.NewServer(&options)
@@ -41,7 +41,7 @@ type dialer struct {
 	from Host
 }
 
-// Dial fails at once in a partition, because the client holds its mutex meanwhile.
+// Dial fails at once during a network partition. It must not wait, because the NATS client holds its mutex while it dials.
 func (d dialer) Dial(string, string) (net.Conn, error) {
 	if d.from.Dead() || !d.server.Running() || d.from.CutOff() > 0 || d.host.CutOff() > 0 {
 		return nil, syscall.EHOSTUNREACH

@@ -21,12 +21,13 @@ type packet struct {
 	due  time.Time
 }
 
-// conn is one end of a connection. As with TCP, a cut delays bytes and loses none. Writes never block, because callers hold a
-// mutex meanwhile, and virtual time does not advance while a goroutine waits for a mutex.
+// conn is one end of a connection. As with TCP, a network partition delays bytes and loses none. Writes never block, because callers
+// hold a mutex meanwhile, and virtual time does not advance while a goroutine waits for a mutex.
 type conn struct {
-	owner   Host
-	peer    *conn
-	instant *atomic.Bool // during the NATS handshake, for which the client holds its mutex
+	owner Host
+	peer  *conn
+	// instant turns off all delays. It is set during the NATS handshake, for which the client holds its mutex.
+	instant *atomic.Bool
 	wake    chan struct{}
 
 	mu       sync.Mutex
@@ -47,7 +48,7 @@ func pipe(a, b Host) (*conn, *conn) {
 	return x, y
 }
 
-// change changes the connection, and wakes its reader.
+// change calls do with the connection locked, and then wakes the connection's reader.
 func (c *conn) change(do func()) {
 	c.mu.Lock()
 	do()
@@ -98,7 +99,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// poll reads, or says how long to wait.
+// poll reads without blocking. If nothing can be read yet, wait says how long to wait before the next try.
 func (c *conn) poll(b []byte) (n int, wait time.Duration, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 
 // Network has the open ports of all hosts.
 type Network struct {
-	ports sync.Map // of *listener, by address
+	ports sync.Map // maps an address to its *listener
 	last  atomic.Int64
 }
 

@@ -36,9 +36,9 @@ func (s *Sockets) CloseAll() {
 	}
 }
 
-// IsolateTimers empties the NATS client's pool of timers now, and when end is called: using a timer outside its bubble is a fatal error.
-// Call it around synctest.Test, in a test that is not parallel. Under the race detector it also leaves one thread, because two that
-// fire timers of a bubble at once can crash the detector (golang/go#78156).
+// IsolateTimers empties the NATS client's pool of timers, now and when end is called: using a timer outside its synctest bubble is a
+// fatal error. Call it around synctest.Test, in a test that is not parallel. Under the race detector it also sets GOMAXPROCS to 1,
+// because two threads that fire timers of a bubble at once can crash the detector (golang/go#78156).
 func IsolateTimers() (end func()) {
 	emptyPools := func() {
 		runtime.GC()

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// outcomes are what became of tests in all passes, by "package.TestName".
+// outcomes has the results of the tests in all passes of CI, by "package.TestName".
 type outcomes struct {
 	passed  map[string]bool
 	skipped map[string][]string // what the test said in each pass that skipped it
@@ -56,8 +56,8 @@ func (o outcomes) add(events []byte) {
 	}
 }
 
-// unrun returns a line for each of the tests that passed nowhere: its name, and why it was skipped. The line is listed if an excuse
-// matches it.
+// unrun returns a line for each test that passed nowhere, with its name and why it was skipped. A line goes to listed if an excuse
+// matches it, and otherwise to others.
 func (o outcomes) unrun(tests []string, excuses []*regexp.Regexp) (listed, others []string) {
 	for _, test := range tests {
 		if o.passed[test] {

@@ -13,19 +13,19 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// The workers connect in stages: each opens its link, rank 0 names the fabric, all connect, and each checks some sums. After every stage,
-// they exchange their status over the ring. So all decide alike, and none waits for a worker that has given up.
+// The workers connect in stages: each opens its link, rank 0 creates the fabric's ID, all connect, and each checks some sums. After
+// every stage, they exchange their status over the ring. So all decide alike, and none waits for a worker that has given up.
 
 const (
-	// connectLimit is how long the devices may take to connect, and for their first sums.
+	// connectLimit is the timeout for the devices to connect and to compute their first sums.
 	connectLimit = 2 * time.Minute
-	// statusEvery is the time between two exchanges meanwhile.
+	// statusEvery is the time between two exchanges of status while the devices connect.
 	statusEvery = 250 * time.Millisecond
 	// checkedValues is the length of the sum that is compared with the ring's.
 	checkedValues = gpulink.ShortSum
 )
 
-// report is what a worker tells the others. Its texts end with zeros.
+// report is the status that a worker sends to the others. Its texts are padded with zeros.
 type report struct {
 	ID                gpulink.ID
 	Bandwidth         float64
@@ -37,12 +37,12 @@ type report struct {
 	marks
 }
 
-// meeting is a worker that connects.
-type meeting struct {
+// handshake is the state of a worker while it connects.
+type handshake struct {
 	*Ring
 	at  run.Step
 	own report
-	all []report // as last exchanged
+	all []report // the reports of all ranks, as last exchanged
 }
 
 // declined is the error of an exchange in which a worker has a problem.
@@ -50,9 +50,10 @@ type declined struct{ reason string }
 
 func (d declined) Error() string { return d.reason }
 
-// connect leaves a link if all workers have one that works. Its error is one of the ring, or of devices that hang.
+// connect sets r.link if all workers have a link that works, and otherwise leaves it nil. It returns an error only if the ring fails,
+// or if the devices hang.
 func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accelerator, obstacle string) error {
-	m := &meeting{Ring: r, at: at, own: report{Devices: int32(len(devices)), Measures: r.cfg.Measures}}
+	m := &handshake{Ring: r, at: at, own: report{Devices: int32(len(devices)), Measures: r.cfg.Measures}}
 	err := m.open(ctx, devices, cmp.Or(r.cfg.Obstacle, obstacle))
 	opened := err == nil
 	if err == nil {
@@ -80,7 +81,7 @@ func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accele
 	return err
 }
 
-func (m *meeting) open(ctx context.Context, devices []engine.Accelerator, obstacle string) error {
+func (m *handshake) open(ctx context.Context, devices []engine.Accelerator, obstacle string) error {
 	if obstacle != "" {
 		return m.exchange(ctx, errors.New(obstacle))
 	}
@@ -89,15 +90,16 @@ func (m *meeting) open(ctx context.Context, devices []engine.Accelerator, obstac
 	return m.exchange(ctx, err)
 }
 
-func (m *meeting) name(ctx context.Context) (err error) {
+// name has rank 0 create the fabric's ID, and sends that to all workers.
+func (m *handshake) name(ctx context.Context) (err error) {
 	if m.cfg.Rank == 0 {
 		m.own.ID, err = m.link.NewID()
 	}
 	return m.exchange(ctx, err)
 }
 
-// try connects the devices, compares their first sum with the ring's, and the long ones with their closed form.
-func (m *meeting) try(ctx context.Context) error {
+// try connects the devices. It compares their first sum with the ring's, and their long sums with the known results.
+func (m *handshake) try(ctx context.Context) error {
 	member := m.member()
 	trial, err := m.await(ctx, member)
 	if err != nil {
@@ -122,8 +124,9 @@ func (m *meeting) try(ctx context.Context) error {
 	return m.exchange(ctx, err)
 }
 
-// member numbers the devices in the order of the ranks. The summands differ between all devices, and have more bits than a float.
-func (m *meeting) member() gpulink.Member {
+// member returns this worker's part in the trial. Devices are numbered in the order of the ranks. The trial's summands differ
+// between all devices, and have more bits than a float.
+func (m *handshake) member() gpulink.Member {
 	member := gpulink.Member{ID: m.all[0].ID, Measures: true}
 	for rank, s := range m.all {
 		if rank == int(m.cfg.Rank) {
@@ -144,8 +147,8 @@ func (m *meeting) member() gpulink.Member {
 	return member
 }
 
-// await connects the link beside the exchanges, until all workers have, or one has failed.
-func (m *meeting) await(ctx context.Context, member gpulink.Member) (gpulink.Trial, error) {
+// await connects the link in a goroutine, and meanwhile exchanges status until all workers have connected, or one has failed.
+func (m *handshake) await(ctx context.Context, member gpulink.Member) (gpulink.Trial, error) {
 	var trial gpulink.Trial
 	var failure error
 	link, done := m.link, make(chan struct{})
@@ -184,8 +187,8 @@ func (m *meeting) await(ctx context.Context, member gpulink.Member) (gpulink.Tri
 	}
 }
 
-// checkFirstSums returns declined if one of them hangs.
-func (m *meeting) checkFirstSums() error {
+// checkFirstSums returns declined if one of the trial's sums hangs.
+func (m *handshake) checkFirstSums() error {
 	var reached []marks
 	for _, other := range m.all {
 		reached = append(reached, other.marks)
@@ -196,8 +199,8 @@ func (m *meeting) checkFirstSums() error {
 	return nil
 }
 
-// sumOverRing gives every rank the sum over the devices of all.
-func (m *meeting) sumOverRing(ctx context.Context, summands [][]int64) ([]int64, error) {
+// sumOverRing gives every rank the sum of the summands of all workers' devices.
+func (m *handshake) sumOverRing(ctx context.Context, summands [][]int64) ([]int64, error) {
 	own := make([]int64, checkedValues)
 	for _, x := range summands {
 		for i, v := range x {
@@ -209,8 +212,9 @@ func (m *meeting) sumOverRing(ctx context.Context, summands [][]int64) ([]int64,
 	return copies[int(m.cfg.Rank)*checkedValues:][:checkedValues], err
 }
 
-// exchange tells all workers each other's status, with a problem that may be nil. It returns declined if any has one.
-func (m *meeting) exchange(ctx context.Context, problem error) (err error) {
+// exchange sends this worker's report, with a problem that may be nil, and receives all others. It returns declined if any worker
+// has a problem.
+func (m *handshake) exchange(ctx context.Context, problem error) (err error) {
 	if problem != nil {
 		setText(m.own.Problem[:], problem.Error())
 	}
@@ -221,7 +225,7 @@ func (m *meeting) exchange(ctx context.Context, problem error) (err error) {
 	return firstProblem(m.all)
 }
 
-// firstProblem names its rank, unless all ranks have the same.
+// firstProblem returns the problem of the lowest rank that has one. The error names that rank, unless all ranks have the same problem.
 func firstProblem(all []report) error {
 	rank := slices.IndexFunc(all, func(s report) bool { return s.Problem[0] != 0 })
 	if rank < 0 {
@@ -234,7 +238,7 @@ func firstProblem(all []report) error {
 	return declined{reason}
 }
 
-func (m *meeting) trials() (all []gpulink.Trial) {
+func (m *handshake) trials() (all []gpulink.Trial) {
 	for _, s := range m.all {
 		all = append(all, gpulink.Trial{Library: textOf(s.Library[:]), Network: textOf(s.Network[:]), Bandwidth: s.Bandwidth, NoGPUDirect: s.NoGPUDirect})
 	}

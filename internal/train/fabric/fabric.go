@@ -1,9 +1,11 @@
-// Package fabric lets the GPUs of all workers of a generation sum among themselves, without their hosts.
+// Package fabric lets the GPUs of all workers of a generation sum among themselves, without their hosts. The fabric is this direct
+// connection from GPU to GPU (NCCL). The ring is the default transport between the hosts, and a generation is a period with a fixed
+// set of workers.
 //
 // A [gpulink.Link] is one worker's part, which an engine provides. [Ring] adds it to the ring of the hosts, over which the workers agree on it
 // (connect.go), look for a sum that hangs (watch.go), and commit each step. A [History] decides when they give the fabric up.
 //
-// A worker that aborts its link can leave arbitrary numbers in the sums of others, which see no error. So no worker believes a step's
+// A worker that aborts its link can leave arbitrary numbers in the sums of others, which see no error. So no worker trusts a step's
 // results, or that they are out of range, until all have said that their sums are complete. Only then do they update the weights.
 package fabric
 
@@ -20,7 +22,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// ErrBroken is in the errors of steps whose link has failed. It ends the generation, and not the worker.
+// ErrBroken is wrapped in the error of a step whose link has failed. It ends the generation, and not the worker.
 var ErrBroken = errors.New("the sums from GPU to GPU have failed")
 
 // BrokenError is ErrBroken with its cause.
@@ -34,15 +36,17 @@ func (e *BrokenError) Unwrap() []error { return []error{ErrBroken, e.cause} }
 type Config struct {
 	Rank  run.Rank
 	World int
-	// Obstacle, if not empty, says why this worker wants the ring.
+	// Obstacle, if not empty, says why this worker must use the ring instead of the fabric.
 	Obstacle string
-	// Measures asks for the bandwidth, which is measured if all workers do.
+	// Measures asks for a measurement of the bandwidth, which is made only if all workers ask for it.
 	Measures bool
-	// Connected hears the trial of each rank, without its sums. Declined hears why a step takes the ring, as a clause.
+	// Connected is called with the trial of each rank, without its sums. Declined is called with the reason, as a clause, why a step
+	// uses the ring.
 	Connected func([]gpulink.Trial)
 	Declined  func(reason string)
 
-	// Failed hears of a link that fails in connecting, before Declined does. Hangs hears of a sum that hangs, on any goroutine.
+	// Checks say how a faulty fabric is noticed. Failed is called if a link fails while it connects, before Declined is. Hangs is called,
+	// on any goroutine, if a sum hangs.
 	Checks *Checks
 	Failed func(reason string)
 	Hangs  func(error)
@@ -55,14 +59,14 @@ type Ring struct {
 	peers peers
 
 	decided bool
-	link    gpulink.Link // nil unless all have one
-	unwatch func() bool  // ends the watch over the context of a step
+	link    gpulink.Link // nil unless all workers have a link
+	unwatch func() bool  // stops aborting the link when the step's context ends
 
-	rounds  *rounds // nil unless they are going on
+	rounds  *rounds // nil unless status rounds are going on, see watch.go
 	asking  atomic.Pointer[asking]
 	stall   stall
-	hang    error // that the workers have found
-	failure error // that the link has had by itself
+	hang    error // the hang that the workers have found, if any
+	failure error // the link's own failure, if any
 }
 
 // external is a cause of an abort that is not the fabric's fault.
@@ -75,7 +79,7 @@ func New(ring *allreduce.Ring, cfg Config) *Ring {
 	return &Ring{Ring: ring, cfg: cfg, peers: peers{ring, cfg.Rank, cfg.World}}
 }
 
-// Decline notes that a step takes the ring, for a reason that all workers have.
+// Decline reports that a step uses the ring, for a reason that holds for all workers.
 func (r *Ring) Decline(reason string) { r.cfg.Declined(reason) }
 
 // Begin reports whether a step uses the fabric, which all workers then do. It follows engine.Replica.Begin. obstacle returns
@@ -100,7 +104,8 @@ func (r *Ring) Begin(ctx context.Context, at run.Step, devices []engine.Accelera
 // Start is gpulink.Link.Start.
 func (r *Ring) Start(from int) error { return r.link.Start(from) }
 
-// Lend lets a step use the ring between Begin and Commit. All workers call it at the same point, and use must not wait for a device.
+// Lend lets a step use the ring between Begin and Commit, by pausing the status rounds. All workers call it at the same point, and
+// use must not wait for a device.
 func (r *Ring) Lend(ctx context.Context, at run.Step, use func() error) error {
 	if _, err := r.join(false); err != nil {
 		return err
@@ -112,7 +117,7 @@ func (r *Ring) Lend(ctx context.Context, at run.Step, use func() error) error {
 	return nil
 }
 
-// Total is that of the link, or zero without one.
+// Total returns the link's Total, or zero without a link.
 func (r *Ring) Total() gpulink.Tally {
 	if r.link == nil {
 		return gpulink.Tally{}
@@ -120,8 +125,8 @@ func (r *Ring) Total() gpulink.Tally {
 	return r.link.Total()
 }
 
-// Commit waits for the sums of a step, and for the word of all workers that they have theirs. finite says whether this worker's loss
-// is. The error is exact.ErrRange on all workers if anything was out of range on one.
+// Commit waits for the sums of a step, and until all workers have confirmed theirs. finite says whether this worker's loss
+// is finite. The error is exact.ErrRange on all workers if anything was out of range on one.
 func (r *Ring) Commit(finite bool, computed func()) error {
 	err := r.link.Wait(computed)
 	if err != nil && !errors.Is(err, exact.ErrRange) {

@@ -89,7 +89,7 @@ func stepOnThree(t *testing.T, work func(r *Ring, l *scripted)) (rings []*Ring, 
 	return rings, errs
 }
 
-// Whether one rank's sum hangs or that of all, all ranks give the fabric up, and an abort of 30 seconds would still end in time.
+// Whether the sum hangs on one rank or on all, all ranks give the fabric up, and an abort of 30 seconds would still end in time.
 func TestAllRanksFindAHangWithinTwoMinutes(t *testing.T) {
 	for _, ended := range [][]int64{{0, 0, 0}, {1, 1, 0}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -213,12 +213,12 @@ func TestWhichFailuresCount(t *testing.T) {
 	require.Empty(t, meet(h, "a", "b", "d"), "a worker has left, and is back")
 
 	for range 2 * MostFailures {
-		h["a"].Trained(calm)
+		h["a"].Trained(forgetAfter)
 		h["a"].Ended(failed, 6)
 		h["b"].Ended(failed, 6)
 		require.Contains(t, meet(h, "a", "b", "d"), "step 7 (failure 1 of at most 3)")
 	}
-	h["b"].Trained(calm / 2)
+	h["b"].Trained(forgetAfter / 2)
 	h["b"].Ended(failed, 7)
 	require.Contains(t, meet(h, "a", "b", "d"), "(failure 2 of at most 3), and the workers repeat that step; on rank 1, remote error")
 	require.Empty(t, meet(h, "e", "a"))
@@ -227,7 +227,7 @@ func TestWhichFailuresCount(t *testing.T) {
 	h["f"].Ended(failed, 8)
 	require.Contains(t, meet(h, "e", "f"), "the default transport from now on", "newcomers have learnt of the earlier failures")
 
-	h["f"].Trained(2 * calm)
+	h["f"].Trained(2 * forgetAfter)
 	meet(h, "g", "f")
 	require.Contains(t, h["g"].Obstacle(), "NCCL has failed 3 times")
 }

@@ -16,32 +16,32 @@ import (
 const (
 	// MostFailures is how many failures make the workers give the fabric up.
 	MostFailures = 3
-	// calm is the time of training without a failure after which the earlier ones are forgotten.
-	calm = 10 * time.Minute
+	// forgetAfter is the time of training without a failure after which earlier failures are forgotten.
+	forgetAfter = 10 * time.Minute
 )
 
-// hasHung is the reason for the ring after a hang.
+// hasHung is the reason that is given for using the ring after a hang.
 const hasHung = "one of its sums has hung"
 
 // History is what a worker remembers of the fabric between generations. The zero value is that of a new worker.
 type History struct {
 	own     record
-	workers []string // of the last generation
+	workers []string // the workers of the last generation
 }
 
 // record is what a rank tells the others of its history.
 type record struct {
 	Failures int32
-	Calm     time.Duration // of training since the last of them
-	GivenUp  [200]byte     // why the workers keep to the ring
+	Calm     time.Duration // time of training since the last failure
+	GivenUp  [200]byte     // why the workers have given the fabric up; zeros if they have not
 
-	// These are of its last generation.
+	// The following fields describe the worker's last generation.
 	Step    run.Step
 	Failure [400]byte
-	Lost    bool // a worker has left it, or has ended it for a reason of its own
+	Lost    bool // a worker has left the generation, or has ended it for a reason of its own
 }
 
-// Trained notes the time of a generation that has made steps.
+// Trained adds the duration of a generation that has made steps.
 func (h *History) Trained(d time.Duration) { h.own.Calm += d }
 
 // Ended notes how a generation has ended at a step.
@@ -58,11 +58,11 @@ func (h *History) Ended(r *Ring, at run.Step) {
 // Excuse notes that this worker has ended its last generation for a reason of its own. That makes the links of the others fail.
 func (h *History) Excuse() { h.own.Lost = true }
 
-// Obstacle says why the workers have given the fabric up, or is empty.
+// Obstacle says why the workers have given the fabric up. It is empty if they have not.
 func (h *History) Obstacle() string { return textOf(h.own.GivenUp[:]) }
 
-// Pool merges the histories of the workers that have met. If the fabric has failed in the generation before, it returns a sentence about
-// that, which is the same on all.
+// Pool merges the histories of the workers of a new generation. If the fabric has failed in the previous generation, it returns a
+// message about that, which is the same on all workers.
 func (h *History) Pool(ctx context.Context, ring *allreduce.Ring, rank run.Rank) (news string, err error) {
 	all, err := gather(ctx, peers{ring, rank, len(h.workers)}, 0, "history of the fabric", h.own)
 	if err != nil {
@@ -80,7 +80,7 @@ func (h *History) Meet(workers []string) {
 	h.workers = workers
 }
 
-// pool returns the record that all ranks then have.
+// pool merges the records of all ranks into the one that each of them then keeps.
 func pool(all []record) (merged record, news string) {
 	lost := false
 	for _, r := range all {
@@ -91,7 +91,7 @@ func pool(all []record) (merged record, news string) {
 			merged.GivenUp = r.GivenUp
 		}
 	}
-	if merged.Calm >= calm {
+	if merged.Calm >= forgetAfter {
 		merged.Failures = 0
 	}
 	rank := slices.IndexFunc(all, func(r record) bool { return r.Failure[0] != 0 })
@@ -102,7 +102,7 @@ func pool(all []record) (merged record, news string) {
 	merged.Calm = 0
 	next := "the workers repeat that step"
 	if merged.Failures >= MostFailures {
-		setText(merged.GivenUp[:], fmt.Sprintf("NCCL has failed %d times, with less than %.0f minutes of training in between", merged.Failures, calm.Minutes()))
+		setText(merged.GivenUp[:], fmt.Sprintf("NCCL has failed %d times, with less than %.0f minutes of training in between", merged.Failures, forgetAfter.Minutes()))
 		next = "the workers take the default transport from now on"
 	}
 	return merged, fmt.Sprintf("NCCL has failed in step %d (failure %d of at most %d), and %s; on rank %d, %s",

@@ -19,7 +19,7 @@ type peers struct {
 	world int
 }
 
-// gather returns the messages of all ranks. T has a fixed size, and travels as package binary encodes it.
+// gather all-gathers one message from each rank. T must have a fixed size, and is sent in the encoding of package binary.
 func gather[T any](ctx context.Context, p peers, at run.Step, phase string, own T) ([]T, error) {
 	floats := (binary.Size(own) + 3) / 4
 	x := make([]float32, p.world*floats)
@@ -38,7 +38,7 @@ func gather[T any](ctx context.Context, p peers, at run.Step, phase string, own 
 	return all, nil
 }
 
-// setText fills a text of a message, which ends with zeros.
+// setText writes a text to a fixed-size field of a message, padded with zeros.
 func setText(field []byte, text string) {
 	clear(field)
 	copy(field, text)

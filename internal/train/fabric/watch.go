@@ -11,38 +11,39 @@ import (
 )
 
 // A worker cannot tell a sum that hangs from one whose summands another worker still computes, and its host may be blocked anywhere in
-// the step. So while a step lasts, a goroutine asks the other workers over the ring how far their sums are. Each round of questions is an
-// all-gather. The rounds end with the first in which no rank is pending, so all ranks make the same ones.
+// the step. So while a step lasts, a goroutine asks the other workers over the ring how far their sums are. Each of these status rounds
+// is an all-gather. The last round is the first in which no rank is pending, so all ranks make the same number of rounds.
 
-// Checks are what workers do to notice a fabric that half works. All workers of a generation give the same.
+// Checks say how workers notice a fabric that only half works. All workers of a generation must use the same Checks.
 type Checks struct {
-	// LongSums are the lengths of the further sums that are checked in connecting.
+	// LongSums are the lengths of the further sums that are checked while connecting.
 	LongSums []int
 	// HangLimit is how long a sum may last once all devices have computed their summands.
 	HangLimit time.Duration
 }
 
-// UsualChecks are those of a run.
+// UsualChecks returns the Checks that runs use.
 func UsualChecks() *Checks {
 	return &Checks{LongSums: gpulink.LongSums(), HangLimit: gpulink.HangLimit}
 }
 
-// askEvery is the time between two rounds of a step. It is well below the silence after which a worker takes frames for lost.
+// askEvery returns the time between two rounds of a step. It is well below the silence after which a worker assumes that frames are lost.
 func (c *Checks) askEvery() time.Duration { return min(time.Second/2, c.HangLimit/4) }
 
-// marks say how far the sums of a rank are. They are those of gpulink.Tally.
+// marks say how far the sums of a rank are. The fields are as in gpulink.Tally.
 type marks struct{ Offered, Ended int64 }
 
 func marksOf(t gpulink.Tally) marks { return marks{t.Offered, t.Ended} }
 
-// stall finds a sum that hangs. It counts the pauses between rounds and reads no clock, so all ranks find it in the same round, and a job
-// that was suspended does not.
+// stall detects a sum that hangs. It adds up the pauses between rounds and reads no clock. So all ranks detect a hang in the same round,
+// and a job that was suspended does not mistake that for a hang.
 type stall struct {
-	number int64 // of the sum for which all had their summands in the last round, from 1; 0 if there was none
+	// number identifies, from 1, the open sum for which all ranks had their summands in the last round. It is 0 if there was none.
+	number int64
 	lasted time.Duration
 }
 
-// observe takes a round that followed a pause, and returns for how long the oldest open sum has had all summands.
+// observe records a round that followed a pause, and returns for how long the oldest open sum has had all its summands.
 func (s *stall) observe(all []marks, pause time.Duration) time.Duration {
 	least := all[0]
 	for _, m := range all {
@@ -59,7 +60,7 @@ func (s *stall) observe(all []marks, pause time.Duration) time.Duration {
 	return s.lasted
 }
 
-// checkForHang takes a round in which a rank was pending. It ends the link if a sum hangs.
+// checkForHang records a round in which a rank was pending. It aborts the link if a sum hangs.
 func (r *Ring) checkForHang(all []marks, pause time.Duration) error {
 	limit := r.cfg.Checks.HangLimit
 	if r.stall.observe(all, pause) < limit {
@@ -71,15 +72,15 @@ func (r *Ring) checkForHang(all []marks, pause time.Duration) error {
 	return r.hang
 }
 
-// asking is a series of rounds, as the watchdog of a worker sees it.
+// asking is a series of status rounds, as the watchdog of a worker sees it.
 type asking struct {
 	ctx  context.Context // ends with the rounds
 	link gpulink.Link
-	done bool // the host has come to their end
+	done bool // the host has finished its part, and waits for the last round
 }
 
-// Watched reports whether the workers are asking each other about their sums. The ring then shows neither progress nor waiting. waits says
-// that this worker has done its part. Any goroutine may call it.
+// Watched reports whether status rounds are going on. Traffic on the ring is then no sign of progress or of waiting. waits says
+// that this worker has done its part, and waits for others. Any goroutine may call Watched.
 func (r *Ring) Watched() (watched, waits bool) {
 	a := r.asking.Load()
 	if a == nil || a.ctx.Err() != nil {
@@ -89,13 +90,13 @@ func (r *Ring) Watched() (watched, waits bool) {
 	return true, t.Offered > t.Ended || a.done && t.Ended == t.Queued
 }
 
-// word is what a rank says in a round of a step.
-type word struct {
+// roundStatus is what a rank sends in a status round.
+type roundStatus struct {
 	marks
 	Pending, Diverged bool
 }
 
-// rounds are those of a part of a step.
+// rounds runs the status rounds during a part of a step.
 type rounds struct {
 	*Ring
 	at     run.Step
@@ -105,16 +106,16 @@ type rounds struct {
 	result chan error
 }
 
-// watch begins the rounds, which have the ring until join or abandon.
+// watch starts the status rounds, which own the ring until join or abandon.
 func (r *Ring) watch(ctx context.Context, at run.Step) {
 	w := &rounds{Ring: r, at: at, stop: make(chan struct{}), result: make(chan error, 1)}
-	w.ctx, w.cancel = context.WithCancel(ctx) // which also hides the rounds from a parent that counts its uses as progress
+	w.ctx, w.cancel = context.WithCancel(ctx) // this also hides the rounds from a parent context that counts its uses as progress
 	r.rounds = w
 	r.asking.Store(&asking{ctx: w.ctx, link: r.link})
 	go func() { w.result <- w.askMeanwhile() }()
 }
 
-// askMeanwhile makes rounds until it is stopped. Its error also ends the link, for which the host may be waiting.
+// askMeanwhile makes rounds until it is stopped. On an error it also aborts the link, for which the host may be waiting.
 func (w *rounds) askMeanwhile() error {
 	for {
 		select {
@@ -122,7 +123,7 @@ func (w *rounds) askMeanwhile() error {
 			return nil
 		case <-time.After(w.cfg.Checks.askEvery()):
 		}
-		if _, err := w.ask(word{Pending: true}); err != nil {
+		if _, err := w.ask(roundStatus{Pending: true}); err != nil {
 			w.link.Abort(external{err})
 			w.cancel()
 			return err
@@ -131,7 +132,7 @@ func (w *rounds) askMeanwhile() error {
 }
 
 // ask makes one round.
-func (w *rounds) ask(own word) ([]word, error) {
+func (w *rounds) ask(own roundStatus) ([]roundStatus, error) {
 	own.marks = marksOf(w.link.Tally())
 	all, err := gather(w.ctx, w.peers, w.at, "sums", own)
 	if err != nil || !anyPending(all) {
@@ -144,8 +145,8 @@ func (w *rounds) ask(own word) ([]word, error) {
 	return all, w.checkForHang(reached, w.cfg.Checks.askEvery())
 }
 
-func anyPending(all []word) bool {
-	return slices.ContainsFunc(all, func(w word) bool { return w.Pending })
+func anyPending(all []roundStatus) bool {
+	return slices.ContainsFunc(all, func(w roundStatus) bool { return w.Pending })
 }
 
 // join waits until all workers have called it, and reports whether any has diverged.
@@ -157,13 +158,13 @@ func (r *Ring) join(diverged bool) (bool, error) {
 	close(w.stop)
 	err := <-w.result
 	for err == nil { // a rank that stays pending for ever has a sum that hangs, or is ended by its watchdog
-		var all []word
-		all, err = w.ask(word{Diverged: diverged})
+		var all []roundStatus
+		all, err = w.ask(roundStatus{Diverged: diverged})
 		if err == nil && !anyPending(all) {
-			return slices.ContainsFunc(all, func(w word) bool { return w.Diverged }), nil
+			return slices.ContainsFunc(all, func(w roundStatus) bool { return w.Diverged }), nil
 		}
 		if err == nil {
-			err = r.link.Err() // of which the others may know nothing, while they wait for a sum
+			err = r.link.Err() // the other workers may know nothing of this error, while they wait for a sum
 		}
 	}
 	return false, err

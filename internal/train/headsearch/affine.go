@@ -38,7 +38,7 @@ func fromResidual(params []float32, dim int) Head {
 	return h
 }
 
-// Residual returns the parameters of a network's residual head that computes the same.
+// Residual returns the parameters of a network's residual head that computes the same map as h.
 func (h Head) Residual(dim int) []float32 {
 	params := slices.Clone(h)
 	if h == nil {
@@ -50,7 +50,7 @@ func (h Head) Residual(dim int) []float32 {
 	return params
 }
 
-// Apply maps rows of features. A row of zeros, which stands for a broken image, stays one.
+// Apply maps rows of features. A row of zeros, which stands for a broken image, stays zero.
 func (h Head) Apply(ctx context.Context, x []float32, dim int) ([]float32, error) {
 	if h == nil {
 		return slices.Clone(x), nil
@@ -81,7 +81,7 @@ func (h Head) after(ctx context.Context, first Head, dim int) (Head, error) {
 	return out, retrieval.Products(ctx, out, w, retrieval.Rows{X: transpose(first[:dim*in], in), Dim: dim}, threadsOf(ctx))
 }
 
-// transpose returns the columns of rows of a width as rows.
+// transpose transposes a row-major matrix whose rows have the given width.
 func transpose(x []float32, width int) []float32 {
 	out, n := make([]float32, len(x)), len(x)/width
 	const tile = 16 // rows whose values share a cache line of the result
@@ -95,7 +95,7 @@ func transpose(x []float32, width int) []float32 {
 	return out
 }
 
-// dot rounds each product by itself, so that all processors have the same bits.
+// dot returns the dot product. It rounds each product before adding it, so that all processors give the same bits.
 func dot[T float32 | float64](a, b []T) float64 {
 	var even, odd float64
 	b = b[:len(a)]
@@ -109,7 +109,7 @@ func dot[T float32 | float64](a, b []T) float64 {
 	return even + odd
 }
 
-// scatter is what whitening needs to know of labelled features.
+// scatter holds the statistics of labelled features that whitening needs.
 type scatter struct {
 	mean   []float64
 	within []float64 // covariance within the classes, scaled to a mean variance of 1; zeros if nothing varies
@@ -174,7 +174,7 @@ func whitener(within, mean []float64, weight, shrinkage float64) Head {
 			if j < i {
 				row[j] = v / l[j*dim+j]
 			} else {
-				row[j] = math.Sqrt(max(v+shrinkage, shrinkage)) // which only rounding would bring it below
+				row[j] = math.Sqrt(max(v+shrinkage, shrinkage)) // only rounding could bring the pivot below shrinkage
 			}
 		}
 	}

@@ -13,14 +13,14 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// A catalogue has few images of each class, so it hardly shows how a class varies. Its head is a within-class whitening with guessed
-// labels (pseudo-labels) for the images of Search.Unlabelled. Each round guesses with the head of the last one, and keeps the more
-// confident half of each class.
+// A catalogue has few labelled images of each class, so it hardly shows how a class varies. Its head is a within-class whitening with
+// guessed labels (pseudo-labels) for the images of Search.Unlabelled. Each round guesses with the head of the previous round, and keeps
+// the more confident half of each class.
 
 const (
 	guessRounds      = 3
 	guessTemperature = 0.07
-	balancingSteps   = 2   // more would hurt where the images show only some classes
+	balancingSteps   = 2   // steps of Sinkhorn's algorithm; more would hurt where the images show only some classes
 	guessBlock       = 256 // unlabelled images whose similarities to all classes are in memory at a time
 )
 
@@ -30,10 +30,11 @@ type guess struct {
 	confidence   float64
 }
 
-// validateGuesses returns the pretrained model, and then the whitenings with guessed labels. Without folds, there is one of those.
-// A further one has a shrinkage that suits the labelled images.
+// validateGuesses scores the pretrained model and the whitenings with guessed labels, and returns them in that order. The first
+// whitening has fixedShrinkage, and is the only one if there are no folds. Another has the given shrinkage, which suits the labelled
+// images, if that is lower.
 func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrinkage float64) ([]scoring.Candidate, error) {
-	s.Unlabelled = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(s.Unlabelled, s.width())), evaluate.IsZero)...) // broken images
+	s.Unlabelled = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(s.Unlabelled, s.width())), evaluate.IsZero)...) // drop broken images
 	white := scoring.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / s.width()}
 	all := []scoring.Candidate{{}, white}
 	if len(folds) == 0 {
@@ -55,8 +56,9 @@ func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrink
 	return all, err
 }
 
-// addGuesses adds the best whitening with guessed labels to the candidates of a search, and returns the place of the chosen one. best is
-// that among the others. Where the plan trusts the guesses, they are chosen unless they validate worse by more than chance.
+// addGuesses adds the best whitening with guessed labels to the candidates of a search, and returns the index of the chosen candidate.
+// best is the index of the best other candidate. If the plan trusts the guesses, they are chosen unless they validate worse by more
+// than chance.
 func (s *Search) addGuesses(ctx context.Context, r *Result, best int, folds []split.Fold) (chosen int, err error) {
 	all, err := s.validateGuesses(ctx, folds, r.Candidates[1].Shrinkage)
 	if err != nil {
@@ -72,7 +74,8 @@ func (s *Search) addGuesses(ctx context.Context, r *Result, best int, folds []sp
 	return s.choose(r.Candidates, base), nil
 }
 
-// searchCatalogue is Run for a bare catalogue. Without validation images, nothing could reject the whitening, so it is chosen.
+// searchCatalogue is Run for a catalogue with about one labelled image per class (split.Plan.Bare). Without validation images, nothing
+// could reject the whitening, so it is chosen.
 func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Result, error) {
 	all, err := s.validateGuesses(ctx, folds, fixedShrinkage)
 	if err != nil {
@@ -91,7 +94,7 @@ func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Resu
 	return r, err
 }
 
-// guessedWhitening returns the whitening of a candidate for some labelled images and the unlabelled ones.
+// guessedWhitening fits a candidate's whitening on the given labelled images and on the unlabelled images, with guessed labels.
 func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, images []int) (h Head, err error) {
 	width := s.width()
 	labelled := s.Plan.Pool.Select(images)
@@ -119,8 +122,8 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 	return h, nil
 }
 
-// guessLabels returns the more confident half of each class's guesses. A class is known by its labelled images, whose features are
-// given, and by the earlier guesses.
+// guessLabels guesses the classes of the unlabelled images, and returns the more confident half of each class's guesses. A class's
+// centroid comes from its labelled images, whose features are given, and from the earlier guesses.
 func (s *Search) guessLabels(ctx context.Context, h Head, features []float32, labelled *dataset.Split, earlier []guess) ([]guess, error) {
 	own, err := s.centred(ctx, h, features)
 	if err != nil {
@@ -143,7 +146,7 @@ func (s *Search) guessLabels(ctx context.Context, h Head, features []float32, la
 		return nil, err
 	}
 	slices.SortStableFunc(guesses, func(a, b guess) int { return cmp.Compare(b.confidence, a.confidence) })
-	places := make([]int, len(labelled.Classes)) // twice the number that a class can still keep
+	places := make([]int, len(labelled.Classes)) // twice the number of guesses that a class can still keep
 	for _, g := range guesses {
 		places[g.class]++
 	}
@@ -157,7 +160,8 @@ func (s *Search) guessLabels(ctx context.Context, h Head, features []float32, la
 	return kept, nil
 }
 
-// centred returns unit embeddings around their own mean, which removes what all studio images or all photographs have in common.
+// centred returns embeddings that are centred on their own mean and then normalised. Centring removes what all studio images or all
+// photographs have in common.
 func (s *Search) centred(ctx context.Context, h Head, features []float32) ([]float32, error) {
 	x, err := h.Apply(ctx, columns(features, s.width(), 0, s.Dim), s.Dim)
 	mean := make([]float64, s.Dim)

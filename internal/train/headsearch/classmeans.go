@@ -11,8 +11,8 @@ const (
 	// proxyNoise is the length of the random vector that is added to the direction of a class mean. It separates sub-centers, and keeps
 	// the proxy of a single image off that image, where ArcFace has an infinite slope.
 	proxyNoise = 0.1
-	// Random proxies get shorter with their number. Class means follow only up to so many, since Adam's first steps would overwrite
-	// shorter ones.
+	// Random proxies get shorter as their number grows. Class means are shortened likewise, but only up to mostShorteningProxies proxies,
+	// since Adam's first steps would overwrite shorter ones.
 	mostShorteningProxies = 1024
 )
 
@@ -22,7 +22,7 @@ func StartsAtClassMeans(r *recipe.Recipe) bool {
 	return err == nil && form.UsesProxies() && r.Loss.ProxyInit == "class_means" && !r.Searches() && r.Semi.Labelled == 1
 }
 
-// MeanSample chooses the images for the mean of each class, given all of them: four, or more if the classes are few.
+// MeanSample chooses the images for the mean of each class, given each class's images. It takes four, or more if the classes are few.
 func MeanSample(byClass [][]int) [][]int {
 	sample := make([][]int, len(byClass))
 	for class, members := range byClass {
@@ -31,7 +31,7 @@ func MeanSample(byClass [][]int) [][]int {
 	return sample
 }
 
-// MeanProxy writes proxy number i of n to dst, given the embeddings of its class. Without any but zeros, its direction is random.
+// MeanProxy writes proxy number i of n to dst, given the embeddings of its class. If they are all zero, its direction is random.
 func MeanProxy(dst, embeddings []float32, seed uint64, i, n int) {
 	dim := len(dst)
 	clear(dst)
@@ -47,7 +47,7 @@ func MeanProxy(dst, embeddings []float32, seed uint64, i, n int) {
 	setLength(dst, math.Sqrt(2*float64(dim)/float64(min(n, mostShorteningProxies))))
 }
 
-// setLength scales a vector, unless it is zero.
+// setLength scales a vector to the given length, unless it is zero.
 func setLength(dst []float32, length float64) {
 	squared := dot(dst, dst)
 	if squared == 0 {

@@ -6,9 +6,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// affordable returns as many folds as give enough queries, or as features of a width allow, each with a limited number of queries.
+// affordable limits the cost of validation. It takes folds until they have enough queries, or until further folds would cost too much
+// for dim features. It also thins out the queries of a large fold.
 func affordable(all []split.Fold, dim int) (folds []split.Fold) {
-	const usual = 768 // features
+	const usual = 768 // a typical number of features
 	queries := 0
 	for _, f := range all {
 		if len(folds) > 0 && (queries >= enoughQueries || len(folds)*dim*dim >= 2*usual*usual) {
@@ -27,12 +28,12 @@ func affordable(all []split.Fold, dim int) (folds []split.Fold) {
 	return folds
 }
 
-// MostPairs bounds the pairs of a query and a gallery image that the search of a recipe ranks in validation. It scores a trained head
-// so many times.
+// MostPairs bounds the pairs of a query and a gallery image that the search of a recipe ranks in validation. stops is the number of
+// times that a trained head is scored.
 func MostPairs(plan *split.Plan, r *recipe.Recipe, stops int) (pairs int64) {
 	dim := FullSize(r).Model.Dim
 	scores := 1 + len(shrinkages) + len(sizesOf(r.Model.Dim, dim))
-	heads := 3 // on the features, and on their whitening with and without Metrix
+	heads := 3 // heads trained on the features, and on their whitening with and without Metrix
 	if r.Model.InnerBlocks != "no" {
 		scores += len(innerShrinkages) + 1
 		heads += 2

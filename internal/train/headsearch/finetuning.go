@@ -11,7 +11,7 @@ const (
 	leastPerClass  = 4
 )
 
-// WhiteningSample chooses the images for Whiten, given those of each class. It takes at most 4096, evenly spaced among the
+// WhiteningSample chooses the images for Whiten, given the images of each class. It takes at most 4096, evenly spaced among the
 // classes and within them.
 func WhiteningSample(byClass [][]int) (images []int) {
 	classes := spaced(byClass, sampleImages/leastPerClass)
@@ -39,7 +39,7 @@ func Whiten(ctx context.Context, x []float32, labels []int32, dim int) (Head, er
 		return nil, err
 	}
 	h := spread.whitening(fixedShrinkage)
-	mean := slices.Clone(h[dim*dim:]) // whitened, and with the opposite sign
+	mean := slices.Clone(h[dim*dim:]) // the whitened mean, with the opposite sign
 	clear(h[dim*dim:])
 	length := dot(mean, mean)
 	if length == 0 {

@@ -14,16 +14,17 @@ import (
 )
 
 // The candidates with inner blocks (model.Spec.InnerBlocks) begin with a map from all features to Search.Dim values. It scales the pooled
-// features and each mean to equal variance, whitens them together, and then keeps their principal subspace. In the opposite order,
-// the projection would drop the weak directions that whitening finds useful.
+// features and each inner block's mean to equal variance, whitens them together, and then keeps their principal subspace. In the
+// opposite order, the projection would drop the weak directions that whitening finds useful.
 
 // innerShrinkages are fewer than shrinkages, since each costs up to 64 times as much.
 var innerShrinkages = []float64{0.7, 0.3, 0.05}
 
-// subspaceImages is the most images that decide the principal subspace.
+// subspaceImages is the most images from which the principal subspace is computed.
 const subspaceImages = 8192
 
-// InnerWidths returns Search.Inner for a network. Each mean is the padded shortcut of the last layer of its backbone, or of that layer's main branch.
+// InnerWidths returns Search.Inner for a network. The mean of each inner block is the padded shortcut of the backbone's last layer, or
+// recursively of the last layer of that layer's main branch.
 func InnerWidths(n *model.Network) (widths []int) {
 	layers := n.Backbone
 	for len(layers) > 0 {
@@ -41,7 +42,7 @@ func InnerWidths(n *model.Network) (widths []int) {
 	return widths
 }
 
-// width is the number of all features of an image.
+// width returns the number of features of an image, pooled and inner.
 func (s *Search) width() int {
 	width := s.Dim
 	for _, part := range s.Inner {
@@ -53,7 +54,7 @@ func (s *Search) width() int {
 // innerScatter is the scatter of all features of some images, with their parts scaled.
 type innerScatter struct {
 	*scatter
-	scales []float32 // of each feature
+	scales []float32 // the factor of each feature
 }
 
 func (s *Search) innerScatter(ctx context.Context, images []int) (*innerScatter, error) {
@@ -69,7 +70,7 @@ func (s *Search) innerScatter(ctx context.Context, images []int) (*innerScatter,
 	return &innerScatter{spread, scales}, err
 }
 
-// equalScales returns the factor of each feature that gives all parts of rows x the variance of the first.
+// equalScales returns the factor of each feature that gives each inner block's part of the rows x the variance of the pooled features.
 func (s *Search) equalScales(x []float32) []float32 {
 	width := s.width()
 	sums, squares := make([]float64, width), make([]float64, width)
@@ -99,7 +100,7 @@ func (s *Search) equalScales(x []float32) []float32 {
 	return scales
 }
 
-// whitening is scatter.whitening, as a head of the features before their scaling.
+// whitening is scatter.whitening, but the head takes the unscaled features.
 func (s *innerScatter) whitening(a *algebra, shrinkage float64) Head {
 	width := len(s.mean)
 	within, mean := make([]float32, width*width), make([]float32, width)
@@ -121,7 +122,7 @@ func (s *innerScatter) whitening(a *algebra, shrinkage float64) Head {
 	return append(matrix, bias...)
 }
 
-// reduced returns a head of all features, followed by the projection on the principal subspace of its embeddings of some images.
+// reduced returns h, a head of all features, followed by the projection on the principal subspace of the embeddings that h gives the images.
 func (s *Search) reduced(a *algebra, h Head, images []int) (Head, error) {
 	width := s.width()
 	y, err := h.Apply(a.ctx, s.rows(spaced(images, subspaceImages), width), width)
@@ -135,7 +136,7 @@ func (s *Search) reduced(a *algebra, h Head, images []int) (Head, error) {
 	return out, a.err
 }
 
-// innerFits keeps the maps of the folds, which several candidates begin with.
+// innerFits caches the results of innerWhitening, since several candidates begin with the same map for a fold.
 type innerFits struct {
 	mu    sync.Mutex
 	known map[string]func() (Head, error)

@@ -18,7 +18,7 @@ type algebra struct {
 // smallMatrix is the number of rows at which the recursions end.
 const smallMatrix = 24
 
-// products returns x y', for rows of a width.
+// products returns x times the transpose of y. The rows of both have the given width.
 func (a *algebra) products(x, y []float32, width int) []float32 {
 	out := make([]float32, len(x)/width*(len(y)/width))
 	if a.err == nil {
@@ -33,7 +33,7 @@ func subtract(dst, x []float32) {
 	}
 }
 
-// columns returns the values [lo, hi) of rows of a width.
+// columns returns the columns [lo, hi) of a matrix whose rows have the given width.
 func columns(x []float32, width, lo, hi int) []float32 {
 	out := make([]float32, 0, len(x)/width*(hi-lo))
 	for row := range slices.Chunk(x, width) {
@@ -72,7 +72,7 @@ func (a *algebra) inverseFactor(s []float32, n int, shift float64) []float32 {
 	return out
 }
 
-// orthonormalise is Gram-Schmidt on rows of a width, in place.
+// orthonormalise is Gram-Schmidt on rows of the given width, in place.
 func (a *algebra) orthonormalise(rows []float32, width int) {
 	n := len(rows) / width
 	if n > smallMatrix {
@@ -98,7 +98,7 @@ func (a *algebra) orthonormalise(rows []float32, width int) {
 }
 
 // principalSubspace returns size orthonormal rows that span about the same space as the first eigenvectors of a positive semidefinite
-// n x n matrix, which it overwrites. Subspace iteration leaves out only directions that are hardly stronger than some that it takes.
+// n x n matrix, which it overwrites. It uses subspace iteration, which misses a direction only if that is hardly stronger than one it keeps.
 func (a *algebra) principalSubspace(moments []float32, n, size int) []float32 {
 	const iterations = 4
 	trace := 0.0
@@ -118,6 +118,6 @@ func (a *algebra) principalSubspace(moments []float32, n, size int) []float32 {
 		rows = a.products(rows, moments, n)
 		a.orthonormalise(rows, n)
 	}
-	a.orthonormalise(rows, n) // again, for what rounding has left
+	a.orthonormalise(rows, n) // a second pass removes rounding errors
 	return rows
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// sumWidth is the number of values of a score: the queries, their hits and their sum of MAP@R, of known classes and then of new ones.
+// sumWidth is the number of values of a score: the number of queries, their hits at rank 1 and their sum of MAP@R, first for known
+// classes and then for new ones. The sums of a candidate in this package are these values.
 const sumWidth = 6
 
 // Embed returns the embeddings that a head gives the images of a fold, in the order of Plan.Split.
@@ -34,7 +35,7 @@ func (s *Search) embed(ctx context.Context, h Head, f split.Fold) (queries, gall
 	return queries, gallery, err
 }
 
-// score writes the sums of a head with dim outputs on a fold to dst.
+// score writes the sumWidth sums of a head with dim outputs on a fold to dst.
 func (s *Search) score(ctx context.Context, dst []float32, h Head, dim int, f split.Fold) error {
 	rows, err := s.embedIn(ctx, h, dim, f)
 	if err != nil {
@@ -44,7 +45,7 @@ func (s *Search) score(ctx context.Context, dst []float32, h Head, dim int, f sp
 	return scoreRows(ctx, dst, queries, gallery, f.Known)
 }
 
-// scoreRows writes the sums of some queries to dst. The first known are of known classes.
+// scoreRows writes the sumWidth sums of some queries to dst. known is the number of leading queries that are of known classes.
 func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Rows, known int) error {
 	results, err := retrieval.Evaluate(ctx, queries, gallery, 0, queries.Len(), threadsOf(ctx))
 	for q, r := range results {
@@ -63,7 +64,7 @@ func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Ro
 	return err
 }
 
-// tally gives candidates their means over all folds, from the sums of one fold after the other.
+// tally gives candidates their mean scores over all folds. sums has the sums of all candidates, fold after fold.
 func tally(all []scoring.Candidate, sums []float32) {
 	for k := range all {
 		for kind, t := range []*scoring.Tally{&all[k].Known, &all[k].New} {
@@ -75,7 +76,7 @@ func tally(all []scoring.Candidate, sums []float32) {
 	}
 }
 
-// best returns the candidate with the highest merit. Of equals it is the first, which is the simplest.
+// best returns the index of the candidate with the highest merit. A tie goes to the first, which is the simplest.
 func (s *Search) best(all []scoring.Candidate, base scoring.Candidate) (at int) {
 	merit := func(c scoring.Candidate) float64 {
 		if c.InnerBlocks && c.Steps > 0 {

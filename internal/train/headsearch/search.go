@@ -4,10 +4,10 @@
 // with Metrix. Each is an affine map of the features, so the one that is chosen becomes the residual head of the network, which
 // every engine and export format has. If whitening does better with the features of inner blocks, heads are trained on that too.
 //
-// The work is a fixed list of fits. Each is a function of the features and the seed, and runs on one worker, so the
-// result has the same bits for any number of them.
+// The work is a fixed list of fits. A fit makes or scores heads for one fold. Each is a function of the features and the seed, and
+// runs on one worker, so the result has the same bits for any number of workers.
 //
-// [InitialHead] is the whitening without a search, with which full fine-tuning begins.
+// [Whiten] is the whitening without a search, with which full fine-tuning begins.
 package headsearch
 
 import (
@@ -22,10 +22,10 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// shrinkages are those that whitening is tried with, the most cautious first.
+// shrinkages lists the shrinkages with which whitening is tried, the most cautious first.
 var shrinkages = []float64{0.9, 0.7, 0.5, 0.3, 0.15, 0.05}
 
-// enoughQueries give Recall@1 a standard error below a point.
+// enoughQueries is the number of queries that gives Recall@1 a standard error below one percentage point.
 const enoughQueries = 3000
 
 // RefitFits is the name under which Search.Share gets the fits of the chosen head.
@@ -34,11 +34,11 @@ const RefitFits = "refit"
 // Search is one search for a head.
 type Search struct {
 	Plan      *split.Plan
-	Features  []float32 // the pooled and the inner features of each image, by Plan.FeatureRow; zeros for a broken one
+	Features  []float32 // the pooled and the inner features of each image, by Plan.FeatureRow; zeros for a broken image
 	Dim       int
-	Inner     []int // the widths of the means of inner blocks, behind the pooled features; nil if they are not tried
+	Inner     []int // the widths of the means of inner blocks, which follow the pooled features; nil if they are not tried
 	OnlyInner bool  // only candidates with inner blocks can be chosen
-	Size      int   // of the embeddings, at most Dim; 0 for Dim
+	Size      int   // dimension of the embeddings, at most Dim; 0 for Dim
 	Refits    bool  // the final head is fitted on Plan.Final, and not on Plan.Test.Train
 	// Unlabelled are the features of the images without a label, if the plan is that of a catalogue.
 	Unlabelled []float32
@@ -49,8 +49,8 @@ type Search struct {
 	Stops []int64
 	// Mixing lists whether heads are trained without Metrix, with it, or both.
 	Mixing []bool
-	// Train trains a residual head on rows x of the given images, and calls stop with its parameters after each of Stops, up to the
-	// given one. It is called by several goroutines.
+	// Train trains a residual head for the given number of steps, on the rows x of the given images. After each of Stops up to that number,
+	// it calls stop with the head's parameters. Several goroutines call Train.
 	Train func(ctx context.Context, x []float32, images []int, mixed bool, steps int64, stop func(params []float32) error) error
 	// Share runs n fits, each of which fills dst with width values, on any workers, and returns the values of all fits.
 	Share func(ctx context.Context, name string, n, width int, fit func(ctx context.Context, i int, dst []float32) error) ([]float32, error)
@@ -60,16 +60,16 @@ type Search struct {
 
 // Result is what a search has found.
 type Result struct {
-	Candidates []scoring.Candidate // the best of each kind, the pretrained model first
-	Sizes      []scoring.Size      // of the chosen one, in validation
-	Validated  Head                // the chosen one, fitted on the first fold of validation; nil without one
-	Tested     Head                // fitted on Plan.Test.Train
-	Final      Head                // the one that is delivered
-	// Threshold is that for "unknown", and NoThreshold says why it is nil.
+	Candidates []scoring.Candidate // the best candidate of each kind, the pretrained model first
+	Sizes      []scoring.Size      // validation scores of the chosen candidate at several embedding sizes
+	Validated  Head                // the chosen head, fitted on the first validation fold; nil if there is no fold
+	Tested     Head                // the chosen head, fitted on Plan.Test.Train
+	Final      Head                // the head that the run delivers
+	// Threshold is the threshold for "unknown". If it is nil, NoThreshold says why.
 	Threshold   *retrieval.OperatingPoint
 	NoThreshold string
-	TradeOff    []scoring.Effect // of other thresholds, in validation
-	// Strangers are the searches of test images without their class, if the test has no new classes.
+	TradeOff    []scoring.Effect // effects of other thresholds, in validation
+	// Strangers are searches for test images in a gallery without their class (impostors). They are used if the test has no new classes.
 	Strangers evaluate.Searches
 }
 
@@ -87,7 +87,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	}
 	base := closed[0]
 	r := &Result{Candidates: []scoring.Candidate{base, closed[1+s.best(closed[1:], base)]}}
-	whitenings := []scoring.Candidate{r.Candidates[1]} // on which heads are trained
+	whitenings := []scoring.Candidate{r.Candidates[1]} // the whitenings on which heads are trained
 	if len(s.Inner) > 0 {
 		inner, err := s.validateInnerBlocks(ctx, folds, base)
 		if err != nil {
@@ -120,13 +120,13 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 func (s *Search) affordable(all []split.Fold) []split.Fold {
 	folds := affordable(all, s.Dim)
 	for i, f := range folds {
-		folds[i] = s.whole(f)
+		folds[i] = s.usable(f)
 	}
 	return folds
 }
 
-// whole leaves broken images, and those outside the sample, out of the training images of a fold.
-func (s *Search) whole(f split.Fold) split.Fold {
+// usable removes broken images, and images outside the search's sample, from the training images of a fold.
+func (s *Search) usable(f split.Fold) split.Fold {
 	f.Train = slices.DeleteFunc(slices.Clone(s.Plan.Fitted(f.Train)), func(i int) bool { return evaluate.IsZero(s.row(i, s.Dim)) })
 	return f
 }
@@ -177,7 +177,7 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]s
 	return all, err
 }
 
-// validateTraining returns the best step of each way to train a head. Metrix is tried on whitened features.
+// validateTraining returns, for each way to train a head, the candidate of its best step. Metrix is tried on whitened features.
 func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, whitenings []scoring.Candidate, base scoring.Candidate) (found []scoring.Candidate, err error) {
 	kinds := []scoring.Candidate{{Mixed: s.Mixing[0]}}
 	for _, white := range whitenings {
@@ -208,7 +208,7 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 	return found, err
 }
 
-// whitening returns the head that a candidate begins with, for some images.
+// whitening returns the head that a candidate begins with, fitted on the given images. It is nil for a candidate without whitening.
 func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []int) (Head, error) {
 	if c.Guessed > 0 {
 		return s.guessedWhitening(ctx, c, images)
@@ -226,7 +226,8 @@ func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []in
 	return spread.whitening(c.Shrinkage), nil
 }
 
-// fit makes the head of a candidate from some images. It calls use with the head after each stop of its training, or once without any.
+// fit makes the head of a candidate from some images. It calls use with the head after each stop of its training, or once if the
+// candidate is not trained.
 func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use func(Head) error) error {
 	white, err := s.whitening(ctx, c, images)
 	if err != nil {
@@ -248,12 +249,12 @@ func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use
 	})
 }
 
-// refit fits the chosen candidate for the test, for the delivered model, and for the folds that calibrate the threshold: those of
-// validation and, if they have no new classes to stand for strangers, others that do.
+// refit fits the chosen candidate for the test, for the delivered model, and for the folds that calibrate the threshold. These are the
+// validation folds and, if those have no new classes to stand for impostors, further folds that do.
 func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []split.Fold, r *Result) error {
-	folds := []split.Fold{s.whole(s.Plan.Test)}
+	folds := []split.Fold{s.usable(s.Plan.Test)}
 	if s.Refits {
-		folds = append(folds, s.whole(split.Fold{Train: s.Plan.Final}))
+		folds = append(folds, s.usable(split.Fold{Train: s.Plan.Final}))
 	}
 	var open []split.Fold
 	if !slices.ContainsFunc(validation, hasNewClasses) {
@@ -305,7 +306,7 @@ func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []sp
 	return s.dropUseless(ctx, r)
 }
 
-// dropUseless removes a threshold that accepts most strangers among the test images. They never move one.
+// dropUseless removes a threshold that accepts most impostors among the test images. Test images never change a threshold's value.
 func (s *Search) dropUseless(ctx context.Context, r *Result) error {
 	strangers := r.Strangers
 	if test := s.Plan.Test; hasNewClasses(test) {
@@ -329,7 +330,8 @@ func (s *Search) dropUseless(ctx context.Context, r *Result) error {
 
 func hasNewClasses(f split.Fold) bool { return f.Known < len(f.Queries) }
 
-// addStrangers searches the training images of a fold for those of some images whose classes it has held out.
+// addStrangers adds impostor searches: the queries are those of images whose classes the fold holds out, and the gallery is the
+// fold's training images.
 func (s *Search) addStrangers(ctx context.Context, to *evaluate.Searches, h Head, f split.Fold, images []int) error {
 	held := map[int]bool{}
 	for _, i := range f.Queries[f.Known:] {
@@ -356,8 +358,8 @@ func (s *Search) addStrangers(ctx context.Context, to *evaluate.Searches, h Head
 	return to.AddStrangers(ctx, queries, gallery, 0)
 }
 
-// Settle groups the near-duplicates that the features show, unless the plan has them, and returns what else relates images.
-// A sample keeps its split, since another one would need other features.
+// Settle finds near-duplicates in the features and groups them in the plan, unless the plan is already settled. It returns the relations
+// between images that remain. A search on a sample keeps its split, since another split would need other features.
 func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Related, err error) {
 	all := split.Fold{Queries: s.Plan.Featured}
 	sampled := all.Queries != nil
@@ -376,5 +378,5 @@ func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Rela
 	if len(related.Pairs) == 0 {
 		return related, nil
 	}
-	return s.Settle(ctx, threads) // once: a run that is resumed with the settled plan must find the same
+	return s.Settle(ctx, threads) // recurses once: a run that is resumed with the settled plan must get the same result
 }

@@ -79,7 +79,7 @@ func (h Head) rotated(ctx context.Context, x []float32, dim int) (Head, error) {
 	return axes.after(ctx, h, dim)
 }
 
-// cut returns the head whose values after the first size are 0.
+// cut returns a copy of h whose outputs after the first size are 0.
 func (h Head) cut(size, dim int) Head {
 	short := slices.Clone(h)
 	in := h.Inputs(dim)
@@ -88,7 +88,7 @@ func (h Head) cut(size, dim int) Head {
 	return short
 }
 
-// Parameters returns those of a network's head that computes the first size values of h.
+// Parameters returns the parameters of a network's head that computes the first size outputs of h.
 func (h Head) Parameters(size, dim int) []float32 {
 	in := h.Inputs(dim)
 	if size == in {
@@ -110,7 +110,8 @@ func Shorten(ctx context.Context, full []float32, white Head, x []float32, size,
 	return h.Parameters(size, dim), nil
 }
 
-// sizesOf lists the embedding sizes that are compared: the usual ones below dim, the run's own, and dim. It is empty if there is only one.
+// sizesOf lists the embedding sizes that are compared: the usual ones below dim, the run's own size, and dim. It returns nil if that
+// is only one size.
 func sizesOf(own, dim int) []int {
 	sizes := slices.DeleteFunc([]int{32, 64, 128, 256, 512, own, dim}, func(size int) bool { return size > dim })
 	slices.Sort(sizes)
@@ -132,7 +133,7 @@ func Truncated(rows retrieval.Rows, size int) retrieval.Rows {
 	return rows
 }
 
-// tallySizes gives sizes their scores, from the sums of one fold after the other.
+// tallySizes returns the mean score of each size. sums has the sums of all sizes, fold after fold.
 func tallySizes(sizes []int, sums []float32) (all []scoring.Size) {
 	scores := make([]scoring.Candidate, len(sizes))
 	tally(scores, sums)
@@ -168,8 +169,8 @@ func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.
 	return tallySizes(sizes, sums), nil
 }
 
-// project scores the sizes on the folds of validation, which are count of folds from first on. If the search is for short embeddings, it
-// also cuts the head of each fold to that size, in place.
+// project scores the embedding sizes on the validation folds, which are folds[first:first+count]. If the search is for short
+// embeddings, it also cuts the head of each fold to that size, in place.
 func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fold, first, count int) ([]scoring.Size, error) {
 	own := cmp.Or(s.Size, s.Dim)
 	sizes := sizesOf(own, s.Dim)
@@ -215,7 +216,7 @@ func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fol
 	return tallySizes(sizes, sums), nil
 }
 
-// scoreSizes writes the sums of the first values of a head on a fold to dst, for each size.
+// scoreSizes writes to dst, for each size, the sums that a head scores on a fold if its embeddings are truncated to that size.
 func (s *Search) scoreSizes(ctx context.Context, dst []float32, h Head, f split.Fold, sizes []int) error {
 	rows, err := s.Embed(ctx, h, f)
 	images := s.Plan.Split(f)

@@ -9,7 +9,8 @@ import (
 
 type threadsKey struct{}
 
-// WithThreads returns a context in which matrix products and rankings take so many threads, instead of one. No bit depends on that.
+// WithThreads returns a context in which matrix products and rankings use the given number of threads, instead of one. Results do not
+// depend on that number.
 func WithThreads(ctx context.Context, threads int) context.Context {
 	return context.WithValue(ctx, threadsKey{}, threads)
 }

@@ -20,7 +20,7 @@ type Trainer struct {
 	Search *Search
 	Recipe *recipe.Recipe
 	Run    run.ID
-	// Configure describes the steps of a recipe, on one thread.
+	// Configure returns the configuration of a recipe's steps, for one thread.
 	Configure func(*recipe.Recipe, *dataset.Split, *sampler.Sampler) (step.Config, error)
 }
 
@@ -33,7 +33,7 @@ func (t *Trainer) Attach() {
 	}
 }
 
-// recipe is that of one candidate: its batch is a single shard, with no more classes than there are.
+// recipe returns the recipe of one candidate. Its batch is a single shard, with no more classes than train has.
 func (t *Trainer) recipe(mixed bool, train *dataset.Split) (*recipe.Recipe, error) {
 	r := t.Recipe
 	set := []string{"model.search=none", "model.inner_blocks=no", "workers=1", "batch.shards=1", "batch.micro=0", "batch.gradient_cache=off", fmt.Sprint("model.dim=", t.Search.Dim)}
@@ -49,7 +49,7 @@ func (t *Trainer) recipe(mixed bool, train *dataset.Split) (*recipe.Recipe, erro
 	return recipe.Parse(r.Name, r.Canonical(), set)
 }
 
-// train implements Search.Train with the steps of any run, on a ring of its own.
+// train implements Search.Train with the ordinary steps of package step, on a ring of one worker.
 func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bool, steps int64, stop func([]float32) error) (err error) {
 	split := t.Search.Plan.Pool.Select(images)
 	r, err := t.recipe(mixed, split)

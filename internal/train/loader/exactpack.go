@@ -8,14 +8,15 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// ExactPack is the raw pack that holds the very pixels which a run decodes from its files. So it keeps the run's result.
+// ExactPack describes a raw pack that holds exactly the pixels which a run decodes from its files, so that using it does not change
+// the run's result.
 type ExactPack struct {
 	Reading  dataset.Reading
 	Delivery dataset.Delivery
-	Bytes    int64 // by estimate; 0 if unknown
+	Bytes    int64 // estimated size; 0 if unknown
 }
 
-// Command makes the pack.
+// Command returns the command line that makes the pack.
 func (p ExactPack) Command() string {
 	d := p.Delivery
 	command := fmt.Sprintf("metrix data pack DATA PACK --side %d --decoder %s", d.Store, cmp.Or(d.Decoder, dataset.DecoderGo))
@@ -32,7 +33,7 @@ func (p ExactPack) Command() string {
 	return command
 }
 
-// String advises the pack, as a clause.
+// String recommends the pack, as a clause of a message.
 func (p ExactPack) String() string {
 	size := "3 bytes for each pixel"
 	if p.Bytes > 0 {
@@ -52,7 +53,7 @@ func PackBytes(set *dataset.Set) (bytes int64) {
 		tried := min(sample, len(s.Images))
 		for k := range tried {
 			img, err := s.Decode(k * len(s.Images) / tried)
-			if err == nil { // otherwise the run says what is wrong
+			if err == nil { // the run reports broken images itself
 				pixels += int64(img.Rect.Dx() * img.Rect.Dy())
 				decoded++
 			}
@@ -62,7 +63,7 @@ func PackBytes(set *dataset.Set) (bytes int64) {
 	return bytes
 }
 
-// remedy continues the warning that accelerators wait for images.
+// remedy returns the advice that is appended to the warning that GPUs wait for images.
 func (s *Source) remedy() string {
 	if s.Pack == nil {
 		return ""

@@ -21,47 +21,47 @@ import (
 	"github.com/metrixml/metrix/sampler"
 )
 
-// CacheBytes is the budget of decoded training images that a worker keeps in memory: all of a small set. Large sets are packed, and
-// then kept by the system as far as it has room.
+// CacheBytes is the budget of decoded training images that a worker keeps in memory, which is enough for a small dataset. Large datasets
+// are packed, and the system's page cache then keeps as much of them as it has room for.
 const CacheBytes = 256 << 20
 
 // prefetch is the number of batches that wait decoded ahead of the step, beside the one in use.
 const prefetch = 2
 
-// PrefetchBytes is the memory of the host that batches may take although the gradient cache is on.
+// PrefetchBytes is the host memory that prefetched batches may take even if the gradient cache is on.
 const PrefetchBytes = 8 << 30
 
-// announced is the number of batches ahead whose images are announced to the data set, which may be far away.
+// announced is the number of batches ahead whose images are announced to the dataset, so that it can prefetch them from remote storage.
 const announced = 8
 
-// Source turns places in the plan of batches into pixels. It is shared by the loaders of all generations.
+// Source turns the sampler's items into pixels. It is shared by the loaders of all generations.
 type Source struct {
 	Seed      uint64
 	Sampler   *sampler.Sampler
 	Split     *dataset.Split
-	Images    *dataset.Cache // of Split
+	Images    *dataset.Cache // decoded images of Split
 	Logger    *slog.Logger
 	Loaded    *atomic.Int64 // counts the images that have been loaded
 	Transform *dataset.Transform
 	Threads   int
-	// ByShard loads the images of one shard at a time, when the step asks for them: for the gradient cache,
-	// which is there to save memory.
+	// ByShard loads the images of one shard at a time, when the step asks for them. It is for the gradient cache,
+	// whose purpose is to save memory.
 	ByShard bool
 	// Accelerated says that the network runs on accelerators, which would wait for images that are loaded within a step. It turns
-	// ByShard off, as far as the batches that wait take at most PrefetchBytes.
+	// ByShard off, as long as the prefetched batches take at most PrefetchBytes.
 	Accelerated bool
-	// Features, if not nil, are the rows that enter the network in place of the images of Split: Width values of each.
+	// Features, if not nil, are cached features that enter the network in place of the images of Split, Width values for each image.
 	Features []float32
 	Width    int
-	// Pack, if not nil, returns the pack that the warning of waiting accelerators advises.
+	// Pack, if not nil, returns the pack to recommend when accelerators wait for images.
 	Pack func() ExactPack
 
-	slow  sync.Once // the log has said that accelerators wait for images
-	named sync.Map  // broken images that the log has named
+	slow  sync.Once // logs once that accelerators wait for images
+	named sync.Map  // broken images that have been logged
 }
 
-// newBuffer makes memory for images: for bytes where the transform leaves mirroring and normalising to the network's
-// side, a quarter of what floats take.
+// newBuffer allocates memory for images. If the transform leaves mirroring and normalising to the engine, the images
+// are bytes, which take a quarter of the memory of floats.
 func (s *Source) newBuffer(rows int) engine.Input {
 	size := s.rowSize()
 	if !s.takesBytes() {
@@ -72,7 +72,7 @@ func (s *Source) newBuffer(rows int) engine.Input {
 
 func (s *Source) takesBytes() bool { return s.Features == nil && s.Transform.TakesBytes() }
 
-// byShard reports whether a worker with so many rows loads one shard at a time.
+// byShard reports whether a worker with the given number of rows loads one shard at a time.
 func (s *Source) byShard(rows int) bool {
 	bytes := int64(prefetch+1) * int64(rows) * int64(s.rowSize())
 	if !s.takesBytes() {
@@ -90,7 +90,7 @@ func (s *Source) rowSize() int {
 }
 
 // fill decodes and augments items, one row each. An image's augmentation is a function of (seed, epoch,
-// image, use): who loads it, and when, changes nothing.
+// image, use), so it does not matter which worker loads it, or when.
 func (s *Source) fill(ctx context.Context, dst engine.Input, items []sampler.Item) error {
 	size := s.rowSize()
 	if s.Features != nil {
@@ -148,15 +148,15 @@ func (s *Source) loadInput(ctx context.Context, items []sampler.Item) (engine.In
 	return x, s.fill(ctx, x, items)
 }
 
-// batch is one that has been prepared, and what the step calls of it. Its images lie in memory of the loader, which another batch
-// gets once the step is done.
+// batch is a step.Batch with the state behind its functions. Its images lie in a buffer of the loader, which another batch
+// reuses once the step is done.
 type batch struct {
 	step.Batch
 	src    *Source
 	ctx    context.Context
 	own    []sampler.Item
 	buffer engine.Input
-	first  int // own row with which buffer begins; -1 if it has none
+	first  int // the worker's row with which buffer begins; -1 if buffer is empty
 
 	reached int // reached is the end of the own rows that have been loaded once.
 }
@@ -175,7 +175,7 @@ func (b *batch) fill(lo, hi int) error {
 	return nil
 }
 
-// images are own rows [lo, hi): all are there, or one shard at a time, which takes the place of the one before.
+// images returns the worker's rows [lo, hi). Either all rows are loaded, or it loads one shard, which overwrites the previous one.
 func (b *batch) images(lo, hi int) (engine.Input, error) {
 	if !b.Loaded && lo != b.first {
 		if err := b.fill(lo, hi); err != nil {
@@ -185,10 +185,10 @@ func (b *batch) images(lo, hi int) (engine.Input, error) {
 	return b.buffer.Slice(lo-b.first, hi-b.first, b.src.rowSize()), nil
 }
 
-// replaced counts the own images for which others have been loaded, as they are broken, and names each of these once.
+// replaced counts the worker's images that are broken, and for which others have been loaded. It logs each broken image once.
 func (b *batch) replaced() (n int) {
 	if b.src.Features != nil {
-		return 0 // it is known to whoever computed them
+		return 0 // broken images were dealt with when the features were computed
 	}
 	for _, it := range b.own {
 		why := b.src.Split.Replaced(it.Image)
@@ -206,18 +206,19 @@ func (b *batch) replaced() (n int) {
 // Loader prepares the batches of one generation ahead of the step, in order.
 type Loader struct {
 	src     *Source
-	lo, hi  int // own rows of the global batch
+	lo, hi  int // the worker's rows of the global batch
 	byShard bool
 	pace    pace
-	taken   time.Time // the last batch
-	next    *batch    // has been taken from batches for the step before, to look ahead
+	taken   time.Time // when the step took the last batch
+	next    *batch    // a batch that peek has already received from batches
 	batches chan *batch
 	free    chan engine.Input
 	done    chan struct{}
 	err     error
 	cancel  context.CancelFunc
 
-	releases []func() // releases end the announcements of batches, the oldest first. They belong to work until it is done.
+	// releases has the functions that end the announcements of batches, the oldest first. Only work uses it, until done is closed.
+	releases []func()
 }
 
 // Start begins to load rows [lo, hi) of the batches first, first+1, … end-1. Close must be called.
@@ -244,7 +245,7 @@ func Start(ctx context.Context, src *Source, lo, hi, shardRows int, first, end r
 func (l *Loader) work(ctx context.Context, first, end run.Step) {
 	defer close(l.done)
 	defer close(l.batches)
-	next := first // to be announced
+	next := first // the next batch to announce
 	var coming [][]sampler.Item
 	for at := first; at < end; at++ {
 		for ; next < min(at+announced, end); next++ {
@@ -293,7 +294,7 @@ func labelsOf(items []sampler.Item) []int32 {
 	return labels
 }
 
-// peek returns what Next will return, if that has been loaded.
+// peek returns the batch that Next will return if it has been loaded, and otherwise nil.
 func (l *Loader) peek() *step.Batch {
 	if l.next == nil && !l.byShard {
 		select {
@@ -307,7 +308,7 @@ func (l *Loader) peek() *step.Batch {
 	return &l.next.Batch
 }
 
-// Next returns the next batch, and what gives its memory back once the step is done.
+// Next returns the next batch, and a function that recycles its memory once the step is done.
 func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err error) {
 	defer l.watchPace(time.Now())
 	if x := l.next; x != nil {
@@ -328,7 +329,7 @@ func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err e
 	}
 }
 
-// watchPace warns once if accelerators wait for images. The step has asked for its batch at a time, and gets it now.
+// watchPace warns once if accelerators wait for images. asked is when the step asked for the batch that it gets now.
 func (l *Loader) watchPace(asked time.Time) {
 	before := l.taken
 	l.taken = time.Now()
@@ -340,7 +341,7 @@ func (l *Loader) watchPace(asked time.Time) {
 	}
 }
 
-// Close stops loading and waits until nothing of it is left.
+// Close stops loading, and waits for the loader's goroutine to end.
 func (l *Loader) Close() {
 	l.cancel()
 	<-l.done

@@ -70,8 +70,8 @@ func TestASlowLoaderSaysHowManyCoresItNeeds(t *testing.T) {
 	require.Contains(t, said(60*time.Millisecond), "75 % of the time; it has 8 cores and needs about 32")
 }
 
-// Images that wait as bytes have the bits of those that are floats at once, whether they are loaded ahead or
-// shard by shard, and mirrored or not.
+// Images that are loaded as bytes become the same floats, bit for bit, as images that are loaded as floats, whether they are loaded
+// ahead or shard by shard, and mirrored or not.
 func TestBytesBecomeTheSameFloats(t *testing.T) {
 	const lo, hi, shardRows, size = 6, 18, 6, 3 * 16 * 16
 	for _, byShard := range []bool{false, true} {

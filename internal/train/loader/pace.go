@@ -13,17 +13,17 @@ import (
 	"github.com/metrixml/metrix/sampler"
 )
 
-// paceSteps is how many steps are looked at together. The first ones compile, and fill the caches.
+// paceSteps is the number of steps over which waiting is measured. The first paceSteps are ignored: they compile, and fill the caches.
 const paceSteps = 20
 
-// pace tells whether accelerators wait for images.
+// pace measures whether accelerators wait for images.
 type pace struct {
 	steps        int
 	waited, busy time.Duration
 }
 
-// add takes a step that waited for its batch after the one before had been busy. If much of the last steps went into waiting, it returns
-// a warning.
+// add records how long a step waited for its batch, and how long the previous step was busy. Every paceSteps steps, it returns
+// a warning if much of their time went into waiting.
 func (p *pace) add(waited, busy time.Duration, threads int) string {
 	p.steps, p.waited, p.busy = p.steps+1, p.waited+waited, p.busy+busy
 	if p.steps%paceSteps != 0 {
@@ -38,7 +38,7 @@ func (p *pace) add(waited, busy time.Duration, threads int) string {
 		100*share, threads, math.Ceil(float64(threads)/max(1-share, 0.01)))
 }
 
-// Cost measures the processor time of loading and augmenting a training image, on a few of them.
+// Cost measures the processor time of loading and augmenting one training image, on a small sample.
 func Cost(ctx context.Context, split *dataset.Split, transform *dataset.Transform) (time.Duration, error) {
 	items := make([]sampler.Item, min(32, len(split.Images)))
 	for i := range items {
@@ -49,7 +49,7 @@ func Cost(ctx context.Context, split *dataset.Split, transform *dataset.Transfor
 		return 0, err
 	}
 	s := &Source{Split: split, Images: split.Cache(0), Transform: transform, Threads: 1, Loaded: new(atomic.Int64)}
-	if len(first.Pix)*len(split.Images) <= CacheBytes { // all are decoded once
+	if len(first.Pix)*len(split.Images) <= CacheBytes { // all images fit into the cache, and are decoded only once
 		s.Images = split.Cache(CacheBytes)
 	}
 	x := s.newBuffer(len(items))

@@ -36,8 +36,8 @@ func newProbe(cfg method.Config, _ *faults) (method.Method, *method.Training, er
 	return probe.New(cfg)
 }
 
-// The invariants of the package. A run of two ranks fails at every collective, hook and callback in turn, and each time repeats the call
-// with a new group. It must end as one rank does that never fails.
+// This tests the invariants of the package. A run of two ranks fails at every collective, hook and callback in turn, and each time
+// repeats the call with a new group. It must end with the same result as a single rank that never fails.
 func TestMethodsConform(t *testing.T) {
 	const cached = "model.features=cached"
 	data := photos(t)
@@ -116,10 +116,10 @@ var errInjected = errors.New("injected failure")
 // faults fails a run once at each of its points of failure. All ranks reach the same points, so they fail together.
 type faults struct {
 	enabled bool
-	call    string          // of the method, with its step
+	call    string          // the current call of the method, with its step
 	passed  map[string]int  // how often that call has reached the points of a name
 	failed  map[string]bool // the points, by call, name and number
-	names   []string        // of those points
+	names   []string        // names of the points that have failed
 }
 
 // begin notes the start of a call.
@@ -128,7 +128,7 @@ func (f *faults) begin(call string) {
 	f.passed = map[string]int{}
 }
 
-// at is a point of failure.
+// at marks a point of failure.
 func (f *faults) at(name string) error {
 	f.passed[name]++
 	point := fmt.Sprint(f.call, ", ", name, " ", f.passed[name])

@@ -3,8 +3,8 @@
 //
 // # Vocabulary
 //
-// A Method leads a Training from one step to the next. It does so together with the same method in other processes, which are a Group.
-// Whoever calls it (package worker) counts the steps, selects the best model, and writes checkpoints.
+// A Method takes a Training from one step to the next. It does so together with the same method in other processes, which are a Group.
+// Its caller (package worker) counts the steps, selects the best model, and writes checkpoints.
 //
 //	Start ──> Evaluate ──> Advance, Advance … ──> Evaluate ──> … ──> Test
 //

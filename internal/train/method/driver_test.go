@@ -107,7 +107,7 @@ type rank struct {
 	evaluations map[run.Step]*evaluation
 	selection   scoring.Selection
 	best        string              // the checkpoint of the best model
-	initial     []checkpoint.Tensor // to be saved as the model of step 0, or nil
+	initial     []checkpoint.Tensor // the tensors to save as the model of step 0, or nil
 	findings    *evaluate.Findings
 }
 

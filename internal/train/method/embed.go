@@ -49,7 +49,7 @@ func (t *Training) Embed(ctx context.Context, g *Group, split *dataset.Split, ph
 	return t.EmbedWith(ctx, g, t.Steps.Replica(), t.Network, split, phase)
 }
 
-// EmbedWith is Embed with any network, which is only a head if features are cached.
+// EmbedWith is Embed with the given replica and network. If features are cached, that network is only a head.
 func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Replica, network *model.Network, split *dataset.Split, phase string) (retrieval.Rows, error) {
 	dim := network.Dim
 	rows := evaluate.RowsOf(split, dim)
@@ -80,7 +80,7 @@ func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Repli
 	return rows, err
 }
 
-// Score ranks this rank's part of the queries against the gallery and gathers everybody's results.
+// Score ranks this rank's part of the queries against the gallery, and gathers the results of all ranks.
 func (t *Training) Score(ctx context.Context, g *Group, queries, gallery retrieval.Rows, mAP bool) ([]retrieval.Result, error) {
 	n := queries.Len()
 	parts := g.Deal(n)

@@ -20,15 +20,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
-// computeAll deals the blocks of a split to the workers, and gathers their features.
+// computeAll divides the blocks of a split among the workers, and gathers their features.
 func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *dataset.Split, k *featureRows) (err error) {
 	ctx = t.cfg.Monitor.WithProgress(ctx)
 	progress.Enter(ctx, progress.FeatureExtraction)
 	if k.blocks == nil {
-		if k.sums, err = sumsOf(ctx, split, slices.Concat(inOrder(len(split.Images))...), t.cfg.Threads); err != nil {
+		if k.hashes, err = hashesOf(ctx, split, slices.Concat(inOrder(len(split.Images))...), t.cfg.Threads); err != nil {
 			return err
 		}
-		k.blocks = byContent(k.sums)
+		k.blocks = byContent(k.hashes)
 		k.done = make([]bool, len(k.blocks))
 	}
 	parts, width := g.Deal(len(k.blocks)), t.width()
@@ -58,7 +58,7 @@ func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *datase
 	return nil
 }
 
-// put takes the features of some images.
+// put stores the features of some images.
 func (k *featureRows) put(images []int, rows []float32) {
 	width := len(rows) / max(1, len(images))
 	for at, i := range images {
@@ -66,12 +66,12 @@ func (k *featureRows) put(images []int, rows []float32) {
 	}
 }
 
-// compute makes the features of some blocks of a split: those that neither this worker nor its disk has.
+// compute gets the features of the blocks p of a split. It computes only the blocks that are neither in memory nor in the cache on disk.
 func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
 	e := evaluate.Embedder{Network: x.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
 	defer func() {
 		if e.Replica != nil {
-			_ = e.Replica.Close() // it has given what it had
+			_ = e.Replica.Close() // all results have been read, so an error does not matter
 		}
 		x.blocks.Sums, x.blocks.Exact = nil, nil
 	}()
@@ -84,16 +84,16 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 		}
 		images := k.blocks[b]
 		rows := make([]float32, len(images)*e.Width())
-		var sums []string
-		if k.sums == nil {
-			if sums, err = sumsOf(progress.With(ctx, nil), split, images, t.cfg.Threads); err != nil {
+		var hashes []string
+		if k.hashes == nil {
+			if hashes, err = hashesOf(progress.With(ctx, nil), split, images, t.cfg.Threads); err != nil {
 				return err
 			}
 		}
-		for _, i := range images[len(sums):] {
-			sums = append(sums, k.sums[i])
+		for _, i := range images[len(hashes):] {
+			hashes = append(hashes, k.hashes[i])
 		}
-		if !store.Load(rows, sums) {
+		if !store.Load(rows, hashes) {
 			if e.Replica == nil {
 				t.cfg.Log.Info("computing the features of images", "blocks", p.Len())
 				if e.Replica, err = t.open(x, e.Frozen); err != nil {
@@ -103,11 +103,11 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 			if err := e.EmbedImages(ctx, rows, split, images); err != nil {
 				return err
 			}
-			if err := unchanged(ctx, split, images, sums); err != nil {
+			if err := unchanged(ctx, split, images, hashes); err != nil {
 				k.blocks = nil
 				return err
 			}
-			if err := save(store, rows, split, images, sums); err != nil {
+			if err := save(store, rows, split, images, hashes); err != nil {
 				t.cfg.Log.Warn("features cannot be cached for other runs", "error", err)
 				store = nil
 			}
@@ -143,7 +143,7 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 			if err := e.EmbedImages(ctx, rows, split, images); err != nil {
 				return err
 			}
-			if err := unchanged(ctx, split, images, k.sumsOf(images)); err != nil {
+			if err := unchanged(ctx, split, images, k.hashesOf(images)); err != nil {
 				changed.Store(true)
 				return err
 			}
@@ -162,9 +162,10 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 	return err
 }
 
-// missing groups those of some blocks that this worker lacks, with at most so many images in a group of several. It counts the others as done.
+// missing groups the blocks of p that this worker lacks. A group of several blocks has no more than most images. It calls done with the
+// number of images of each block that the worker already has.
 func (k *featureRows) missing(p engine.Part, most int, done func(images int)) (groups [][]int) {
-	images := 0 // of the last group
+	images := 0 // images of the last group
 	for b := p.Lo; b < p.Hi; b++ {
 		size := len(k.blocks[b])
 		if k.done[b] {
@@ -188,15 +189,15 @@ func (k *featureRows) imagesOf(blocks []int) (images []int) {
 	return images
 }
 
-func (k *featureRows) sumsOf(images []int) []string {
-	sums := make([]string, len(images))
+func (k *featureRows) hashesOf(images []int) []string {
+	hashes := make([]string, len(images))
 	for at, i := range images {
-		sums[at] = k.sums[i]
+		hashes[at] = k.hashes[i]
 	}
-	return sums
+	return hashes
 }
 
-// open opens a replica that gives features: frozen, as one that trains does.
+// open opens a replica that computes features. With frozen, it opens a training replica, since the mode engine.Frozen needs one.
 func (t *frozenBackbone) open(x extractor, frozen bool) (engine.Replica, error) {
 	c := engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads}
 	if frozen {
@@ -206,56 +207,56 @@ func (t *frozenBackbone) open(x extractor, frozen bool) (engine.Replica, error) 
 	return t.cfg.Engine.Open(c)
 }
 
-// unchanged makes sure that some images are still what their sums say.
-func unchanged(ctx context.Context, split *dataset.Split, images []int, sums []string) error {
-	now, err := sumsOf(progress.With(ctx, nil), split, images, 1)
+// unchanged returns an error if the content of any of the images no longer matches its hash.
+func unchanged(ctx context.Context, split *dataset.Split, images []int, hashes []string) error {
+	now, err := hashesOf(progress.With(ctx, nil), split, images, 1)
 	for at := 0; at < len(images) && err == nil; at++ {
-		if now[at] != sums[at] {
+		if now[at] != hashes[at] {
 			err = &dataset.FileError{File: split.File(images[at]), Err: errors.New("it has changed since training began")}
 		}
 	}
 	return err
 }
 
-// save caches features, unless an image is broken, and so not what its sum says.
-func save(store *featurecache.Store, rows []float32, split *dataset.Split, images []int, sums []string) error {
+// save caches features, unless an image is broken: the features are then not those of the content that its hash identifies.
+func save(store *featurecache.Store, rows []float32, split *dataset.Split, images []int, hashes []string) error {
 	if slices.ContainsFunc(images, func(i int) bool { return split.Replaced(i) != nil }) {
 		return nil
 	}
-	return store.Save(rows, sums)
+	return store.Save(rows, hashes)
 }
 
-// sumsOf identifies some images of a split.
-func sumsOf(ctx context.Context, split *dataset.Split, images []int, threads int) ([]string, error) {
-	sums := make([]string, len(images))
+// hashesOf returns the content hashes of some images of a split.
+func hashesOf(ctx context.Context, split *dataset.Split, images []int, threads int) ([]string, error) {
+	hashes := make([]string, len(images))
 	hashed := progress.Begin(ctx, "images hashed", len(images))
 	ahead := prefetch.NewWindow(len(images), func(lo, hi int) func() { return split.PrefetchSums(images[lo:hi]) })
 	defer ahead.Close()
-	return sums, parallel.Each(ctx, threads, len(sums), func(i int) error {
+	return hashes, parallel.Each(ctx, threads, len(hashes), func(i int) error {
 		ahead.Reach(i)
 		defer hashed(1)
 		return cmp.Or(ctx.Err(), dataset.Persistently(ctx, func() (err error) {
-			sums[i], err = split.Sum(images[i])
+			hashes[i], err = split.Sum(images[i])
 			return err
 		}))
 	})
 }
 
-// store is the one of this network; nil if nothing is to be kept.
+// store opens the feature cache of the extractor's network. It returns nil if there is no cache folder.
 func (t *frozenBackbone) store(x extractor, frozen bool) *featurecache.Store {
 	if t.cfg.Cache.Folder == "" {
 		return nil
 	}
-	return featurecache.Open(t.cfg.Cache.Folder, t.maker(x, frozen)...)
+	return featurecache.Open(t.cfg.Cache.Folder, t.cacheKey(x, frozen)...)
 }
 
-// maker lists all that decides the features of an image.
-func (t *frozenBackbone) maker(x extractor, frozen bool) []any {
+// cacheKey lists everything, apart from the image itself, that decides the features of an image.
+func (t *frozenBackbone) cacheKey(x extractor, frozen bool) []any {
 	sum := sha256.New()
 	for _, block := range [][]float32{x.blocks.Backbone.Of(x.blocks.Weights), x.blocks.Buffers} {
 		sum.Write(dtype.Bytes(block))
 	}
-	fmt.Fprintln(sum, frozen && len(t.blocks.Buffers) > 0) // otherwise there is nothing to freeze
+	fmt.Fprintln(sum, frozen && len(t.blocks.Buffers) > 0) // without batch norm statistics there is nothing to freeze
 	for _, p := range x.network.Params {
 		fmt.Fprintln(sum, p.Name, p.Shape, p.Stage)
 	}

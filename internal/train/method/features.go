@@ -17,22 +17,22 @@ import (
 // rank computes those of a part of the images, and all ranks have all. Checkpoints have the whole network.
 type frozenBackbone struct {
 	cfg        *Config
-	network    *model.Network // the whole
-	blocks     *engine.Blocks // its weights and statistics; those of the head are copied from the steps when they are asked for
+	network    *model.Network // the whole network, backbone and head
+	blocks     *engine.Blocks // its weights and statistics; the head's are copied from the steps on demand
 	inner      *innerOption   // nil unless the search decides on inner blocks
-	pool       *dataset.Split // all images of the set, whatever the run holds out; or the sample of a head search
-	unlabelled *dataset.Split // of a catalogue; nil for other data
+	pool       *dataset.Split // all images of the dataset, including held-out ones; or the sample of a head search
+	unlabelled *dataset.Split // the unlabelled images of a catalogue; nil for other data
 	images     map[*dataset.Split]*featureRows
 }
 
 // featureRows are the features of a split.
 type featureRows struct {
 	rows   []float32
-	sums   []string // of the images
+	hashes []string // content hash of each image
 	blocks [][]int
-	done   []bool              // blocks that this worker has
-	whole  bool                // it has all of them
-	saved  *featurecache.Saved // while they are computed
+	done   []bool              // for each block, whether this worker has its features
+	whole  bool                // this worker has the features of all images
+	saved  *featurecache.Saved // saves the features in the output folder while they are computed
 }
 
 func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
@@ -51,7 +51,7 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 	return &frozenBackbone{cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), pool: pool, unlabelled: split.Unlabelled(cfg.Data), images: map[*dataset.Split]*featureRows{}}, nil
 }
 
-// weights are those that no step trains.
+// weights returns the weights and statistics that no step trains.
 func (t *frozenBackbone) weights() [][]float32 {
 	blocks := [][]float32{t.blocks.Backbone.Of(t.blocks.Weights), t.blocks.Buffers}
 	if t.inner != nil {
@@ -99,7 +99,7 @@ func (t *Training) UnlabelledFeatures() []float32 {
 	return t.backbone.images[t.backbone.unlabelled].rows
 }
 
-// GatherFeaturesOf readies a selection of the images for Embed, if features are cached.
+// GatherFeaturesOf prepares a selection of the images for Embed, if features are cached.
 func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *dataset.Split) error {
 	if t.backbone == nil {
 		return nil
@@ -108,7 +108,7 @@ func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *datase
 }
 
 // Extractor is the network that computes the cached features, with inner blocks if the run may use them.
-func (t *Training) Extractor() *model.Network { return t.backbone.extracting() }
+func (t *Training) Extractor() *model.Network { return t.backbone.extractorNetwork() }
 
 // PoolFeatures returns the cached features of the pool, by Plan.FeatureRow, after GatherFeatures.
 func (t *Training) PoolFeatures() []float32 { return t.backbone.images[t.backbone.pool].rows }
@@ -116,7 +116,7 @@ func (t *Training) PoolFeatures() []float32 { return t.backbone.images[t.backbon
 // prepare gives all workers the features of a split.
 func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split, training bool) error {
 	from := t.pool
-	if !training { // the test split comes first, and has brought the pool
+	if !training { // the test split is prepared first, and that gathers the pool
 		if err := t.gather(ctx, g, from); err != nil {
 			return fmt.Errorf("features: %w", err)
 		}
@@ -127,11 +127,11 @@ func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.S
 	return nil
 }
 
-// fromPool returns the features of a split. In training, another image of its class takes the place of a broken one.
+// fromPool returns the features of a split. In training, a broken image is replaced by another image of its class.
 func (t *frozenBackbone) fromPool(split *dataset.Split, training bool) (rows []float32) {
 	width, pool := t.network.Features.Size(), t.images[t.pool].rows
 	stride := t.width()
-	whole := map[int][]float32{} // of each class
+	whole := map[int][]float32{} // features of an intact image of each class
 	for i, im := range split.Images {
 		row := pool[t.cfg.Data.Place(split, i)*stride:][:width]
 		rows = append(rows, row...)
@@ -147,8 +147,8 @@ func (t *frozenBackbone) fromPool(split *dataset.Split, training bool) (rows []f
 	return rows
 }
 
-// gather gives all workers the features of all images of a split. What one of them has is sent to those who join; what none
-// has is computed by all, each a part.
+// gather gives all workers the features of all images of a split. If one worker has them, it broadcasts them to the workers that have
+// joined since. Otherwise each worker computes a part.
 func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
 	width, k := t.width(), t.images[split]
 	if k == nil {
@@ -176,7 +176,7 @@ func (t *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []
 		return nil
 	})
 	for i := range hi - lo {
-		if evaluate.IsZero(features[i*width : (i+1)*width]) { // of a broken image
+		if evaluate.IsZero(features[i*width : (i+1)*width]) { // the image is broken
 			clear(dst[i*e.Width() : (i+1)*e.Width()])
 		}
 	}

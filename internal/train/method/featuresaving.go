@@ -7,21 +7,21 @@ import (
 	"github.com/metrixml/metrix/internal/eval/featurecache"
 )
 
-// leastSaved is the number of images from which their features are worth saving in the output folder.
+// leastSaved is the smallest number of images whose features are worth saving in the output folder.
 const leastSaved = 512
 
-// resumeExtraction takes the features that earlier workers have saved in the output folder, and sets k.saved for those that follow.
-// Saving is only a precaution, so its errors end nothing.
+// resumeExtraction loads the features that earlier workers have saved in the output folder, and sets k.saved to save further ones.
+// Saving is only a precaution, so its errors are only logged.
 func (t *frozenBackbone) resumeExtraction(ctx context.Context, g *Group, x extractor, split *dataset.Split, k *featureRows) {
 	k.saved = nil
-	if t.cfg.Cache.InOutput == "" || len(k.sums) < leastSaved {
+	if t.cfg.Cache.InOutput == "" || len(k.hashes) < leastSaved {
 		return
 	}
 	sizes := make([]int, len(k.blocks))
 	for b, images := range k.blocks {
 		sizes[b] = len(images) * t.width()
 	}
-	saved, err := featurecache.OpenSaved(ctx, t.cfg.Cache.InOutput, sizes, g.World, t.maker(x, split != t.cfg.Data.Test), k.sums)
+	saved, err := featurecache.OpenSaved(ctx, t.cfg.Cache.InOutput, sizes, g.World, t.cacheKey(x, split != t.cfg.Data.Test), k.hashes)
 	if err == nil {
 		err = saved.Load(t.cfg.Monitor.WithLiveness(ctx), func(block int, rows []float32) {
 			k.put(k.blocks[block], rows)
@@ -34,7 +34,7 @@ func (t *frozenBackbone) resumeExtraction(ctx context.Context, g *Group, x extra
 	k.saved = saved
 }
 
-// finishBlock takes the features of a block.
+// finishBlock stores the features of a block, and saves them in the output folder.
 func (t *frozenBackbone) finishBlock(ctx context.Context, k *featureRows, block int, rows []float32) {
 	k.put(k.blocks[block], rows)
 	k.done[block] = true

@@ -21,11 +21,11 @@ type Collectives interface {
 type Group struct {
 	*step.Place
 	Collectives
-	Speeds []float64 // by rank, relative to each other
+	Speeds []float64 // relative speed of each rank
 	Step   run.Step  // the number of updates that the model has had
 }
 
-// Deal cuts n units of work into a range for each rank, in proportion to their speeds; evenly if there are fewer than ranks.
+// Deal cuts n units of work into a range for each rank, in proportion to their speeds. With fewer units than ranks it cuts evenly.
 func (g *Group) Deal(n int) []engine.Part {
 	parts := make([]engine.Part, g.World)
 	shares, err := sampler.Assign(n, g.Speeds)
@@ -40,8 +40,8 @@ func (g *Group) Deal(n int) []engine.Part {
 	return parts
 }
 
-// dealImages is the images of n that each rank embeds: whole blocks, so that an image is in the same batch, and gets the same bits,
-// whoever embeds it.
+// dealImages returns the range of n images that each rank embeds. The ranges are whole blocks, so that an image is in the same batch,
+// and gets the same bits, whichever rank embeds it.
 func (g *Group) dealImages(n int) []engine.Part {
 	const block = evaluate.BlockRows
 	parts := g.Deal((n + block - 1) / block)
@@ -51,7 +51,7 @@ func (g *Group) dealImages(n int) []engine.Part {
 	return parts
 }
 
-// Lengths is the number of floats of each part, width floats a unit.
+// Lengths returns the number of floats of each part, if a unit has width floats.
 func Lengths(parts []engine.Part, width int) []int {
 	n := make([]int, len(parts))
 	for i, p := range parts {
@@ -60,7 +60,7 @@ func Lengths(parts []engine.Part, width int) []int {
 	return n
 }
 
-// WhoHas tells all ranks which of them have something.
+// WhoHas all-gathers one boolean from each rank. own is this rank's.
 func (g *Group) WhoHas(ctx context.Context, own bool) ([]bool, error) {
 	x := make([]float32, g.World)
 	if own {

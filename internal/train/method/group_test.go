@@ -21,25 +21,25 @@ func TestImagesAreDealtBySpeedInWholeBlocks(t *testing.T) {
 
 func TestANewImageChangesOneBlockOfFeatures(t *testing.T) {
 	t.Parallel()
-	blocks := func(sums []string) (all []string) {
+	blocks := func(hashes []string) (all []string) {
 		seen := 0
-		for _, block := range byContent(sums) {
+		for _, block := range byContent(hashes) {
 			require.LessOrEqual(t, len(block), evaluate.BlockRows)
 			var own []string
 			for _, i := range block {
-				own = append(own, sums[i])
+				own = append(own, hashes[i])
 			}
 			all, seen = append(all, strings.Join(own, " ")), seen+len(block)
 		}
-		require.Equal(t, len(sums), seen)
+		require.Equal(t, len(hashes), seen)
 		return all
 	}
-	var sums []string
+	var hashes []string
 	for i := range 1000 {
-		sums = append(sums, fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, max(i, 70))))) // with more copies than fit a block
+		hashes = append(hashes, fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, max(i, 70))))) // the first 71 images are copies, more than fit into a block
 	}
-	before := blocks(sums[:999])
-	slices.Reverse(sums)
-	after := blocks(sums)
+	before := blocks(hashes[:999])
+	slices.Reverse(hashes)
+	after := blocks(hashes)
 	require.Len(t, slices.DeleteFunc(before, func(b string) bool { return slices.Contains(after, b) }), 1)
 }

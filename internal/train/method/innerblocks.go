@@ -12,12 +12,12 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// innerOption is the network with inner blocks in a run with model.inner_blocks auto. It gives the features, of which those of the run's
-// plain network are the first. It is also the run's model, once the search has given it a head.
+// innerOption is the network with inner blocks in a run with model.inner_blocks auto. It computes the cached features, which begin with
+// the features of the run's plain network. It also becomes the run's model if the search gives it a head.
 type innerOption struct {
 	recipe  *recipe.Recipe
 	network *model.Network
-	head    []float32      // zeros unless it is chosen
+	head    []float32      // zeros unless the search has chosen this network
 	blocks  *engine.Blocks // see fill
 }
 
@@ -38,7 +38,8 @@ func newInnerOption(r *recipe.Recipe) (*innerOption, error) {
 
 func (o *innerOption) isChosen() bool { return o != nil && !evaluate.IsZero(o.head) }
 
-// fill returns the weights of the network: the backbone of the plain one, whose final norm a transformer's inner blocks get too, and the head.
+// fill returns the weights of the network with inner blocks: the plain network's backbone, and o.head. In a transformer, the norms of
+// the inner blocks are copies of the backbone's final norm.
 func (o *innerOption) fill(plain *engine.Blocks) *engine.Blocks {
 	if o.blocks == nil {
 		o.blocks = engine.NewBlocks(o.network, 0)
@@ -72,8 +73,8 @@ func (t *frozenBackbone) extractor() extractor {
 	return extractor{t.inner.recipe, t.inner.network, t.inner.fill(t.blocks)}
 }
 
-// extracting is the network of the extractor.
-func (t *frozenBackbone) extracting() *model.Network {
+// extractorNetwork returns the extractor's network, without filling in its weights.
+func (t *frozenBackbone) extractorNetwork() *model.Network {
 	if t.inner == nil {
 		return t.network
 	}
@@ -81,9 +82,9 @@ func (t *frozenBackbone) extracting() *model.Network {
 }
 
 // width is the number of features that are computed for an image.
-func (t *frozenBackbone) width() int { return t.extracting().Features.Size() }
+func (t *frozenBackbone) width() int { return t.extractorNetwork().Features.Size() }
 
-// ChoseInnerBlocks reports whether the model has inner blocks that its recipe leaves to the search.
+// ChoseInnerBlocks reports whether the recipe leaves inner blocks to the head search, and the search has chosen them.
 func (t *Training) ChoseInnerBlocks() bool { return t.backbone != nil && t.backbone.inner.isChosen() }
 
 // SetHead gives the model the parameters of a head on cached features. Their number tells whether it takes the inner blocks.
@@ -102,8 +103,8 @@ func (t *Training) SetHead(params []float32) error {
 	return nil
 }
 
-// RestoreInnerBlocks makes Whole the model of a checkpoint of the run, given its tensors, if that has chosen inner blocks. The model has
-// just been initialized.
+// RestoreInnerBlocks restores the model that Whole returns from the tensors of one of the run's checkpoints, if that checkpoint has
+// chosen inner blocks. The model must have just been initialised.
 func (t *Training) RestoreInnerBlocks(stored []checkpoint.Tensor) {
 	if t.backbone == nil || t.backbone.inner == nil {
 		return

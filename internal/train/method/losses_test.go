@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// mostMixedGradient bounds the norm of the weighted mixed gradient, in that of the clean one.
+// mostMixedGradient bounds the norm of the weighted mixed gradient, as a multiple of the clean gradient's norm.
 const mostMixedGradient = 2
 
 // Every loss is taken at its defaults, without the whitening, which would improve the model by itself.

@@ -13,26 +13,28 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Method is how a run leads from its initial model to its best one.
+// Method is how a run gets from its initial model to its best one.
 type Method interface {
 	// Start readies the method for a group. The caller closes the Stepper before it starts again.
 	Start(ctx context.Context, g *Group) (Stepper, error)
-	// Evaluate embeds the evaluation images with the current model, and calls score. It adds the threshold for "unknown", and what else it knows.
+	// Evaluate embeds the evaluation images with the current model, and calls score. It adds the threshold for "unknown" and the method's
+	// other results to the evaluation.
 	Evaluate(ctx context.Context, g *Group, score func(Embedded) (*scoring.Evaluation, error)) (*scoring.Evaluation, error)
-	// Test embeds the test images with the best model, and calls score to complete its findings. It need not, if it has nothing to add.
+	// Test embeds the test images with the best model, and calls score to complete its findings. It may skip both if it has nothing to add.
 	Test(ctx context.Context, g *Group, best scoring.Selection, score func(*evaluate.Findings, Embedded) error) (*evaluate.Findings, error)
 
-	// Heads are the tensors that the checkpoint of a step has beside the network.
+	// Heads returns the tensors that the checkpoint of a step has beside the network.
 	Heads(at run.Step) []checkpoint.Tensor
-	// Fitted returns the sums of the images that the model is fitted on after step 0, given those of all, as dataset.Files orders them.
-	Fitted(sums []uint64) []uint64
-	// Used returns those of some images, by their place in that order, that the first steps of the run have read.
+	// Fitted returns the hashes of the images that the model is fitted on after step 0, given the hashes of all images in the order of
+	// dataset.Files.
+	Fitted(hashes []uint64) []uint64
+	// Used returns those of images, which are indices in the order of dataset.Files, that the run has read in the given number of steps.
 	Used(images []int, steps run.Step) []int
 }
 
 // Stepper takes steps with one group.
 type Stepper interface {
-	// Advance leads from the model of g.Step to that of the next step.
+	// Advance takes the model from g.Step to the next step.
 	Advance(ctx context.Context, g *Group) (step.Outcome, error)
 	Close()
 }
@@ -41,14 +43,14 @@ type Stepper interface {
 type Embedded struct {
 	Split *dataset.Split
 	Rows  retrieval.Rows
-	Known int // its first so many queries are of classes that are trained on
+	Known int // number of leading queries whose classes are trained on
 }
 
 // Monitor is told what a method does. Nothing that it does changes a result.
 type Monitor interface {
-	// WithProgress returns a context whose long phases are shown (package progress).
+	// WithProgress returns a context in which long phases show their progress (package progress).
 	WithProgress(ctx context.Context) context.Context
-	// WithLiveness returns a context whose Err counts as a sign of life. A long computation without one counts as a hang.
+	// WithLiveness returns a context whose Err counts as a sign of life. A long computation without such a sign counts as a hang.
 	WithLiveness(ctx context.Context) context.Context
 	// TimeStep calls load and then compute, and times them.
 	TimeStep(ctx context.Context, load func() error, compute func(context.Context) error) error
@@ -59,12 +61,12 @@ type Monitor interface {
 
 // Checkpoints are the models that a run saves.
 type Checkpoints interface {
-	// HoldInitial copies the current model, to be saved as that of step 0.
+	// HoldInitial copies the current model, to be saved as the model of step 0.
 	HoldInitial() error
-	// ReplaceInitial has the model of another run saved as that of step 0. The tensors then belong to the callee.
+	// ReplaceInitial has the model of another run saved as the model of step 0. The tensors then belong to the callee.
 	ReplaceInitial(m checkpoint.Manifest, tensors []checkpoint.Tensor, record *split.Record)
-	// Readable reports whether a rank may have the best model, and so should look for it.
+	// Readable reports whether a rank may be able to read the best model, and so should look for it.
 	Readable(rank run.Rank) bool
-	// FindBest returns the folder of the best model, which is of a step.
+	// FindBest returns the folder of the best model, which is the model of the step at.
 	FindBest(at run.Step) (path string, err error)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/metrixml/metrix/sampler"
 )
 
-// StepConfig describes the steps that a recipe asks for.
+// StepConfig translates a recipe into the configuration of its training steps.
 func StepConfig(cfg Config, train *dataset.Split, s *sampler.Sampler) (c step.Config, err error) {
 	r := cfg.Recipe
 	o := r.Optimizer

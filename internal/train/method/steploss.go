@@ -26,11 +26,11 @@ func setLoss(c *step.Config, r *recipe.Recipe, train *dataset.Split) error {
 	return nil
 }
 
-// fitted returns a form for the sizes of the classes.
+// fitted returns a loss form that is adapted to the sizes of the training classes, if the loss depends on them.
 func fitted(f metrix.Form, train *dataset.Split) metrix.Form {
 	f.Float32 = true
 	if f.Fit != nil {
-		var images []int // of each class
+		var images []int // number of images of each class
 		for _, class := range train.ByClass() {
 			images = append(images, len(class))
 		}

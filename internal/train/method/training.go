@@ -29,7 +29,7 @@ type Config struct {
 	Run    run.ID
 	Recipe *recipe.Recipe
 	Data   *dataset.Set
-	Plan   *split.Plan // from which Data was made; nil if there is no test stage. A method may replace it
+	Plan   *split.Plan // the plan from which Data was made; nil if there is no test stage. A method may replace it
 
 	Engine  engine.Engine
 	Threads int
@@ -44,7 +44,7 @@ type Config struct {
 
 // FeatureCache says where cached features are stored, and what decides their bits beside the model, the images and the engine.
 type FeatureCache struct {
-	Folder      string // empty for none
+	Folder      string // folder of the cache; empty for none
 	InOutput    string // the folder of featurecache.Saved; empty for none
 	Corrections func() []string
 	Arithmetic  string
@@ -54,10 +54,10 @@ type FeatureCache struct {
 // Training is the model that a method trains, with its optimizer and its batches.
 type Training struct {
 	Config
-	Network *model.Network // that Steps train: only the head, if features are cached
+	Network *model.Network // the network that Steps trains: only the head, if features are cached
 	Loss    metrix.Form
 	Steps   *step.Trainer
-	Train   *dataset.Split // that batches are drawn from
+	Train   *dataset.Split // the split that batches are drawn from
 	Sampler *sampler.Sampler
 	Batches *loader.Source
 	Total   run.Step // steps of the run
@@ -68,11 +68,11 @@ type Training struct {
 	Evaluated string
 	// EvaluatesPlan says that the evaluations are of the folds of Plan, and not of Data.Test.
 	EvaluatesPlan bool
-	// FromEarlierHead is set by whoever loads the initial model, if its head lacks the refit of its run.
+	// FromEarlierHead is set by the caller that loads the initial model, if it takes that model's head from before the earlier run's refit.
 	FromEarlierHead bool
 
 	backbone *frozenBackbone // nil unless features are cached
-	pixels   []float32       // of the images that are embedded at a time
+	pixels   []float32       // buffer for the images that are embedded at a time
 	ranker   ranking.Ranker
 }
 
@@ -135,12 +135,13 @@ func (t *Training) Initialize() error {
 		return err
 	}
 	now, err := t.Steps.State()
-	bulk.Clear(now.Proxies) // the first step fits them
+	bulk.Clear(now.Proxies) // the first step initialises the proxies
 	t.Steps.Written()
 	return err
 }
 
-// Whole is the network that a checkpoint has, with what the steps train as it is now. After writing to it, call Written first.
+// Whole returns the whole network, as a checkpoint has it, with the current values of what the steps train. A caller that has written
+// to it must call Written before it calls Whole again.
 func (t *Training) Whole(now step.State) weights.Model {
 	if t.backbone == nil {
 		return weights.Model{Network: t.Network, Params: now.Params, Buffers: now.Buffers}
@@ -154,7 +155,7 @@ func (t *Training) Whole(now step.State) weights.Model {
 	return weights.Model{Network: t.backbone.network, Params: b.Weights, Buffers: b.Buffers}
 }
 
-// Written takes over what was written to the whole network, or to the rest of the state.
+// Written tells the steps that the caller has written to the network of Whole, or to the rest of the state.
 func (t *Training) Written(now step.State) {
 	if t.backbone != nil {
 		b := t.backbone.blocks
@@ -163,7 +164,7 @@ func (t *Training) Written(now step.State) {
 	t.Steps.Written()
 }
 
-// Blocks returns views of all that the ranks must have alike: the state of the steps, and a frozen backbone.
+// Blocks returns views of everything that must be equal on all ranks: the state of the steps, and a frozen backbone.
 func (t *Training) Blocks(now step.State) [][]float32 {
 	if t.backbone == nil {
 		return now.Blocks()
@@ -180,7 +181,7 @@ func IsEvaluated(train recipe.Train, at, epoch, total run.Step) bool {
 	return at == total || every(run.Step(train.EvalEverySteps)) || every(run.Step(train.EvalEveryEpochs)*epoch)
 }
 
-// StopsEarly reports whether the evaluations since the best one, up to a step, have exhausted train.patience.
+// StopsEarly implements early stopping. It reports whether the evaluations after the step best, up to at, have exhausted train.patience.
 func StopsEarly(train recipe.Train, best, at, epoch, total run.Step) bool {
 	worse := 0
 	for step := best + 1; step <= at && train.Patience > 0; step++ {

@@ -16,19 +16,19 @@ import (
 // Probe says what is measured.
 type Probe struct {
 	Engine  engine.Engine
-	Network *model.Network // with its frozen parameters
-	Mode    engine.Mode    // of training; Eval measures only embedding
+	Network *model.Network // its frozen parameters are not trained
+	Mode    engine.Mode    // the mode of training; Eval measures only embedding
 	Threads int
-	Rows    int // the most of a pass
-	Shards  int // of a step; more than one are summed exactly
+	Rows    int // most rows of a pass
+	Shards  int // shards of a step; several are summed exactly
 }
 
-// Pace is in seconds.
+// Pace holds the measured times, in seconds.
 type Pace struct {
-	Embedded float64 // for an image of an evaluation
-	Trained  float64 // for an image's forward and backward pass
-	Shard    float64 // for a shard, beside its images
-	Update   float64 // of the weights
+	Embedded float64 // embedding one image in an evaluation
+	Trained  float64 // one image's forward and backward pass
+	Shard    float64 // overhead of a shard, beside its images
+	Update   float64 // one update of the weights
 }
 
 // prober is a replica with random weights and images.
@@ -39,7 +39,7 @@ type prober struct {
 	pixels  []float32
 }
 
-// Measure runs each kind of work twice, and times the second, for which kernels and memory are there.
+// Measure runs each kind of work twice, and times the second run, when kernels are compiled and memory is allocated.
 func (p Probe) Measure() (pace Pace, err error) {
 	x, err := p.open()
 	if err != nil {
@@ -58,7 +58,7 @@ func (p Probe) Measure() (pace Pace, err error) {
 	if p.Mode == engine.Eval || err != nil {
 		return pace, err
 	}
-	few := max(2, p.Rows/8) // live batch norm needs two
+	few := max(2, p.Rows/8) // live batch norm needs two rows
 	small, large := seconds(func() error { return x.train(few) }), 0.0
 	if p.Rows > few {
 		large = seconds(func() error { return x.train(p.Rows) })
@@ -154,7 +154,7 @@ func (x *prober) train(rows int) error {
 		gradient[i] = 1e-4 * x.pixels[i%len(x.pixels)]
 	}
 	opt := engine.Backward{Whole: true}
-	if x.Shards == 1 { // it is the last, too
+	if x.Shards == 1 { // the first shard is also the last
 		opt.Ready = func(int, int) {}
 	}
 	_, err = x.replica.Backward(tape, gradient, opt)

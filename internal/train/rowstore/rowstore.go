@@ -1,4 +1,4 @@
-// Package rowstore keeps rows of floats in memory or in a file without a name.
+// Package rowstore keeps rows of floats in memory or in an unlinked temporary file.
 package rowstore
 
 import (
@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
-// Store keeps rows of one kind, in memory or, where Dir names a folder, in a file there that has no name
-// and so is gone with the process, however it ends. Rows come back with the bits that they had.
+// Store keeps rows of one width in memory or, if Dir names a folder, in a file there. The file is unlinked,
+// so it disappears with the process, however that ends. Rows are read back bit for bit.
 type Store struct {
 	Dir   string
 	width int // floats of a row
@@ -29,11 +29,11 @@ func (s *Store) Reset(width, rows int) {
 // Width is the number of floats of a row.
 func (s *Store) Width() int { return s.width }
 
-// Put stores rows from number at on.
+// Put stores rows, the first of them at the index at.
 func (s *Store) Put(at int, rows []float32) error {
 	lo := at * s.width
 	switch {
-	case len(rows) == 0: // whatever at is
+	case len(rows) == 0: // at need not be valid then
 		return nil
 	case s.Dir == "":
 		copy(s.data[lo:lo+len(rows)], rows)
@@ -48,7 +48,7 @@ func (s *Store) Put(at int, rows []float32) error {
 	return nil
 }
 
-// Get reads the rows from number at on into dst.
+// Get fills dst with rows, beginning at the index at.
 func (s *Store) Get(dst []float32, at int) error {
 	lo := at * s.width
 	if s.Dir == "" {
@@ -61,7 +61,7 @@ func (s *Store) Get(dst []float32, at int) error {
 	return nil
 }
 
-// open makes the file of s, unless it is there already.
+// open creates the store's file, unless it is open already.
 func (s *Store) open() error {
 	if s.file != nil {
 		return nil
@@ -79,7 +79,7 @@ func (s *Store) open() error {
 	return nil
 }
 
-// Close gives the file back.
+// Close closes the file, which frees its space.
 func (s *Store) Close() error {
 	if s.file == nil {
 		return nil

@@ -17,7 +17,7 @@ func TestRowsComeBackWithTheirBits(t *testing.T) {
 	rows := []float32{1, 2, quiet, float32(math.Copysign(0, -1)), 5, 6, 7, 8}
 	for _, dir := range []string{"", filepath.Join(t.TempDir(), "made", "when needed")} {
 		s := &Store{Dir: dir}
-		for range 2 { // of a later step, in the place of the former
+		for range 2 { // the second round is a later step, whose rows replace the first's
 			s.Reset(2, 4)
 			require.NoError(t, s.Put(1, rows[2:]))
 			require.NoError(t, s.Put(0, rows[:2]))

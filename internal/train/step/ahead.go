@@ -7,14 +7,14 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// drawnMix is the mixup of a step, which the step before has drawn.
+// drawnMix is the mixup of a step, drawn in advance by the previous step.
 type drawnMix struct {
 	step   run.Step
 	labels []int32
 	mix    metrix.Mix
 }
 
-// prepareNext starts the copy of the next batch and draws its mixup, if that batch has been loaded.
+// prepareNext starts the upload of the next batch and draws its mixup, if that batch has been loaded.
 func (s *step) prepareNext() (err error) {
 	if !s.onDevice || s.batch.Next == nil {
 		return nil

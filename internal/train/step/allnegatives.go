@@ -19,16 +19,16 @@ import (
 // chunkMixes is the most mixes in a forward pass. It is part of the numerics: the head's gradient is rounded after each chunk.
 const chunkMixes = 1024
 
-// allNegatives is the memory of such steps.
+// allNegatives holds the buffers of steps that mix with all negatives.
 type allNegatives struct {
 	*mixpool.Pooling
 	lo     int             // the first row of the batch that can be a partner of own rows
-	packed []float32       // the feature maps of these rows
-	sums   []int64         // gradient with respect to them
-	chunks []mixpool.Mixes // by device
+	packed []float32       // the packed feature maps of the rows from lo on
+	sums   []int64         // exact gradient with respect to packed
+	chunks []mixpool.Mixes // a buffer for each device
 }
 
-// pairAll lists the pairs of each row with all its negatives. Rows with fewer than k are filled up with pairs of the row with
+// pairAll lists the pairs of each row with all its negatives. A row with fewer than m.k negatives is padded with pairs of the row with
 // itself, which the loss ignores.
 func (m *mixing) pairAll(context.Context) error {
 	labels, block := m.batch.Labels, len(m.batch.Labels)
@@ -55,7 +55,7 @@ func (m *mixing) pairAll(context.Context) error {
 	return nil
 }
 
-// gatherPacked packs own feature maps, and gathers those of the other workers if they are partners.
+// gatherPacked packs own feature maps, and gathers the other workers' maps if these are partners.
 func (m *mixing) gatherPacked(ctx context.Context) error {
 	a, g := &m.all, m.place
 	if a.Pooling == nil {
@@ -80,7 +80,7 @@ func (m *mixing) gatherPacked(ctx context.Context) error {
 	return g.Ring.AllGatherAs(ctx, m.batch.Step, "feature maps", a.packed, g.batchParts(width), m.cfg.Mix.Wire)
 }
 
-// eachChunk runs the forward pass of the mixes of own shard i, and calls do for each chunk with the number of its first mix.
+// eachChunk runs the forward pass of the mixes of own shard i, and calls do for each chunk with the index of its first mix.
 func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mixpool.Mixes, t engine.Tape) error) error {
 	a, n := &m.all, m.place.shardRows*m.k
 	pooled, v := &a.chunks[i%len(a.chunks)], m.place.lo*m.k+i*n
@@ -119,7 +119,7 @@ func (m *mixing) embedAll(ctx context.Context) error {
 }
 
 // backwardHeadsOfAll propagates gradients through the heads of own shards, mixed and clean. Unless only the head is trained, it leaves
-// those with respect to own feature maps in stores.mapGrads and all.sums.
+// the gradients with respect to own feature maps in stores.mapGrads and all.sums.
 func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
 	a, g := &m.all, m.place
 	if !m.headOnly {

@@ -156,7 +156,8 @@ func onOneDNN(t testing.TB) engine.Engine {
 	return e
 }
 
-// A fused step has the same bits wherever its shards are, and nearly those of the host's pooling. TestRandomRecipes has each loss.
+// A fused step gives the same bits on whichever devices its shards are, and nearly the same result as the host's pooling.
+// TestRandomRecipes covers each loss.
 func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
 	testenv.Long(t)
 	one, two := onXLA(t, 1), onXLA(t, 2)
@@ -250,7 +251,7 @@ func TestEmbeddingsAreMixedWithinShardsWhoeverOwnsThem(t *testing.T) {
 
 func TestAllNegativesWithinShardsAreTheSameForAnyWorkers(t *testing.T) {
 	c := testConfig(t, metrix.LevelFeature, func(c *Config) {
-		c.Shards = 2 // of two classes each
+		c.Shards = 2 // each shard has two classes
 		c.Mix.Hardest = 0
 		c.Mix.WithinShards = true
 	})

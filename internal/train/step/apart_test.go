@@ -9,8 +9,8 @@ import (
 )
 
 // newApart returns an engine whose replicas keep weights, statistics and the optimizer's state away from
-// Blocks, as on a device: after an Update those of Blocks are NaN until the next Fetch, and what the caller
-// writes there counts for nothing until Version has changed.
+// Blocks, as on a device. After an Update the values in Blocks are NaN until the next Fetch, and what the caller
+// writes there is ignored until Version has changed.
 func newApart(e engine.Engine) engine.Engine { return apart{e} }
 
 type apart struct{ engine.Engine }

@@ -6,12 +6,12 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// averages are the exponential averages of weights and statistics, one behind the other, which are evaluated and saved in
-// their place.
+// averages holds the exponential moving average (EMA) of the weights, followed by that of the batch norm statistics. The averages are
+// evaluated and saved in place of the current values.
 type averages struct {
 	decay   float64
 	values  []float32
-	instead bool // the two have changed places
+	swapped bool // the averages and the current values are swapped, see Averaged
 }
 
 func newAverages(decay float64, weights, statistics int) averages {
@@ -21,7 +21,7 @@ func newAverages(decay float64, weights, statistics int) averages {
 	return averages{decay: decay, values: make([]float32, weights+statistics)}
 }
 
-// beginAverages sets them to what a run begins with.
+// beginAverages sets the averages to the run's initial weights and statistics.
 func (t *Trainer) beginAverages() error {
 	a := &t.average
 	if a.decay == 0 {
@@ -33,7 +33,7 @@ func (t *Trainer) beginAverages() error {
 	return err
 }
 
-// clearAverages leaves them as they are in every worker before the first step, so that their states compare equal.
+// clearAverages zeroes the averages, as they are in every worker before the first step, so that the workers' states compare equal.
 func (t *Trainer) clearAverages() {
 	bulk.Clear(t.average.values)
 	t.blocks.Version++
@@ -48,28 +48,28 @@ func (t *Trainer) averageDecay(step run.Step) float64 {
 	return min(t.cfg.Average, float64(1+step)/float64(10+step))
 }
 
-// takeAverages takes what a step has made into the averages.
+// takeAverages updates the averages with the weights and statistics after a step.
 func (t *Trainer) takeAverages(decay float64) error {
 	a, b := &t.average, t.blocks
 	if a.decay == 0 {
 		return nil
 	}
-	if len(b.Averages) == 0 { // otherwise the replica has done it
+	if len(b.Averages) == 0 { // otherwise the replica has updated the averages of the weights
 		if err := t.replica.Fetch(); err != nil {
 			return err
 		}
-		follow(a.values[:len(b.Weights)], b.Weights, decay, t.cfg.Threads)
+		updateEMA(a.values[:len(b.Weights)], b.Weights, decay, t.cfg.Threads)
 	}
-	follow(a.values[len(b.Weights):], b.Buffers, decay, t.cfg.Threads)
+	updateEMA(a.values[len(b.Weights):], b.Buffers, decay, t.cfg.Threads)
 	return nil
 }
 
-// Averaged calls do while the averages and what they are averages of have changed places, after so many steps. Without
-// averages, before the first step, and within another such call nothing changes places. After a step that has diverged it
+// Averaged calls do with the averages in place of the current weights and statistics. steps is the number of steps so far. Without
+// averages, before the first step, and within another such call nothing is swapped. After a step that has diverged it
 // returns ErrDiverged and does not call do.
 func (t *Trainer) Averaged(steps run.Step, do func() error) error {
 	a := &t.average
-	if steps == 0 || a.instead {
+	if steps == 0 || a.swapped {
 		return do()
 	}
 	if err := t.replica.Fetch(); err != nil {
@@ -82,7 +82,7 @@ func (t *Trainer) Averaged(steps run.Step, do func() error) error {
 		swap(a.values, t.blocks.Weights)
 		swap(a.values[len(t.blocks.Weights):], t.blocks.Buffers)
 		t.blocks.Version++
-		a.instead = !a.instead
+		a.swapped = !a.swapped
 	}
 	exchange()
 	defer exchange()
@@ -96,19 +96,19 @@ func swap(x, y []float32) {
 	}
 }
 
-// follow moves an exponential average to the values of another step, element by element, from several goroutines:
+// updateEMA moves an exponential moving average towards the values of another step, element by element, on several goroutines:
 //
 //	average <- average + (1 - decay) (values - average)
 //
 // It remembers 1 / (1 - decay) steps.
-func follow(average, values []float32, decay float64, threads int) {
+func updateEMA(average, values []float32, decay float64, threads int) {
 	rate := float32(1 - decay)
 	pieces := max(1, min(threads, len(values)>>16)) // a smaller part is not worth a goroutine
 	parallel.For(pieces, pieces, func(_, piece int) {
 		lo, hi := len(values)*piece/pieces, len(values)*(piece+1)/pieces
 		average, values := average[lo:hi], values[lo:hi]
 		for i, a := range average {
-			average[i] = a + float32(rate*(values[i]-a)) // rounded by itself on every machine
+			average[i] = a + float32(rate*(values[i]-a)) // the product is rounded before the sum, on every machine
 		}
 	})
 }

@@ -71,13 +71,13 @@ func TestAveragesMatchTimm(t *testing.T) {
 		Start    []float32
 		Cases    []struct{ Params [][]float32 }
 		Decay    float64
-		Averages [][]float32 // of the weights of the first case, by step
+		Averages [][]float32 // averages of the first case's weights, by step
 	}
 	require.NoError(t, json.Unmarshal(src, &g))
 	require.NotEmpty(t, g.Averages)
 	average := slices.Clone(g.Start)
 	for step, want := range g.Averages {
-		follow(average, g.Cases[0].Params[step], g.Decay, 2)
+		updateEMA(average, g.Cases[0].Params[step], g.Decay, 2)
 		require.InDeltaSlice(t, want, average, 1e-6, "step %d", step)
 	}
 }

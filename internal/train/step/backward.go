@@ -9,18 +9,18 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// meanwhile is the host's work between the last launch of the backward pass and the end of the all-reduce. Each function acts once,
+// hostWork is the host's work between the last launch of the backward pass and the end of the all-reduce. Each function acts once,
 // however often it is called.
-type meanwhile struct {
-	count    func() error // completes the figures of the step
-	prepare  func() error // does what the next step needs
+type hostWork struct {
+	count    func() error // completes the step's figures, see reduction.figures
+	prepare  func() error // prepares the next step
 	computed func()       // notes that the backward pass is over
 }
 
 // backward propagates the gradients of own shards' embeddings, clean and mixed. While only the head is
 // trained the backbone is left out. The backbone's gradients are summed over all workers as the last backward
 // completes them. The functions of w are called in between, unless the backbone is left out.
-func (s *step) backward(ctx context.Context, w meanwhile) error {
+func (s *step) backward(ctx context.Context, w hostWork) error {
 	for _, stage := range s.path.heads {
 		if err := stage(ctx); err != nil {
 			return within("backward", err)
@@ -33,7 +33,7 @@ func (s *step) backward(ctx context.Context, w meanwhile) error {
 		return nil
 	}
 	turns := s.turns()[s.early/engine.Devices(s.replica):]
-	if s.cache && !s.recomputes(s.place.Own.Count-1) { // the activations that were kept make room for the others
+	if s.cache && !s.recomputes(s.place.Own.Count-1) { // start with the shards whose activations were kept, which frees room for the others
 		slices.Reverse(turns)
 	}
 	for at, shards := range turns {
@@ -55,7 +55,7 @@ func (s *step) backward(ctx context.Context, w meanwhile) error {
 	return nil
 }
 
-// backwardShard propagates the gradients of own shard i through all that is trained, those of mixes first.
+// backwardShard propagates the gradients of own shard i through all that is trained, the gradients of its mixes first.
 func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 	stages := engine.Both
 	if s.headOnly {
@@ -89,7 +89,7 @@ func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err erro
 }
 
 // backwardHeads propagates gradients through the heads of own shards down to their feature maps, clean and
-// mixed, and stores them. Those with respect to mixes with maps of other workers go to these, too.
+// mixed, and stores them. The gradient of a mix with another worker's feature map is also sent to that worker.
 func (m *mixing) backwardHeads(ctx context.Context) error {
 	g, width, tr := m.place, m.width(), m.gradientTrade()
 	m.stores.mapGrads.Reset(width, g.hi-g.lo)
@@ -119,15 +119,15 @@ func (m *mixing) backwardHead(i int) error {
 	return m.put(&m.stores.mixGrads, i*m.place.shardRows*m.k, d)
 }
 
-// put stores rows of a shard, while others may be doing so.
+// put stores rows of a shard under a lock, since other shards may be storing theirs.
 func (m *mixing) put(to *rowstore.Store, at int, rows []float32) error {
 	m.loading.Lock()
 	defer m.loading.Unlock()
 	return to.Put(at, rows)
 }
 
-// headAgain returns the forward of own shard i through the head: the one that was kept, or with the
-// gradient cache a new one from the feature maps that were.
+// headAgain returns the tape of own shard i for the head. That is the tape that was kept or, with the
+// gradient cache, a new forward pass from the stored feature maps.
 func (s *step) headAgain(i int) (engine.Tape, error) {
 	if !s.recomputes(i) {
 		return s.clean[i], nil
@@ -158,8 +158,8 @@ func (s *step) backwardBackbone(i int, ready func(lo, hi int)) error {
 	return err
 }
 
-// mapGradient is the gradient with respect to the feature maps of own shard i: that of the clean rows and
-// what the mixes with these maps say of them, wherever they were made, in the order of the mixes.
+// mapGradient returns the gradient with respect to the feature maps of own shard i: the gradient of the clean rows, plus
+// the contributions of all mixes with these maps, on any worker, added in the order of the mixes.
 func (m *mixing) mapGradient(i int) (engine.Input, error) {
 	n, width := m.place.shardRows, m.width()
 	lo := m.place.lo + i*n
@@ -167,7 +167,7 @@ func (m *mixing) mapGradient(i int) (engine.Input, error) {
 		if int(row) >= lo && int(row) < lo+n {
 			return row - int32(lo)
 		}
-		return int32(n) // room for what belongs to others
+		return int32(n) // a spare row for the gradients of other shards' maps
 	}
 	out, d, pair := make([]float32, (n+1)*width), make([]float32, width), metrix.Operator{{}}
 	if err := m.stores.mapGrads.Get(out[:n*width], i*n); err != nil {
@@ -187,8 +187,8 @@ func (m *mixing) mapGradient(i int) (engine.Input, error) {
 	return engine.Input{Floats: out[:n*width]}, nil
 }
 
-// again returns the forward of own shard i: the one that was kept, or with the gradient cache a new
-// one, which has the same bits. It goes through the head alone if that is all that is trained.
+// again returns the tape of own shard i. That is the tape that was kept or, with the gradient cache, a new
+// forward pass, which gives the same bits. The pass goes through the head alone if only the head is trained.
 func (s *step) again(i int) (engine.Tape, error) {
 	if !s.recomputes(i) || s.headOnly && s.keepsMaps() {
 		return s.headAgain(i)

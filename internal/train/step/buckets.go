@@ -11,7 +11,7 @@ import (
 // enough to keep the ring busy, few enough that little is left when the first layer is done.
 const bucketFloats = 2 << 20
 
-// lastFloats is how many gradients of the first layers are a bucket of their own: nothing else goes on while they are summed.
+// lastFloats is the size of the last bucket, which has the first layers' gradients. It is small, because no computation overlaps its sum.
 const lastFloats = 1 << 19
 
 // earlyBuckets are the parts of Blocks.Sums that are summed during the backward pass, in the order in which it completes them.
@@ -24,7 +24,7 @@ func (r *reduction) earlyBuckets() (buckets []engine.Part) {
 		backbone = append(backbone, bucketsOf(p)...)
 	}
 	switch last := len(backbone) - 1; {
-	case r.sumsAllEarly(): // the host counts the figures once it has launched the pass, while an accelerator is still in the first layers
+	case r.sumsAllEarly(): // the host completes the figures once it has launched the pass, while an accelerator is still in the first layers
 		return slices.Concat(r.behindBackbone(r.blocks.Head.Lo), backbone[:last], []engine.Part{r.figures(), backbone[last]})
 	case r.sumsHeadEarly():
 		return slices.Insert(backbone, 0, r.blocks.Head)
@@ -37,14 +37,14 @@ func (r *reduction) sumsAllEarly() bool {
 	return r.throughHosts() && !r.headOnly && !r.sumsAtOnce() && engine.ReplicaHas(r.replica, engine.NestsReduce)
 }
 
-// sumsHeadEarly reports whether the gradients of the head are summed before those of the backbone, and not with all else: if they
-// are many.
+// sumsHeadEarly reports whether the head's gradients are summed before the backbone's, instead of with the rest afterwards. They are
+// if there are many of them.
 func (r *reduction) sumsHeadEarly() bool {
 	return !r.headOnly && len(r.trained) > 0 && r.blocks.Head.Len() > fewFloats
 }
 
-// trainedRanges covers the trained parts of a backbone of n weights with whole blocks of exact.AddRounded. Frozen weights between two
-// parts are left out if they are many, as those between LoRA's adapters are.
+// trainedRanges covers the trained parts of a backbone of n weights with whole blocks of exact.AddRounded. A gap of frozen weights
+// between two parts is left out if it is large, as between LoRA's adapters.
 func trainedRanges(trained []engine.Part, n int) (ranges []engine.Part) {
 	for _, p := range trained {
 		lo, hi := p.Lo/exact.Block*exact.Block, min(n, (p.Hi+exact.Block-1)/exact.Block*exact.Block)
@@ -58,7 +58,7 @@ func trainedRanges(trained []engine.Part, n int) (ranges []engine.Part) {
 	return ranges
 }
 
-// bucketsOf cuts a part into buckets, from its end. It cuts at multiples of lastFloats, and so no block of exact.AddRounded.
+// bucketsOf cuts a part into buckets, from its end. It cuts at multiples of lastFloats, and so splits no block of exact.AddRounded.
 func bucketsOf(p engine.Part) (buckets []engine.Part) {
 	for hi := p.Hi; hi > p.Lo; {
 		lo := max(p.Lo, (hi-1)/bucketFloats*bucketFloats)

@@ -33,7 +33,7 @@ func (c *Config) check() error {
 	}
 	for _, level := range []string{metrix.LevelInput, metrix.LevelFeature, metrix.LevelEmbed} {
 		if c.Mix.At(level).Weight != 0 {
-			return metrix.CheckMix(c.Loss, c.Mix.MixConfig, c.Rows) // no class has more images than that
+			return metrix.CheckMix(c.Loss, c.Mix.MixConfig, c.Rows) // no class has more than c.Rows images
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ func (s *step) turns() (turns [][]int) {
 	return turns
 }
 
-// each calls do for all own shards, turn by turn, and after each turn then for its shards, one by one.
+// each calls do for all own shards, turn by turn. After each turn it calls then for that turn's shards, one by one.
 func (s *step) each(ctx context.Context, do, then func(i int) error) error {
 	for _, shards := range s.turns() {
 		if err := ctx.Err(); err != nil {

@@ -58,7 +58,7 @@ func TestDevicesComputeAtTheSameTime(t *testing.T) {
 			images, loading := b.Images, sync.Mutex{}
 			var held engine.Input
 			if cached {
-				b.Images = func(lo, hi int) (engine.Input, error) { // in the same memory, as workers load them
+				b.Images = func(lo, hi int) (engine.Input, error) { // all shards reuse one buffer, as in a worker's loader
 					assert.True(t, loading.TryLock(), "images are loaded twice at the same time")
 					defer loading.Unlock()
 					x, err := images(lo, hi)

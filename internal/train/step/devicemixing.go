@@ -10,8 +10,8 @@ import (
 	"github.com/metrixml/metrix/sampler"
 )
 
-// On accelerators, images and feature maps are mixed where they are, and so are the gradients of mixed feature maps taken back to
-// their sources. Both are weighted sums of rows of a pool, with the order and the rounding of the host (mixing.go, backward.go).
+// On accelerators, images and feature maps are mixed in device memory, and the gradients of mixed feature maps are propagated to their
+// sources there too. Both are weighted sums of rows of a pool, with the order and the rounding of the host (mixing.go, backward.go).
 
 // shareRows gives each device the images or feature maps that its shards are mixed with.
 func (m *mixing) shareRows(ctx context.Context) error {
@@ -39,7 +39,7 @@ func (m *mixing) shareRows(ctx context.Context) error {
 	return m.pool.complete(needs, m.incomingRows(received))
 }
 
-// loadImages loads those of other workers' rows.
+// loadImages loads the images of other workers' rows.
 func (m *mixing) loadImages(ctx context.Context, rows []int32) (engine.Input, error) {
 	items := make([]sampler.Item, len(rows))
 	for i, row := range rows {
@@ -52,7 +52,8 @@ func (m *mixing) loadImages(ctx context.Context, rows []int32) (engine.Input, er
 	return x, m.batch.Load(ctx, x.Floats, items)
 }
 
-// tradeFromPool brings the rows that other workers need to the host and exchanges them. So many come in, to stores.incoming.
+// tradeFromPool downloads the rows that other workers need, and exchanges them. incoming is the number of rows that arrive, in
+// stores.incoming.
 func (m *mixing) tradeFromPool(ctx context.Context, tr trade, incoming int) (err error) {
 	m.stores.incoming.Reset(m.width(), incoming)
 	if tr.from, err = m.pool.download(slices.Concat(tr.ids[m.place.Rank]...)); err != nil {
@@ -62,7 +63,7 @@ func (m *mixing) tradeFromPool(ctx context.Context, tr trade, incoming int) (err
 	return m.trade(ctx, tr)
 }
 
-// incomingRows reads rows of stores.incoming, which has those with the ids received.
+// incomingRows returns a function that reads rows of stores.incoming by their ids. received lists the ids of the stored rows.
 func (m *mixing) incomingRows(received []int32) func(ids []int32) (engine.Input, error) {
 	return func(ids []int32) (engine.Input, error) {
 		width := m.width()
@@ -100,8 +101,8 @@ func (m *mixing) mixOnDevice(i int) (engine.Input, error) {
 	return m.combine(i, nil, terms)
 }
 
-// backwardHeadsOnDevice is backwardHeads. Afterwards the pool of each device has the gradients with respect to all mixes with its
-// feature maps.
+// backwardHeadsOnDevice is backwardHeads on accelerators. Afterwards the pool of each device has the gradients with respect to all
+// mixes with that device's feature maps.
 func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 	g, n, tr := m.place, m.place.shardRows, m.gradientTrade()
 	m.dMaps = make([]engine.DeviceRows, g.Own.Count)
@@ -136,7 +137,7 @@ func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 	return m.pool.complete(needs, m.incomingRows(m.returned))
 }
 
-// mapGradientOnDevice is mapGradient.
+// mapGradientOnDevice is mapGradient on accelerators.
 func (m *mixing) mapGradientOnDevice(i int) (engine.Input, error) {
 	terms := make([][]engine.Term, m.place.shardRows)
 	add := func(row int32, v int, weight float32) {

@@ -11,6 +11,9 @@
 // ring that connects it with the other workers. A Trainer has what remains from one step to the next: the
 // replica of the network, the cross-batch memory and the schedule.
 //
+// A row is one image of the batch, or its feature map or embedding. Own shards, rows and images are this worker's. Clean rows are
+// unmixed, and a mix is a row that mixup makes of two partners. The figures of a step are what it sums beside gradients, such as the loss.
+//
 // # The step
 //
 // Trainer.Step calls these stages in this order:
@@ -29,9 +32,9 @@
 // shard's anchors need not be its own rows (metrix.Batch.ByClass).
 // How mixup runs is decided once for each step, by choosePath (mixing.go).
 // On accelerators, own images and feature maps stay in device memory from the upload to the backward pass (residence.go), and only
-// the partners of mixes that are on another device or worker travel (devicemixing.go). With all negatives, they fuse the stages from gather
-// to scatter with the head, and never wait for the host (fusedhead.go). Gradients out of range then fail the next step, State or Averaged.
-// With a fabric, the accelerators of all workers sum such a step among themselves (fabric.go).
+// the partners of mixes that are on another device or worker are sent (devicemixing.go). With all negatives, the accelerators fuse
+// the stages from gather to scatter with the head, and never wait for the host (fusedhead.go). Gradients out of range then fail the
+// next step, State or Averaged. With a fabric, the accelerators of all workers sum such a step among themselves (fabric.go).
 //
 // # Invariants
 //

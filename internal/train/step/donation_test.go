@@ -186,7 +186,7 @@ func join(t *testing.T, w lone) {
 	require.Equal(t, w.save(t), newcomer.save(t))
 }
 
-// checkpointDuringTheUpdate reads the host's weights while a device updates those that were uploaded from them, and resumes from that.
+// checkpointDuringTheUpdate reads the host's weights while a device updates its uploaded copy of them, and resumes from what it has read.
 func checkpointDuringTheUpdate(t *testing.T, w lone) {
 	saved, weights := w.save(t), w.state(t).Params
 	w.Written()

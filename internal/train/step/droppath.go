@@ -7,9 +7,9 @@ func (s *step) keepShard(i int) []float32 {
 	return s.keep(s.place.lo+i*s.place.shardRows, s.place.shardRows)
 }
 
-// keep draws, for n rows from first on, which branches of the network they go through, whoever computes them and how
-// often. A row goes around branch b with probability p_b. Otherwise the branch counts 1/(1-p_b), so that its mean stays.
-// Mixed rows are counted behind those of the batch.
+// keep draws the factors of stochastic depth for n rows from first on. They do not depend on which worker computes the rows, or how
+// often. A row skips branch b with probability p_b. Otherwise the branch is multiplied by 1/(1-p_b), which keeps its mean.
+// Mixed rows are numbered after the rows of the batch.
 func (s *step) keep(first, n int) []float32 {
 	drops := s.cfg.Network.Drops
 	out := make([]float32, len(drops)*n)

@@ -25,7 +25,7 @@ func (s *step) earlyShards() int {
 // hasIndependentShards reports whether the replica can finish a shard before the next, as long as no images or feature maps are mixed.
 func (t *Trainer) hasIndependentShards() bool { return t.interleaves && t.setup(0).IndependentShards() }
 
-// fillRows gives all embeddings of the batch a unit length, which the loss demands even of those that it does not use.
+// fillRows sets all embeddings of the batch to a unit vector, because the loss demands unit length even of rows that it does not use.
 func (s *step) fillRows() {
 	clear(s.rows)
 	for i := 0; i < len(s.rows); i += s.dim {

@@ -13,7 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/train/fabric"
 )
 
-// If the ring has a fabric, the accelerators of all workers sum a fused step among themselves. The ring then only carries the figures.
+// If the ring has a fabric, the accelerators of all workers sum a fused step among themselves. The ring then only carries the step's
+// figures, such as the loss.
 
 // joinFabric decides whether the step uses a fabric, alike on all workers.
 func (s *step) joinFabric(ctx context.Context) error {
@@ -32,7 +33,8 @@ func (s *step) joinFabric(ctx context.Context) error {
 	return err
 }
 
-// whyNoWorkerJoins is empty if only the memory of a worker's devices can keep the step from a fabric.
+// whyNoWorkerJoins returns a reason against the fabric that holds for all workers. If it returns "", only a lack of device memory can
+// still keep the step from the fabric.
 func (s *step) whyNoWorkerJoins() string {
 	if len(s.devices) == 0 {
 		return "the engine is not xla"
@@ -53,7 +55,8 @@ func (s *step) whyNoWorkerJoins() string {
 	return ""
 }
 
-// whyThisWorkerCannotJoin is empty if its devices have the memory for a fused step, and for the sums of all gradients.
+// whyThisWorkerCannotJoin returns "" if this worker's devices have the memory for a fused step and for the sums of all gradients, and
+// otherwise the reason.
 func (s *step) whyThisWorkerCannotJoin() string {
 	if s.path.stages != engine.BackboneOnly {
 		return "the step is not fused, since it needs the gradient cache"
@@ -66,8 +69,8 @@ func (s *step) whyThisWorkerCannotJoin() string {
 	return ""
 }
 
-// gradientOverFabric is gradient in such a step. Until the workers have committed it, a loss that is not finite may come from a sum that
-// was aborted.
+// gradientOverFabric is gradient for a step that uses the fabric. Until the workers have committed the step, a loss that is not finite
+// may come from a sum that was aborted.
 func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) {
 	r := &s.reduction
 	defer func() { err = r.fabric.End(err) }()
@@ -79,7 +82,7 @@ func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) 
 		return out, within("uploading the next batch", err)
 	}
 	nothing := func() error { return nil }
-	if err := s.backward(ctx, meanwhile{count: nothing, prepare: nothing, computed: func() {}}); err != nil {
+	if err := s.backward(ctx, hostWork{count: nothing, prepare: nothing, computed: func() {}}); err != nil {
 		return out, err
 	}
 	if err := r.fabric.Start(host.Active(s.blocks, s.headOnly).Lo); err != nil {

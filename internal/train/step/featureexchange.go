@@ -8,19 +8,19 @@ import (
 	"github.com/metrixml/metrix/internal/train/rowstore"
 )
 
-// trade is rows on their way from rank to rank.
+// trade describes an all-to-all exchange of rows between the ranks.
 type trade struct {
 	what  string
 	wire  allreduce.Wire
-	ids   [][][]int32 // of the rows that go from a rank to a rank, which all ranks know
-	from  reader      // own rows, of which the first has the number first
+	ids   [][][]int32 // ids[from][to] lists the rows that go from one rank to another; all ranks know it
+	from  reader      // reads own rows; the first has the id first
 	first int
-	to    *rowstore.Store // room for what comes in, in the order of the ranks, from row at on
+	to    *rowstore.Store // receives the incoming rows, in the order of the ranks, from row at on
 	at    int
 }
 
 // trade sends and receives rows in rounds, so that a worker has no more of them in memory at a time than
-// the mixes of a shard, on either way.
+// the mixes of a shard, in each direction.
 func (m *mixing) trade(ctx context.Context, tr trade) error {
 	g := m.place
 	if g.World == 1 {
@@ -59,13 +59,13 @@ func (m *mixing) trade(ctx context.Context, tr trade) error {
 	return nil
 }
 
-// window is what list has of n entries from lo on.
+// window returns up to n entries of list, from lo on.
 func window(list []int32, lo, n int) []int32 {
 	return list[min(lo, len(list)):min(lo+n, len(list))]
 }
 
-// gradientTrade takes the gradients with respect to mixed feature maps from where they were mixed to the owners of their
-// second rows. It notes in m.returned those that come here.
+// gradientTrade returns the trade that takes the gradients with respect to mixed feature maps from the worker that mixed them to the
+// owners of their second rows. It lists the mixes whose gradients this worker receives in m.returned.
 func (m *mixing) gradientTrade() trade {
 	g := m.place
 	ids := g.pairwise(func(from, to int) (out []int32) {
@@ -87,7 +87,7 @@ func (m *mixing) gradientTrade() trade {
 	}
 }
 
-// stored is the number in stores.mixGrads of the gradient with respect to mixed row v, which touches an
+// stored returns the index in stores.mixGrads of the gradient with respect to mixed row v, which must involve an
 // own row.
 func (m *mixing) stored(g *Place, v int32) int {
 	lo, hi := g.lo*m.k, g.hi*m.k
@@ -98,7 +98,7 @@ func (m *mixing) stored(g *Place, v int32) int {
 	return hi - lo + i
 }
 
-// pairwise is a list for every two different ranks.
+// pairwise returns list(from, to) for every two different ranks.
 func (p *Place) pairwise(list func(from, to int) []int32) [][][]int32 {
 	all := make([][][]int32, p.World)
 	for from := range all {

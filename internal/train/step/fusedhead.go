@@ -15,10 +15,11 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Where nothing is mined, accelerators can compute head, mixup and loss without the host (mixpool.Device). With feature mixup of all negatives,
-// whether they do follows from the recipe and the batch alone, because it changes the rounding. Without mixed images or feature maps it does not.
+// If nothing is mined, accelerators can compute head, mixup and loss without the host (mixpool.Device). Such a step is called fused.
+// With feature mixup of all negatives, fusing changes the rounding, so only the recipe and the batch decide whether a step is fused.
+// Without mixed images or feature maps, fusing does not change the rounding.
 
-// setup describes the steps for batches whose classes have so many rows.
+// setup describes the steps for batches with classRows rows of each class.
 func (t *Trainer) setup(classRows int) mixpool.Setup {
 	c := &t.cfg
 	_, lossShards, _ := t.settings.LossShard(0)
@@ -33,7 +34,8 @@ func (t *Trainer) setup(classRows int) mixpool.Setup {
 	}
 }
 
-// canFuseMixup reports whether the accelerators fuse steps with all negatives, if classes have so many rows, which may be spread.
+// canFuseMixup reports whether the accelerators fuse steps with all negatives, for batches with classRows rows of each class. spread
+// says that a class's rows lie in different shards.
 func (t *Trainer) canFuseMixup(classRows int, spread bool) bool {
 	if len(t.devices) == 0 {
 		return false
@@ -85,7 +87,7 @@ func (s *step) fusesLoss() bool { return s.onDevice && !s.cache && s.lossIsFusab
 
 // lossIsFusable is fusesLoss for accelerators with enough memory. It is the same on all workers.
 func (s *step) lossIsFusable() bool {
-	liveHead := s.mode == engine.Train && len(s.blocks.Live[model.Head]) > 0 // its statistics are counted with those of the backbone
+	liveHead := s.mode == engine.Train && len(s.blocks.Live[model.Head]) > 0 // the head's statistics are counted together with the backbone's
 	if len(s.trained) == 0 || liveHead {
 		return false
 	}
@@ -101,7 +103,7 @@ func (s *step) fuseMixup(ctx context.Context) (finish func() error, err error) {
 		ClassRows: k, WithinShards: s.cfg.Mix.WithinShards, BFloat16: s.cfg.Mix.Wire == allreduce.BFloat16,
 		Pairs: func() *metrix.MixedRows {
 			m := s.mixed
-			_ = m.pairAll(ctx) // fuses has seen that there are negatives
+			_ = m.pairAll(ctx) // fuses has checked that there are negatives
 			return &metrix.MixedRows{First: m.first, Second: m.second, Lambda: m.lambda}
 		},
 	})

@@ -18,7 +18,7 @@ func cpuTime(b *testing.B) time.Duration {
 }
 
 // BenchmarkGroupedStep alternates steps of conv4 on 1 024 images with and without grouped negatives, and reports the ratio of their CPU times.
-// The recipe is that of the products in docs/reference/results.md. No image is loaded.
+// The recipe is the one used for the products in docs/reference/results.md. No image is loaded.
 func BenchmarkGroupedStep(b *testing.B) {
 	var steps [2]func()
 	for i, groups := range []string{"loss.group_classes=0", "loss.group_classes=32"} {

@@ -93,7 +93,7 @@ func batchOf(place *Place, at run.Step, rows, images int) *Batch {
 	return b
 }
 
-// places are those of workers that own so many shards each.
+// places returns the Places of workers that own the given numbers of shards.
 func places(t testing.TB, counts ...int) []*Place {
 	t.Helper()
 	return placesOver(t, func(inner allreduce.Transport) allreduce.Transport { return inner }, counts...)

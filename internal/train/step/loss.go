@@ -36,13 +36,13 @@ func (t *Trainer) newLoss() (engine.Loss, error) {
 	return t.sum, nil
 }
 
-// semiSupervised adds to the loss of the labelled rows of a batch that of the triplets that propagated
-// labels give among all of them.
+// semiSupervised is the supervised loss of a batch's labelled rows, plus a triplet loss over all rows, whose triplets are mined with
+// propagated labels.
 type semiSupervised struct {
 	supervised engine.Loss
 	triplets   *semi.Loss
 	weight     float64
-	at         []int // labelled rows of the batch
+	at         []int // indices of the batch's labelled rows
 	labels     []int32
 	rows       []float32
 	grads      []float32

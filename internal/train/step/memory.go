@@ -3,13 +3,13 @@ package step
 import "github.com/metrixml/metrix/run"
 
 // memory is the cross-batch memory: the embeddings of the last rows that were
-// trained on. Every rank enqueues the same gathered rows at the same place, which follows from the
+// trained on. Every rank enqueues the same gathered rows in the same slots, which follow from the
 // step alone, so all hold the same bits. It is part of the state that ranks give each other and that
 // checkpoints keep.
 type memory struct {
 	size, dim int
-	start     run.Step  // steps before it is read
-	skipped   run.Step  // steps before it is written
+	start     run.Step  // number of steps before the memory is read
+	skipped   run.Step  // number of steps before the memory is written
 	batch     int       // rows of a step
 	rows      []float32 // size x dim
 	marks     []float32 // size x 2: a class number in two halves of 16 bits, which floats hold exactly
@@ -26,7 +26,7 @@ func newMemory(c Memory, dim, batch int) *memory {
 	return m
 }
 
-// isRead reports whether a step compares with the memory, however little that holds.
+// isRead reports whether a step compares with the memory, even if the memory is still empty.
 func (m *memory) isRead(step run.Step) bool { return m.size > 0 && step >= m.start }
 
 // enqueued is the number of rows that were stored before a step.

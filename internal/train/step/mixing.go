@@ -11,19 +11,20 @@ import (
 
 // path is how a step gets from the forward pass of its images to their backward pass.
 type path struct {
-	stages     engine.Stages // of that forward pass
-	deviceMaps bool          // it leaves feature maps on the accelerators
-	// loss computes the gradient with which the backward pass begins. finish follows the launch of that pass.
+	stages     engine.Stages // the stages of the images' forward pass
+	deviceMaps bool          // the forward pass leaves feature maps on the accelerators
+	// loss computes the gradient with which the backward pass begins. finish is called after that pass has been launched.
 	loss       func(context.Context) (finish func() error, err error)
-	mix, heads []stage // embed the mixes; propagate gradients through the heads, before any backbone
-	// Of an own shard: its mixed images or feature maps, and the gradient with respect to its feature maps. Without the
-	// latter, one backward pass goes through head and backbone.
+	mix, heads []stage // mix embeds the mixes; heads propagates gradients through the heads, before any backbone
+	// input returns the mixed images or feature maps of own shard i, and mapGradient the gradient with respect to its feature maps.
+	// If mapGradient is nil, one backward pass goes through head and backbone.
 	input, mapGradient func(i int) (engine.Input, error)
 }
 
 type stage func(context.Context) error
 
-// choosePath decides whether the step is fused, and between mixup with all negatives and with the hardest, each on the host or on the accelerators.
+// choosePath decides whether the step is fused, whether it mixes with all negatives or with the hardest ones, and whether it mixes on the
+// host or on the accelerators.
 func (s *step) choosePath() {
 	s.path = path{loss: s.lossGradient, deviceMaps: s.onDevice}
 	if !s.mixes(metrix.LevelInput) && !s.mixes(metrix.LevelFeature) {
@@ -55,7 +56,7 @@ func (s *step) choosePath() {
 
 // mixing is what one step mixes before or within the network. Mixed row v is lambda x first +
 // (1 - lambda) x second. Mixed rows are in the order of their first rows, k for each row of the
-// batch, so a shard's mixed rows are those of its own rows; only second may live elsewhere.
+// batch. So the first rows of a shard's mixes are in that shard, and only second may be in another shard or on another worker.
 type mixing struct {
 	*step
 	k             int
@@ -63,16 +64,16 @@ type mixing struct {
 	lambda        []float32
 	partners      func(shard int) (partners, error)
 	*mixedRows
-	tapes    []engine.Tape // forwards of own mixed rows, by shard; released already with the gradient cache
+	tapes    []engine.Tape // tapes of own mixed rows, by shard; already released with the gradient cache
 	returned []int32       // mixed rows of other workers with an own second row, ascending
 	pool     pool          // on accelerators: what is mixed, and later the gradients with respect to mixed feature maps
 }
 
-// mixedRows are the embeddings of mixes, in memory that each step uses again.
+// mixedRows holds the embeddings of mixes, in buffers that each step reuses.
 type mixedRows struct {
 	rows  []float32 // V x d: all mixed embeddings
-	exact []int64   // gradient with respect to them, summed exactly
-	grads []float32 // that with respect to own mixed rows, as floats
+	exact []int64   // gradient with respect to rows, summed exactly
+	grads []float32 // gradient with respect to own mixed rows, as floats
 }
 
 // mixes reports whether this step mixes images (metrix.LevelInput) or feature maps (metrix.LevelFeature).
@@ -101,7 +102,7 @@ func (m *mixing) embedMixes(ctx context.Context) error {
 	})
 }
 
-// pairHardest mines the hardest negatives: each worker those of its own rows.
+// pairHardest mines the hardest negatives. Each worker mines those of its own rows, and all gather the result.
 func (m *mixing) pairHardest(ctx context.Context) error {
 	choice := metrix.PairChoice{Hardest: m.k, Threads: m.cfg.Threads}
 	if m.cfg.Mix.WithinShards {
@@ -111,7 +112,7 @@ func (m *mixing) pairHardest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all := make([]float32, len(m.batch.Labels)*m.k) // row numbers are exact below 2^24
+	all := make([]float32, len(m.batch.Labels)*m.k) // indices of rows are exact as floats below 2^24
 	for i, j := range own {
 		all[m.place.lo*m.k+i] = float32(j)
 	}
@@ -142,7 +143,7 @@ func (m *mixing) forward(i int, repeat bool) (engine.Tape, error) {
 	return m.replica.Forward(x, n, opt)
 }
 
-// mixOnHost makes the mixed images or feature maps of own shard i: of n rows, n x k.
+// mixOnHost makes the mixed images or feature maps of own shard i, k for each of its rows.
 func (m *mixing) mixOnHost(i int) (engine.Input, error) {
 	p, err := m.partners(i)
 	if err != nil {
@@ -150,7 +151,7 @@ func (m *mixing) mixOnHost(i int) (engine.Input, error) {
 	}
 	n, width := m.place.shardRows*m.k, m.width()
 	out := make([]float32, n*width)
-	// Two rows are enough to mix from, whatever their number in the batch.
+	// Each mix is made from a copy of its two rows, so the operator needs no indices of the batch.
 	pair, mix := make([]float32, 2*width), metrix.Operator{{J: 1}}
 	for at := range n {
 		v := m.place.lo*m.k + i*n + at
@@ -164,8 +165,8 @@ func (m *mixing) mixOnHost(i int) (engine.Input, error) {
 	return engine.Input{Floats: out}, nil
 }
 
-// round gives feature maps that stay here the precision of those that travel, so that it does not
-// matter which do.
+// round rounds local feature maps to the precision in which other workers' maps are sent, so that the result does not
+// depend on which maps are local.
 func (m *mixing) round(x []float32) {
 	if m.mixes(metrix.LevelFeature) && m.cfg.Mix.Wire == allreduce.BFloat16 {
 		allreduce.RoundBFloat16(x)

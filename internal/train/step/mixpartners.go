@@ -14,12 +14,12 @@ import (
 // one shard's.
 type partners struct {
 	lo, hi int
-	own    reader  // of rows [lo, hi)
-	ids    []int32 // other rows, ascending
-	others reader  // theirs
+	own    reader  // reads the rows [lo, hi)
+	ids    []int32 // the other rows that are needed, ascending
+	others reader  // reads the rows in ids, by their index there
 }
 
-// reader reads rows from number at on.
+// reader fills dst with rows, beginning at the index at.
 type reader func(dst []float32, at int) error
 
 // row reads the image or feature map of a row of the batch.
@@ -40,8 +40,8 @@ func (t *Trainer) imageReader(x engine.Input) reader {
 	}
 }
 
-// needs is the rows outside [lo, hi) that rows within are mixed with, each once, ascending: by owner,
-// therefore.
+// needs returns the rows outside [lo, hi) that the rows within it are mixed with. They are distinct and ascending, and so grouped
+// by owner.
 func (m *mixing) needs(lo, hi int) []int32 {
 	var out []int32
 	for _, row := range m.second[lo*m.k : hi*m.k] {
@@ -63,13 +63,14 @@ func between(rows []int32, lo, hi int) []int32 {
 // fetchesImages reports whether this step mixes images that their owners send.
 func (s *step) fetchesImages() bool { return s.mixes(metrix.LevelInput) && s.cfg.Mix.FetchImages }
 
-// keepsMaps reports whether feature maps of own rows are stored: to be mixed, or because the gradient cache needs them
-// again while the backbone, whose work is the same, is not trained.
+// keepsMaps reports whether the feature maps of own rows are stored. They are if they are mixed, or if the backbone is frozen in a step
+// with the gradient cache, which then need not repeat the backbone's forward pass.
 func (s *step) keepsMaps() bool {
 	return s.mixes(metrix.LevelFeature) || s.headOnly && s.cache && !s.fetchesImages()
 }
 
-// keepMixable stores what is mixed or needed again of own shard i, unless its images are held or loaded again.
+// keepMixable stores the images or feature maps of own shard i, if they are mixed or needed again. It does not store images that stay
+// in memory or are loaded again.
 func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 	var x []float32
 	width := s.width()
@@ -90,8 +91,8 @@ func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 	return s.stores.own.Put(i*s.place.shardRows, x)
 }
 
-// find finds the images or feature maps that this worker mixes, or says how a shard's are loaded.
-// Images of other workers' rows are loaded, unless the recipe has them fetched; feature maps travel from
+// find sets m.partners, which gives a shard the images or feature maps that it is mixed with.
+// Images of other workers' rows are loaded from the dataset, unless the recipe has them fetched. Feature maps are always sent by
 // their owners.
 func (m *mixing) find(ctx context.Context) (err error) {
 	loads := m.mixes(metrix.LevelInput) && !m.fetchesImages()
@@ -110,7 +111,7 @@ func (m *mixing) find(ctx context.Context) (err error) {
 	return err
 }
 
-// load loads the images that are mixed with own rows [lo, hi), by their place in the batch, which
+// load loads the images that are mixed with own rows [lo, hi). It finds them by the batch's items, which
 // every worker knows.
 func (m *mixing) load(ctx context.Context, lo, hi int) (partners, error) {
 	own, err := m.images(lo, hi)

@@ -16,9 +16,9 @@ import (
 // All workers therefore run the same collectives in the same order, whenever each gets to its last shard.
 type overlap struct {
 	*reduction
-	ready   chan engine.Part // ranges that have received all of the last shard
+	ready   chan engine.Part // ranges whose gradients the last shard has completed
 	buckets []engine.Part
-	missing []int // for each bucket, its trained weights that have not been announced
+	missing []int // for each bucket, the number of its trained weights that have not been announced
 	begun   bool  // a range has been announced, so the backward pass is through the head
 
 	counted chan struct{}   // closed when the figures of the step are complete
@@ -32,7 +32,7 @@ type overlap struct {
 
 var errBackwardFailed = errors.New("the backward pass of this worker failed")
 
-// startOverlap begins to wait for ranges. Until finish it alone uses the ring.
+// startOverlap begins to wait for complete ranges. Until finish, nothing else may use the ring.
 func (r *reduction) startOverlap(ctx context.Context) *overlap {
 	o := &overlap{
 		reduction: r, ready: make(chan engine.Part, r.params), buckets: r.earlyBuckets(),
@@ -54,9 +54,9 @@ func (r *reduction) startOverlap(ctx context.Context) *overlap {
 // announce says that the gradients [lo, hi) are complete.
 func (o *overlap) announce(lo, hi int) { o.ready <- engine.Part{Lo: lo, Hi: hi} }
 
-// finish waits until everything is summed. failed is what became of the backward pass. On an accelerator, that may go on after
-// its calls have returned, so the host does other work first.
-func (o *overlap) finish(failed error, w meanwhile) error {
+// finish waits until everything is summed. failed is the error of the backward pass, or nil. On an accelerator, the pass may go on after
+// its calls have returned, so the host does the work of w first.
+func (o *overlap) finish(failed error, w hostWork) error {
 	close(o.ready)
 	if failed == nil {
 		failed = w.count()
@@ -78,8 +78,8 @@ func (o *overlap) finish(failed error, w meanwhile) error {
 	return cmp.Or(failed, within("backward", o.err))
 }
 
-// deliver gives the replica the sums of the backbone as they arrive, but for the last bucket, which the update takes. It calls computed when
-// the backward pass is over.
+// deliver gives the replica the sums of the backbone as they arrive, except for the last bucket, which the update takes. It calls computed
+// when the backward pass is over.
 func (o *overlap) deliver(computed func()) error {
 	receiver, ok := o.replica.(multidevice.Receiver)
 	if !ok || !o.sumsAllEarly() {
@@ -165,14 +165,14 @@ func (o *overlap) sumInPipeline(ctx context.Context, ring bucketReducer, compute
 		}
 		if err != nil {
 			o.cancel(err)
-			_ = wait() // its error follows from this one
+			_ = wait() // the ring's error is a consequence of err
 		}
 		return err
 	}
 	return enqueue(0)
 }
 
-// await waits until all that is trained of bucket i has been announced, or its figures have been counted.
+// await waits until all trained weights of bucket i have been announced or, for the bucket of the figures, until these are complete.
 func (o *overlap) await(ctx context.Context, i int) error {
 	if o.buckets[i] == o.figures() {
 		select {
@@ -193,7 +193,7 @@ func (o *overlap) await(ctx context.Context, i int) error {
 	return nil
 }
 
-// count adds each to o.missing for every trained weight of a range of the backbone.
+// count adds each, which is 1 or -1, to o.missing for every trained weight in the range p of the backbone.
 func (o *overlap) count(p engine.Part, each int) {
 	for _, t := range o.trained {
 		lo, hi := max(p.Lo, t.Lo), min(p.Hi, t.Hi)

@@ -90,7 +90,7 @@ func wires() map[string]func(*Config) {
 func TestSummingEarlyChangesNoBit(t *testing.T) {
 	for name, wire := range wires() {
 		c := testConfig(t, metrix.LevelNone, frozen(), withLoss(t, "proxy_anchor"), wire)
-		c.Classes = fewFloats / 5 // with fewer sums, all would travel at once
+		c.Classes = fewFloats / 5 // with fewer sums, all would be sent at once
 		want := overlapping{c.Engine, false, []int{testShards}}.train(t, c)
 		for _, x := range []overlapping{{c.Engine, false, []int{3, 1}}, {multidevice.Of(c.Engine, c.Engine), true, []int{2, 2}}} {
 			require.True(t, slices.Equal(want, x.train(t, c)), "%s: %+v", name, x)
@@ -215,7 +215,7 @@ func TestSumsAreDeliveredUnlessTheBackwardPassHasFailed(t *testing.T) {
 			reduction: r, buckets: []engine.Part{{Lo: bucketFloats, Hi: backbone.Hi}, {Hi: bucketFloats}}, summed: []chan struct{}{closed, closed},
 			ready: make(chan engine.Part), counted: make(chan struct{}), computed: closed, done: closed, cancel: func(error) {},
 		}
-		require.Equal(t, failed, o.finish(failed, meanwhile{count: nothing, prepare: nothing, computed: func() {}}))
+		require.Equal(t, failed, o.finish(failed, hostWork{count: nothing, prepare: nothing, computed: func() {}}))
 		require.Equal(t, want, from)
 	}
 }

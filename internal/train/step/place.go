@@ -18,12 +18,12 @@ type Ring interface {
 	Exchange(ctx context.Context, step run.Step, phase string, send, recv [][]float32, wire allreduce.Wire) error
 }
 
-// allReducer is the optional method of a Ring.
+// allReducer is an optional method of a Ring, which all-reduces in one call.
 type allReducer interface {
 	AllReduce(ctx context.Context, step run.Step, phase string, x allreduce.Integers, sums []float32, parts []int, wire allreduce.Wire) error
 }
 
-// bucketReducer is another one, which sums the buckets of a backward pass in a pipeline.
+// bucketReducer is an optional method of a Ring, which sums the buckets of a backward pass in a pipeline.
 type bucketReducer interface {
 	AllReduceBuckets(ctx context.Context, step run.Step, phase string, buckets <-chan allreduce.Bucket) error
 }
@@ -45,11 +45,11 @@ type Place struct {
 	Own   run.Shards
 
 	shardRows int   // rows of a shard
-	rowsOf    []int // by rank
+	rowsOf    []int // number of rows of each rank
 	lo, hi    int   // own rows of the global batch
 }
 
-// NewPlace returns the place of rank among members, whose shards have so many rows.
+// NewPlace returns the place of a rank. members has the shards of each rank, and shardRows is the number of rows of a shard.
 func NewPlace(ring Ring, rank run.Rank, members []run.Shards, shardRows int) *Place {
 	p := &Place{Ring: ring, Rank: rank, World: len(members), Own: members[rank], shardRows: shardRows}
 	for _, m := range members {
@@ -82,7 +82,7 @@ func (p *Place) span(rank int) (lo, hi int) {
 	return lo, lo + p.rowsOf[rank]
 }
 
-// batchParts is the number of values of each rank's rows of the batch, width values a row.
+// batchParts returns the number of values of each rank's rows of the batch, if a row has width values.
 func (p *Place) batchParts(width int) []int {
 	parts := make([]int, p.World)
 	for r, n := range p.rowsOf {
@@ -91,7 +91,7 @@ func (p *Place) batchParts(width int) []int {
 	return parts
 }
 
-// evenParts is the number of values of each rank's part of n that are dealt evenly, in whole blocks of exact.AddRounded.
+// evenParts divides n values evenly among the ranks, in whole blocks of exact.AddRounded, and returns the size of each rank's part.
 func (p *Place) evenParts(n int) []int {
 	parts := make([]int, p.World)
 	for r := range parts {

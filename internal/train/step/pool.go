@@ -8,15 +8,15 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// pool is numbered rows of all workers, of which each accelerator has those of its own shards, followed by copies of the others that
-// it needs.
+// pool holds rows in device memory, identified by ids that are the same on all workers. Each accelerator has the rows of its own shards,
+// followed by copies of the other rows that it needs.
 type pool struct {
 	step         *step
 	shape        model.Shape
-	first, shard int                 // number of the first own row; rows of a shard
-	rows         []engine.DeviceRows // by device
-	copies       []map[int32]int32   // by device: where a row of another device or worker is
-	uploads      []engine.DeviceRows // kept to the end, because releasing one waits for its copy
+	first, shard int                 // id of the first own row; rows of a shard
+	rows         []engine.DeviceRows // the rows of each device
+	copies       []map[int32]int32   // for each device, the index of each row that it has copied from another device or worker
+	uploads      []engine.DeviceRows // kept to the end, because releasing an upload waits for its copy
 }
 
 // fill begins the pool anew with the rows of own shards.
@@ -36,7 +36,7 @@ func (p *pool) fill(s *step, shards []engine.DeviceRows, first, shardRows int, s
 
 func (p *pool) release() { release(p.rows, p.uploads) }
 
-// home returns the device whose shard a row is of, and its place there. The device of other workers' rows is one past the last.
+// home returns the device that owns a row, and the row's index there. For other workers' rows, the device is one past the last.
 func (p *pool) home(id int32) (device int, at int32) {
 	row, devices := int(id)-p.first, len(p.rows)
 	if row < 0 || row >= p.shard*p.step.place.Own.Count {
@@ -45,7 +45,7 @@ func (p *pool) home(id int32) (device int, at int32) {
 	return row / p.shard % devices, int32(row/p.shard/devices*p.shard + row%p.shard)
 }
 
-// find returns the place of a row on a device that has it.
+// find returns the index of a row on device d, which must have the row or a copy of it.
 func (p *pool) find(d int, id int32) int32 {
 	if device, at := p.home(id); device == d {
 		return at
@@ -53,7 +53,7 @@ func (p *pool) find(d int, id int32) int32 {
 	return p.copies[d][id]
 }
 
-// byHome sorts rows by their device, each once and in ascending order.
+// byHome groups ids by the device that owns them, without duplicates and in ascending order.
 func (p *pool) byHome(ids []int32) [][]int32 {
 	out := make([][]int32, len(p.rows)+1)
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
@@ -63,7 +63,7 @@ func (p *pool) byHome(ids []int32) [][]int32 {
 	return out
 }
 
-// gather copies rows of device from to device to, filled up to n rows.
+// gather copies rows from device from to device to, padded to n rows.
 func (p *pool) gather(to, from int, ids []int32, n int) (engine.DeviceRows, error) {
 	at := make([]int32, n)
 	for i, id := range ids {
@@ -72,14 +72,14 @@ func (p *pool) gather(to, from int, ids []int32, n int) (engine.DeviceRows, erro
 	return p.step.devices[to].Gather(p.rows[from:from+1], at)
 }
 
-// bucket rounds a number of rows up by less than half, to 8, 12, 16, 24, 32 and so on: engines compile a program for each size.
+// bucket rounds a number of rows up by less than half, to 8, 12, 16, 24, 32 and so on, because engines compile a program for each size.
 func bucket(n int) int {
 	unit := max(4, 1<<bits.Len(uint(n))/4)
 	return max(8, (n+unit-1)/unit*unit)
 }
 
-// complete gives each device the rows that it needs. Those of other devices come from there; foreign returns those of other workers,
-// which it may fill up to their bucket.
+// complete gives each device the rows that needs lists for it. Rows of other devices are copied from there. foreign returns the rows
+// of other workers, and may pad them to the size that bucket gives.
 func (p *pool) complete(needs [][]int32, foreign func(ids []int32) (engine.Input, error)) error {
 	devices, most := len(p.rows), 0
 	sources := make([][][]int32, devices)
@@ -138,7 +138,7 @@ func (p *pool) complete(needs [][]int32, foreign func(ids []int32) (engine.Input
 	return err
 }
 
-// download brings own rows to the host, and returns what reads one of them by its number.
+// download copies own rows to the host, and returns a reader that reads one row by its id.
 func (p *pool) download(ids []int32) (reader, error) {
 	lists, values, width := p.byHome(ids), make([][]float32, len(p.rows)), p.shape.Size()
 	err := p.step.eachDevice(func(d int) error {

@@ -24,7 +24,7 @@ type published struct {
 	Proxies              []float32
 	Steps                []struct {
 		Embeddings []float32 // before their normalisation
-		Gradient   []float64 // with respect to them
+		Gradient   []float64 // with respect to Embeddings
 		Loss       *float64  // nil for XBM, whose value differs by terms without a gradient
 	}
 }
@@ -55,7 +55,7 @@ func (p published) recipe(t *testing.T, name string) *recipe.Recipe {
 	}
 	r := mustResolve(t, set)
 	r.Loss = builtIn.Loss
-	delete(r.Loss.Params, "by_k") // RS@k was recorded from a later commit than that of its scores, with temperatures of 1
+	delete(r.Loss.Params, "by_k") // RS@k was recorded from a later commit than its scores were, with temperatures of 1
 	r.Memory = builtIn.Memory
 	r.Memory.StartStep = 1
 	return r

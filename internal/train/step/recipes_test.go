@@ -136,7 +136,7 @@ func train(t *testing.T, r *recipe.Recipe, e engine.Engine, shards ...int) train
 	return results[0]
 }
 
-// dealtSeeds is how many seeds follow those of the losses in CI.
+// dealtSeeds is the number of seeds that CI runs after the one seed for each loss. The options are divided among these seeds.
 const dealtSeeds = 4
 
 // drawRecipe returns the valid overrides of a seed. The first seeds give each loss its fused step, with options that need few new programs.
@@ -220,7 +220,8 @@ func TestTheSeedsOfCIHaveEveryOptionOfSumsAndPublishedRecipes(t *testing.T) {
 	require.Subset(t, dealt, strings.Fields(strings.Join(slices.Concat(lossOptions(false), publishedOptions(false)), " ")))
 }
 
-// publishedOptions are those that the recipes of other papers need. The sampler and the crop act on real batches, in package worker.
+// publishedOptions returns the options that the recipes of other papers need. The sampler and the crop act on real batches, in
+// package worker.
 func publishedOptions(fused bool) []string {
 	options := []string{"model.head_init=uniform", "loss.proxy_std=0.125", "schedule.name=multistep schedule.milestones=[0.5] schedule.milestone_steps=[1]"}
 	if fused {

@@ -18,14 +18,14 @@ type reduction struct {
 	blocks   *engine.Blocks
 	place    *Place
 	at       run.Step
-	trained  []engine.Part // of the backbone's weights
-	params   int           // tensors of the network
+	trained  []engine.Part // the trained parts of the backbone's weights
+	params   int           // number of the network's parameter tensors
 	headOnly bool
 	training *engine.Training
 	fabric   *fabric.Ring // nil unless the accelerators sum among themselves (fabric.go)
 }
 
-// throughHosts reports whether embeddings and gradients take the ring.
+// throughHosts reports whether embeddings and gradients are sent over the ring.
 func (r *reduction) throughHosts() bool { return r.place.World > 1 && r.fabric == nil }
 
 // reduceRest sums what backward has not summed yet: gradients, and figures that are never rounded.
@@ -50,7 +50,7 @@ func (r *reduction) reduceRest(ctx context.Context) error {
 	return nil
 }
 
-// behindBackbone cuts the gradients of the head and the proxies, from one of them on, into parts that have one wire each.
+// behindBackbone cuts the gradients of the head and the proxies, from the index lo on, into parts that each have one wire format.
 func (r *reduction) behindBackbone(lo int) []engine.Part {
 	b := r.blocks
 	parts := []engine.Part{{Lo: lo, Hi: b.Proxies.Hi}}
@@ -78,8 +78,8 @@ func (r *reduction) wire(part engine.Part) allreduce.Wire {
 	return allreduce.Float32
 }
 
-// reduce sums a part of Blocks.Sums over all workers: whole integers travel to the rank that owns a piece,
-// the piece's values travel to everybody as wire has them.
+// reduce sums a part of Blocks.Sums over all workers. The exact integers of each piece go to the rank that owns the piece,
+// which sends the sums to all ranks in the format wire.
 func (r *reduction) reduce(ctx context.Context, part engine.Part, wire allreduce.Wire) error {
 	if r.place.World == 1 && wire == allreduce.Float32 {
 		return r.replica.Reduce(part, nil)

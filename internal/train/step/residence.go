@@ -17,14 +17,14 @@ import (
 
 // residence says where a step keeps what it needs more than once. The result has the same bits in every case.
 type residence struct {
-	cache    bool  // tapes are released after the forward pass and made again: the gradient cache is in effect
+	cache    bool  // the gradient cache is in effect: tapes are released after the forward pass, and made again
 	onDevice bool  // own images and feature maps stay on the accelerators, and are mixed there
 	further  int   // with the cache, how many shards of each device keep their tapes, beside its last
-	refusal  error // not even one shard fits
+	refusal  error // not nil if not even one shard fits
 }
 
-// reside chooses the fastest residence for which the devices have memory, once for each number of own shards.
-func (t *Trainer) reside(place *Place, b *Batch) residence {
+// residenceFor chooses the fastest residence for which the devices have memory, once for each number of own shards.
+func (t *Trainer) residenceFor(place *Place, b *Batch) residence {
 	if len(t.devices) == 0 {
 		return residence{cache: t.cfg.GradientCache}
 	}
@@ -36,8 +36,9 @@ func (t *Trainer) reside(place *Place, b *Batch) residence {
 	return r
 }
 
-// gauged is an accelerator that describes its training for an estimate of its memory, and knows its limit, which is 0 if it has none.
-type gauged interface {
+// memoryReporter is an accelerator that describes its training for an estimate of its memory use. It also knows its memory limit,
+// which is 0 if it has none.
+type memoryReporter interface {
 	Memory() (run gpumemory.Run, limit int64)
 	// EmptyLimit is the limit if other processes hold none of the device's memory.
 	EmptyLimit() int64
@@ -46,7 +47,7 @@ type gauged interface {
 // memoryOf describes the steps of a place as its busiest device sees them.
 func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int64) {
 	run.Network = t.cfg.Network
-	if d, ok := t.devices[0].(gauged); ok {
+	if d, ok := t.devices[0].(memoryReporter); ok {
 		run, limit = d.Memory()
 	}
 	run.ThroughHost = run.ThroughHost || place.World > 1
@@ -70,7 +71,7 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 	if limit > 0 {
 		placed, fits = run.Within(limit)
 	}
-	if !fits && placed.FitsButForNCCL(limit) { // which may find room in the other margins
+	if !fits && placed.FitsButForNCCL(limit) { // NCCL may find room in the other margins
 		slog.Warn("the run leaves little device memory for NCCL; if that runs out, start one worker for each GPU with --workers", event.GPUProblem.Attr(""))
 		fits = true
 	}
@@ -110,10 +111,10 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 	return residence{onDevice: true}
 }
 
-// refuse returns the refusal of a run that would not fit empty devices either. Any other run is tried: if other processes leave it too
-// little, only this worker fails.
+// refuse returns an error for a run that would not fit even into empty devices. Any other run is tried: if other processes leave it too
+// little memory, only this worker fails.
 func (t *Trainer) refuse(run gpumemory.Run) error {
-	limit := t.devices[0].(gauged).EmptyLimit()
+	limit := t.devices[0].(memoryReporter).EmptyLimit()
 	run.NCCL = false
 	placed, fits := run.Within(limit)
 	if fits || placed.FitsButForNCCL(limit) {
@@ -122,7 +123,7 @@ func (t *Trainer) refuse(run gpumemory.Run) error {
 	return tooLarge(placed, limit)
 }
 
-// tooLarge refuses shards that do not fit, and names the largest that would.
+// tooLarge returns the error for shards that do not fit, which names the largest shard that would.
 func tooLarge(run gpumemory.Run, limit int64) error {
 	remedy := gpumemory.LastResort
 	if micro := run.Micro(limit); micro > 0 {
@@ -161,11 +162,11 @@ type uploaded struct {
 	shards []engine.DeviceRows
 }
 
-// steady is an accelerator that is faster if the images of all steps have the same addresses.
-type steady interface {
-	// LockImages gets all own images of a batch, before they are uploaded.
+// imageSlots is an accelerator that is faster if the images of all steps have the same addresses.
+type imageSlots interface {
+	// LockImages is called with all own images of a batch, before they are uploaded.
 	LockImages(x engine.Input)
-	// MoveToSlot moves uploaded images to the memory of a slot. Its earlier images must have been released.
+	// MoveToSlot moves uploaded images to the memory of a slot. The slot's earlier images must have been released.
 	MoveToSlot(x engine.DeviceRows, slot int) error
 }
 
@@ -176,7 +177,7 @@ func (t *Trainer) device(i int) engine.Accelerator { return t.devices[i%len(t.de
 func (s *step) upload(b *Batch) (uploaded, error) {
 	n := s.place.shardRows
 	u := uploaded{b, make([]engine.DeviceRows, s.place.Own.Count)}
-	if d, ok := s.devices[0].(steady); ok && b.Loaded {
+	if d, ok := s.devices[0].(imageSlots); ok && b.Loaded {
 		all, err := b.Images(0, len(u.shards)*n)
 		if err != nil {
 			return uploaded{}, err
@@ -196,7 +197,7 @@ func (s *step) upload(b *Batch) (uploaded, error) {
 	return u, nil
 }
 
-// takeImages gets the images of the step to the accelerators, unless the step before has seen to it.
+// takeImages uploads the images of the step to the accelerators, unless the previous step has done that.
 func (s *step) takeImages() (err error) {
 	if s.refusal != nil {
 		return s.refusal
@@ -210,14 +211,14 @@ func (s *step) takeImages() (err error) {
 		}
 	}
 	for i, x := range s.own.shards {
-		if d, ok := s.device(i).(steady); ok && err == nil && !s.cache {
+		if d, ok := s.device(i).(imageSlots); ok && err == nil && !s.cache {
 			err = d.MoveToSlot(x, i/len(s.devices))
 		}
 	}
 	return err
 }
 
-// release frees those of some rows that exist.
+// release frees all device rows in the lists that are not nil, and sets them to nil.
 func release(lists ...[]engine.DeviceRows) {
 	for _, list := range lists {
 		for i, x := range list {

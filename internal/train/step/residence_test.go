@@ -30,7 +30,7 @@ var errNoUpload = errors.New("no upload")
 // locking is a steady accelerator that counts the values which it is asked to lock, and takes no rows.
 type locking struct {
 	engine.Accelerator
-	steady
+	imageSlots
 	locked int
 }
 
@@ -72,7 +72,7 @@ type sized struct {
 	engine.Accelerator
 	network *model.Network
 	limit   int64
-	held    int64 // by other processes
+	held    int64 // bytes that other processes hold
 	passes  int
 }
 

@@ -12,13 +12,13 @@ import (
 )
 
 // sampledProxies is Partial FC. The proxies of all classes and their optimizer state stay on the host. The replica has room for
-// those of one step, Blocks.Proxies: they are gathered into it before the step and scattered back after the update. So every
+// one step's proxies, in Blocks.Proxies: they are gathered into it before the step and scattered back after the update. So every
 // engine computes, sums, sends, clips and updates a problem of Config.SampledClasses classes, and needs to know nothing of the others.
 type sampledProxies struct {
-	width   int       // floats of a class
-	weights []float32 // of all classes
-	state   []float32 // the optimizer's, one vector like weights for each moment
-	classes []int32   // of the step in progress, in ascending order
+	width   int       // floats of one class's proxies
+	weights []float32 // the proxies of all classes
+	state   []float32 // the optimizer's state: one vector like weights for each moment
+	classes []int32   // the classes of the current step, in ascending order
 }
 
 // newBlocks makes room for all that is trained, with the proxies that take part in a step.
@@ -32,7 +32,7 @@ func (t *Trainer) newBlocks() *engine.Blocks {
 	return engine.NewBlocks(cfg.Network, classes*width)
 }
 
-// proxies are those of all classes.
+// proxies returns the proxies of all classes.
 func (t *Trainer) proxies() []float32 {
 	if t.sampled != nil {
 		return t.sampled.weights
@@ -51,8 +51,8 @@ func (t *Trainer) resetProxyState() {
 	}
 }
 
-// proxyState returns the optimizer state of sampled proxies. It clears what the last step has left in the replica's room for them,
-// which is no part of the state: it depends on whether a worker has begun the next step, or was resumed.
+// proxyState returns the optimizer state of sampled proxies. It clears the moments and averages that the last step has left in Blocks.
+// These are not part of the state, since they depend on whether a worker has begun the next step, or was resumed.
 func (t *Trainer) proxyState(averages []float32) []float32 {
 	if t.sampled == nil {
 		return nil
@@ -89,7 +89,7 @@ func (t *Trainer) scatterProxies() error {
 	return t.eachSampledRow(func(sampled, stored []float32) { copy(stored, sampled) })
 }
 
-// eachSampledRow calls do with both places of the weights, and of each moment, of every class of the step.
+// eachSampledRow calls do for the weights and for each moment of every class of the step, with the copy in Blocks and the stored one.
 func (t *Trainer) eachSampledRow(do func(sampled, stored []float32)) error {
 	if err := engine.FetchProxies(t.replica); err != nil {
 		return err

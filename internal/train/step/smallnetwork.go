@@ -7,11 +7,11 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// fewFloats is how many sums travel faster at once than a part of them while others are computed.
+// fewFloats is the number of sums up to which one all-reduce is faster than overlapping a part of it with computation.
 const fewFloats = 1 << 17
 
-// sumsAtOnce reports whether the backbone's gradients wait for all else that a step sums, because the network is small:
-// workers then wait for each other once.
+// sumsAtOnce reports whether the network is so small that the backbone's gradients are summed together with everything else.
+// Workers then wait for each other only once.
 func (r *reduction) sumsAtOnce() bool {
 	return r.place.World > 1 && !r.headOnly && !r.training.Short && len(r.trained) > 0 && len(r.blocks.Sums) <= fewFloats
 }
@@ -26,13 +26,13 @@ func (r *reduction) reduceAll(ctx context.Context) error {
 	})
 }
 
-// joined are two parts that follow each other, the second one from number at on.
+// joined is the summands of two consecutive parts. The second begins at the index at.
 type joined struct {
 	first, second engine.Summands
 	at            int
 }
 
-// each calls do for what x, the elements from lo on, has of either part.
+// each splits x, the elements from lo on, at the border of the two parts, and calls do for each piece that is not empty.
 func (j joined) each(x []int64, lo int, do func(s engine.Summands, x []int64, lo int) error) error {
 	n := min(len(x), max(0, j.at-lo))
 	if n > 0 {

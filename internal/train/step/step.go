@@ -19,11 +19,11 @@ import (
 // ErrDiverged ends a run whose loss is no longer a number.
 var ErrDiverged = errors.New("the loss is no longer finite; lower optimizer.lr, set optimizer.clip_norm, or begin with schedule.warmup_epochs")
 
-// Outcome is what a step tells, the same on every worker.
+// Outcome is the result of a step, the same on every worker.
 type Outcome struct {
 	Loss     engine.Value
-	Mix      metrix.Mix // as drawn
-	Replaced int        // images that took the place of broken ones
+	Mix      metrix.Mix // the mixup that was drawn
+	Replaced int        // number of images that replaced broken ones
 	// Similarity is the mean cosine similarity between the batch's embeddings of different classes. It is 0 if they stayed on a GPU.
 	Similarity float64
 }
@@ -73,24 +73,24 @@ func diverged(err error) error {
 	return err
 }
 
-// step is one step in progress. The files follow the order of the stages.
+// step is one step in progress. The package comment lists its stages.
 type step struct {
 	*Trainer
 	residence
 	path       path
 	reduction  reduction
-	own        uploaded            // images, if they are on accelerators
-	maps       []engine.DeviceRows // and the feature maps of own shards, if they are kept
+	own        uploaded            // own images, if they are on accelerators
+	maps       []engine.DeviceRows // the feature maps of own shards, if they are kept on accelerators
 	dMaps      []engine.DeviceRows // gradients with respect to maps, as far as the heads give them
 	place      *Place
 	batch      *Batch
 	mix        metrix.Mix
-	headOnly   bool           // the backbone is left as it is, and goes forward only
+	headOnly   bool           // the backbone is frozen in this step, and has no backward pass
 	early      int            // see earlyShards
-	clean      []engine.Tape  // by own shard; released already if they are recomputed
+	clean      []engine.Tape  // tapes of the clean rows, by own shard; already released if they are recomputed
 	mixed      *mixing        // nil unless images or feature maps are mixed
 	similarity float64        // see Outcome
-	loading    sync.Mutex     // of images, and of rows that are stored
+	loading    sync.Mutex     // guards the loading of images and the storing of rows
 	background sync.WaitGroup // work beside the step, which ends before it does
 }
 
@@ -102,7 +102,7 @@ func (t *Trainer) newStep(place *Place, b *Batch) *step {
 		s.mix.Blocks = t.cfg.Shards
 	}
 	t.sum.BeforeMemory = !t.memory.isRead(b.Step)
-	s.residence = t.reside(place, b)
+	s.residence = t.residenceFor(place, b)
 	s.choosePath()
 	s.early = s.earlyShards()
 	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.settings, nil}
@@ -125,13 +125,13 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	if err != nil {
 		return out, err
 	}
-	w := meanwhile{
+	w := hostWork{
 		count:    sync.OnceValue(func() error { return within("loss", finish()) }),
 		prepare:  sync.OnceValue(func() error { return within("uploading the next batch", s.prepareNext()) }),
 		computed: sync.OnceFunc(func() { s.cfg.Phase("backward") }), // the wait for the all-reduce belongs to the next phase
 	}
-	// A device orders a copy behind the work that was started before it. Without other workers, it has no pause after the backward pass
-	// in which to copy, and the host is ahead of it.
+	// A device queues an upload behind the work that was started before it. Without other workers, the device has no pause after the
+	// backward pass in which to upload, and the host is ahead of it. So the next batch is uploaded first.
 	if s.place.World == 1 {
 		if err := w.prepare(); err != nil {
 			return out, err
@@ -152,7 +152,7 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	return s.outcome()
 }
 
-// forwardAndLoss takes the step up to its backward pass. It returns what path.loss does.
+// forwardAndLoss takes the step up to its backward pass. It returns the results of path.loss.
 func (s *step) forwardAndLoss(ctx context.Context) (finish func() error, err error) {
 	if err := s.embed(ctx); err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
@@ -161,7 +161,7 @@ func (s *step) forwardAndLoss(ctx context.Context) (finish func() error, err err
 	return s.path.loss(ctx)
 }
 
-// within names the stage of an error, if there is one.
+// within prefixes an error with the name of its stage. It returns nil for nil.
 func within(stage string, err error) error {
 	if err == nil {
 		return nil
@@ -169,7 +169,7 @@ func within(stage string, err error) error {
 	return fmt.Errorf("%s: %w", stage, err)
 }
 
-// lossGradient is path.loss in stages, each of which ends on the host.
+// lossGradient is path.loss for a step that is not fused. It runs in stages, each of which ends on the host.
 func (s *step) lossGradient(ctx context.Context) (finish func() error, err error) {
 	if err := s.place.Ring.AllGather(ctx, s.batch.Step, "embeddings", s.rows, s.place.batchParts(s.dim)); err != nil {
 		return nil, err
@@ -233,13 +233,13 @@ func allFinite(threads int, x []float32) bool {
 	return !broken.Load()
 }
 
-// inBlocks calls do for all of x, a block on each thread at a time.
+// inBlocks cuts x into blocks, and calls do for each block on several threads.
 func inBlocks[T any](threads int, x []T, do func(block []T)) {
 	const size = 1 << 16
 	parallel.For(threads, (len(x)+size-1)/size, func(_, i int) { do(x[i*size : min((i+1)*size, len(x))]) })
 }
 
-// release gives all tapes and rows back.
+// release waits for background work, and frees all tapes and device rows of the step.
 func (s *step) release() {
 	s.background.Wait()
 	tapes := s.clean
@@ -357,7 +357,7 @@ func (s *step) addReplaced() error {
 	return s.add(extraReplaced, float64(s.batch.Replaced()))
 }
 
-// add adds a summand to one of the step's own sums.
+// add adds a summand to the sum with the index i in Blocks.Extra.
 func (s *step) add(i int, v float64) error {
 	x, err := exact.Of(v, s.cfg.Shards)
 	s.blocks.ExactOf(s.blocks.Extra)[i] += x
@@ -373,7 +373,7 @@ func (s *step) scatter(ctx context.Context) (err error) {
 }
 
 // scatterRows sums gradients with respect to all rows, width values for each row of the batch, and returns
-// those of own rows, in the memory of grads if that is large enough.
+// the gradients of own rows, in the memory of grads if that is large enough.
 func (s *step) scatterRows(ctx context.Context, phase string, grads []float32, sums []int64, width int) ([]float32, error) {
 	if s.place.World > 1 {
 		if err := s.place.Ring.ReduceScatterInt64(ctx, s.batch.Step, phase, sums, s.place.batchParts(width)); err != nil {

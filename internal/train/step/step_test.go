@@ -139,7 +139,7 @@ func TestSameStepsWhoeverOwnsWhat(t *testing.T) {
 		cachedTwo.Engine = two.Engine
 		for i, other := range []struct {
 			Config
-			shards []int // of each worker
+			shards []int // number of shards of each worker
 		}{
 			{c, []int{1, 2, 1}}, {cached, []int{1, 2, 1}}, {apart, []int{1, 2, 1}},
 			{two, []int{testShards}}, {three, []int{testShards}}, {two, []int{1, testShards - 1}}, {cachedTwo, []int{2, 2}},

@@ -20,11 +20,11 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// Trainer is what outlives the steps of a run: the state that all workers hold alike, and what computes
+// Trainer holds everything that outlives a step: the state that is the same on all workers, and the replica that computes
 // with it.
 type Trainer struct {
 	cfg     Config
-	dim     int // of an embedding
+	dim     int // dimension of an embedding
 	mode    engine.Mode
 	replica engine.Replica
 	blocks  *engine.Blocks
@@ -33,35 +33,35 @@ type Trainer struct {
 	semi    *semiSupervised // nil without unlabelled rows
 	sampled *sampledProxies // nil unless proxies are sampled
 	stores  stores
-	trained []engine.Part // of the backbone's weights
+	trained []engine.Part // the trained parts of the backbone's weights
 	average averages
 
-	devices    []engine.Accelerator // of the replica, if it has any
+	devices    []engine.Accelerator // the replica's accelerators, if it has any
 	residences map[int]residence    // by the number of own shards
 	ahead      uploaded             // images of the next step
-	drawn      *drawnMix            // and its mixup
+	drawn      *drawnMix            // mixup of the next step
 
-	settings    *engine.Training // of the replica
+	settings    *engine.Training // how the replica trains
 	interleaves bool             // see multidevice.Interleaves
 
-	// Each step uses them again, because new memory would cost more than what is done with it.
+	// Each step reuses the following buffers, because allocating them would cost more than the work that is done with them.
 	rows      []float32 // embeddings of the global batch
-	exact     []int64   // gradient with respect to them, summed exactly
-	grads     []float32 // that with respect to own rows, as floats
+	exact     []int64   // gradient with respect to rows, summed exactly
+	grads     []float32 // gradient with respect to own rows, as floats
 	mixedRows mixedRows
 	all       allNegatives
 }
 
-// What the step itself sums over all workers, in engine.Layout.Extra. The further terms of the loss follow, if there are any.
+// The indices, in engine.Layout.Extra, of what the step itself sums over all workers. The further terms of the loss follow, if any.
 const (
-	extraClean = iota // the loss
+	extraClean = iota // the clean loss; the next two are the mixed and the mined loss
 	extraMixed
 	extraMined
-	extraReplaced // images
+	extraReplaced // number of replaced images
 	extras
 )
 
-// New opens the replica of a run. Initialize or writing to State comes before the first step.
+// New opens the replica of a run. Before the first step, the caller must call Initialize or write to State.
 func New(cfg Config) (*Trainer, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func New(cfg Config) (*Trainer, error) {
 	return t, nil
 }
 
-// training says how the replica trains, but for the groups.
+// training returns how the replica trains, except for the optimizer's groups.
 func (t *Trainer) training() (*engine.Training, error) {
 	cfg := &t.cfg
 	loss, err := t.newLoss()
@@ -144,7 +144,8 @@ func (t *Trainer) training() (*engine.Training, error) {
 	return out, nil
 }
 
-// groups cuts the weights where stage, decay or rate changes. Proxies are the last group.
+// groups returns the optimizer's groups: it cuts the weights where the stage, the weight decay or the learning rate changes. Proxies are
+// the last group.
 func (t *Trainer) groups() []optim.Group {
 	var out []optim.Group
 	stage := model.Backbone
@@ -182,7 +183,7 @@ func (t *Trainer) Initialize() error {
 	t.resetProxyState()
 	proxies := t.proxies()
 	classes := len(proxies) / t.dim
-	std := math.Sqrt(2 / float64(max(classes, 1))) // Kaiming's fan-out, as the authors of proxy anchor start
+	std := math.Sqrt(2 / float64(max(classes, 1))) // Kaiming's fan-out, as in the reference code of Proxy Anchor
 	if t.cfg.ProxyStd > 0 {
 		std = t.cfg.ProxyStd
 	}
@@ -206,11 +207,11 @@ func startsOrthonormal(n *model.Network) bool {
 	return (n.Tokens || n.Orthonormal) && !slices.ContainsFunc(n.Params, uniform)
 }
 
-// retract makes the weights of the embedding layer orthonormal. A vision transformer starts so: with at least as many
-// dimensions as its tokens have, embeddings are as similar as what a pretrained backbone gives out.
+// retract makes the weights of the embedding layer orthonormal. A vision transformer starts with such weights: with at least as many
+// dimensions as its tokens have, embeddings then have the same similarities as the pretrained backbone's outputs.
 func (t *Trainer) retract(weights []float32) error {
 	for _, p := range t.cfg.Network.Params {
-		if p.Name == "embedding.weight" && p.Start != model.Zero { // a correction of the features begins as nothing
+		if p.Name == "embedding.weight" && p.Start != model.Zero { // a residual head begins as zeros, and is left alone
 			if err := semi.Retract(p.Slice(weights), p.Shape[0], p.Shape[1]); err != nil {
 				return fmt.Errorf("keeping %s orthonormal: %w", p.Name, err)
 			}
@@ -219,15 +220,15 @@ func (t *Trainer) retract(weights []float32) error {
 	return nil
 }
 
-// State is what all workers hold alike, and what a checkpoint keeps. Its slices are shared with the
+// State is what is the same on all workers, and what a checkpoint keeps. Its slices are shared with the
 // Trainer.
 type State struct {
-	Params, Buffers []float32 // of the network
-	Proxies         []float32 // Dim floats each; empty for losses without
+	Params, Buffers []float32 // the network's parameters and batch norm statistics
+	Proxies         []float32 // Dim floats each; empty for losses without proxies
 	Optimizer       *optim.Optimizer
-	ProxyState      []float32 // the optimizer's, if proxies are sampled; those are not averaged
-	Memory, Marks   []float32 // of the cross-batch memory
-	Averages        []float32 // of weights, proxies and statistics, if the run keeps them; within Averaged, the values themselves
+	ProxyState      []float32 // the optimizer's state of the proxies, if they are sampled; sampled proxies are not averaged
+	Memory, Marks   []float32 // embeddings and classes of the cross-batch memory
+	Averages        []float32 // EMA of weights, proxies and statistics, if the run keeps one; within Averaged, the current values
 	Clipping        []float32 // engine.Blocks.Clipping
 }
 
@@ -258,7 +259,7 @@ func (t *Trainer) State() (State, error) {
 // Written must be called after State has been written to, before anything else.
 func (t *Trainer) Written() { t.blocks.Version++ }
 
-// Replica embeds images with the network as it is now.
+// Replica returns the replica, which embeds images with the current weights.
 func (t *Trainer) Replica() engine.Replica { return t.replica }
 
 // Close frees what the Trainer holds.
@@ -271,7 +272,7 @@ func (t *Trainer) Close() error {
 // gradient cache, which is there to save memory, they are files.
 type stores struct {
 	own      rowstore.Store // own images or feature maps, in the order of the batch
-	others   rowstore.Store // those of other workers that are mixed here, in the order of partners.ids
+	others   rowstore.Store // other workers' images or feature maps that are mixed here, in the order of partners.ids
 	mapGrads rowstore.Store // gradients with respect to own feature maps, of the clean rows
 	mixGrads rowstore.Store // gradients with respect to mixed feature maps: own mixes, then those of mixing.returned
 	incoming rowstore.Store // rows of other workers on their way to the accelerators, in place of all of the above; never a file

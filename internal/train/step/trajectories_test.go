@@ -51,7 +51,8 @@ var trajectoryRecipes = map[string]string{
 	"sop/contrastive_xbm":                 "model.dim=16 memory.size=192 memory.start_step=3 schedule.milestone_steps=[9]",
 }
 
-// trajectory has a digest of each quantity in each step. That of "loss" is the loss, and that of a kind of tensor is projected(update).
+// trajectory has a digest of each quantity in each step. The digest of "loss" is the loss, and the digest of a kind of tensor is
+// projected(update).
 type trajectory map[string][][]float64
 
 // recording has PyTorch's trajectories, and the relative error that each quantity may have.

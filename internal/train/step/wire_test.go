@@ -121,7 +121,8 @@ func TestScaledGradientsOnXLA(t *testing.T) {
 	}
 }
 
-// The first scaled update is nearly that of gradients of 16 bits, on the host and on a device, and its step sends a byte for each weight.
+// The first scaled update is nearly the same as with 16-bit gradients, on the host and on a device, and its step sends a byte for
+// each weight.
 func TestAScaledUpdate(t *testing.T) {
 	check := func(t *testing.T, e engine.Engine) {
 		c := testConfig(t, metrix.LevelNone, func(c *Config) { c.Engine, c.Short = e, true })

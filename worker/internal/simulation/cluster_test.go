@@ -43,10 +43,10 @@ type setup struct {
 	minWorkers      int
 	direct          bool             // workers connect to each other
 	service         simstore.Service // zero if the output is on a disk
-	shard, image    time.Duration    // to train on a shard, and to evaluate an image
-	transfer        time.Duration    // of a model to or from the store; a checkpoint takes three times as long
+	shard, image    time.Duration    // time to train on a shard, and to evaluate an image
+	transfer        time.Duration    // time to move a model to or from the store; a checkpoint takes three times as long
 	checkpointEvery time.Duration
-	shareLatency    time.Duration // of each group of accesses to an output folder
+	shareLatency    time.Duration // latency of each group of accesses to an output folder
 	earlierLog      int           // bytes with which the step log in a bucket begins
 }
 
@@ -62,12 +62,12 @@ type cluster struct {
 	store   *simstore.Store
 	share   share
 	nats    *simnet.Broker
-	broker  process // of the NATS server
+	broker  process // the process of the NATS server
 	nodes   []*node
 	running sync.WaitGroup
 
 	work      work
-	downloads atomic.Int64 // of checkpoints
+	downloads atomic.Int64 // number of checkpoint downloads
 
 	mu      sync.Mutex
 	conns   []*nats.Conn
@@ -75,7 +75,7 @@ type cluster struct {
 	rings   map[run.Generation]bool
 	steps   []time.Time // when each step was first done
 	stepped time.Time   // when any was last done
-	world   int         // of that step
+	world   int         // number of workers in the last step
 }
 
 // node is a coordinator.

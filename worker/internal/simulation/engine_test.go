@@ -18,7 +18,7 @@ type toy struct {
 	ctx          context.Context
 	of           *process
 	work         *work
-	shard, image time.Duration // to train on a shard, and to evaluate an image
+	shard, image time.Duration // time to train on a shard, and to evaluate an image
 }
 
 // work counts the forward passes of all engines.

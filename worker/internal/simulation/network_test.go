@@ -24,11 +24,11 @@ const forever = 1000 * time.Hour
 type process struct {
 	simnet.Sockets
 	name   string
-	cut    until // from other processes
+	cut    until // the process is cut off from other processes
 	frozen until // its engine hangs
 	dead   atomic.Bool
 
-	raftDisk diskwatch.Simulated // of a coordinator
+	raftDisk diskwatch.Simulated // the disk, if the process is a coordinator
 }
 
 func (p *process) CutOff() time.Duration { return p.cut.left() }

@@ -88,9 +88,9 @@ type schedule struct {
 	*cluster
 	wanted    int   // workers
 	lastStep  int   // which early stopping may bring forward
-	noRestart until // of coordinators
+	noRestart until // dead coordinators are not restarted before this time
 	noHire    until
-	excused   until // from making steps
+	excused   until // the workers need not make steps before this time
 }
 
 func (s *schedule) leader() int {

@@ -42,7 +42,7 @@ func (c *cluster) openStore() {
 	}
 }
 
-// padLog begins the step log with a line that says nothing, so that a few steps are stored as those of a long run are.
+// padLog begins the step log with a line of padding, so that a few steps are stored in the same way as the steps of a long run.
 func (c *cluster) padLog() {
 	ctx := c.store.Client("user").Context(c.t.Context())
 	folder, err := bucket.Open(ctx, "sim://bucket")

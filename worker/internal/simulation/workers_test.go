@@ -30,7 +30,7 @@ type member struct {
 	cancel context.CancelFunc
 	stop   chan struct{}
 
-	rank, world atomic.Int64 // of its last ring; the rank is -1 before the first
+	rank, world atomic.Int64 // rank and size of the worker's last ring; the rank is -1 before the first
 	step        atomic.Int64 // the last that it has done
 	stopping    atomic.Bool
 	ended       atomic.Bool

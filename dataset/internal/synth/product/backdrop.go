@@ -47,7 +47,7 @@ func (s *scene) clutter(n int) {
 	}
 }
 
-// occlude puts, sometimes, a thing in front of the picture's edge.
+// occlude sometimes draws a shape in front of the image's edge.
 func (s *scene) occlude() {
 	if !s.chance(0.2) {
 		return
@@ -62,7 +62,7 @@ func (s *scene) anyColor() rgb {
 	return ink{s.r.Float64(), s.r.Range(0, 0.8), s.r.Range(0.2, 1)}.rgb(0, 1)
 }
 
-// anyShape is a blob, a box, a star or a bar around (x, y), pixels.
+// anyShape returns a random blob, box, star or bar around (x, y), in pixels.
 func (s *scene) anyShape(x, y, size float64) path {
 	switch s.r.IntN(4) {
 	case 0:

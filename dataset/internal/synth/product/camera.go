@@ -5,11 +5,11 @@ import "math"
 // focal is the distance of the camera in product units: smaller is more perspective.
 const focal = 4.5
 
-// camera projects product space to pixels: turned by yaw, pitch and roll, then in perspective.
+// camera projects product space to pixels: it rotates by yaw, pitch and roll, and then applies perspective.
 type camera struct {
 	r                [3][3]float64 // rotation
-	scale            float64       // pixels to a product unit at z = 0
-	centreX, centreY float64       // pixels
+	scale            float64       // pixels per product unit at z = 0
+	centreX, centreY float64       // position of the origin, in pixels
 }
 
 func newCamera(yaw, pitch, roll, scale, cx, cy float64) camera {
@@ -35,7 +35,7 @@ func multiply(a, b [3][3]float64) (c [3][3]float64) {
 
 // plane is the map between the plane at one depth z and pixels.
 type plane struct {
-	m, inverse       [3][3]float64 // homogeneous, product plane to pixels relative to the centre
+	m, inverse       [3][3]float64 // homography from the product plane to pixels relative to the centre, and its inverse
 	scale            float64
 	centreX, centreY float64
 }

@@ -10,7 +10,7 @@ import (
 
 const oversample = 2
 
-// canvas is a float picture at oversample times the final side, with a rasteriser to fill it.
+// canvas is a float image at oversample times the final side, with a rasteriser to fill it.
 type canvas struct {
 	side   int // pixels, oversampled
 	pix    []rgb
@@ -24,7 +24,7 @@ func newCanvas(side int) *canvas {
 }
 
 // fill paints the area of the paths, given in pixels, with the colour that shade returns for each
-// pixel; alpha scales the cover.
+// pixel. alpha scales the opacity.
 func (c *canvas) fill(paths []path, alpha float32, shade func(x, y float64) rgb) {
 	r := c.bounds(paths)
 	if r.Empty() {
@@ -66,7 +66,7 @@ func (c *canvas) bounds(paths []path) image.Rectangle {
 	return image.Rect(limit(math.Floor(lo.x)), limit(math.Floor(lo.y)), limit(math.Ceil(hi.x)), limit(math.Ceil(hi.y)))
 }
 
-// shrink returns the picture at its final side, each pixel the mean of its oversampled ones.
+// shrink returns the image at its final side. Each pixel is the mean of its oversampled pixels.
 func (c *canvas) shrink() []rgb {
 	n := c.side / oversample
 	out := make([]rgb, n*n)

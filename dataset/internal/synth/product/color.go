@@ -2,7 +2,7 @@ package product
 
 import "math"
 
-// rgb is a colour, 0..1 a channel, blended as it is stored (gamma encoded, as in an image).
+// rgb is a colour with channels in 0..1. Colours are blended as they are stored, gamma encoded as in an image.
 type rgb [3]float32
 
 func (c rgb) mix(d rgb, t float32) rgb {
@@ -14,10 +14,10 @@ func (c rgb) mix(d rgb, t float32) rgb {
 
 func (c rgb) times(f float32) rgb { return rgb{c[0] * f, c[1] * f, c[2] * f} }
 
-// ink is a colour of a product before the colourway turns its hue.
+// ink is a colour of a product, before a photograph rotates its hue.
 type ink struct{ hue, saturation, value float64 } // hue in turns
 
-// rgb returns the ink with its hue turned and its saturation scaled.
+// rgb returns the ink with its hue rotated by turn, and its saturation scaled.
 func (k ink) rgb(turn, saturation float64) rgb {
 	s := min(max(k.saturation*saturation, 0), 1)
 	var c rgb

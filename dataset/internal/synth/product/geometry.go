@@ -2,7 +2,7 @@ package product
 
 import "math"
 
-// point is a place on a part's plane: x to the right, y down, a product spans about -1..1.
+// point is a position on a part's plane: x to the right, y down. A product spans about -1..1.
 type point struct{ x, y float64 }
 
 // path is a closed polygon; an outline is the area its paths enclose, holes running the other way.
@@ -124,7 +124,7 @@ func line(x0, y0, x1, y1, width float64) path {
 	return stroke([]point{{x0, y0}, {x1, y1}}, width, width)
 }
 
-// hole turns a path round, so that it cuts out of an outline.
+// hole reverses a path, so that it cuts a hole into an outline.
 func hole(p path) path {
 	q := make(path, len(p))
 	for i, v := range p {
@@ -141,7 +141,7 @@ func (p path) moved(dx, dy float64) path {
 	return q
 }
 
-// mirrored reflects p at the y axis and keeps its sense of running.
+// mirrored reflects p at the y axis and keeps its winding direction.
 func (p path) mirrored() path {
 	q := hole(p)
 	for i := range q {

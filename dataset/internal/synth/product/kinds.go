@@ -1,12 +1,12 @@
 package product
 
-// Kind is a super class: a name for people and how its products are laid out.
+// Kind is a super class: a name, and the function that lays out the parts of its products.
 type Kind struct {
 	Name string
 	draw func(*design)
 }
 
-// Kinds returns the super classes. Their order is part of what a seed means.
+// Kinds returns the super classes. Changing their order would change the images of a seed.
 func Kinds() []Kind {
 	return []Kind{
 		{"vase", vase}, {"mug", mug}, {"teapot", teapot}, {"lamp", lamp}, {"chair", chair},

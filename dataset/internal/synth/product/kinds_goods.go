@@ -57,7 +57,7 @@ func clock(d *design) {
 
 func car(d *design) {
 	long, roof := d.Range(0.85, 1.1), d.Range(-0.75, -0.3)
-	hood, backbone := d.Range(-0.15, 0.15), d.Range(-0.25, 0.15)
+	hood, boot := d.Range(-0.15, 0.15), d.Range(-0.25, 0.15)
 	front, back := d.Range(0.1, 0.6), d.Range(0.1, 0.9)
 	wheel := d.Range(0.2, 0.36)
 	fx, bx := d.Range(0.45, 0.65), d.Range(0.45, 0.7)
@@ -65,7 +65,7 @@ func car(d *design) {
 		d.add(z, 0.15, d.plain(dark, 0), ellipse(fx, 0.5, wheel, wheel), ellipse(-bx, 0.5, wheel, wheel))
 	}
 	tyre(-0.3)
-	d.add(0.3, 0.6, d.printed(body, accent, 0.1), polygon(-long, 0.5, -long, backbone, -back, backbone-0.02,
+	d.add(0.3, 0.6, d.printed(body, accent, 0.1), polygon(-long, 0.5, -long, boot, -back, boot-0.02,
 		-back*0.75, roof, front*0.4, roof, front, hood-0.02, long-0.05, hood+0.08, long, 0.5))
 	d.add(0.31, 0, d.plain(trim, 0), line(-long, 0.45, long, 0.45, d.Range(0.06, 0.16)))
 	panes := 1 + d.IntN(3)
@@ -73,7 +73,7 @@ func car(d *design) {
 	for i := range panes {
 		a := x0 + (x1-x0)*float64(i)/float64(panes)
 		b := x0 + (x1-x0)*float64(i+1)/float64(panes)
-		d.add(0.32, 0, d.plain(dark, 0), box(a+0.04, roof+0.08, b-0.03, min(hood, backbone)-0.04, 0.03))
+		d.add(0.32, 0, d.plain(dark, 0), box(a+0.04, roof+0.08, b-0.03, min(hood, boot)-0.04, 0.03))
 	}
 	tyre(0.35)
 	hub := wheel * d.Range(0.4, 0.75)
@@ -85,7 +85,7 @@ func car(d *design) {
 	case 0:
 		d.add(0.1, 0.3, d.plain(trim, 0), box(-back*0.6, roof-0.14, front*0.2, roof-0.02, 0.04))
 	case 1:
-		d.add(0.1, 0.3, d.plain(trim, 0), polygon(-long, backbone, -long-0.1, backbone-0.3, -long+0.2, backbone-0.25, -long+0.25, backbone))
+		d.add(0.1, 0.3, d.plain(trim, 0), polygon(-long, boot, -long-0.1, boot-0.3, -long+0.2, boot-0.25, -long+0.25, boot))
 	case 2:
 		d.emblem(0, 0.15, d.Range(0.14, 0.22), 0.33, trim)
 	}

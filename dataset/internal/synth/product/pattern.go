@@ -5,7 +5,7 @@ import "math"
 // pattern says how much of the second ink is at (u, v), 0 or 1; a period is one unit.
 type pattern func(u, v float64) float64
 
-// patterns are what a surface can carry. The order is part of what a seed means.
+// patterns returns the patterns that a surface can have. Changing their order would change the images of a seed.
 func patterns() []pattern {
 	return []pattern{
 		func(u, v float64) float64 { return step(wave(u)) },           // stripes
@@ -60,7 +60,7 @@ func scales(u, v float64) float64 {
 
 // skin is how a part's surface looks.
 type skin struct {
-	base, second int     // inks of the product
+	base, second int     // indices of the product's inks
 	pattern      pattern // nil: plain
 	frequency    float64 // periods per product unit
 	angle, phase float64

@@ -43,7 +43,7 @@ type scene struct {
 	r            *random.Rand
 	unit         float64
 	tint         rgb
-	lightX       float64 // the light comes from this direction of the picture
+	lightX       float64 // direction in the image from which the light comes
 	lightY       float64
 	lightFalloff float64
 }
@@ -60,7 +60,7 @@ func (s *scene) light() {
 	s.lightFalloff = s.r.Range(0, 0.3)
 }
 
-// frame draws the viewpoint and fits the turned product into the picture.
+// frame draws the viewpoint and fits the rotated product into the image.
 func (s *scene) frame(p *Product) camera {
 	cam := newCamera(s.r.Range(-maxYaw, maxYaw), s.r.Range(-maxPitch, maxPitch), s.r.Range(-maxRoll, maxRoll), 1, 0, 0)
 	var all []path
@@ -113,7 +113,7 @@ func (s *scene) part(p *part, cam camera, inks []rgb) {
 	})
 }
 
-// shadow lies under the product, or behind it on a wall.
+// shadow usually draws a shadow under the product, or behind it on a wall.
 func (s *scene) shadow(p *Product, cam camera) {
 	if s.chance(0.3) {
 		return

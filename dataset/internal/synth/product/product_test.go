@@ -40,7 +40,7 @@ func TestHueKeepsValue(t *testing.T) {
 
 func slice(c rgb) []float32 { return c[:] }
 
-// Every kind, many designs: the product lies inside the picture and fills a good part of it.
+// For every kind and many designs, the product lies inside the image and fills a good part of it.
 func TestProductsFitThePicture(t *testing.T) {
 	names := Kinds()
 	require.Len(t, names, 12)
@@ -75,8 +75,8 @@ func TestPatternsAreBinaryAndVary(t *testing.T) {
 	}
 }
 
-// TestGolden holds the drawing to recorded means of the four quarters of a picture; the tolerance
-// is for architectures that round otherwise.
+// TestGolden compares the means of the four quarters of an image with recorded values. The tolerance
+// is for architectures that round differently.
 func TestGolden(t *testing.T) {
 	got := [][]float64{}
 	for _, kind := range []int{4, 9} {

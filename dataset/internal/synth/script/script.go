@@ -1,8 +1,8 @@
-// Package script writes characters that do not exist.
+// Package script draws handwritten characters that do not exist.
 //
 // A Character is what all images of a class share: a few strokes between the points of a grid. An image adds the hand that
-// wrote it, which must not identify the character: how thick and how contrasted its lines are, how far it bends, leans,
-// stretches and misses the grid, ink and paper. Everything is a function of the *draw.Rand given.
+// wrote it, which must not identify the character: the thickness and contrast of the lines, how far they bend, lean, stretch
+// and miss the grid, and the colours of ink and paper. Everything is a function of the given *random.Rand.
 package script
 
 import (
@@ -15,13 +15,13 @@ import (
 
 type point struct{ x, y float64 }
 
-// stroke runs from one point to another, past a line between them by bend times its length.
+// stroke runs from one point to another. Its middle deviates from the straight line by bend times its length.
 type stroke struct {
 	from, to point
 	bend     float64
 }
 
-// Character is not changed after New and is safe for concurrent use.
+// Character is the design of one class. It is not changed after New and is safe for concurrent use.
 type Character struct{ strokes []stroke }
 
 const grid = 4 // points in each direction
@@ -55,10 +55,10 @@ func place(at [2]int) point {
 // hand is how somebody writes.
 type hand struct {
 	*random.Rand
-	level, upright float64 // half width of lines in each direction
+	level, upright float64 // half width of horizontal and of vertical lines
 	bend, miss     float64 // factor of all bends, greatest distance from the grid
-	xx, xy, yx, yy float64 // the square's image
-	at             point   // of its centre
+	xx, xy, yx, yy float64 // linear map from the grid's square to the image
+	at             point   // position of the square's centre
 	ink, paper     [3]float64
 }
 
@@ -78,9 +78,9 @@ func newHand(r *random.Rand) *hand {
 	return h
 }
 
-const pieces = 8 // of a stroke
+const pieces = 8 // straight segments of a stroke
 
-// write returns the lines that the hand makes of a stroke.
+// write returns the polyline that the hand makes of a stroke.
 func (h *hand) write(s stroke) (line [pieces + 1]point) {
 	missed := func(p point) point { return point{p.x + h.Range(-h.miss, h.miss), p.y + h.Range(-h.miss, h.miss)} }
 	a, b := missed(s.from), missed(s.to)
@@ -114,7 +114,7 @@ func (c *Character) Photograph(side int, r *random.Rand) *image.RGBA {
 	return img
 }
 
-// draw covers the pixels that are nearer to the piece of a line than half its width, at the edge in part.
+// draw covers the pixels within half the line's width of the segment from a to b. Pixels at the edge are covered in part.
 func (h *hand) draw(cover []float64, side int, a, b point) {
 	dx, dy := b.x-a.x, b.y-a.y
 	length := math.Hypot(dx, dy)

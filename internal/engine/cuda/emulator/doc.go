@@ -1,20 +1,20 @@
-// Package emulator lets the CUDA engine be tested on a machine without a card: build.sh makes, from the C++
-// in src, libraries that stand in for libcuda, cuDNN and cuBLAS and run the engine's kernels on the CPU.
-// It is for tests alone.
+// Package emulator lets the CUDA engine be tested on a machine without a GPU. From the C++ in src, build.sh builds
+// libraries that stand in for libcuda, cuDNN and cuBLAS and run the engine's kernels on the CPU.
+// The package is only for tests.
 //
 // # What it shows
 //
-// The kernels are the same text that becomes PTX. A block's threads are fibers, so barriers, shuffles
-// and shared memory work as on a card, and waiting for threads that never come is an error. Memory is
-// poisoned with NaN, lies between guards that cannot be touched, and is checked where a call waits for
-// the card. Streams are queues; errors of a launch stay with the context.
+// The kernels have the same source that is compiled to PTX. A block's threads are fibers, so barriers, shuffles
+// and shared memory work as on a GPU, and waiting for threads that never come is an error. Memory is
+// poisoned with NaN, lies between guards that cannot be touched, and is checked when a call waits for
+// the GPU. Streams are queues, and the error of a launch stays with the context.
 // Convolutions are plain loops behind cuDNN's checks.
 //
 // # What it does not show
 //
-// Speed, real drivers' and libraries' errors and limits, TF32, races between threads of a block that
-// lack a barrier (unless METRIX_EMULATOR_ORDER=reverse makes them visible), and rounding: on a card the
-// compiler fuses products and sums, and exp and rsqrt differ in the last bits.
+// The emulator shows neither speed, nor the errors and limits of real drivers and libraries, nor TF32. It misses races between
+// threads of a block that lack a barrier, unless METRIX_EMULATOR_ORDER=reverse makes them visible. Its rounding differs too:
+// on a GPU the compiler fuses products and sums, and exp and rsqrt differ in the last bits.
 //
 // # Switches, read from the environment at every call
 //

@@ -59,7 +59,7 @@ type buffer struct {
 	n, size int
 }
 
-// from is the buffer without its first elements.
+// from returns the buffer without its first i elements.
 func (b buffer) from(i int) buffer { return buffer{b.address + uintptr(i*b.size), b.n - i, b.size} }
 
 // real says whether the tests run on a card of the machine.

@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// The structs that go by value are as large as those that the compiled kernels take by value.
+// The Go structs that are passed by value have the sizes of the compiled kernels' parameters.
 func TestPTXTakesStructsOfTheirSizeInGo(t *testing.T) {
 	ptx := compiled(t)
 	size := map[string]int{

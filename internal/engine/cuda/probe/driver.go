@@ -9,28 +9,28 @@ import (
 type Machine struct {
 	// Driver is libcuda.so.1.
 	Driver Library `json:"driver"`
-	// CUDA is the newest version of CUDA that the driver serves, such as "12.8".
+	// CUDA is the newest version of CUDA that the driver supports, such as "12.8".
 	CUDA    string   `json:"cuda,omitempty"`
 	Devices []Device `json:"devices"`
 	CuDNN   Library  `json:"cudnn"`
 	CuBLAS  Library  `json:"cublas"`
 }
 
-// Device is one card.
+// Device is one GPU.
 type Device struct {
 	Name string `json:"name"`
-	// Capability is the card's compute capability, such as "9.0".
+	// Capability is the GPU's compute capability, such as "9.0".
 	Capability string `json:"capability"`
-	// MemoryBytes is all of its memory.
+	// MemoryBytes is the GPU's total memory.
 	MemoryBytes uint64 `json:"memory_bytes"`
 }
 
-// oldestCUDA is the oldest version of CUDA, as the driver counts (1000 major + 10 minor), with which the
-// libraries of CUDA 12 work.
+// oldestCUDA is the oldest CUDA version of a driver with which the libraries of CUDA 12 work. It is in the driver's
+// notation, 1000 * major + 10 * minor.
 const oldestCUDA = 12000
 
-// Problem is the first thing that keeps the CUDA engine from working here, with its remedy; empty if
-// there is none.
+// Problem returns the first thing that keeps the CUDA engine from working here, with its remedy. It returns "" if
+// there is no problem.
 func (m *Machine) Problem() string {
 	for _, l := range []Library{m.Driver, m.CuDNN, m.CuBLAS} {
 		if l.Problem != "" {
@@ -40,32 +40,32 @@ func (m *Machine) Problem() string {
 	return ""
 }
 
-// Look asks driver and libraries.
+// Look loads and queries the driver, cuBLAS and cuDNN.
 func Look() *Machine {
 	m := &Machine{Devices: []Device{}}
 	m.lookAtDriver()
-	m.CuBLAS = cublas() // first: cuDNN needs it
+	m.CuBLAS = cublas() // cuBLAS is loaded first, because cuDNN needs it
 	m.CuDNN = cudnn()
 	return m
 }
 
-// Devices asks the driver alone. Unlike Look, it loads no cuDNN and no cuBLAS, which would then displace those of the same
-// name that an engine brings.
+// Devices lists the GPUs, and queries only the driver. Unlike Look, it loads neither cuDNN nor cuBLAS, since they would displace the
+// libraries of the same names that an engine brings with it.
 func Devices() []Device {
 	var m Machine
 	m.lookAtDriver()
 	return m.Devices
 }
 
-// Driver is Look without cuDNN and cuBLAS, for the reason that Devices gives. present says that the machine seems to have a card:
-// the driver lists one, or fails for another reason than that there is none.
+// Driver is Look without cuDNN and cuBLAS, for the reason that Devices gives. present says that the machine seems to have a GPU:
+// the driver lists one, or fails for a reason other than the lack of a GPU.
 func Driver() (m *Machine, present bool) {
 	m = &Machine{}
 	m.lookAtDriver()
 	return m, m.Driver.Path != "" && m.Driver.Problem != initProblem(noDevice)
 }
 
-// driver is the few functions that are asked here.
+// driver holds the few functions of libcuda that this package calls.
 type driver struct {
 	init      func(flags uint32) int32
 	version   func(v *int32) int32
@@ -76,7 +76,7 @@ type driver struct {
 	memory    func(bytes *uint64, device int32) int32
 }
 
-// CUdevice_attribute.
+// Values of CUdevice_attribute.
 const (
 	capabilityMajor = 75
 	capabilityMinor = 76
@@ -137,7 +137,7 @@ func (d *driver) device(ordinal int32) Device {
 	return Device{string(text), fmt.Sprintf("%d.%d", major, minor), memory}
 }
 
-// CUresult.
+// Values of CUresult.
 const (
 	noDevice          = 100
 	deviceUnavailable = 46
@@ -147,7 +147,7 @@ const (
 	compatMissing     = 804
 )
 
-// initProblem says what an answer of the driver to its first calls means, and what to do.
+// initProblem explains an error code from the first calls of the driver, and says what to do.
 func initProblem(code int32) string {
 	switch code {
 	case noDevice:

@@ -2,11 +2,11 @@ package probe
 
 import "github.com/metrixml/metrix/internal/engine/gpudriver"
 
-// freeShare is how much of its memory a card must have left to count as free.
+// freeShare is the fraction of its memory that a GPU must have left to count as free.
 const freeShare = 0.8
 
-// FreeCard returns the number of the first card that is free, as this process counts them: one with at least 80 %
-// of its memory. If there is none, it is the one with the most; without a driver it is 0.
+// FreeCard returns the number of the first free GPU, as this process numbers them. A GPU is free if at least 80 % of its memory
+// is left. If none is free, FreeCard returns the GPU with the most memory left. Without a driver, it returns 0.
 func FreeCard() int {
 	cards := gpudriver.Count()
 	if cards < 2 {
@@ -25,8 +25,8 @@ func FreeCard() int {
 	return best
 }
 
-// Busy reports whether a card is not free in the sense of FreeCard, or does not answer. Asking takes some of the card's memory
-// for a moment. Without a driver, no card is busy.
+// Busy reports whether a GPU is not free in the sense of FreeCard, or does not answer. The query takes some of the GPU's memory
+// for a moment. Without a driver, no GPU is busy.
 func Busy(card int) bool {
 	if card >= gpudriver.Count() {
 		return false
@@ -35,7 +35,7 @@ func Busy(card int) bool {
 	return !free
 }
 
-// gauge returns the bytes that a card has left, and whether that makes it free. A card that does not answer has none.
+// gauge returns the bytes that a GPU has left, and whether the GPU counts as free. A GPU that does not answer has 0 bytes left.
 func gauge(card int) (left int64, free bool) {
 	m := gpudriver.Memory(card)
 	return m.Free, m.Total > 0 && float64(m.Free) >= freeShare*float64(m.Total)

@@ -11,18 +11,18 @@ import (
 	"github.com/ebitengine/purego"
 )
 
-// EnvLibraries names the environment variable with folders, separated as in PATH, that are searched for
-// the libraries before the system's own places: those of Python's nvidia packages, for example.
+// EnvLibraries names the environment variable that lists folders, separated as in PATH, which are searched for the libraries
+// before the system's own folders. An example is the folders of Python's nvidia packages.
 const EnvLibraries = "METRIX_CUDA_LIBS"
 
 // Library is one shared library.
 type Library struct {
-	// Path is what it was found by: a file in a folder of METRIX_CUDA_LIBS, or the name that the loader searched
-	// for; empty if it was not found.
+	// Path is the name under which the library was found: a file in a folder of METRIX_CUDA_LIBS, or the name that the loader
+	// searched for. It is empty if the library was not found.
 	Path string `json:"path,omitempty"`
-	// Version it reports of itself, such as "9.10.2".
+	// Version is the version that the library reports, such as "9.10.2".
 	Version string `json:"version,omitempty"`
-	// Problem says in a sentence what is missing and how to get it; empty if nothing is.
+	// Problem says in a sentence what is missing and how to get it. It is empty if nothing is missing.
 	Problem string `json:"problem,omitempty"`
 
 	handle uintptr
@@ -31,12 +31,12 @@ type Library struct {
 // onlyLoaded is Linux's RTLD_NOLOAD.
 const onlyLoaded = 4
 
-// open returns the library that the process has, or loads the first there is; it stays loaded. The error is that of the first file that is
-// there and cannot be loaded, or else of the first name.
+// open returns the named library that the process has already loaded, or else loads the first that exists. The library stays loaded.
+// The error comes from the first file that exists and cannot be loaded, or else from the first name.
 func open(names ...string) (Library, error) {
 	runtime.LockOSThread() // the loader keeps its message for the thread that it failed on
 	defer runtime.UnlockOSThread()
-	for _, name := range names { // beside the cuBLAS 13 that an engine has loaded, the system's cuBLAS 12 is not the one in use
+	for _, name := range names { // if an engine has loaded cuBLAS 13, the system's cuBLAS 12 is not the one in use
 		if handle, err := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_GLOBAL|onlyLoaded); err == nil && os.Getenv(EnvLibraries) == "" {
 			return Library{Path: name, handle: handle}, nil
 		}
@@ -58,11 +58,11 @@ func open(names ...string) (Library, error) {
 	return Library{}, cmp.Or(broken, absent)
 }
 
-// driverName is the driver's library. It belongs to the kernel's module and is never one of a folder: the
-// loader's search alone finds it, as internal/engine/cuda/driver does.
+// driverName is the driver's library. It belongs to the kernel module, and so is never taken from METRIX_CUDA_LIBS. Only the
+// loader's own search finds it, as in internal/engine/cuda/driver.
 const driverName = "libcuda.so.1"
 
-// places are the paths at which a library is tried: the folders of METRIX_CUDA_LIBS, then the loader's.
+// places returns the paths at which a library is tried: in the folders of METRIX_CUDA_LIBS, and then its bare name for the loader.
 func places(name string) []string {
 	if name == driverName {
 		return []string{name}
@@ -88,7 +88,7 @@ func (l Library) Function(name string) uintptr {
 	return address
 }
 
-// bind makes the Go functions of targets call those of the library; it names what is missing.
+// bind binds the Go function variables in targets to the library's functions of those names. The error names a missing function.
 func (l Library) bind(targets map[string]any) error {
 	for name, target := range targets {
 		address := l.Function(name)
@@ -143,6 +143,7 @@ func cublas() Library {
 	return l
 }
 
+// missing formats the Problem of a library that cannot be loaded. wheel is the Python package that contains the library.
 func missing(what, wheel string, err error) string {
 	reason := strings.ReplaceAll(err.Error(), "\n", "; ")
 	return fmt.Sprintf("%s: %s: install it, or name the folder of pip's %s in %s", what, reason, wheel, EnvLibraries)

@@ -13,7 +13,7 @@ type Search struct {
 	Lo, Hi           int
 }
 
-// Searches returns one of each kind that a device ranks. They have more than a block of queries, and one shape.
+// Searches returns a search of each kind that a device ranks. They have more than a block of queries, and all have the same shape.
 func Searches() []Search {
 	const n, dim = 400, 24
 	plain := Rows(n, dim, 1.2, 0)
@@ -29,7 +29,7 @@ func Searches() []Search {
 	for i := int32(1); i < n; i += 3 {
 		sample = append(sample, i)
 	}
-	others := Rows(n, dim, 0.7, 0.1) // of the same classes, if the gallery has them
+	others := Rows(n, dim, 0.7, 0.1) // queries of the gallery's classes, and of classes that it lacks
 	for i := range others.IDs {
 		others.IDs[i] += n
 		others.Labels[i] *= 2

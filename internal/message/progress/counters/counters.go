@@ -15,7 +15,7 @@ import (
 // Scope names the workers in metrics and traces.
 const Scope = "github.com/metrixml/metrix/worker"
 
-// Worker are the counters of a worker. All of one process add to the same series.
+// Worker has the counters of a worker. All workers of one process add to the same series.
 type Worker struct {
 	Steps, Images, Generations, RingBytes metric.Int64Counter
 }
@@ -39,7 +39,7 @@ func New() (Worker, error) {
 	return w, nil
 }
 
-// ObserveProgress exports progress.Advances. A meter takes it only once, however often it is called.
+// ObserveProgress exports progress.Advances as a counter. The meter registers it only once, however often this is called.
 func ObserveProgress(m metric.Meter) error {
 	observe := func(_ context.Context, o metric.Int64Observer) error {
 		o.Observe(progress.Advances())

@@ -27,12 +27,12 @@ func TestCountersBeginAtZeroAndCountOnlyWhatAdvances(t *testing.T) {
 		}
 		return got
 	}
-	earlier := progress.Advances() // of this process, if the test is repeated
+	earlier := progress.Advances() // advances that this process has already counted, if the test is repeated
 	_, err := New()
 	require.NoError(t, err)
 	require.Equal(t, map[string]int64{"metrix.steps": 0, "metrix.images": 0, "metrix.generations": 0, "metrix.ring.sent": 0, "metrix.progress": earlier}, values())
 
-	_, err = New() // as a worker does after its process
+	_, err = New() // a worker calls New again after its process has done so
 	require.NoError(t, err)
 	add := progress.Begin(t.Context(), "images that nobody watches", 10)
 	scan := progress.LoggedGrowing("folders")

@@ -1,5 +1,5 @@
-// Package buckettest gives tests a folder in an object store: in a Strict store, or, if scripts/store-check.sh has started a server,
-// in a bucket of that.
+// Package buckettest gives tests a folder in an object store. The folder is in a Strict store, or in a bucket of the server that
+// scripts/store-check.sh has started.
 package buckettest
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Variable names the bucket of a server, such as s3://tests.
+// Variable is the environment variable that names the bucket of a real server, such as s3://tests.
 const Variable = "METRIX_TEST_BUCKET"
 
 // Folder returns the address of an empty folder.
@@ -30,14 +30,15 @@ func Folder(t *testing.T) string {
 	return cmp.Or(os.Getenv(Variable), "s3://runs") + "/" + strings.ReplaceAll(strings.Trim(filepath.ToSlash(dir), "/"), "/", "-")
 }
 
-// File returns the address of a folder of this machine, which is made if it is missing.
+// File returns the file:// address of a local folder, which it creates if it is missing.
 func File(t *testing.T, dir string) string {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(dir, 0o755))
 	return "file://" + filepath.ToSlash(dir)
 }
 
-// Between stands between clients and the server of S3 from now on, and spoils some requests. Without a server, it starts a Strict one.
+// Between puts a proxy between the clients and the S3 server. The proxy passes every request to spoil, which may break it or
+// forward it to the server. Without a real server, Between starts a Strict one.
 func Between(t *testing.T, spoil func(w http.ResponseWriter, r *http.Request, server http.Handler)) {
 	t.Helper()
 	server := serverOf(t)
@@ -55,6 +56,6 @@ func serverOf(t *testing.T) http.Handler {
 	require.NoError(t, err)
 	return &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(server)
-		r.Out.Host = r.In.Host // which is signed
+		r.Out.Host = r.In.Host // The Host header is part of the signature.
 	}}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// Conform tests the contract of a store on an empty one.
+// Conform tests that a store, which must be empty, keeps the contract of bucket.Store.
 func Conform(t *testing.T, s bucket.Store) {
 	ctx := t.Context()
 	require.NoError(t, s.Write(ctx, "run/log", strings.NewReader("one two"), 3, "w0"))

@@ -20,17 +20,17 @@ import (
 
 const ownerHeader = "X-Amz-Meta-Owner"
 
-// objects answers what metrix asks of S3 about the bucket s3://runs, which it keeps in a folder of this machine.
+// objects is an HTTP handler for the S3 requests that metrix makes. It serves the bucket s3://runs from a local folder.
 type objects struct {
 	store   bucket.Store
 	mu      sync.Mutex
-	uploads map[string]*upload // by their id
+	uploads map[string]*upload // uploads in progress, by ID
 }
 
 // upload is a multipart upload that has not been completed.
 type upload struct {
 	owner string
-	parts map[int][]byte // by their number, from 1
+	parts map[int][]byte // the content of each part, by part number from 1
 }
 
 func newObjects(t *testing.T) *objects {
@@ -124,7 +124,7 @@ func (s *objects) list(w http.ResponseWriter, r *http.Request) error {
 	}{}
 	for _, name := range names {
 		o, err := s.store.Look(r.Context(), name)
-		if err == nil { // It may have been deleted meanwhile.
+		if err == nil { // The object may have been deleted meanwhile.
 			list.Contents = append(list.Contents, object{name, fmt.Sprintf(`"%x"`, o.Version), o.Size})
 		}
 	}

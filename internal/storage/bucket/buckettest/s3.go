@@ -13,19 +13,20 @@ import (
 	"testing"
 )
 
-// Keys are those of a server of S3 in this process that can end while it is used. Signatures are not checked.
+// Keys controls the access key of an in-process S3 server, so that a test can expire the key while it is in use. Signatures are
+// not checked.
 type Keys struct {
 	t        *testing.T
-	file     string // that clients read
+	file     string // the credentials file that clients read
 	mu       sync.Mutex
 	valid    string
 	made     int
 	refusals int
 
-	Served func(*http.Request) // if not nil, is called after each answer
+	Served func(*http.Request) // Served, if not nil, is called after each accepted request.
 }
 
-// EndingKeys starts the server, which has the bucket s3://runs in a folder of this machine, and points clients to it.
+// EndingKeys starts the server, which keeps the bucket s3://runs in a local folder, and points clients to it.
 func EndingKeys(t *testing.T) *Keys {
 	t.Helper()
 	store := newObjects(t)
@@ -61,7 +62,7 @@ func (k *Keys) End() {
 	k.valid = fmt.Sprint("key", k.made)
 }
 
-// Renew gives clients the key that the server takes, as a cluster replaces a mounted Secret.
+// Renew gives clients the key that the server accepts, as a cluster replaces a mounted Secret.
 func (k *Keys) Renew() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -71,7 +72,7 @@ func (k *Keys) Renew() {
 	}
 }
 
-// Refusals is how many requests had a key that has ended.
+// Refusals returns the number of requests that had an expired key.
 func (k *Keys) Refusals() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()

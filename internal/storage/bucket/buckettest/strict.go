@@ -16,14 +16,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// latency is that of every request to a Strict store.
+// latency is the delay of every request to a Strict store.
 const latency = 5 * time.Millisecond
 
-// strictVariable is set while a test has a Strict store, so that all its folders lie in that one.
+// strictVariable is set while a test has a Strict store, so that all the test's folders lie in that store.
 const strictVariable = "METRIX_TEST_STRICT_STORE"
 
-// Strict is a server of S3 in this process that is as demanding as real ones. Its certificate is of a private authority, it answers
-// late, and it takes one write per second to a name, as Google Cloud Storage and R2 do. Signatures are not checked.
+// Strict is an in-process S3 server that is as demanding as real ones. Its certificate comes from a private authority, it answers
+// late, and it accepts one write per second to a name, as Google Cloud Storage and R2 do. Signatures are not checked.
 type Strict struct {
 	objects   *objects
 	mu        sync.Mutex
@@ -37,7 +37,7 @@ func StrictStore(t *testing.T) *Strict {
 	t.Helper()
 	s := &Strict{objects: newObjects(t), written: map[string]time.Time{}, throttled: map[string]int{}}
 	server := httptest.NewUnstartedServer(s)
-	server.Config.ErrorLog = log.New(io.Discard, "", 0) // of handshakes that clients give up
+	server.Config.ErrorLog = log.New(io.Discard, "", 0) // Clients that give up a TLS handshake would be logged.
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	authority := filepath.Join(t.TempDir(), "authority.pem")

@@ -1,5 +1,5 @@
-// Package gocloud brings the object stores whose drivers of gocloud.dev/blob a program imports. The programs of this
-// repository do without: its modules are a third of all that a build would fetch.
+// Package gocloud adds the object stores for which a program imports a driver of gocloud.dev/blob. The programs of this
+// repository do not use it, since its modules would be a third of all that a build fetches.
 package gocloud
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// store is a bucket of such a driver.
+// store is a bucket.Store on a bucket of gocloud.dev/blob.
 type store struct{ *blob.Bucket }
 
 // Open is a bucket.Opener.
@@ -26,7 +26,7 @@ func Open(ctx context.Context, address string) (bucket.Store, error) {
 	return store{b}, nil
 }
 
-// ownerKey is the name under which an owner is noted.
+// ownerKey is the metadata key of an object's owner.
 const ownerKey = "owner"
 
 func (s store) List(ctx context.Context, prefix string) (names []string, err error) {
@@ -71,7 +71,7 @@ func (s store) Delete(ctx context.Context, name string) error {
 	return absence(s.Bucket.Delete(ctx, name))
 }
 
-// absence marks the error of an object that is not there.
+// absence makes the error of a missing object match fs.ErrNotExist.
 func absence(err error) error {
 	if gcerrors.Code(err) == gcerrors.NotFound {
 		return errors.Join(fs.ErrNotExist, err)

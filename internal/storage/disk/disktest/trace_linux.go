@@ -33,7 +33,7 @@ func AfterEachWrite(t testing.TB, cmd *exec.Cmd, look func()) {
 	require.NoError(t, unix.PtraceSetOptions(pid, unix.PTRACE_O_TRACESYSGOOD|unix.PTRACE_O_TRACECLONE|unix.PTRACE_O_EXITKILL))
 	proceed(pid, 0)
 
-	var writers []int // the first thread is in its call, and the others wait before theirs
+	var writers []int // The first thread is inside its system call, and the others wait before theirs.
 	for {
 		var status unix.WaitStatus
 		thread, err := unix.Wait4(-pid, &status, unix.WALL, nil)
@@ -73,7 +73,7 @@ const atSystemCall = unix.SIGTRAP | 0x80
 
 // proceed lets a thread run until the next beginning or end of a system call.
 func proceed(thread int, signal unix.Signal) {
-	_ = unix.PtraceSyscall(thread, int(signal)) // it may have ended with its process
+	_ = unix.PtraceSyscall(thread, int(signal)) // The thread may have ended with its process.
 }
 
 // beginsWrite reports whether a thread has stopped before one of the system calls by which Go changes files.
@@ -91,7 +91,7 @@ func beginsWrite(thread int) bool {
 	switch info.number {
 	case unix.SYS_OPENAT:
 		return info.arguments[2]&(unix.O_CREAT|unix.O_TRUNC) != 0
-	case unix.SYS_WRITE: // most go to sockets
+	case unix.SYS_WRITE: // Most writes go to sockets.
 		target, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", thread, info.arguments[0]))
 		return err != nil || filepath.IsAbs(target)
 	case unix.SYS_PWRITE64, unix.SYS_COPY_FILE_RANGE, unix.SYS_FTRUNCATE, unix.SYS_MKDIRAT, unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_UNLINKAT:

@@ -22,7 +22,7 @@ import (
 type fineTuning struct {
 	*method.Training
 	hooks     []Hook
-	testSplit *dataset.Split // once it is needed
+	testSplit *dataset.Split // made on first use
 	sampled   *dataset.Split // see trainingSample
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/train/method"
 )
 
-// Hook adds to the stages of training. Any of its functions may be nil. All ranks call them, and again if a stage is repeated.
+// Hook extends the stages of training. Any of its functions may be nil. All ranks call them, and call them again if a stage is repeated.
 type Hook struct {
 	// Update wraps the update from g.Step to the next step. If it or next fails, it must leave the model as it was. An update cannot be
 	// undone, so what can fail belongs before next.

@@ -32,13 +32,13 @@ func newOtherModel(r *recipe.Recipe) (*otherModel, error) {
 	return m, nil
 }
 
-// load gives the model the initial weights of the run, with one of their earlier heads.
+// load gives the model the initial weights of the run. head names one of the earlier heads that are stored with these weights.
 func (m *otherModel) load(start recipe.Model, head string) error {
 	_, err := trained.BeginRun(m.recipe, start, m.network, m.blocks.Weights, m.blocks.Buffers, head)
 	return err
 }
 
-// headOffset is where the parameters of a network's embedding layer begin. They are its last.
+// headOffset returns the offset of the parameters of a network's embedding layer, which are the network's last parameters.
 func headOffset(n *model.Network) int {
 	return n.Params[slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "embedding.weight" })].Offset
 }
@@ -47,7 +47,7 @@ func (m *otherModel) head() []float32 {
 	return m.blocks.Weights[headOffset(m.network):m.network.NumParams()]
 }
 
-// embedOther embeds a split with all ranks.
+// embedOther embeds a split with the model m, on all ranks.
 func (f *fineTuning) embedOther(ctx context.Context, g *method.Group, m *otherModel, images *dataset.Split, phase string) (_ retrieval.Rows, err error) {
 	network, blocks := m.network, m.blocks
 	if f.Recipe.KeepsFeatures() {

@@ -11,10 +11,11 @@ import (
 	"github.com/metrixml/metrix/internal/train/method"
 )
 
-// inherits reports whether the run goes on from another one's model, with that run's split.
+// inherits reports whether the run continues from another run's model, with that run's split.
 func (f *fineTuning) inherits() bool { return f.Plan != nil && f.Plan.Inherited }
 
-// openParent returns the earlier run with whose embeddings this one begins; nil if the initial model is another.
+// openParent returns the earlier run whose model this run begins with. It returns nil if the initial model is a published one, or if
+// this run's recipe gives it other embeddings.
 func (f *fineTuning) openParent(ctx context.Context) (*trained.Network, error) {
 	r := f.Recipe
 	parent, err := trained.Open(ctx, r.Model.Pretrained, nil)
@@ -24,7 +25,7 @@ func (f *fineTuning) openParent(ctx context.Context) (*trained.Network, error) {
 	return parent, nil
 }
 
-// keepParent lets step 0 stand for the model that the earlier run has delivered, if this one continues it. A later step replaces it only
+// keepParent lets step 0 stand for the model that the earlier run has delivered, if this run continues it. A later step replaces it only
 // if it leads by a standard error. The model keeps its threshold, unless that is for another prediction rule.
 func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring.Evaluation, _ method.Embedded) (keepsThreshold bool, err error) {
 	sameImages := f.inherits() || f.FromEarlierHead

@@ -16,7 +16,7 @@ import (
 )
 
 // A residual head with fewer dimensions than the backbone has features (headsearch.IsShort) is a PCA projection. It begins as zeros, and
-// like the whitening is fitted in the first step. The evaluation of step 0 fits one for itself.
+// like the whitening is fitted in the first step. The evaluation of step 0 fits a temporary projection.
 
 // trainingSample is the training images on which heads are fitted in closed form.
 func (f *fineTuning) trainingSample(ctx context.Context, g *method.Group) (*dataset.Split, error) {
@@ -26,8 +26,8 @@ func (f *fineTuning) trainingSample(ctx context.Context, g *method.Group) (*data
 	return f.sampled, f.GatherFeaturesOf(ctx, g, f.sampled)
 }
 
-// fitProjection returns the parameters of the projection for the current backbone. Before the first step it projects the head of the initial
-// model. whiten asks for within-class whitening, unless that head is a trained one.
+// fitProjection returns the parameters of the projection for the current backbone. With initial, which is for the time before the first
+// step, it projects the initial model's head. whiten asks for within-class whitening, unless that head is trained.
 func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial, whiten bool) ([]float32, error) {
 	ctx = f.Monitor.WithProgress(ctx)
 	r := f.Recipe
@@ -65,8 +65,8 @@ func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial
 	return headsearch.Shorten(ctx, full.head(), white, rows.X, r.Model.Dim, rows.Dim)
 }
 
-// withInitialProjection calls do while a head that is not fitted yet is the projection of the initial model. That model is
-// the one which step 0 stands for.
+// withInitialProjection calls do. At step 0, it meanwhile replaces a head that is not fitted yet by the projection of the initial model,
+// and has that model saved as step 0.
 func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group, do func() error) error {
 	if g.Step > 0 || !headsearch.IsShort(f.Recipe) {
 		return do()
@@ -93,7 +93,7 @@ func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group,
 	return errors.Join(err, f.setHead(zeros))
 }
 
-// scoreSizes adds to the evaluation of the last model of a fine-tuning what that would score with fewer dimensions.
+// scoreSizes adds to the last evaluation of a fine-tuning the scores that the model would have with fewer dimensions.
 func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) (final bool, err error) {
 	r := f.Recipe
 	if g.Step != f.Total || r.Model.Head != "residual" || r.Model.Pretrained == "" || r.DeliversLast() {

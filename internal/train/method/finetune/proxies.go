@@ -17,7 +17,7 @@ import (
 const meanBlock = 4096
 
 // withInitialProxies calls update, and before the first step puts the proxies at the class means. Until then they are zeros, as an
-// untrained head is, and they are so again if the step fails.
+// untrained head is. They are reset to zeros if the step fails.
 func (f *fineTuning) withInitialProxies(ctx context.Context, g *method.Group, update func() error) error {
 	if g.Step > 0 || !headsearch.StartsAtClassMeans(f.Recipe) {
 		return update()

@@ -17,8 +17,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Test takes the scores of the best evaluation where that was of the test split, and has nothing to add for the new classes of a benchmark.
-// Any other test is embedded again, so that its near-duplicates are counted.
+// Test implements method.Method. If a published benchmark has only new test classes and the run has evaluated on them, the best
+// evaluation's scores stand, and Test adds nothing. Any other test split is embedded again, so that its near-duplicates are counted.
 func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
 	found := &evaluate.Findings{Validated: f.Data.HeldOut}
 	source, _ := f.Plan.Source()
@@ -47,8 +47,8 @@ func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Sel
 	return found, score(found, test)
 }
 
-// withBest calls do while all ranks have the weights of the best model, and then gives them back their own. If none of them can
-// load it, it says why in missing.
+// withBest calls do while all ranks have the weights of the best model, and then restores their current weights. If no rank can
+// load the best model, it stores the reason in missing, and does not call do.
 func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring.Selection, missing *error, do func() error) error {
 	if best.Best < 0 || best.BestAt == g.Step {
 		return f.Steps.Averaged(g.Step, do)
@@ -89,10 +89,10 @@ func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring
 	return do()
 }
 
-// loadBest loads the best model as it is tested: that of the earlier run, if it is kept, from before its refit.
+// loadBest loads the best model for the test. If that is the earlier run's model, it has the head from before that run's refit.
 func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network, params, buffers []float32) error {
 	if f.inherits() && at == 0 {
-		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has it
+		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has the model
 			m, _ := split.Start(f.Recipe, f.Plan, true)
 			_, err := trained.BeginRun(f.Recipe, m, n, params, buffers, split.HeadBeforeRefit)
 			return err
@@ -102,7 +102,7 @@ func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network
 	if err != nil {
 		return err
 	}
-	if at == 0 { // which may be the model of an earlier run, with its heads
+	if at == 0 { // step 0 may be the model of an earlier run, with its heads
 		_, err = trained.Begin(recipe.Model{Pretrained: path}, n, params, buffers, split.HeadBeforeRefit)
 		return err
 	}
@@ -113,7 +113,7 @@ func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network
 // a worker cannot load it any more.
 func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded, found *evaluate.Findings) error {
 	r := f.Recipe
-	if parent, _ := f.openParent(ctx); parent == nil { // loading it says what is wrong
+	if parent, _ := f.openParent(ctx); parent == nil { // m.load below reports any error
 		r = headsearch.FullSize(r)
 	}
 	m, why := newOtherModel(r)

@@ -39,7 +39,7 @@ func (f *fineTuning) withInitialHead(ctx context.Context, g *method.Group, updat
 	}
 	err = update()
 	if err != nil {
-		_ = f.setHead(untrained) // fails only after a divergence or the loss of the device, and then nobody takes this state
+		_ = f.setHead(untrained) // fails only after a divergence or the loss of the device, and then this state is never used
 	}
 	return err
 }

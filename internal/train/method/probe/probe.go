@@ -1,8 +1,8 @@
 // Package probe is the method of model.search: a linear probe on cached features, whose kind validation chooses (package headsearch).
 // The files of a run call the pretrained model step 0, and the chosen head step 1. The result follows from the features and the seed, so
-// a group in which a rank lacks it searches again.
+// a group simply searches again if one of its ranks lacks the result.
 //
-// The workers divide a fixed list of fits among themselves, and gather the results. One that joins meanwhile waits for the end of the run.
+// The workers divide a fixed list of fits among themselves, and gather the results. A worker that joins meanwhile waits for the run to end.
 //
 // A search reads each image twice: the leader hashes it, and one worker decodes it. split.json passes the hashes on, with each file's size,
 // times and inode. Only fixed samples, such as the report's neighbours, are read more often.
@@ -66,7 +66,7 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 	return p, t, nil
 }
 
-// stops returns the steps after which a trained head is a candidate: those at which the recipe would evaluate it.
+// stops returns the steps after which a trained head is a candidate, which are the steps at which the recipe would evaluate it.
 func stops(r *recipe.Recipe, epoch int) (steps []int64) {
 	if r.Model.Search == "whitening" {
 		return nil
@@ -176,7 +176,7 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 
 // addGeometry is AddGeometry, also for a head that the steps' network cannot hold, for a sample and for a catalogue.
 func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scoring.Evaluation, test method.Embedded) error {
-	if p.Plan.Bare { // its classes have no spread
+	if p.Plan.Bare { // classes of one image have no spread
 		return nil
 	}
 	if p.Recipe.Eval.Geometry != "yes" || !p.ChoseInnerBlocks() && p.Plan.Featured == nil && p.Plan.Guessed == 0 {
@@ -200,7 +200,7 @@ func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selec
 	if err == nil {
 		err = score(f, test)
 	}
-	f.Related = p.related // of all images, and of features that no head has changed
+	f.Related = p.related // found among all images, in features that no head has changed
 	return f, err
 }
 
@@ -224,7 +224,7 @@ func (p *linearProbe) Fitted(sums []uint64) (own []uint64) {
 	if p.search.Refits || p.Plan.Unscored() {
 		return sums
 	}
-	end := len(p.Data.Train.Images) // the unlabelled images are its last
+	end := len(p.Data.Train.Images) // the unlabelled images are the last of the training split
 	own = slices.Clone(sums[end-p.Plan.Guessed : end])
 	sums = slices.Concat(sums[:end-p.Plan.Guessed], sums[end:])
 	for _, i := range p.Plan.Test.Train {

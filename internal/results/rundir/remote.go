@@ -16,24 +16,24 @@ import (
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
-// kept is an output folder in an object store. The worker stages its files in a folder of its own.
-type kept struct {
+// remote is an output folder in an object store. The worker stages its files in a local folder of its own.
+type remote struct {
 	Mirror
 	ctx     context.Context
-	storing context.Context // is ctx, whose uploads count as progress
+	storing context.Context // ctx for uploads, which then count as progress
 	cancel  context.CancelFunc
-	name    string // of this worker
+	name    string // this worker's name
 
 	patience patience
 	moved    atomic.Pointer[time.Time] // when the store last took bytes; nil between the stages of a batch
-	fetching atomic.Int32              // downloads under way; the client ends one that falls silent
+	fetching atomic.Int32              // downloads in progress; the client ends a download that stalls
 	uploaded map[string]fs.FileInfo    // see uploadLocalFiles
 
-	mayHaveCut atomic.Bool // see repairLog
+	mayHaveCut atomic.Bool // this writer may have overwritten a longer step log, see repairLog
 }
 
-// look returns what the store knows of an object, which is zero if it is missing.
-func (k *kept) look(name string) (bucket.Object, error) {
+// look returns the store's metadata of an object, which is zero if the object is missing.
+func (k *remote) look(name string) (bucket.Object, error) {
 	o, err := k.Look(k.ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return bucket.Object{}, nil
@@ -41,8 +41,8 @@ func (k *kept) look(name string) (bucket.Object, error) {
 	return o, err
 }
 
-// read returns the content of an object, which is empty if it is missing, and its version before that was read.
-func (k *kept) read(name string) (text []byte, version string, err error) {
+// read returns the content of an object, which is empty if it is missing, and the version that it had before the download.
+func (k *remote) read(name string) (text []byte, version string, err error) {
 	o, err := k.look(name)
 	if err == nil {
 		text, err = k.content(name, o)
@@ -51,7 +51,7 @@ func (k *kept) read(name string) (text []byte, version string, err error) {
 }
 
 // content downloads an object that look has described, or a later version.
-func (k *kept) content(name string, o bucket.Object) ([]byte, error) {
+func (k *remote) content(name string, o bucket.Object) ([]byte, error) {
 	if o.Size == 0 {
 		return nil, nil
 	}
@@ -65,22 +65,24 @@ func (k *kept) content(name string, o bucket.Object) ([]byte, error) {
 	return text, errors.Join(err, os.Remove(path))
 }
 
-// uploadPause is the longest pause of an upload that progresses. The network's buffers must drain, and the store must join the parts.
+// uploadPause is the longest pause that still counts as an upload in progress. The network's buffers must drain, and the store
+// must join the parts.
 const uploadPause = time.Minute
 
-// Transferring reports whether an upload progresses, or a download that a batch needs.
+// Transferring reports whether an upload is making progress, or a download that a batch needs is under way.
 func (w *Writer) Transferring() bool {
-	if w.kept == nil {
+	if w.remote == nil {
 		return false
 	}
-	moved := w.kept.moved.Load()
-	return moved != nil && time.Since(*moved) < uploadPause || w.kept.fetching.Load() > 0
+	moved := w.remote.moved.Load()
+	return moved != nil && time.Since(*moved) < uploadPause || w.remote.fetching.Load() > 0
 }
 
-func (k *kept) move() { k.moved.Store(new(time.Now())) }
+// move records that a transfer has just made progress.
+func (k *remote) move() { k.moved.Store(new(time.Now())) }
 
 // rest says that no upload is under way.
-func (k *kept) rest() {
+func (k *remote) rest() {
 	if k != nil {
 		k.moved.Store(nil)
 	}
@@ -90,7 +92,7 @@ func (k *kept) rest() {
 const eventFileBytes = 128 << 10
 
 // uploadLocalFiles uploads the additions in the worker's folder, if they have changed: the split and TensorBoard's events.
-func (k *kept) uploadLocalFiles() error {
+func (k *remote) uploadLocalFiles() error {
 	if k == nil {
 		return nil
 	}
@@ -114,20 +116,20 @@ func (k *kept) uploadLocalFiles() error {
 			return err
 		}
 		k.uploaded[name] = info
-		if name != splitName && info.Size() >= eventFileBytes && os.Remove(filepath.Join(k.local, name)) == nil { // which begins the next
+		if name != splitName && info.Size() >= eventFileBytes && os.Remove(filepath.Join(k.local, name)) == nil { // the removal starts a new event file
 			delete(k.uploaded, name)
 		}
 	}
 	return nil
 }
 
-// publish uploads a staged checkpoint or best model, of which so many are kept.
-func (k *kept) publish(dir string, step int64, keep int) error {
+// publish uploads a staged checkpoint or best model. keep is the number of them that stay in dir.
+func (k *remote) publish(dir string, step int64, keep int) error {
 	return checkpoint.Publish(k.storing, k.Folder, dir, filepath.Join(k.local, stepName(dir, step)), keep)
 }
 
-// newest names the newest checkpoint of a later step than the one given, or is empty.
-func (k *kept) newest(ctx context.Context, step int64) (name string, err error) {
+// newest returns the name of the newest checkpoint that is later than step, or "".
+func (k *remote) newest(ctx context.Context, step int64) (name string, err error) {
 	err = k.patience.ask(ctx, func(ctx context.Context) (err error) {
 		name, err = checkpoint.Newest(ctx, k.Folder, checkpointsName, step)
 		return err
@@ -135,8 +137,9 @@ func (k *kept) newest(ctx context.Context, step int64) (name string, err error) 
 	return name, err
 }
 
-// writable makes sure that this worker may write to the store. Each worker uses a name of its own, since stores throttle writes to one.
-func (k *kept) writable() error {
+// writable checks that this worker may write to the store. Each worker uses an object name of its own, since stores throttle
+// writes to a single object.
+func (k *remote) writable() error {
 	if k == nil {
 		return nil
 	}
