@@ -85,6 +85,12 @@
 // errors as the ring, and exchanges and collectives of the ring may follow each other in any order. At least an empty chunk
 // travels between any two ranks, so that both can check that they are in the same collective.
 //
+// # Direct connections
+//
+// Workers connect through NATS and then negotiate a faster transport (Direct). Shared memory takes a tenth of the CPU time. The TCP handshake
+// is larger than a packet, which tests the MTU, and the listening port is closed after it. One TCP stream cannot fill a fast network, so two
+// workers open up to twelve connections (ConnectionsPerPeer). Workers on one host have adjacent ranks, so the ring crosses the network once per host.
+//
 // # Cost
 //
 // For S bytes and N ranks, each rank sends and receives S(N-1)/N bytes in a reduce-scatter and in

@@ -60,6 +60,24 @@
 //   - service answers requests on NATS.
 //   - leadership follows elections and does the leader's periodic work.
 //
+// # Faults
+//
+// The leader probes NATS with messages to itself, and evicts nobody while they do not return. It also notes which nodes have not answered its
+// last heartbeat (followers.go). That is not replicated, since a new leader learns it with its first heartbeats.
+//
+// Each node times its writes, and reports a slow, stalled or full disk (diskhealth.go). A leader whose disk has stalled stops its heartbeats,
+// so that the others replace it.
+//
+// At its start, a node checks the pages of its raft log and the checksums of the entries, and sets a damaged log aside (logrepair.go). It then
+// catches up from its peers or, if it is alone, from its last snapshot. Coordinators that lose their state recover the run from the workers.
+//
+// # Admission
+//
+// A run's result also depends on the dataset's index, the engine and the arithmetic of the standard library. Each worker sends these when it
+// joins (api.Basis). It is rejected if they differ from the first member's, and the generation goes on.
+//
+// PROTOCOL.md specifies all messages, timeouts and version rules, and how a group is formed.
+//
 // # Invariants
 //
 //   - State.Apply is a function of state and command: no clock, no network, no order of a map. Time

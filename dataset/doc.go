@@ -39,6 +39,23 @@
 // A large pack is written in several files, also called parts, by any number of tasks (packparts.go).
 // A pack can also combine several datasets (combine.go).
 //
+// # Reading
+//
+// Reading flows one way through the packages below internal. Package layouts drives these stages:
+//
+//	listing   which files a disk or a bucket has; each folder is listed once
+//	choice    which of these files are the dataset
+//	formats   which records a file has, without their meaning
+//	schema    which keys are the label, the split and the group, for all files together
+//	roles     which rows train, validate and test, from the counts of each split
+//
+// Package corpus has small datasets with their rows, so a changed reading shows in a diff. layouts/account.go compares the rows with the
+// listings, and census.go describes the images that are left out. A name that only suggests a split gets a warning (Notes.Doubt).
+// A set whose test split may lie under another name still opens, but split.CheckDraw refuses a run that would draw a test split from it.
+//
+// Code that reads many images announces them with Split.Prefetch. For files, archives and packs on a disk, a pool then keeps up to 64 reads
+// in flight, within 64 MiB. A file's metadata travels with its bytes, so checking it for changes costs no request.
+//
 // # Sources
 //
 // A split reads its images from a source (source.go): a pack, or the file tree, in which a path may lead into a zip, tar or

@@ -30,6 +30,60 @@
 //	shown      what people see while the run goes on
 //	figures    how fast this worker is, and for whom it waits
 //
+// # From the loop to the step
+//
+// Control passes from this package to the training method, back to this package, and to the method again. The method decides what a step
+// does. The worker times and traces the step, and offers that service as method.Monitor, since a method must not import this package.
+//
+//	worker     Run, runAs                 worker.go      open the replica
+//	           member.train, membership   worker.go      join the run, and receive its plans
+//	           member.follow              worker.go      starts a goroutine for one plan
+//	           trainer.generation         generation.go  connects the ring, and synchronises the state
+//	           trainer.train              generation.go  loops: a boundary, then an evaluation or a step
+//	finetune   stepper.Advance            finetune.go    implements method.Stepper
+//	           around                     hooks.go       wraps the update in hooks, which act only in the first or the last step
+//	           stepper.update             finetune.go    makes the closures load and compute
+//	worker     monitor.TimeStep           method.go      calls load, and then compute within a span
+//	step       Trainer.Step               step.go
+//
+// When Advance returns, trainer.afterStep counts the step and adds its line to the step log.
+//
+// # Boundaries and state
+//
+// Before each step and evaluation, the ranks all-gather a few bits (boundary.go). With this vote they agree when to follow a plan that adds
+// workers, when to compare their states for a timed checkpoint, and what rank 0 has stored. If steps are short, they vote only every eighth time.
+//
+// At the start of a generation, the workers exchange their step and a checksum of their state. A worker that is behind receives parameters,
+// statistics and optimizer state from its neighbour in the ring. The received state replaces the old one only when it is complete.
+//
+// A worker that starts reads only the description of the newest checkpoint. Rank 0 loads the weights if they are ahead of all workers
+// (catchup.go). If the run has committed a checkpoint but the output folder has none, it is the wrong folder, and the workers stop.
+//
+// Rank 0 writes checkpoints in the background, from a copy, and commits each when it is complete. If the output folder is full or missing, the
+// other ranks probe it, and rank 0 yields to one that can write. Evaluations and checkpoints are reported to the coordinators asynchronously
+// (tellcoordinator.go), so a run can finish without them.
+//
+// # Faults
+//
+//   - Silent data corruption: the workers compare checksums of their state periodically, and before each evaluation and checkpoint. A mismatch
+//     taints all gradients, so all workers roll back to the last checkpoint. A worker that differs from the majority is named and rejoins.
+//     After three times it exits (divergence.go).
+//   - The ring fails, but all workers are alive: a worker requests a new generation with the same members, with backoff until a step succeeds.
+//   - A straggler: the others wait while it makes progress, such as an image loaded or a frame received.
+//   - A hang: a worker that neither makes progress nor waits for others leaves. If all wait for each other for 1.5 s, frames were lost, and a
+//     new generation starts (watchdog.go).
+//   - SIGTERM: the worker leaves at once, and the others repeat the step or evaluation. Rank 0 saves a checkpoint first. Any other worker
+//     does so if it is the last one alive.
+//
+// # The contents of images
+//
+// Workers hash all image files once, in the background, and the first checkpoint waits for that. A pack has the hashes already.
+// Workers compare the files' metadata, which is equal on a shared disk, and otherwise the hashes. Of workers with the same files, one hashes
+// them and passes the hashes on through the output folder (sharedsums.go).
+//
+// A file that changes during the run is refused until it has its hash again. A worker with a different image leaves and names it, and an
+// intact copy wins over a corrupt one. Checkpoints store the hashes, so a run cannot be resumed with changed images (images.go, sameimages.go).
+//
 // # Invariants
 //
 //   - The result of a step does not depend on the number of workers (package step).

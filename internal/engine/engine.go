@@ -18,6 +18,13 @@
 // open: see Has, MayHave and HasOnGPUs. Only package devices, which selects the engine, compares that name. Methods that only some
 // engines have belong to named interfaces (optional.go).
 //
+// # State and shapes
+//
+// The state lives in Blocks on the host. Replica.Fetch copies newer weights back from a device. When the host changes the weights, it changes
+// Blocks.Version, and the replica loads them again.
+//
+// A token sequence is stored as a C x T x 1 feature map. So linear layers are 1 x 1 convolutions, and transformers reuse most layers.
+//
 // # Invariants
 //
 //   - The result of a call depends neither on the number of threads nor on other calls, to the last bit.

@@ -12,6 +12,12 @@
 //	head search  they choose a head on cached features, which first show them the near-duplicates that the split must keep together
 //	test         they score the best model (evaluate.Conclude)
 //	refit        the model is fitted again with the held-out images: a head within its search, all layers in a second run
+//
+// Prepare opens the dataset once, measures the facts with which the recipe is resolved, and decides the split and the warnings. It writes
+// nothing to the output folder, so a dry run and metrix job can use its result.
+//
+// Execute stores the split and trains each unfinished run: the run without mixup, the recipe's own run, and the refit. Its caller supplies the
+// way in which one run is trained: by supervised processes, in the calling process, or as one standalone worker among others.
 package job
 
 import (

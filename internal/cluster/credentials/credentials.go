@@ -3,6 +3,8 @@
 // A certificate names the role of its process as a DNS name, ROLE.metrix, not the host, which changes in a
 // cluster. So each end of a connection checks that the other has the role that it expects there, and the NATS
 // server gives each role its own permissions (deploy/k8s/base/roles.conf).
+//
+// The roles are nats, coordinator, worker and watcher. A coordinator whose raft port other machines can reach needs certificates or --insecure.
 package credentials
 
 import (

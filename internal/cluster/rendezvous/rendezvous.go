@@ -3,6 +3,10 @@
 // One task leads: it runs the NATS server and the coordinator. Leadership goes by terms. The task that creates the folder term-N leads in
 // term N, which needs an atomic mkdir and no file lock. It publishes a Leader there, and the highest term counts (Voter). A task that ends the job for
 // all leaves an Outcome. Only the user can read any of this, as the keys of the job's certificates lie beside it.
+//
+// A task starts the next term when it can neither reach the leader nor see it renew its lease. A task that is connected to the leader never
+// starts an election, and a folder that is unreadable or out of date causes none. The election is a pure function of the folder's state and
+// the time, and is tested by simulation. Tasks announce their writes to the folder through NATS, so they seldom poll it.
 package rendezvous
 
 import (

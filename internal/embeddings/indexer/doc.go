@@ -12,4 +12,6 @@
 // if the others have completed that index before it starts.
 //
 // For a folder or a table, a task holds all rows in memory. For a pack or for shards, it holds one piece at a time (Pieces).
+//
+// Shards are embedded before their labels are known. One task then joins the vectors to the rows by their content hashes (shards.go).
 package indexer

@@ -11,6 +11,9 @@
 //
 // Proxies are never scaled: the gradient of a class in the batch can be any multiple of its earlier ones. They are rounded as
 // with engine.Training.Short, and so is a stage of the network in its first updates.
+//
+// With optimizer.clip_norm, v is the second moment of clipped gradients, so a moving average of the clipping factor corrects the scale. That average is part
+// of the training state.
 package gradscale
 
 import (

@@ -2,6 +2,9 @@
 //
 // An engine implements Net, which computes one stage of the network at a time on flat blocks of floats. The replica adds
 // what these engines have in common: the loss (package metrix), the exact sums over shards and the optimizer.
+//
+// A worker with a single shard keeps no fixed-point accumulator. It sends float gradients, and converts and clips the sums when they
+// arrive (summands.go).
 package host
 
 import (

@@ -1,5 +1,8 @@
 // Package trained opens the models that commands take, and embeds images with them. A model is the checkpoint of a run, or it
 // is "published": a pretrained model, or one that metrix export has written. The caller chooses the engine.
+//
+// A Network describes a model, whether it comes from a checkpoint, an export or the Hub. recipe.RoleOf says which keys belong to that
+// description. So a new key of model or data is inherited by --from, exported and compared without a further list.
 package trained
 
 import (

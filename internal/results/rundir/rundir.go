@@ -5,6 +5,15 @@
 // Workers write through a Writer. Commands only read, and download the files with a Mirror if they are in a store.
 //
 // The step log, or journal, has a line of JSON for each training step and each evaluation.
+//
+// A Writer appends log lines and stores batches in the background, by rules that are safe for any number of writers. Whatever another node
+// writes is read through disk.Fresh, which bypasses the caches of an NFS client. Readers ignore unknown keys, so a new key changes no file's version.
+//
+// Object stores can neither append nor rename, so output is staged locally. A checkpoint's manifest is written last and deleted first.
+//
+// The step log has no owner: writers merge their lines into it (journal.go). In an object store, that is a conditional write, and a long log
+// grows by segments that are compacted now and then (segments.go). On a disk, a new writer replaces the file by a compare-and-swap of renames,
+// and then appends to it.
 package rundir
 
 import (

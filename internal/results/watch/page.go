@@ -1,5 +1,8 @@
 // Package watch draws the dashboard, which coordinators and metrix train serve. The report of a run and the comparison of runs share its
 // style and its parts. A page loads nothing from another host.
+//
+// The dashboard reads no files. Once a second, rank 0 publishes the run's history over NATS, downsampled to 400 points (package history), and
+// it publishes sample neighbours after each evaluation. The page shows the latest message, so a lost one does not matter.
 package watch
 
 import (

@@ -36,6 +36,60 @@
 // the stages from gather to scatter with the head, and never wait for the host (fusedhead.go). Gradients out of range then fail the
 // next step, State or Averaged. With a fabric, the accelerators of all workers sum such a step among themselves (fabric.go).
 //
+// # The paths through the loss
+//
+// choosePath fills the function fields of a path. After the forward pass, forwardAndLoss calls path.loss, which is one of three functions:
+//
+//	the step mixes                  where                          path.loss     read on in
+//	nothing, or embeddings          on GPUs that fuse the loss     fuseLoss      fusedhead.go
+//	                                otherwise                      lossGradient  step.go
+//	feature maps, all negatives     on GPUs that fuse this mixup   fuseMixup     fusedhead.go
+//	                                otherwise                      lossGradient  allnegatives.go
+//	images or feature maps,         on GPUs that keep the images   lossGradient  devicemixing.go
+//	with the hardest negatives      otherwise                      lossGradient  mixing.go, mixpartners.go
+//
+// lossGradient works in stages that each end on the host: gather, mix, compare and scatter. Its four paths differ in path.mix, which chooses
+// the pairs and embeds their mixes. In the two fused paths, the forward pass stops after the backbone. The engine then queues the head, the
+// mixup, the loss and the head's backward pass on the GPUs. The host reads the loss only after it has launched the backward pass.
+//
+// All paths meet again in backward (backward.go). If the path has a mapGradient, that function supplies the gradient of a shard's feature
+// maps, and backwardBackbone propagates it. Otherwise backwardShard goes through the head and the backbone in one pass.
+//
+// In feature mixup of the hardest negatives, the partner's owner sends its feature map point to point and receives the gradient.
+// Gradients are added in the order of the mixes, and mix.wire also rounds local maps, so ownership does not affect the result.
+//
+// # The schedules of the all-reduce
+//
+// A worker's gradients become complete in the backward pass of its last shard, from the last layer to the first. A schedule says when they
+// are summed over the workers. The sums are exact, so the schedule changes no result. The first row that applies is taken:
+//
+//	if                                       the gradients are summed                         by
+//	the workers have agreed on NCCL          from GPU to GPU, during the backward pass        gradientOverFabric
+//	only the head trains                     after the backward pass                          reduceRest
+//	the model is small and uncompressed      after the backward pass, in one all-reduce       reduceAll
+//	several workers, an engine that can      in buckets that need not wait for each other     sumInPipeline
+//	otherwise                                in buckets, one after the other                  overlap.sum
+//
+// The engine announces each finished range of gradients to the goroutine of an overlap. buckets.go fixes the buckets and their order, so all
+// ranks run the same collectives. Afterwards, reduceRest sums whatever the buckets have left out.
+//
+// While GPUs run the backward pass, the host reads the loss and uploads the next batch. gradient passes that work to backward as a meanwhile.
+// With NCCL, gradientOverFabric does that work itself. The loss and the batch statistics are still summed through the hosts.
+//
+// # Compressed gradients
+//
+// With train.wire: short, each block of 256 gradients of a shard is rounded to multiples of 2^-15 times the power of two above its largest
+// value (exact.AddRounded). Sums remain exact. They take 2 to 3 bytes, because a block's common trailing zeros are not sent, and return as
+// bfloat16. Package gradscale explains train.wire: byte.
+//
+// # Further state
+//
+// With Partial FC (loss.sample_rate), the sampled proxies are copied into the replica before the step and back after the update. So engines
+// and ring see a run with fewer classes (sampledproxies.go).
+//
+// With a cross-batch memory (memory.size), every worker stores the gathered embeddings at a position that follows from the step, so all
+// copies are equal. The memory is part of the synchronised state and of checkpoints.
+//
 // # Invariants
 //
 //   - The result does not depend on the number of workers: random numbers are functions of (seed, step), each
