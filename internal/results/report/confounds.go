@@ -138,7 +138,7 @@ func mismatchWarnings(row, first *Row) (all []string) {
 	for _, m := range mismatchesOf(row, first) {
 		all = append(all, "it also differs "+m.String())
 	}
-	return append(all, seedWarnings(row)...)
+	return all
 }
 
 // mostConfounds is how many warnings Confounds gives before it sums them up.

@@ -47,7 +47,7 @@ func (t *Table) warnings() []string {
 	common := t.commonWarnings()
 	all := slices.Concat(t.spared, common, Confounds(t.from))
 	for i, row := range t.Rows {
-		said := slices.Concat(common, mismatchWarnings(t.from[i], t.from[0]))
+		said := slices.Concat(common, mismatchWarnings(t.from[i], firstOf(t.from)))
 		for _, text := range row.Warnings {
 			if !slices.Contains(said, text) {
 				all = append(all, "in "+row.Name+", "+text)

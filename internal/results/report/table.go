@@ -131,6 +131,7 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		}
 		out.Warnings = append(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf)...)
 		out.Warnings = append(out.Warnings, mismatchWarnings(row, first)...)
+		out.Warnings = append(out.Warnings, seedWarnings(row)...)
 		t.Seeds = len(row.Runs)
 		t.Rows = append(t.Rows, out)
 	}
