@@ -74,7 +74,7 @@ func TestOtherPicturesUnderTheSameNames(t *testing.T) {
 	require.NoError(t, ends[2])
 	require.Equal(t, 2, gotResult.World, "the copy takes part")
 	require.ErrorIs(t, ends[1], api.ErrUnfit)
-	require.ErrorContains(t, ends[1], "worker b on host host-b cannot take part: its "+other.Train.File(3)+" is not the run's image, and so are 1 more")
+	require.ErrorContains(t, ends[1], "worker b on host host-b cannot take part: its "+other.Train.File(3)+" is not the run's image, nor are 1 more")
 }
 
 // An image that is damaged on one host is replaced on none: that host is left out until the image is whole again, also if it came first.
