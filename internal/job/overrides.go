@@ -59,7 +59,7 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	if result == nil || result.Best == nil || !result.Finished {
 		return nil, nil
 	}
-	if q.Recipe.Eval.Geometry == "yes" && result.Final != nil && result.Final.Geometry == nil {
+	if q.Recipe != nil && q.Recipe.Eval.Geometry == "yes" && result.Final != nil && result.Final.Geometry == nil {
 		q.Events.Noticef("eval.geometry has no effect, since the run had no evaluation left; `metrix eval --geometry` measures a finished model.")
 	}
 	const failed = "the run is finished, but the keys of eval cannot be stored in its model: %w"
