@@ -16,7 +16,9 @@ import (
 func useAllToAll(cfg Config) bool { return cfg.Apart && cfg.World <= smallWorld }
 
 // allToAllReduceScatter sends every segment to the rank that owns it, and sums the other ranks' summands of this rank's segment.
+// Segment i belongs to rank i. The summands are the integers of c.sum (see Integers).
 func allToAllReduceScatter(ctx context.Context, l *peerLinks, c *call) error {
+	// All ranks send to each rank at once, so each pair gets only a share of the window.
 	c.window = l.share
 	tasks := newTasks(ctx)
 	tasks.start(func(ctx context.Context) error { return sendSummands(ctx, l, c, nil) })
@@ -137,13 +139,14 @@ func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 // mostPackers is how many chunks for one peer are packed at a time.
 const mostPackers = 8
 
-// packAndSend sends a segment of integers through a link. Later chunks are packed on other cores meanwhile, because one core packs less
-// than a fast network carries.
+// packAndSend sends a segment of integers through a link, the TCP connections to a rank on another machine. Later chunks are packed
+// (packed.go) on other cores meanwhile, because one core packs less than a fast network carries.
 func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment int, sent func()) error {
 	packers := max(1, min(mostPackers, runtime.GOMAXPROCS(0)/(l.cfg.World-1)))
 	pack := func(k int) ([]byte, error) {
 		x, _ := c.nth(segment, k)
 		frame := l.pool.take(headerBytes + c.payloadBytes(x.len()))
+		// false asks for packed integers, not plain int64.
 		n, _, err := c.load(frame[headerBytes:], x, false)
 		return frame[:headerBytes+n], err
 	}
@@ -161,6 +164,7 @@ func receiveNth(ctx context.Context, l *peerLinks, from *peer, c *call, x span, 
 	err := l.handshake(ctx, from)
 	var m message
 	if err == nil {
+		// The last argument counts the wait in Stats.Late. Only the wait for the predecessor's first chunk is counted.
 		m, err = l.receiveChunk(ctx, from, c, x.len(), c.prompt && k == 0 && from == l.prev)
 	}
 	if err != nil {
@@ -175,6 +179,7 @@ const leastPart = 96 * scratchInts
 // finish sums the elements x over all messages and passes the sums to c.sum.Finish. It uses at most max(1, cores) goroutines.
 func (c *call) finish(x span, messages []message, cores int) error {
 	n := max(1, min(cores, x.len()*len(messages)/leastPart))
+	// The parts begin at multiples of scratchInts, since packed integers can only be skipped in whole blocks.
 	cut := func(i int) int { return x.lo + x.len()*i/n/scratchInts*scratchInts }
 	return parallel(context.Background(), n, func(_ context.Context, i int) error {
 		part := span{cut(i), cut(i + 1)}

@@ -153,6 +153,7 @@ func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m
 }
 
 // addOwn adds this rank's integers x to those of a message and returns a frame of the sums for the successor.
+// The sums are plain int64 if the frame lies in memory shared with the successor, and packed (packed.go) otherwise.
 func addOwn(l *peerLinks, c *call, x span, m message) ([]byte, error) {
 	out, n := l.shared.lend(l.next.rank, headerBytes+8*x.len()), headerBytes
 	packed := out == nil

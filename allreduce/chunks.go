@@ -10,7 +10,9 @@ import (
 // Chunks are the data frames between two ranks. They have sequence numbers, and credits limit how many are in flight
 // ("Flow control" in the package comment).
 
-// sendOwn encodes this rank's elements x and sends them to p as one chunk.
+// sendOwn encodes this rank's elements x and sends them to p as one chunk. It takes the path with the fewest copies. Elements that
+// are stored in their wire format go out in place if there is a TCP link to p. Otherwise they are written into memory shared with
+// p, where integers stay plain int64 ("bare"), or else into a buffer of the pool, where integers are packed.
 func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error {
 	if err := l.awaitCredit(ctx, p, c); err != nil { // with credit, there is room in shared memory
 		return err
@@ -89,6 +91,7 @@ func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
 // Stats.Late.
 func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, prompt bool) (message, error) {
 	s := p.stream(c.stream)
+	// While this is the first chunk of c on the stream, s.awaited tells Ring.Awaits which rank the collective is waiting for.
 	start, first := time.Now(), s.lastCall != c && (prompt || !c.free)
 	if first {
 		s.awaited.Store(true)

@@ -11,6 +11,8 @@ const (
 // ConnectionsPerPeer is how many TCP connections a worker with so many cores opens to each peer on another machine. In total, it has
 // at least as many as one of four workers has. A connection gains nothing without a core that writes it and one that reads it.
 func ConnectionsPerPeer(world, cores int) int {
+	// pairs is the number of connections that the cores can serve. usual is what one of four workers opens to each peer, and
+	// filling is the number for each peer that gives the same total in this world.
 	pairs := max(1, cores/2)
 	usual := min(amongFour, pairs)
 	peers := max(1, world-1)

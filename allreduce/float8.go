@@ -8,7 +8,8 @@ const (
 	float8Normal  = 0x1p-6 // the smallest normal number
 	float8Unit    = 0x1p-9 // the smallest subnormal number
 	float8NaN     = 0x7f
-	float8Rebias  = (127 - 7) << 3
+	// float8Rebias is the difference between the exponent biases of float32 and FP8, at the position of FP8's exponent.
+	float8Rebias = (127 - 7) << 3
 )
 
 func packFloat8Plain(dst []byte, x []float32) {
@@ -34,9 +35,11 @@ func float8(v float32) byte {
 		return sign | byte(math.RoundToEven(float64(magnitude)/float8Unit))
 	}
 	b := math.Float32bits(min(magnitude, float8Largest))
+	// Round away the lower 20 of the 23 fraction bits, with ties to even, and then change the exponent's bias.
 	return sign | byte((b+1<<19-1+b>>20&1)>>20-float8Rebias)
 }
 
+// widenFloat8 returns the value of an FP8 code. Codes whose magnitude is below 8 are subnormal.
 func widenFloat8(code byte) float32 {
 	magnitude := uint32(code & 0x7f)
 	b := (magnitude + float8Rebias) << 20

@@ -8,6 +8,7 @@ func packFloat8AVX2(dst *byte, x *float32, n int)
 //go:noescape
 func unpackFloat8AVX2(dst *float32, packed *byte, n int)
 
+// packFloat8 writes the FP8 code of each x to dst. AVX2 takes the whole groups of 8, if the processor has it, and Go the rest.
 func packFloat8(dst []byte, x []float32) {
 	n := whole(len(x), 8)
 	if n > 0 {
@@ -16,6 +17,7 @@ func packFloat8(dst []byte, x []float32) {
 	packFloat8Plain(dst[n:], x[n:])
 }
 
+// unpackFloat8 is the inverse of packFloat8.
 func unpackFloat8(dst []float32, packed []byte) {
 	n := whole(len(dst), 8)
 	if n > 0 {

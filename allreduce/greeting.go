@@ -15,6 +15,7 @@ const greetingBytes = 16 << 10
 // greet authenticates a new connection: both ends prove that they know the token and that they hear each other. calls says that
 // this end has dialled, and so speaks first. greet returns conn, encrypted if there are certificates, unless both ends have set
 // Plaintext. After an error it closes conn.
+// The token is the random secret that the two ranks have already shared through their other transport (see directTransport).
 func (l *Links) greet(ctx context.Context, conn net.Conn, token token, calls bool) (net.Conn, error) {
 	ctx, cancel := l.withConnectTimeout(ctx) // a silent client must not block the port
 	defer cancel()
@@ -51,6 +52,8 @@ type greeter struct {
 
 // converse exchanges a greeting for each turn. A greeting is a proof of the token that does not give it away, a byte that asks
 // for plaintext, and padding.
+// The ends speak alternately. Each turn is named by the words from which its proof is made, so that a greeting of one turn
+// cannot be replayed in another.
 func (g *greeter) converse(conn net.Conn, turns ...string) error {
 	for turn, words := range turns {
 		proof := g.token.proof(words)

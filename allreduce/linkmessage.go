@@ -3,6 +3,8 @@ package allreduce
 import "encoding/binary"
 
 // note is a control message of directTransport. It travels over the underlying transport in place of a frame, little-endian.
+// Notes set up the direct paths between two ranks. A lane is memory that two ranks of one machine share, with a slot for each
+// frame. A link is the TCP connections between ranks on different machines. The token is the random value that identifies an offer.
 type note struct {
 	Magic uint32
 	Kind  noteKind
@@ -45,4 +47,5 @@ func decodeNote(b []byte) (n note, ok bool) {
 }
 
 // isHello reports whether a ring's frame is of kindHello.
+// Byte 5 of a frame is header.Kind.
 func isHello(frame []byte) bool { return len(frame) > 5 && kind(frame[5]) == kindHello }

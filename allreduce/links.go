@@ -57,6 +57,7 @@ func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
 		l.pool = l.shared.pool
 		t = l.shared.Transport
 	}
+	// The NATS transport copies each frame that it sends, so it can return the buffer to the pool.
 	if below, ok := t.(*natsTransport); ok {
 		below.pool = l.pool
 	}

@@ -141,7 +141,7 @@ type flight struct {
 	*peerLinks
 	summands, sums *call           // the reduce-scatter and the all-gather, which have the same chunks
 	own            []summedChunk   // the summed chunks of this rank's segment
-	sent           []chan struct{} // see sendSummands
+	sent           []chan struct{} // for each rank, a value for each chunk of summands that has been sent to it, and may now be overwritten by its sums
 }
 
 // summedChunk is a chunk of sums that goes to all peers.
@@ -150,6 +150,7 @@ type summedChunk struct {
 	packed []byte        // nil if the wire is Float32
 }
 
+// newFlight prepares the two calls of a bucket. If the bucket's arguments are wrong, summands.invalid says why.
 func (r *Ring) newFlight(step run.Step, phase string, b Bucket) *flight {
 	c := r.call(opAllReduce, step, phase, 8, b.Wire, b.Parts, r.cfg.Apart)
 	c.window = r.links.share
@@ -172,6 +173,7 @@ func (r *Ring) newFlight(step run.Step, phase string, b Bucket) *flight {
 	return f
 }
 
+// stages returns the four stages of the bucket: send summands, receive and sum them, send sums, receive sums.
 func (f *flight) stages(t *tasks) [stages]func(context.Context) error {
 	return [...]func(context.Context) error{
 		func(ctx context.Context) error { return sendSummands(ctx, f.peerLinks, f.summands, f.sent) },

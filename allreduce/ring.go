@@ -68,6 +68,8 @@ func (r *Ring) do(ctx context.Context, c *call, work algorithm) error {
 	return r.dead
 }
 
+// attempt runs work, unless ctx has ended or the arguments of c are wrong. Meanwhile it keeps shared memory mapped, even if the
+// transport is closed, and counts the collective as in progress.
 func (r *Ring) attempt(ctx context.Context, c *call, work algorithm) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -85,6 +85,7 @@ func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write 
 }
 
 // receiveRound receives a payload of n elements from the rank at an offset and passes it to read.
+// With prompt, the wait counts in Stats.Late. It is set for the first round, in which the peer sends without waiting for others.
 func receiveRound(ctx context.Context, l *peerLinks, c *call, offset, n int, prompt bool, read func(payload []byte) error) error {
 	p := l.at(offset)
 	m, err := l.receiveChunk(ctx, p, c, n, prompt)
@@ -124,6 +125,7 @@ func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
 	own := c.segments[l.cfg.Rank]
 	c.wire.round(c.x[own.lo:own.hi])
 	for i, s := range d.rounds {
+		// more is the number of segments that travel in this round. skip is 1 if the sender leaves out its own, and otherwise 0.
 		more, skip := s.after-s.known, s.known-s.distance
 		send, n := segmentsUpTo(l.cfg, c, -skip, more)
 		err := sendRound(ctx, l, c, s.distance, n, func(payload []byte) (at int) {

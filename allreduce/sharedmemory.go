@@ -21,6 +21,7 @@ type lane struct {
 	release          func() error
 }
 
+// laneLine is the size of a cache line in bytes.
 const laneLine = 64
 
 // laneHead is the number of bytes before the slots of a lane.

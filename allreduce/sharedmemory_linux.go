@@ -12,7 +12,8 @@ import (
 // laneSeals keep both sides from changing the size of a lane, so that no access can fail.
 const laneSeals = unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
 
-// newLane makes a lane in an anonymous file. It takes memory as slots are first used.
+// newLane makes a lane in an anonymous file. A lane is memory that two processes share, in which one leaves frames for the other,
+// one in each slot. It takes memory as slots are first used.
 func newLane(slots, slotBytes int) (*lane, error) {
 	fd, err := unix.MemfdCreate("metrix-ring", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {

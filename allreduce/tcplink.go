@@ -112,6 +112,7 @@ func (l *link) read(p *pool) error {
 		if _, err := io.ReadFull(in[0], header[:]); err != nil {
 			return err
 		}
+		// This reads header.Size, which is followed by two checksums of 4 bytes.
 		n := headerBytes + int(binary.LittleEndian.Uint32(header[headerBytes-12:]))
 		if n > p.size {
 			return fmt.Errorf("a frame of %d bytes exceeds the negotiated limit of %d", n, p.size)

@@ -94,6 +94,7 @@ func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
 		}
 		wait := a.backoffs.wait(runHostOf(cmd.Run, *cmd.Member), time.Now())
 		if wait > 0 && r.Phase == api.Running && r.index(cmd.Member.Worker) < 0 {
+			// CodeNotLeader makes the client retry. With Wait, it asks this same node again, at a slower pace.
 			reply = refuse(api.Errorf(api.CodeNotLeader, "worker %s may join run %s in %v; 'metrix status' says why", cmd.Member.Worker, cmd.Run, wait.Round(time.Second)))
 			reply.Wait, final = true, true
 		}
@@ -107,6 +108,8 @@ func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
 func (a *admission) reviewRegroup(cmd Command) {
 	now := time.Now()
 	var ring []api.Member
+	// waits maps each waiting worker to the worker that it waits for, from which paces computes the blame. The worker that asks
+	// for the regroup counts as waiting for itself, unless it is rank 0.
 	waits := map[string]string{}
 	a.fsm.look(cmd.Run, func(r *record) {
 		if i := r.index(cmd.Worker); i < 0 || r.Phase != api.Running || r.Generation != cmd.Generation {
@@ -128,6 +131,7 @@ func (a *admission) reviewRegroup(cmd Command) {
 	if len(ring) < 2 {
 		return
 	}
+	// A host is on trial from its exclusion until its backoff is forgiven. trials lists the workers of such hosts.
 	failed, enough := a.paces.breaks(cmd.Run, cmd.Generation, waits, now)
 	var all, trials []string
 	for _, m := range ring {

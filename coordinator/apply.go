@@ -9,7 +9,8 @@ import (
 
 // The methods in this file apply the commands that concern one run. Each leaves the record unchanged if it rejects the command,
 // and raises the revision if it makes a new plan. Commit and score make no plan, since workers need not hear of them.
-// The argument count is the command's sequence number (State.count).
+// The argument count is the command's sequence number (State.count). They make a plan with settle, whose second argument
+// forces a new generation even if the ranks and shards stay the same.
 
 // recreate applies a create command to a run that exists. With Spec.Resume it may replace the recipe, lower MinWorkers, or
 // reopen a run that is over.
@@ -46,6 +47,7 @@ func (r *record) join(cmd Command, count uint64) *api.Error {
 	if r.Phase.Over() {
 		return r.over("create it again with resume before joining")
 	}
+	// The basis is all that determines a worker's results besides the recipe. It is stored once for the run, not with each member.
 	if err := cmd.Member.Basis.Admit(cmd.Member.Worker, r.Basis); err != nil {
 		return err
 	}

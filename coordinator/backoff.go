@@ -85,7 +85,8 @@ func (h *absence) begin(worker, reason string, base time.Duration, now time.Time
 	return wait
 }
 
-// forgiven reports whether a host has been in the run for as long as it had to wait, and a while more.
+// forgiven reports whether a host's last wait ended longer ago than that wait's length plus grace. Its record is then
+// deleted, so that its next wait is the shortest again.
 func (h *absence) forgiven(now time.Time) bool { return now.Sub(h.until) > h.until.Sub(h.last)+grace }
 
 // wait returns how long a host still has to wait.

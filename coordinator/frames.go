@@ -7,7 +7,8 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
-// releasedFrames is the frame version of workers that report none. Frames are the messages that workers send to each other.
+// releasedFrames is the frame version of workers from before the version was reported, which leave it at 0. Frames are the
+// messages that workers send to each other.
 const releasedFrames = 7
 
 // checkFrameVersion rejects a worker whose frames the current members could not read. Former members do not count, so that a

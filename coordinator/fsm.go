@@ -114,6 +114,7 @@ func (f *fsm) idle(newcomer run.ID) (id run.ID) {
 	return id
 }
 
+// members returns the lease of every member of every run.
 func (f *fsm) members() []api.Lease {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -19,6 +19,8 @@ func (s *service) command(data []byte) api.Reply {
 	if reply, final := s.admission.review(cmd); final {
 		return reply
 	}
+	// A worker that leaves soon after joining makes its host wait before it may join again. That has to be decided while the worker
+	// is still a member, and takes effect only if the leave is committed.
 	startBackoff := func() {}
 	if cmd.Op == api.OpLeave {
 		startBackoff = s.admission.prepareBackoff([]api.Lease{{Run: cmd.Run, Worker: cmd.Worker}}, time.Now())
@@ -63,6 +65,7 @@ func (s *service) query(data []byte) api.Reply {
 	return refuse(api.Errorf(api.CodeInvalid, "%.40q is not a question: ask for %s or %s", q.What, api.AskSpec, api.AskStatus))
 }
 
+// refuse returns a reply that carries err. An error that is no api.Error gets CodeInvalid.
 func refuse(err error) api.Reply {
 	var refusal *api.Error
 	if !errors.As(err, &refusal) {

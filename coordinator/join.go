@@ -64,7 +64,8 @@ func (m *membership) caughtUp(index uint64) bool {
 	return err == nil && slices.Contains(ids, m.cfg.ID) && m.consensus.raft.LastIndex() >= index
 }
 
-// tryJoin asks the leader for admission, or creates the group. It returns the last entry that the leader had applied before.
+// tryJoin asks the leader for admission, or creates the group. It returns the index of the last entry that the leader had
+// applied before the request. This node has caught up once its log reaches that index.
 func (m *membership) tryJoin() (last uint64, err error) {
 	answers, err := m.discoverLeader()
 	if err != nil {
@@ -127,6 +128,7 @@ func (m *membership) bootstrap() error {
 
 // requestJoin takes the steps of joining, listed at the top of this file, that are still to do.
 func (m *membership) requestJoin(leader string) error {
+	// admitted opens the raft port. A request without Open is step 1, and a request with Open is step 3.
 	if !m.admitted.Load() {
 		if err := m.askLeader(leader, api.Admission{Node: m.cfg.ID}); err != nil {
 			return err

@@ -75,6 +75,7 @@ func (l *leases) age(lease api.Lease, now time.Time) time.Duration {
 func (l *leases) lapsed(members []api.Lease, now time.Time) []api.Lease {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// The leader calls lapsed several times per lease, so such a gap means that it was not running, and has missed beats.
 	if now.Sub(l.checked) > l.length/2 {
 		l.begin(now)
 	}

@@ -40,6 +40,7 @@ func inspect(path string, snapshot uint64) (err error) {
 	if err == nil {
 		err = checkContents(path, snapshot)
 	}
+	// A lock that another process holds, or an error of the operating system, says nothing about the log's contents.
 	if err == nil || errors.Is(err, bolterrors.ErrTimeout) || errors.As(err, new(syscall.Errno)) {
 		return err
 	}
@@ -62,6 +63,7 @@ func checkContents(path string, snapshot uint64) error {
 	term, err := bolt.GetUint64([]byte(currentTerm))
 	joining, _ := bolt.Get([]byte(joiningAs)) // The key is missing unless the node has joined.
 	begun := last > 0 || snapshot > 0
+	// Only a joining node has a term above 1 before its first entry. Any other such log has lost its entries.
 	switch {
 	case begun && err != nil:
 		return fmt.Errorf("%s: %w", currentTerm, err)

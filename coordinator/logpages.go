@@ -29,7 +29,8 @@ const (
 	freeListPage = 0x10
 	bucketFlag   = 0x01
 	longFreeList = 0xFFFF // a count which says that the first element is the count
-	deepestTree  = 32
+	// deepestTree bounds the depth of the recursion; a deeper tree counts as damaged.
+	deepestTree = 32
 )
 
 // checkPages finds the damage on which bbolt would hang or panic, now or at a later write.

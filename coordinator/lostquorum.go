@@ -35,6 +35,7 @@ func (m *membership) mustRescue(answers map[string]api.Hello) bool {
 			return false
 		case hello.Empty:
 			empty++
+		// Of two logs of equal length, the lower id wins. A node of version 1 does not send Last, so its log may be longer.
 		case id != m.cfg.ID && (hello.Last > own || hello.Last == own && id < m.cfg.ID || hello.Version < 2):
 			return false
 		}

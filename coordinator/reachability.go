@@ -93,6 +93,7 @@ func (m *membership) inMinority(answers []api.Hello, ids []string) bool {
 // either. The group with the longer log stays, as it has more to lose.
 func (m *membership) checkNameConflict(answers []api.Hello) error {
 	for _, hello := range answers {
+		// other is a node of a group to which this node does not belong. twin is a second process with this node's id.
 		other := hello.ID != m.cfg.ID && !slices.Contains(hello.Nodes, m.cfg.ID)
 		twin := hello.ID == m.cfg.ID && hello.Instance != m.instance
 		if !hello.Leading || !other && !twin {

@@ -13,6 +13,9 @@ import (
 
 // change adds or removes a node at the request of that node or of an operator. Only the leadership loop calls it, one
 // request at a time, so that a retry cannot overtake the original.
+//
+// An operator's request has Address, which invites a node, or Remove. A node without a log asks for itself twice: first without
+// Open, while its raft port is closed, to have any old membership removed, and then with Open, to be added as a voter.
 func (m *membership) change(data []byte) api.Reply {
 	a, err := api.Decode[api.Admission](data)
 	if err == nil && m.consensus.stream == nil {

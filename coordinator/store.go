@@ -57,7 +57,8 @@ func openStore(dir string, others bool, writes *diskwatch.Watch, logger hclog.Lo
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return nil, fmt.Errorf("coordinator: data directory: %w", err)
 	}
-	if err := files.Unshare(filepath.Join(dir, logFile)); err != nil { // bolt writes in place
+	// bolt writes in place, so a log that is a link to another file is first replaced by a copy.
+	if err := files.Unshare(filepath.Join(dir, logFile)); err != nil {
 		return nil, fmt.Errorf("coordinator: copy the linked log in %s: %w", dir, err)
 	}
 	lostLog, err := mend(dir, others, logger)

@@ -90,6 +90,8 @@ var scratches = sync.Pool{New: func() any { return new(codec.Scratch) }}
 func (c *Cache) useOnce(i int, t *Transform, r random.Rand, do func(raster.Pixels)) error {
 	s := scratches.Get().(*codec.Scratch)
 	defer scratches.Put(s)
+	// Decoding can stop below the crop, but damage then goes unnoticed. So it stops early only for a file that has been decoded
+	// whole before.
 	if s.Rows, s.Intact = nil, c.intact[i].Load(); s.Intact {
 		s.Rows = func(w, h int) int { return t.trainingView(w, h, new(r)).area.Max.Y }
 	}

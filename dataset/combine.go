@@ -44,7 +44,8 @@ const (
 	partRest       = "rest"
 )
 
-// combine merges sets that Set.whole has returned into one. The result reads their files, so they must stay open.
+// combine merges sets that Set.whole has returned into one. The result reads their files, so they must stay open. names has the
+// name of each set, and note receives remarks for the user. The result is Halved, that is without given splits, only if all sets are.
 func combine(names []string, sets []*Set, note func(format string, args ...any)) (*Set, error) {
 	c := &combination{splits: map[string][]rows.Row{}, rows: map[string]pass{}}
 	c.set = &Set{Name: strings.Join(names, "+"), Layout: LayoutTable, Halved: true, datasets: names}
@@ -93,11 +94,13 @@ func (s *Set) testsKnownClasses() bool {
 // add adds the rows of dataset k.
 func (c *combination) add(k int, name string, s *Set) {
 	first := c.last
-	after := func(offset, n int) int { return min(n, 1) * (offset + n) } // 0 means none, and is not offset
+	// after continues a numbering from offset. 0 means none, and is not offset.
+	after := func(offset, n int) int { return min(n, 1) * (offset + n) }
 	folders := map[*Split]string{}
 	for i, folder := range s.folders() {
 		folders[s.splits()[i]] = cmp.Or(folder, []string{rows.PartTrain, rows.PartTest, ""}[i]) // The splits of an older pack can have the same paths.
 	}
+	// The rows of a dataset keep the order of their lines. listed is its last line, and rows without a line are numbered after it.
 	listed := 0
 	for _, row := range s.rows() {
 		listed = max(listed, row.line())
@@ -128,6 +131,7 @@ func (c *combination) add(k int, name string, s *Set) {
 			Episode: max(c.last.Episode, it.Episode), Line: max(c.last.Line, it.Line),
 		}
 	}
+	// Set.Corrections looks for WebP images itself, and would otherwise name that correction twice.
 	c.set.corrected = append(c.set.corrected, slices.DeleteFunc(slices.Clone(s.corrected), func(name string) bool { return name == "WebP" })...)
 }
 

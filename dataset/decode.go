@@ -66,7 +66,8 @@ func (s *Split) Eval(dst []float32, i int, t *Transform) error {
 	return s.view(i, func(p raster.Pixels) { t.eval(dst, p) })
 }
 
-// decodeFile returns image i as it is delivered, and the bytes of its file if they are stored.
+// decodeFile returns image i as it is delivered, and the bytes of its file if they are stored. Unlike Decode, it never replaces a
+// broken image. During training, it refuses a file that has changed since the run began (see Files).
 func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data []byte, err error) {
 	if i < 0 || i >= len(s.Images) {
 		return nil, nil, errprefix.Dataset.Errorf("decode image %d: the split has images 0 to %d", i, len(s.Images)-1)
@@ -117,6 +118,7 @@ func (d *decoder) decode(data []byte) (img *image.RGBA, err error) {
 	return codec.Upright(fit(img, d.delivery.Store), orientation), nil // Rotating last moves the fewest pixels.
 }
 
+// orientation returns the EXIF orientation to apply to a file. It is 1, which means upright, if rotation is off.
 func (d *decoder) orientation(data []byte) int {
 	if d.delivery.ExifRotation != RotationOn {
 		return 1

@@ -90,6 +90,7 @@ func (d Delivery) decoder(layout string) (out decoder, err error) {
 func (s *Set) With(d Delivery) (*Set, error) {
 	if made, packed := s.Packed(); packed {
 		asked := d.of(s.packedAs)
+		// The decoders differ only for JPEG files, so a pack without any can stand for both.
 		if asked.Decoder != made.Decoder && !s.mayHaveJPEG() {
 			asked.Decoder = made.Decoder
 		}

@@ -17,6 +17,7 @@ const faintDark = "nearly black, as 16-bit files with at most 14 bits in use; sc
 // faint returns faintDark if img, the decoded pixels of a file, is a faint image, and "" otherwise. read returns the bytes of the
 // file, and is only called for images that are dark all over.
 func faint(img *image.RGBA, read func() ([]byte, error)) string {
+	// A 16-bit value with at most 14 bits in use is below this after it is reduced to 8 bits.
 	const darkest = 1 << (14 - 8)
 	for px := img.Pix; len(px) > 0; px = px[4:] {
 		if max(px[0], px[1], px[2]) >= darkest {

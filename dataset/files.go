@@ -33,7 +33,8 @@ type Files struct {
 	parts [2]*splitFiles // files of the training and the test split
 }
 
-// splitFiles has the metadata and the content hashes of the files of one split.
+// splitFiles has the metadata and the content hashes of the files of one split. A mark is the metadata of a file: its size, its
+// times of modification and change, and its inode.
 type splitFiles struct {
 	split *Split
 	marks []listing.Mark  // metadata of each file at the last Refresh; nil for a pack
@@ -58,6 +59,7 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 	for _, p := range c.parts {
 		p.split.files = p
 		tree, mutable := p.split.source().(fileTree)
+		// If ctx has a table of known file hashes, the files are looked up in it, so that they need not be read again.
 		if hashes := filehash.From(ctx); mutable && hashes != nil {
 			tree.hashes = cmp.Or(tree.hashes, new(atomic.Pointer[filehash.Table]))
 			tree.hashes.Store(hashes)
@@ -239,8 +241,8 @@ func (s *Split) Sum(i int) (string, error) {
 	return sum, err
 }
 
-// Stamp is Sum without regard to the background of a transparent image. It is part of the plans of stored indexes, so its text
-// must never change.
+// Stamp is Sum without regard to the background of a transparent image. It is part of the plans of stored indexes of embeddings,
+// so its text must never change.
 func (s *Split) Stamp(i int) (string, error) {
 	sum, err := s.source().sum(s, i)
 	if err != nil {

@@ -34,11 +34,13 @@ func (s *Set) MayHaveImagesOnBlack() bool {
 	}
 	images := s.rows()
 	namedOpaque := func(im imageRef) bool { return codec.HasOpaqueName(im.image().Path) }
+	// The images whose extensions allow transparency are read first. The others follow, since an extension may be wrong.
 	likely := slices.DeleteFunc(slices.Clone(images), namedOpaque)
 	misnamed := slices.DeleteFunc(images, func(im imageRef) bool { return !namedOpaque(im) })
 	var bytes int64
 	for k, im := range slices.Concat(likely, misnamed) {
 		if k == mostImages || bytes > mostBytes {
+			// The limit is reached. Any unread image whose extension allows transparency may be on black.
 			return k < len(likely)
 		}
 		if im.split.MayBeOnBlack(im.index) {

@@ -9,6 +9,7 @@ import (
 // then be selected without the test classes of s. The held-out classes are spread evenly over the order of the classes. If s has
 // validation classes, those are held out, and share must be 0. The result shares the files of s, and its Close closes them.
 func (s *Set) HoldOut(share float64) (*Set, error) {
+	// A class is held out if the running total, share for each class, reaches another whole number with it.
 	held := func(class int) bool { return int(float64(class+1)*share) > int(float64(class)*share) }
 	if s.Validates() {
 		if share > 0 {

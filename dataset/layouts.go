@@ -42,6 +42,8 @@ func registered() (all []layouts.Indexed) {
 	return all
 }
 
+// openRegistered opens the set at root with a layout that Register has added. The set reads its images through the file tree of o,
+// and v completes it for training, embedding or packing.
 func openRegistered(l Layout, root string, o layouts.Reader, v viewer) (*Set, error) {
 	set, err := l.Open(root)
 	if err != nil {

@@ -46,7 +46,7 @@ func (s *Set) Notes() []string {
 	return notes
 }
 
-// NotesWith returns those of Notes that have a code.
+// NotesWith returns the notes that have the given code.
 func (s *Set) NotesWith(code event.Code) []string {
 	notes := s.notes.With(code)
 	for i, note := range notes {

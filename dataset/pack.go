@@ -79,6 +79,7 @@ type rawPack struct {
 // when they are used. Close releases the files.
 func OpenPack(path string) (*Set, error) { return openPack(path, trainingView) }
 
+// openPack is OpenPack for any use: v completes the set for training, embedding or packing, or refuses it.
 func openPack(path string, v viewer) (*Set, error) {
 	set, err := openPackFiles(path)
 	if err != nil {
@@ -90,6 +91,7 @@ func openPack(path string, v viewer) (*Set, error) {
 	return set, nil
 }
 
+// openPackFiles reads the index of a pack, and opens the files of its images. Its errors say how to repair the pack.
 func openPackFiles(path string) (*Set, error) {
 	if err := choice.CheckFolder(path); err != nil && !bucket.Is(path) {
 		return nil, err
@@ -180,6 +182,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	end := int64(0)
 	var splits [3]*Split
 	for k, listed := range []packSplit{x.Train, x.Test, x.rest} {
+		// The rest, which is the third split, may be empty. So may any split of a pack that is only for embedding.
 		s, err := listed.open(k == 2 || x.Untrainable)
 		if err != nil {
 			return nil, err
@@ -188,6 +191,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		s.origin = origin
 		s.decoder.delivery = x.delivery()
 		for i, pixels := range listed.stored {
+			// Before version 3, all packs were raw, and the index has no offsets: each image follows the one before.
 			if x.Version < packfile.EncodedVersion {
 				pixels.Offset, pixels.Length = end, 0
 			}
@@ -269,7 +273,8 @@ func (s *Set) takeRest(rest *Split) {
 	}
 }
 
-// completeVersion0 derives the validation classes of a pack of version 0 from its paths, and warns of its WebP images.
+// completeVersion0 derives the validation classes of a pack of version 0 from its paths, and warns of its WebP images. That version
+// did not record how many classes validate, which only their folder val shows, and it decoded lossy WebP with too little contrast.
 func (s *Set) completeVersion0(layout string) {
 	train := s.Train.Images
 	folder := func(i int) string { return strings.Split(train[i].Path, "/")[0] }
@@ -338,6 +343,7 @@ func (p *pack) read(s *Split, i int) ([]byte, error) {
 	return stored.data, err
 }
 
+// fetch reads an image for the prefetcher, or for read. fits reports whether there is memory for that many bytes.
 func (p *pack) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) {
 	size := p.size(w.split, w.index)
 	if !fits(size) {

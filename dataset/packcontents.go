@@ -69,7 +69,12 @@ func (c packContents) usable() (packContents, error) {
 }
 
 // writeIndex writes the files of the index, in the lowest format version that suffices, so that earlier releases can read the pack.
-// The pack is complete once the last file is written.
+// The pack is complete once the last file is written. The version decides where the images are listed:
+//
+//   - Versions 1 and 2 are raw packs, and list them in packfile.AboutFile. Version 2 adds cameras, episodes and boxes.
+//   - EncodedVersion lists them as compressed JSON in packfile.ListFile. A large pack gets the binary records too.
+//   - RecordsVersion has only the binary records. It serves packs with rows of neither split, in parts, of several datasets, or
+//     only for embedding.
 func (c packContents) writeIndex(put packfile.PutFile) error {
 	c, err := c.usable()
 	if err != nil {
@@ -81,6 +86,7 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 	x := c.header()
 	rows := set.rows()
 	var summary RowSummary
+	// The user is told of identical images, which are the copies.
 	var copies packfile.CopyCounter
 	for _, k := range set.byLine() {
 		packfile.Summarize(&summary, packfile.Image(rows[k].image()), rows[k].cells())
@@ -143,7 +149,8 @@ func (c packContents) header() packfile.Header {
 	return x
 }
 
-// list writes an index in JSON, with the images of both splits.
+// list writes an index in JSON, with the images of both splits. It writes each object without its closing brace, and then streams
+// the list of images into it.
 func (c packContents) list(out io.Writer, x packfile.Header) error {
 	index, images := &indexWriter{out: out}, c.images
 	index.write("", x, true)

@@ -71,6 +71,7 @@ func readPackIndex(dir string) (*packIndex, error) {
 
 // read decodes one JSON file of the index into x.
 func (x *packIndex) read(dir, name string) error {
+	// The compressed list may grow at most by this factor, which bounds the memory for a damaged file.
 	const maxExpansion = 256
 	src, size, err := openSource(dir, name)
 	if err != nil {

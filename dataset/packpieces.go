@@ -17,7 +17,9 @@ import (
 // packfile.PiecesFile. Earlier releases ignore these files.
 const leastRecordRows = 2048
 
-// PackPieces is a pack whose pieces are ranges of rows, in the order in which their images are stored.
+// PackPieces is a pack whose pieces are ranges of rows, in the order in which their images are stored. A task can read one piece
+// without loading the whole index. packfile.PiecesFile has a summary of all rows and then one stream of records for each piece.
+// The header's field Pieces has the offset at which each piece begins, and last the size of that file.
 type PackPieces struct {
 	*packIndex
 	dir            string
@@ -26,7 +28,7 @@ type PackPieces struct {
 	summary        RowSummary
 }
 
-// openPieces opens the pack as a *piecewisePack. It returns nil for a pack without packfile.PiecesFile.
+// openPieces opens the pack as a *PackPieces. It returns nil for a pack without packfile.PiecesFile, which must be opened as a whole.
 func (x *packIndex) openPieces(dir string) (Pieces, error) {
 	if len(x.Pieces) < 2 || x.Datasets != nil && x.Rules == 0 { // Older combined packs list an image with two roles twice.
 		return nil, nil

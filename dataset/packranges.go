@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// writeInRanges writes a pack whose parts are ranges of its rows. Every task has opened the set.
+// writeInRanges writes a pack whose parts are ranges of its rows. Every task has opened the set. A part is here one file of the
+// pack, and a task one of the processes that write them. trainable is false for a pack that can only be embedded.
 func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable bool, err error) {
 	all, byClass := c.set.rows(), c.storageOrder()
 	order := pick(byClass, slices.Concat(pass(pick(all, byClass)).batches()...)) // Parquet files keep their own order.
@@ -26,7 +27,9 @@ func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable 
 	}
 	write := func(ctx context.Context, part int, out io.Writer) (*packfile.PartIndex, error) {
 		w := newPackWriter(c, pick(all, ranges[part]))
+		// Progress is reported in parts, not in images.
 		w.Progress = nil
+		// All ranges but the last are as long as the first.
 		w.present = present[part*len(ranges[0]):]
 		if err := w.store(ctx, out, span(len(w.rows))); err != nil {
 			return nil, err

@@ -46,6 +46,7 @@ func readRecords(dir, name, sum string, decode func(*record.Reader)) error {
 	return in.err
 }
 
+// decodeRecords reads packfile.RecordsFile: for each of the three splits its classes, its counts, and then its images.
 func (x *packIndex) decodeRecords(r *record.Reader) {
 	// A damaged count must not cause a huge allocation. So the lists grow by at most room images, or by 256 times the number of
 	// images read so far if that is more.
@@ -86,6 +87,8 @@ func (c packedCells) read(splits []*Split) error {
 	return nil
 }
 
+// decodeColumns reads the line number and the other cells of each row of the splits. A row refers to its header, the names of its
+// columns, by a number from 1, or by 0 if it has no cells. The names follow where a number occurs for the first time.
 func decodeColumns(r *record.Reader, splits []*Split) {
 	var headers [][]string
 	for _, s := range splits {

@@ -92,6 +92,7 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	if err := empty(); err != nil { // another command may have been faster
 		return err
 	}
+	// This releases all prefetches that the upload leaves behind.
 	defer w.keepNewest(0)
 	if err := to.PutFrom(ctx, packfile.ImagesFile, w, w.size); err != nil {
 		return err

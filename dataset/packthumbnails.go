@@ -21,6 +21,8 @@ func appendThumbnails(x *packfile.PartIndex, out io.Writer, all []packfile.Thumb
 }
 
 // readThumbnails sets found[k] to the thumbnail of images[k] if the pack has one, and calls done for each thumbnail that it finds.
+// A thumbnail is a tiny copy of an image, which serves to find near-duplicates. A pack in parts has them at the end of each part,
+// and any other pack in packfile.ThumbnailsFile.
 func (p *pack) readThumbnails(ctx context.Context, images pass, found []thumbnail.Thumbnail, done func()) error {
 	ends := slices.Clone(p.parts)
 	for k := 1; k < len(ends); k++ {

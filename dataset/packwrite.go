@@ -139,13 +139,15 @@ type packWriter struct {
 
 	thumbnails []packfile.Thumbnail // thumbnail of each row, set when the row is loaded
 
-	order []int // rows in the order in which they are stored; boxes of one file share its bytes
+	order []int // order has the rows in the order in which they are stored. The boxes of one file share its bytes, and only the first is listed.
+	// size is the number of bytes of images that have been written.
 	size  int64
 	spool *spool // spool is nil if the images are read from the set as they are needed.
 
 	progress sync.Mutex // progress guards loaded and the calls of Progress.
 	loaded   int
 
+	// recent is a ring of the images that an upload has read last, and reloads is its position; see reload.
 	recent  [16]atomic.Pointer[reloaded]
 	reloads atomic.Uint32
 
@@ -263,6 +265,7 @@ func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) erro
 		})
 		for k := 0; k < len(part) && err == nil; k++ {
 			im, shared := &w.images[part[k]], false
+			// The image is unusable, and is left out.
 			if im.Width == 0 {
 				continue
 			}

@@ -46,6 +46,7 @@ func (p pass) batches() [][]int {
 	if len(p) == 0 {
 		return nil
 	}
+	// A set that combines several datasets reads from several sources.
 	if _, combined := p[0].split.origin.(*union); combined {
 		return p.batchesBySource()
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // Pieces is a dataset that tasks read piece by piece, so that neither a task's memory nor its reads grow with the whole.
-// It is a *PackPieces or a *ShardPieces.
+// It is a *PackPieces, whose pieces are ranges of rows, or a *ShardPieces, whose pieces are tar or Parquet files.
 type Pieces interface {
 	// Len is the number of pieces.
 	Len() int

@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/listing"
 )
 
-// Relations reads the camera and the group of an image from its path and its columns, as an index keeps them.
+// Relations reads the camera and the group of an image from its path and its columns, as an index of embeddings keeps them.
 type Relations = layouts.Relations
 
 // Relations returns the Relations for images that were read with r and have the given columns. inNames says that the images had

@@ -143,6 +143,7 @@ func (s *Set) folders() (below [3]string) {
 	if s.Layout == LayoutPack {
 		return s.packedFolders
 	}
+	// CommonFolder works on the paths of images, so each folder is represented by an imaginary file in it.
 	items := []rows.Row{{Path: filepath.Join(listing.Absolute(s.Root), "x")}}
 	for _, split := range s.splits() {
 		items = append(items, rows.Row{Path: filepath.Join(listing.Absolute(split.Root), "x")})

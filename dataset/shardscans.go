@@ -24,7 +24,8 @@ import (
 )
 
 // ShardPieces are tar or Parquet files. Their labels and splits follow only from all of them. So each is scanned first, and then one task
-// opens the dataset from the scans. A scan has the form of a part of a pack, with the visitor's bytes in place of the images.
+// opens the dataset from the scans. To scan a shard is to read it once and pass its images to a ScanVisitor, which may embed them,
+// for example. The scan is the resulting file. It has the form of a part of a pack, with the visitor's bytes in place of the images.
 type ShardPieces struct {
 	*packfile.ShardFolder
 	reading Reading
@@ -91,6 +92,7 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 // Open returns the dataset of all scans.
 func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *parts.Manifest) (out Scanned, err error) {
 	finished := packfile.FinishedParts{Folder: folder, Names: scans.Parts}
+	// true plans the merge of the rows for an index of embeddings, and not for a pack.
 	m, err := s.Prepare(ctx, finished, true)
 	if err != nil {
 		return out, s.Explain(err)
@@ -109,6 +111,7 @@ func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *par
 	out.Written = m.PartBytes()
 	out.Summary = lines.Summary
 	out.Read = func(first, end int) (*Set, error) { return s.readLines(ctx, lines, first, end) }
+	// The empty range gives a set with the layout and the notes, and without rows.
 	out.Set, err = out.Read(0, 0)
 	return out, err
 }
@@ -161,6 +164,7 @@ func (s *ShardPieces) openWhole(ctx context.Context, finished packfile.FinishedP
 	}
 	defer set.tree.Close()
 	auto := Delivery{ExifRotation: RotationAuto}
+	// The scans delivered whole images, rotated as those of a table are. They are of no use if the layout or a box asks for other pixels.
 	if auto.of(set.Layout) != auto.of(LayoutTable) || slices.ContainsFunc(set.rows(), func(r imageRef) bool { return !r.image().Box.Empty() }) {
 		return nil, nil, ErrWhole
 	}

@@ -72,7 +72,7 @@ func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
 	return sum, err
 }
 
-// hash is like sum, but also returns the mark of the file.
+// hash is like sum, but also returns the mark of the file: its size, times and inode, which show whether it has changed.
 func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error) {
 	file, err := t.load(wanted{imageRef{s, i}, true})
 	if file.entry != nil {
@@ -85,6 +85,7 @@ func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error)
 func (t fileTree) load(w wanted) (file fetched, err error) {
 	file, found := t.ahead.Take(w)
 	if !found && w.onlySum {
+		// A file that was prefetched whole gives its hash too.
 		file, found = t.ahead.Take(wanted{imageRef: w.imageRef})
 	}
 	if !found {
@@ -98,7 +99,8 @@ func (t fileTree) load(w wanted) (file fetched, err error) {
 	return file, err
 }
 
-// fetch does all the I/O that an image needs. It leaves hashing and decoding to its consumer.
+// fetch does all the I/O that an image needs. It leaves hashing and decoding to its consumer. fits reports whether there is memory
+// for that many bytes, which limits prefetching.
 func (t fileTree) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) {
 	name := w.split.File(w.index)
 	table, key, mark := t.tableOf(name)

@@ -93,6 +93,7 @@ func Synth(ctx context.Context, dir string, cfg SynthConfig) error {
 	if cfg.TestClasses == 0 {
 		cfg.TestClasses = cfg.Classes
 	}
+	// Each default gets one spelling, so that equal sets have equal manifests.
 	if cfg.Layout == LayoutSOP {
 		cfg.Layout = ""
 	}

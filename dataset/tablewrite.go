@@ -28,6 +28,7 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 	}
 	bad := map[*Split]map[string]bool{set.Train: r.Train.faulty(), set.Test: r.Test.faulty(), set.Rest: r.Rest.faulty()}
 	rows = slices.DeleteFunc(rows, func(row imageRef) bool {
+		// Only the images of neither split have parts of their own.
 		return bad[row.split][row.image().Path] || row.split.parts != nil && row.label() != "" && !row.isLeftOut()
 	})
 	header := newTableHeader(rows)
@@ -69,12 +70,15 @@ type tableHeader struct {
 	others map[string]int // index of each other column, by name
 }
 
+// newTableHeader returns the header for some rows: path, label and split, then the fields of Image that the rows use, and then the
+// other columns of their original table.
 func newTableHeader(rows pass) *tableHeader {
 	h := &tableHeader{own: map[string]int{}, others: map[string]int{}}
 	others := otherNamesOf(rows)
 	some := func(has func(Image) bool) bool {
 		return slices.ContainsFunc(rows, func(row imageRef) bool { return has(row.image()) })
 	}
+	// read says how the other columns would be understood when the table is opened. They come after two columns, hence 2+place below.
 	read := columns.Naming{Label: columns.Label}.Find(slices.Concat([]string{columns.Path, columns.Label}, others), columns.NoColumn)
 	h.addOwn(columns.Path, columns.Label, columns.Split)
 	if some(func(im Image) bool { return im.Camera > 0 || !im.Box.Empty() }) {

@@ -10,7 +10,9 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
-// The thumbnail of an image follows from its file and its box alone. No Delivery changes it, and libjpeg-turbo has no part in it.
+// A thumbnail is a tiny copy of an image, which serves to find near-duplicates. It follows from the file and the box alone. No
+// Delivery changes it, and libjpeg-turbo has no part in it. For a large JPEG file, it is made from the means of the file's
+// 8 x 8 blocks, which need no full decoding.
 
 // leastReduced is the shorter side, in pixels, from which the block means of a JPEG file are fine enough for a thumbnail.
 const leastReduced = 256

@@ -85,6 +85,7 @@ func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
 	colours := augment.DrawTint(r, t.Color)
 	levels := t.levels(colours)
 	if t.Operations > 0 {
+		// RandAugment works on values of 0..255, and applies the levels afterwards.
 		t.resize(dst, src, v, &asBytes)
 		augment.RandAugment(dst, t.Bounds(), r, t.Operations, t.Magnitude, levels)
 	} else {

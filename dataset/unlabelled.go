@@ -21,7 +21,8 @@ type unlabelledRows struct {
 	used        bool // whether Set.WithUnlabelled has added the rows to Train
 }
 
-// note returns a note that counts the unlabelled rows, or "" if there are none.
+// note returns a note that counts the unlabelled rows, or "" if there are none. semi.unlabelled is the key of a recipe that makes a
+// run train on them. A catalogue, a set of mostly small classes, also uses them when the run searches for the best head.
 func (u unlabelledRows) note(isCatalogue bool) string {
 	if u.count == 0 {
 		return ""
@@ -58,6 +59,7 @@ func (s *Set) WithUnlabelled() *Set {
 	out.Test = &test
 	out.unlabelled.used = true
 	if s.from == nil {
+		// Set.Place counts on from the end of Train, which grows here. So the test images record their places in the pool first.
 		out.from = s
 		test.places = make([]int, len(test.Images))
 		for i := range test.places {

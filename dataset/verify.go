@@ -125,6 +125,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 		r.Notes = slices.Concat(r.Notes, faintNotes(s, where, checks), boxNotes(s, where, checks))
 		for i, im := range s.Images {
 			sum := checks[i].sum
+			// A combined set lists some images both as a query and in the gallery. These twins are no duplicates, so only one entry counts.
 			if sum == "" || s == set.Test && i < s.QueryImages && element(twins, i) == rows.PartTest {
 				continue
 			}

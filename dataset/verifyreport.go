@@ -77,7 +77,7 @@ func hasNoLabels(train, test []string) bool {
 	return !slices.ContainsFunc(slices.Concat(train, test), func(name string) bool { return name != "" })
 }
 
-// noSplits heads the text of a Halved set, whose Train and Test only the halves protocol uses.
+// noSplits heads the text of a Halved set: one without given splits, whose Train and Test are merely the halves of its classes.
 const noSplits = "no given splits"
 
 // describeWhole gives findings a heading, so that they do not seem to be those of the last split.

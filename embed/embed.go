@@ -41,6 +41,7 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A pretrained model without a run gets the precision that a new run of it would have on this machine's CPU.
 	if n.HasNoRun() {
 		devices.UseDefaultPrecision(n.Recipe, "")
 	}

@@ -22,6 +22,7 @@ func checkWeight(weight float64) error {
 	return nil
 }
 
+// knowsPairs reports whether Pairs names a type of mixed pairs. Empty means the default.
 func (c LevelConfig) knowsPairs() bool {
 	return slices.Contains([]string{"", "positive_negative", "anchor_negative", "both", "same_class"}, c.Pairs)
 }
@@ -106,6 +107,7 @@ func (m Mix) checkLevel() error {
 	return errprefix.Metrix.Errorf("the mix has a weight, and the level %q; it must be input, feature or embed. DrawMix makes the mix of a step", m.Level)
 }
 
+// checkPairs refuses a type of pairs that the form cannot mix at the mix's level.
 func (m Mix) checkPairs(f *Form) error {
 	switch {
 	case m.Pairs < PositiveNegative || m.Pairs > SameClass:

@@ -13,6 +13,9 @@ import "github.com/metrixml/metrix/internal/numeric/classorder"
 //	                   mixed columns are N, or N+M where memory rows are mixed too
 //	second  R x mixed  (1 - lambda) / |mix(p, n)|
 //	lambda  R x mixed, or one row for all where lambda is drawn per step
+//
+// The layout (layout.go) sorts the candidates by class, and a column is a position in that order. A run, or span, is a range of
+// adjacent columns. The type group is one class, and is unrelated to the groups of negatives.
 type evaluation struct {
 	layout
 	form *Form
@@ -66,12 +69,14 @@ type scratch struct {
 	seenInGroup        []span // N(a) within a group of negatives
 	hardest            []hit
 	counts             [4]int // numbers of strictly positive terms: clean +, clean -, mixed +, mixed -
-	list, slope        []float64
-	listY              []float32
-	between            []float64
-	dSelf              float64   // dLoss/ds(a, a), see Neighbors
-	byRow              []float64 // gradient with respect to an anchor's row
-	used               []int32   // the mixed rows that the current anchor uses
+	// list and listY are the similarities and labels of all mixes of an anchor, for a Listwise, and slope is their gradient.
+	list, slope []float64
+	listY       []float32
+	// between backs the result of Neighbors.Between.
+	between []float64
+	dSelf   float64   // dLoss/ds(a, a), see Neighbors
+	byRow   []float64 // gradient with respect to an anchor's row
+	used    []int32   // the mixed rows that the current anchor uses
 }
 
 // view is what one anchor sees: its row of similarities, P(a) and N(a) as runs of its columns.
@@ -98,6 +103,7 @@ func (e *worker) viewOf(g group, i int) view {
 		p = addSpan(p, g.lo, g.hi)
 	}
 	q = addSpan(addSpan(q, 0, g.lo), g.hi, n)
+	// The memory rows follow the n candidates. Those of the anchor's class are positives, and the rest negatives.
 	at := n
 	for _, r := range e.runs[g.m0:g.m1] {
 		q = addSpan(q, at, n+r.lo)
@@ -156,6 +162,7 @@ func (e *worker) evaluateGroup(g group) {
 		default:
 			e.cleanTerms[i] = e.cleanTerm(v, 1)
 		}
+		// The mixed term is computed from rows that went through the network if there are any, and otherwise from similarities alone.
 		switch {
 		case e.mix.Weight == 0:
 		case e.mix.Rows != nil:
@@ -178,6 +185,8 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	p := pack(e.s, v.h, v.positives)
 	n := pack(e.s[len(p):], v.h, v.negatives)
 	y := e.labels(len(p), len(n))
+	// kept has the least and greatest similarity of the positives and of the negatives that the miner keeps. It drops a pair by
+	// changing its label in y to one without weight.
 	kept := e.mine(p, n, y)
 	others, yOthers := n, y[len(p):]
 	if f.AllInDenominator {

@@ -14,6 +14,7 @@ const (
 )
 
 // multiply adds a b to dst. a is dst.rows x b.rows.
+// A task is a block of dst. The blocks are made narrower until every thread has one.
 func (t *team) multiply(dst matrix, a strided, b selection) {
 	if dst.rows == 0 || b.rows == 0 {
 		return
@@ -117,6 +118,7 @@ func (w *buffers) addTiles(dst matrix, a strided, panels []float32, inner int) {
 	}
 }
 
+// addTile runs the micro-kernel on tileRows rows of a, whose elements are step apart.
 func (w *buffers) addTile(dst matrix, a *[tileRows][]float32, step int, panels []float32, inner int) {
 	if w.fused {
 		fusedTile(dst.data, dst.stride, a, step, panels, inner)

@@ -5,8 +5,9 @@ import "slices"
 // hit is a negative with its similarity to the anchor.
 type hit struct {
 	similarity float32
-	position   int
-	index      int // index in the batch, which decides ties
+	// position is the negative's column in the anchor's row of similarities, where candidates are sorted by class.
+	position int
+	index    int // index in the batch, which decides ties
 }
 
 // easier reports whether a is dropped before b: less similar, or as similar and later in the batch.

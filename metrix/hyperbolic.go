@@ -11,7 +11,8 @@ import (
 // on the sphere from the start.
 func ntXentHyperbolic() Row {
 	return Row{
-		Name:       "nt_xent_hyperbolic",
+		Name: "nt_xent_hyperbolic",
+		// A constant is its name, its default, and its least and greatest value.
 		Constants:  []Constant{positive("temperature", 0.2), {"curvature", 0.1, 1e-6, 100}, {"radius", 2.3, 1e-3, 100}},
 		Reductions: []Reduction{MeanOverTerms, MeanOverAnchors, MeanOverNonZero},
 		Build: func(f *Form, c map[string]float64) {
@@ -29,6 +30,7 @@ func nearness(c, r float64) Scalar {
 	q := math.Tanh(root*r) * math.Tanh(root*r)
 	q = min(q, 1-2e-3) // the same distance from the boundary as the authors keep
 	return func(s float64) (y, dy float64) {
+		// The distance of equal rows is 0, and has no derivative.
 		if 2-2*s < coincident {
 			return 0, 0
 		}

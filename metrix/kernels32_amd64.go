@@ -1,6 +1,7 @@
 package metrix
 
-// The assembly checks no bounds, and needs counts above 0 that are multiples of 8, or of dotLanes for dot32AVX2.
+// The assembly checks no bounds, and needs counts above 0 that are multiples of 8, or of dotLanes for dot32AVX2. Each Go function
+// gives it the whole vectors, and the rest to the loop of the same name with the suffix Plain, which kernels32.go documents.
 
 //go:noescape
 func dot32AVX2(x, y *float32, n int) float32

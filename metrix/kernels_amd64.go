@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// The assembly checks no bounds, and needs counts above 0 that are multiples of its vector length.
+// The assembly checks no bounds, and needs counts above 0 that are multiples of its vector length. Each Go function checks the bounds,
+// gives it the whole vectors, and leaves the rest to the portable loop with the suffix Plain, which kernels.go documents.
 
 //go:noescape
 func spreadAVX2(dst *float32, stride int, src, next *float32, n int)
@@ -137,6 +138,7 @@ func radials(x, dy *quad, scale *[4]float64) (sums [4]float64) {
 // another version of Go.
 var vectorExp = cpu.X86.HasAVX2 && cpu.X86.HasFMA && expAgrees()
 
+// expAgrees compares the two on a sample of arguments.
 func expAgrees() bool {
 	want := make([]float64, 256)
 	for i := range want {
@@ -148,6 +150,7 @@ func expAgrees() bool {
 	return slices.Equal(want, got)
 }
 
+// exp replaces every element by its exponential. Where expAVX2 stops early, math.Exp takes the next 8 elements.
 func exp(x []float64) {
 	for vectorExp && len(x) >= 8 {
 		x = x[expAVX2(&x[0], len(x)&^7):]

@@ -2,6 +2,7 @@
 
 package metrix
 
+// tile and the functions below have no assembly here. They are the portable loops, which kernels.go and kernels32.go document.
 func tile(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
 	tilePlain(dst, stride, a, step, panels, inner)
 }

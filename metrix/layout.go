@@ -74,6 +74,7 @@ func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, same boo
 	l.sortCandidates(candidates, touchedGroups)
 	l.sortMemory(memory)
 	l.sortAnchors(anchors, lo, hi, same)
+	// An anchor that is itself a candidate needs a second row of its class to have a positive.
 	own := 0
 	if same {
 		own = 1

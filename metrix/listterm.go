@@ -1,6 +1,8 @@
 package metrix
 
 // cleanList returns the anchor's share of the clean loss of a Listwise and adds its gradient.
+// A Listwise is a loss that takes all similarities of an anchor at once. The view has them as runs of columns, which are packed
+// into one slice for the loss. Its gradient is then unpacked into the same columns.
 func (e *worker) cleanList(v view) float64 {
 	n := e.neighbors(v)
 	scale := e.share * e.cleanBy.positive
@@ -8,6 +10,7 @@ func (e *worker) cleanList(v view) float64 {
 		n.DS = e.c[:len(n.S)]
 		clear(n.DS)
 		e.dSelf = 0
+		// In a Virtual form an anchor can be a mix that is shorter than 1, so its similarity with itself has a gradient too.
 		if e.own && e.form.Virtual {
 			n.dSelf = &e.dSelf
 		}

@@ -11,10 +11,11 @@ import (
 // Loss evaluates one form. It keeps its workspace, O(B^2) floats (or O(C B) with C proxies),
 // between calls and is used by one goroutine at a time.
 type Loss struct {
-	form    Form
-	team    team
-	e       evaluation
-	rows    rows
+	form Form
+	team team
+	e    evaluation
+	rows rows
+	// virtual is the workspace of forms whose mixes join the batch as rows (Form.Virtual).
 	virtual virtual
 	softmax *softmax32 // nil unless the form is evaluated in float32
 }
@@ -88,6 +89,7 @@ func (l *Loss) prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradien
 		if ok {
 			return v, ctx.Err()
 		}
+		// The norm of a proxy is out of range for float32. The general evaluation either copes with it or reports it.
 		evaluate, err := l.prepareGeneral(ctx, b, mix)
 		if err != nil {
 			return v, err
@@ -152,6 +154,8 @@ func (l *Loss) checkRows(b Batch, mix Mix) error {
 }
 
 // evaluate is Evaluate without its checks.
+// It sorts the batch by class, computes the similarities and the factors of the reduction, evaluates the classes in parallel, and
+// takes the gradient from the similarities back to the rows.
 func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	e := &l.e
 	e.form, e.mix, e.lo, e.hi = &l.form, mix, lo, hi
@@ -215,6 +219,7 @@ func (e *evaluation) gradientOf(store *[]float32, rows, columns int) matrix {
 	return m
 }
 
+// claimMixes sizes the matrices first, second and lambda (see evaluation). One lambda for the whole step needs a single row.
 func (e *evaluation) claimMixes() {
 	e.first = claim(&e.firstStore, e.touched, e.mixed)
 	e.second = claim(&e.secondStore, e.touched, e.mixed)

@@ -19,8 +19,10 @@ func laterRows() []Row { return []Row{supAP()} }
 
 // positive declares a constant that is a slope or a temperature. Below 1e-6, a float32 similarity carries no information.
 func positive(name string, value float64) Constant { return Constant{name, value, 1e-6, 1e6} }
-func shift(name string, value float64) Constant    { return Constant{name, value, -10, 10} }
-func flag(name string) Constant                    { return Constant{name, 0, 0, 1} }
+
+// shift declares a constant that is a margin or an offset of similarities, and flag one that is 0 (the default) or 1.
+func shift(name string, value float64) Constant { return Constant{name, value, -10, 10} }
+func flag(name string) Constant                 { return Constant{name, 0, 0, 1} }
 
 // contrastive is row 1: rho+ = m+ - s with m+ = 0, rho- = [s-m]+, sums over pairs, mean over anchors.
 // Averaged over terms, it is the other common variant: rho+ = [m+ - s]+ with m+ = 1, each part averaged
@@ -61,6 +63,7 @@ func contrastiveEuclidean() Row {
 // pairs with miner = 1. The paper's constants suit its own experiments, so recipes get by default the constants with which
 // the loss was first published.
 func multiSimilarity() Row {
+	// A PairSum literal is the term, its slope and shift, the aggregate, and its scale.
 	return Row{
 		Name:      "multi_similarity",
 		Constants: []Constant{positive("beta", 18), positive("gamma", 75), shift("margin", 0.77), flag("miner"), shift("epsilon", 0.1)},

@@ -16,6 +16,7 @@ type marginSoftmax struct {
 //
 // The clean loss has one term, and the mixed loss one for each mix. The sum of the mixed terms grows with the number of classes, so
 // recipes average them.
+// margin is a Constant: its name, its default, and its least and greatest value.
 func softmaxWithMargin(name string, margin Constant, rho func(margin float64) Scalar) Row {
 	return Row{
 		Name:      name,

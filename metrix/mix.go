@@ -179,6 +179,7 @@ func CheckMix(f Form, c MixConfig, images int) error {
 	return nil
 }
 
+// checkPairs refuses a type of pairs, or a level, at which the form cannot be mixed.
 func (f Form) checkPairs(level string, c LevelConfig) error {
 	switch {
 	case f.Virtual && (level != LevelEmbed || c.Pairs != "same_class" || c.Weight != 1):

@@ -42,7 +42,8 @@ type network struct {
 	anchors  matrix    // the anchors' rows: the caller's embeddings, or the unit proxies
 	byMixed  []float32 // the caller's Gradient.Mixed
 	byAnchor []float32 // A x Dim, the gradient with respect to the anchors
-	starts   []int
+	// starts is scratch memory of sort: the group of each mixed row, or -1. A group is one class of the layout.
+	starts []int
 }
 
 // arrange sorts the mixed rows by class. Rows whose two partners are of the same class are of no use, and
@@ -121,6 +122,7 @@ func (w *network) row(e *worker, g group, i int) (used []int32, s []float64, y [
 	a := w.anchors.row(int(index))
 	used = e.used[:0]
 	for _, v := range w.order[g.r0:g.r1] {
+		// With AnchorNegative an anchor uses the rows whose First it is, and otherwise those of the other rows of its class.
 		if w.index && (w.rows.First[v] == index) != e.mixesAnchor(g.class) {
 			continue
 		}

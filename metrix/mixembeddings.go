@@ -15,6 +15,7 @@ const short = 1e-2
 //	s(a, mix(p,n)) = ( lam G[a,p] + (1-lam) G[a,n] ) / sqrt( lam^2 + (1-lam)^2 + 2 lam (1-lam) G[p,n] )
 //
 // The denominator does not depend on the anchor, so it is computed once per pair of the batch.
+// first is lam and second is 1-lam, each divided by it. g is one class, and its partners are the columns that it may be mixed with.
 func (l *Loss) prepareMixes(sc *scratch, g group) {
 	e := &l.e
 	partners := e.partnersOf(sc, g)

@@ -20,6 +20,7 @@ func (f Form) LeastMix() (per string, mixes int) {
 	if f.Listwise != nil && !f.Listwise.Soft {
 		return per, mixes // such a form is never mixed with negatives
 	}
+	// The form is probed with two mixes of the same lambda, and then with a single mix. 0.3 stands for any lambda.
 	if !f.learnsFrom(0.3, 0.3) {
 		per = "pair"
 	}
@@ -48,6 +49,8 @@ func (f Form) checkUse(level string, c LevelConfig, images int) error {
 		return nil
 	}
 	firsts := images // the fewest first rows that the pairs of an anchor can have
+	// The only first row may be the proxy of the anchor's class, or the anchor itself. Otherwise the first rows are the images of the
+	// class, without the anchor if that is one of them.
 	switch {
 	case f.Candidates == Proxy && level == LevelEmbed, !f.UsesProxies() && c.Pairs != "positive_negative":
 		firsts = 1

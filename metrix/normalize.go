@@ -21,6 +21,7 @@ func NormalizeBackward(dst, grad, x []float32, dim int) {
 
 // normalizeBackward is NormalizeBackward where row i of grad belongs to row at(i) of dst and x. scales has the inverse norms of x.
 func normalizeBackward(dst, grad, x matrix, scales []float64, at func(i int) int) {
+	// The kernels take four rows at a time. The last four are filled up with copies of the last row, whose results are not used.
 	for lo := 0; lo < grad.rows; lo += len(quad{}) {
 		var rows, dy quad
 		var scale [len(rows)]float64

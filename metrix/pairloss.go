@@ -107,6 +107,7 @@ func (f Form) PairLoss() (PairLoss, bool) {
 }
 
 // valuesAt evaluates all functions of a form near a similarity.
+// The points are arbitrary. They only have to tell different functions apart.
 func (f Form) valuesAt(s float64) (v [9]float64) {
 	for i, p := range []Part{f.Positive, f.Negative} {
 		v[3*i], _ = p.Rho(s)

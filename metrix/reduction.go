@@ -30,6 +30,7 @@ func (l *Loss) reduce() {
 	if l.form.MeanOverPresent {
 		e.cleanBy.positive, e.mixedBy.positive = ratio(anchors, e.present), ratio(anchors, e.mixing())
 	}
+	// n counts the terms in the order of Factors: clean positive, clean negative, mixed positive, mixed negative.
 	var n [4]int
 	switch l.form.Reduction {
 	case MeanOverAnchors:

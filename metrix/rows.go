@@ -2,14 +2,16 @@ package metrix
 
 import "slices"
 
-// rows is the batch in layout order, read in place.
+// rows is the batch in layout order, read in place. The layout sorts the candidates by class, with the classes of the range's anchors
+// first. The R candidates of those classes are called touched, and N counts all candidates.
 type rows struct {
 	candidates, anchors selection // unit rows; anchors is unused where anchors are candidates
 	memory              matrix    // the caller's Batch.Memory, not a copy
 
-	labels      []int32   // class of each proxy
-	proxies     []float32 // the proxies, normalised to unit length
-	scales      []float64 // 1 / norm of each raw proxy
+	labels  []int32   // class of each proxy
+	proxies []float32 // the proxies, normalised to unit length
+	scales  []float64 // 1 / norm of each raw proxy
+	// anchorIndex has the row of each anchor in the batch, or among the proxies. result backs the result of backwardRows.
 	anchorIndex []int
 	result      []float32
 }

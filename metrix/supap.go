@@ -4,7 +4,8 @@ package metrix
 // Precision for Image Retrieval", NeurIPS 2021). Its defaults are those of the authors' configuration.
 func supAP() Row {
 	return Row{
-		Name:      "sup_ap",
+		Name: "sup_ap",
+		// A constant is its name, its default, and its least and greatest value.
 		Constants: []Constant{positive("temperature", 0.01), {"rho", 100, 0, 1e6}, {"delta", 0.05, 0, 2}, {"offset", 1.44, 0, 1e6}},
 		Build: func(f *Form, c map[string]float64) {
 			f.Listwise = boundedPrecision(stepFromAbove(c["temperature"], c["rho"], c["delta"], c["offset"]))

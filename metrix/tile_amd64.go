@@ -16,6 +16,8 @@ func fusedTileAVX2(dst *float32, stride int, a *[tileRows][]float32, step int, p
 //go:noescape
 func fusedTileAVX512(dst *float32, stride int, a *[tileRows][]float32, step int, panels *float32, inner, count int)
 
+// tile is the micro-kernel of the matrix products: it adds to tileRows rows of dst the products of the rows a with panels, each of
+// which holds inner x lanes floats of the other operand. It gives the same bits as tilePlain, which has the formula.
 func tile(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
 	if len(panels) == 0 || !cpu.X86.HasAVX2 {
 		tilePlain(dst, stride, a, step, panels, inner)
@@ -30,6 +32,7 @@ func tile(dst []float32, stride int, a *[tileRows][]float32, step int, panels []
 	}
 }
 
+// fusedTile is tile with one rounding for each multiply-add.
 func fusedTile(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
 	if len(panels) == 0 || !cpu.X86.HasAVX2 || !cpu.X86.HasFMA {
 		fusedTilePlain(dst, stride, a, step, panels, inner)

@@ -18,10 +18,11 @@ type builder struct {
 	seen            map[string]bool
 	numParams       int
 	numBuffers      int
-	drops           []float64
-	external        bool
-	tokens          bool
-	err             error // the first error in laying out a parameter or buffer
+	// drops, external and tokens become the fields Drops, External and Tokens of the Network.
+	drops    []float64
+	external bool
+	tokens   bool
+	err      error // the first error in laying out a parameter or buffer
 }
 
 // Assemble makes a network of layers: it checks every layer against its input shape, lays the
@@ -76,7 +77,7 @@ func (b *builder) layer(l Layer, in Shape) (Shape, error) {
 	return out, nil
 }
 
-// param appends one parameter; the dimensions are at least 1.
+// param appends one parameter; the dimensions are at least 1. start is its initialisation, and decay says that weight decay applies.
 func (b *builder) param(name string, start Start, decay bool, shape ...int) Ref {
 	size := b.name(name, shape)
 	if b.numParams+size > maxFloats {
@@ -89,6 +90,7 @@ func (b *builder) param(name string, start Start, decay bool, shape ...int) Ref 
 	return Ref(len(b.params) - 1)
 }
 
+// buffer appends a vector that is state of the network but is not trained, such as a running mean.
 func (b *builder) buffer(name string, start Start, size int) Ref {
 	b.name(name, []int{size})
 	b.buffers = append(b.buffers, Param{

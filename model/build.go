@@ -234,6 +234,7 @@ func Build(spec Spec) (*Network, error) {
 	spec = spec.withDefaults()
 	layers, _ := spec.layers()
 	backbone, rest, head := layers, []Layer(nil), spec.head()
+	// The cut decides where the backbone ends. With InnerBlocks the backbone includes the pooling, so the head loses it.
 	switch {
 	case spec.InnerBlocks:
 		backbone, head = spec.innerBackbone(), head[len(spec.pool()):]
@@ -278,6 +279,7 @@ func Heads() []string {
 	return []string{"linear", "none", "residual", "norm_linear", "plain_norm", "plain_norm_linear"}
 }
 
+// keepsFeatures reports whether the head gives an embedding as long as the pooled features.
 func (s Spec) keepsFeatures() bool {
 	return s.Head == "none" || s.Head == "residual" || s.Head == "plain_norm"
 }
@@ -342,6 +344,7 @@ func (s Spec) before() int {
 }
 
 // head returns the layers that follow the last layer of the architecture, beginning with the pooling.
+// EmbeddingHead(...)[1:] is the linear layer and the L2 norm, without that head's own pooling.
 func (s Spec) head() []Layer {
 	pooled := s.Pooled()
 	plainNorm := &LayerNorm{Name: "embedding_norm", Channels: pooled, Eps: NormEps, Plain: true} // with PyTorch's epsilon
@@ -382,7 +385,7 @@ func EmbeddingHead(channels, dim int) []Layer {
 	}
 }
 
-// normLayer makes the norm a spec asks for.
+// normLayer makes the norm a spec asks for. groups is the number of groups of a group norm; a batch norm ignores it.
 func (s Spec) normLayer(name string, channels, groups int) Layer {
 	if s.Norm == "batch" {
 		return &BatchNorm{Name: name, Channels: channels}

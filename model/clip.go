@@ -7,6 +7,7 @@ package model
 //	class token, proj    Width -> project
 //
 // OpenAI trained it with QuickGELU, and most others with the exact GELU. The weights do not show which was used.
+// patch is the side of a patch in pixels, and width the published width. If Spec.Width differs, project is scaled in proportion.
 func clip(name string, patch, blocks, width, project int, gelu GELU) Architecture {
 	pool := func(s Spec, channels int) []Layer {
 		return []Layer{&PoolTokens{Class: true}, &Linear{Name: "proj", In: channels, Out: project * channels / width, Each: true}}

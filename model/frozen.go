@@ -15,6 +15,7 @@ func (n *Network) Freeze(frozen func(Param) bool) *Network {
 	return &out
 }
 
+// freeze marks the running statistics of each batch norm in layers as frozen, unless its scale or its shift is trained.
 func (n *Network) freeze(layers []Layer) {
 	for _, l := range layers {
 		switch l := l.(type) {

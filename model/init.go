@@ -40,6 +40,7 @@ func (n *Network) Init(params, buffers []float32, seed uint64) {
 	}
 }
 
+// fill initialises the view p. inputs is the fan-in, which only Uniform needs. r may be nil if nothing is drawn.
 func (p Param) fill(dst []float32, inputs int, r *random.Rand) {
 	switch p.Start {
 	case Zero:

@@ -19,6 +19,7 @@ func (p *Pad) assemble(_ *builder, in Shape) error {
 
 // innerMean is a vector that Spec.InnerBlocks appends to the pooled features: the mean of the backbone's output after the given
 // number of layers.
+// With that option, the embedding is made from features of several depths of the backbone, and not only from its last layer.
 type innerMean struct{ layers, channels int }
 
 // innerMeans returns the vectors of Spec.InnerBlocks in the order of their layers, or nil if the architecture has none.
@@ -36,6 +37,7 @@ func (s Spec) innerMeans() []innerMean {
 func transformerMeans(layers []Layer, channels int) []innerMean {
 	var ends []int
 	for i, l := range layers {
+		// A block is two Residuals, of which only the second has a name.
 		if block, isBlock := l.(*Residual); isBlock && block.Name != "" {
 			ends = append(ends, i+1)
 		}

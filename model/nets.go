@@ -14,6 +14,8 @@ func knownArchitectures() []Architecture {
 var builtIn = sync.OnceValue(architectures)
 
 // architectures returns the built-in architectures.
+// The numbers are those of the published models: blocks of each stage for a ResNet; blocks and width for dinov3; patch, blocks and
+// width for siglip and clip, then clip's projection; width and blocks of each stage for convnext.
 func architectures() []Architecture {
 	residual := func(name string, make block, blocks [4]int) Architecture {
 		return Architecture{Name: name, Least: 32, Norm: "batch", Width: 64, Layers: func(s Spec) ([]Layer, int) { return resnet(s, make, blocks) }}

@@ -182,6 +182,7 @@ func (a *Attention) assemble(_ *builder, in Shape) error {
 func (r *Rotary) assemble(_ *builder, in Shape) error {
 	n := in.H*in.W - r.Skip
 	grid := r.grid(max(n, 1))
+	// The channels are queries, keys and values, and each head needs a multiple of 4: two coordinates for each of two directions.
 	if r.Heads < 1 || r.Skip < 0 || in.C%(12*r.Heads) != 0 || n < 1 || r.Columns < 0 || grid[0]*grid[1] != n || r.Columns == 0 && grid[0] != grid[1] {
 		return fmt.Errorf("layer %s: the positions of a grid of patches, behind %d tokens, cannot turn %d heads of %v", r.Name, r.Skip, r.Heads, in)
 	}

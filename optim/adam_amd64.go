@@ -8,6 +8,7 @@ import "golang.org/x/sys/cpu"
 //go:noescape
 func updateAVX(c *AdamConstants, params, grads, mean, square *float32, n int)
 
+// update applies Adam to params. AVX takes the whole groups of 8, if the processor has it, and updatePlain the rest.
 func (c *AdamConstants) update(params, grads, mean, square []float32) {
 	done := 0
 	if cpu.X86.HasAVX {

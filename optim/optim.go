@@ -89,5 +89,6 @@ func New(c Config, n int, groups []Group) (*Optimizer, error) {
 	if err := cmp.Or(c.check(), checkGroups(groups, n)); err != nil {
 		return nil, err
 	}
+	// The block has n values for each kind of state, and then a count of updates for each group.
 	return &Optimizer{cfg: c, rule: rule, n: n, groups: groups, block: make([]float32, len(rule.State)*n+len(groups))}, nil
 }

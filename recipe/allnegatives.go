@@ -24,6 +24,8 @@ func (r *Recipe) negatives() int {
 }
 
 // allNegativesCanBeMixed refuses feature mixup with all negatives where the mixed feature maps would have to be materialised.
+// With hardest: 0, each image is mixed with every negative. That is affordable only if the mixes can be pooled without being built
+// as feature maps; see package mixpool.
 func allNegativesCanBeMixed(r *Recipe) *problem {
 	if !r.Mix.mixesAt(metrix.LevelFeature) || r.Mix.Feature.Hardest > 0 {
 		return nil

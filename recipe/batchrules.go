@@ -18,6 +18,7 @@ const cachedShards = 4
 // that the smaller batch has by default, those shards are taken to be meant for the smaller batch.
 func (s *resolution) fittedBase() Batch { return s.fitToData(s.baseBatch()) }
 
+// fitToData returns b with at most as many classes as the data has; see fittedBase.
 func (s *resolution) fitToData(b Batch) Batch {
 	classes := s.trainingClasses()
 	if classes == 0 || classes >= b.Classes {
@@ -58,6 +59,7 @@ func smallerBatch(b Batch, available int) Batch {
 		if b.SuperClasses > 0 && classes%b.SuperClasses != 0 {
 			continue
 		}
+		// part is the classes of a shard. It must divide the classes, and stay above half of the most that a shard could have.
 		for part := min(most, classes); 2*part > min(most, classes); part-- {
 			if classes%part != 0 {
 				continue
@@ -75,7 +77,7 @@ func smallerBatch(b Batch, available int) Batch {
 	return b
 }
 
-// baseRows is the number of rows of unsizedBatch, after it is fitted to the data.
+// baseRows is the number of rows of the base batch before batch.gpus enlarges it (unsizedBatch), after it is fitted to the data.
 func (s *resolution) baseRows() int {
 	b := s.fitToData(s.unsizedBatch())
 	return b.Classes*b.Images + s.base.Semi.Unlabelled
@@ -87,6 +89,7 @@ func (s *resolution) baseIsTooLarge(key string) bool {
 	return s.fittedBase().Classes < s.baseBatch().Classes && s.value(key) == s.base.value(key)
 }
 
+// fitBase gives batch.classes, batch.micro or batch.shards the value that it has in fittedBase.
 func (s *resolution) fitBase(key string) {
 	b := s.fittedBase()
 	switch key {
@@ -127,6 +130,8 @@ func (s *resolution) smallerThan(classes int) string {
 // the batch are an error.
 func (s *resolution) otherBatch() bool {
 	b, base := s.Batch, s.base.Batch
+	// limited says that the batch takes about all classes of the data, so the data may have set its size. followsData says that a rule
+	// chooses the batch by the classes of the data; the empty key keeps those conditions from leaving a remark.
 	limited := s.trainingClasses() > 0 && b.Classes+max(1, b.SuperClasses) > s.trainingClasses()
 	followsData := s.searchesManyClasses("") || s.tunesOnSmallClasses("")
 	return b.Classes != base.Classes || b.Images != base.Images || limited || followsData
@@ -156,6 +161,8 @@ func (s *resolution) fitMicro(string) {
 	}
 }
 
+// hasOwnMicro reports whether batch.micro divides the batch, and either it or the batch differs from the base recipe's. It then
+// decides batch.shards.
 func (s *resolution) hasOwnMicro(string) bool {
 	return s.microFits() && (s.Batch.Micro != s.base.Batch.Micro || s.otherBatch())
 }
@@ -164,6 +171,7 @@ func (s *resolution) shardsDoNotFit(string) bool {
 	return s.Batch.Micro == 0 && !s.divides(s.Batch.Shards) && s.otherBatch()
 }
 
+// fitShards lowers batch.shards to the next number that divides the batch, however few rows a shard then has.
 func (s *resolution) fitShards(string) { s.Batch.Shards = s.shardsOf(s.Batch.Shards, 1) }
 
 func (s *resolution) whyDivide() string {

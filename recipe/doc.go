@@ -12,6 +12,25 @@
 // that decides a value. To pin a key is to decide it ahead of those rules, so that they give it no default. migrate.go pins the keys that
 // a stored recipe lacks, and begun.go those of a run that is resumed.
 //
+// # Terms
+//
+// A layer is one source of values: a file, or an override. The first file, which the others extend, is the base recipe, and its
+// batch is the base batch. A built-in recipe is one that ships with metrix. A key is stated if a layer sets it, and open if none
+// does. A resolved recipe sets every key, and a stored recipe is the resolved recipe that a run keeps as recipe.yaml. The initial
+// model is the one whose weights a run starts from (model.pretrained, or --from).
+//
+// The type resolution is a recipe while it is being resolved. A rule is a row of the table, and most methods of resolution are a
+// rule's condition or its action. They take the rule's key, even where they do not need it. A remark is a rule's note for the user.
+//
+// A batch has batch.classes classes with batch.images images each, and perhaps unlabelled images. Each image is a row. The batch is
+// cut into batch.shards equal shards, which are dealt to the workers; a micro-batch (batch.micro) is a shard given by its size.
+// A shard holds whole classes, unless the classes are spread (batch.spread). Live batch norm takes its statistics from each shard.
+// A batch is scaled if its size differs from optimizer.lr_batch_size, and sized if batch.gpus has chosen it.
+//
+// A form is a loss. Mixup has three levels: input, feature and embed. An image's partners are the images that it may be mixed with.
+// A run on cached features freezes the backbone and computes each image's features once. A head search is such a run that fits
+// several heads and selects one by validation.
+//
 // # Identity
 //
 // A run is a function of (recipe, seed) alone. Hash is what workers compare before they train

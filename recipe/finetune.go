@@ -15,6 +15,7 @@ func (r *Recipe) NewRate() (func(model.Param) float64, error) {
 	if m.Frozen == "" && m.LoRA == 0 && o.BackboneLRScale == 1 && o.LayerDecay == 1 {
 		return nil, nil
 	}
+	// backbone and frozen are offsets in the flat vector of all parameters: the end of the backbone, and that of its frozen layers.
 	backbone, err := spec.Made()
 	if err != nil {
 		return nil, err

@@ -47,8 +47,9 @@ func (s *resolution) hasLoweredClasses() bool {
 	return s.isReplaced(key) && !s.isOpen(key) && !s.isForOtherGPUs(key)
 }
 
-// sizedBatch returns the batch in which the keys in open are sized for batch.gpus. Where a search is used, the first call
-// decides all keys.
+// sizedBatch returns the batch in which the keys in open are sized for batch.gpus. The batch comes from the arithmetic of sizeBatch,
+// or from a search that also avoids flaws, such as shards that are too small for batch norm (gpusearch.go). Where a search is used,
+// the first call decides all keys.
 func (s *resolution) sizedBatch(open batchKeys) Batch {
 	q := s.batchRequest(open)
 	q.lowered = s.hasLoweredClasses()
@@ -89,6 +90,7 @@ func (s *resolution) remarkOnGPUs(usable int, limit string) {
 
 func (s *resolution) sizeClasses(key string) {
 	s.Batch.Classes = s.sizedBatch(batchKeys{classes: true, images: s.sizesImages("batch.images"), shards: s.followsGPUs("batch.shards")}).Classes
+	// The remark of an earlier rule is about the value that has just been replaced.
 	delete(s.remarks, key)
 	data := s.batchData()
 	switch {

@@ -103,9 +103,12 @@ func (q batchRequest) agrees(b Batch) bool { return q.replaced(b) == batchKeys{}
 func (z batchSearch) search() sizing {
 	most := z.data.usableGPUs(z.gpus)
 	first := z.cut(sizeBatch(z.batchRequest, z.data, most), most)
+	// busy is the number of GPUs that best keeps busy in effect, if its shards do not divide equally. Fewer GPUs are not tried.
 	best, busy := first, 0
 	for gpus := most; gpus > busy; gpus-- {
 		for b := range z.candidates(gpus) {
+			// A candidate is skipped if it has a flaw, or replaces a stated value that the first batch keeps. The first one with equally many
+			// shards for each GPU wins. Failing that, the first sound batch for all GPUs is kept.
 			switch {
 			case z.agrees(first) && !z.agrees(b), z.flaw(b, gpus) != "":
 			case b.Shards%gpus == 0:
@@ -120,6 +123,7 @@ func (z batchSearch) search() sizing {
 
 // flaw says what is wrong with a batch for the given number of GPUs. It is empty for a sound batch.
 func (z batchSearch) flaw(b Batch, gpus int) string {
+	// Shards within one class of the size of batch.micro cannot be larger, so they do not count as too small.
 	fillsMicro := b.Micro > 0 && b.Micro+z.base.Images > z.Micro
 	z.Batch = b
 	if limit := z.exceeded(b); limit != "" || fillsMicro || !z.recipe().hasTinyShards(gpus) {
@@ -166,6 +170,7 @@ func (z batchSearch) classCounts(gpus int) []int {
 func (q batchRequest) cut(b Batch, gpus int) Batch {
 	q.Classes, q.Images = b.Classes, b.Images
 	if q.Micro > 0 && (q.open.micro || !q.recipe().microFits()) {
+		// The first call finds the largest micro-batch that divides the batch at all. It stays if none suits the GPUs.
 		q.Micro = q.microFor(1)
 		q.Micro = q.microFor(gpus)
 	}

@@ -14,7 +14,8 @@ const lossShardRows = 256
 const manyShards = 256
 
 // wantsLossShards reports whether the loss gets large shards of its own. It does if the batch has its default shards, and either
-// those shards are many or the candidates are proxies.
+// those shards are many or the candidates are proxies. A shard of the loss is a part of the anchors that is evaluated at once, and
+// the candidates are what the anchors are compared with: the images of the batch, or proxies.
 func (s *resolution) wantsLossShards() bool {
 	return s.costlyLoss() && s.Batch.Shards == s.defaultShards() && !s.mixupNeedsAllLossShards()
 }

@@ -26,6 +26,7 @@ func override(set string) (layer, error) {
 	}
 	text = strings.TrimSpace(text)
 	value := &yaml.Node{Kind: yaml.ScalarNode, Value: text}
+	// An empty text, null and ~ are text here. This case also keeps an empty text from the test of its first character.
 	if value.ShortTag() == "!!null" {
 		value.Tag = "!!str"
 	} else if strings.ContainsRune(`[{"'`, rune(text[0])) {
@@ -35,6 +36,7 @@ func override(set string) (layer, error) {
 		}
 	}
 	l := layer{file: where, root: value}
+	// A mapping replaces the whole section at that path.
 	if value.Kind == yaml.MappingNode {
 		l.whole = strings.Join(parts, ".")
 	}

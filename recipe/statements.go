@@ -93,6 +93,7 @@ func (s *resolution) mergeParams(layers []statedParams, path, loss string) map[s
 	for _, p := range layers {
 		kept = slices.DeleteFunc(kept, func(earlier statedParams) bool {
 			form := p.form
+			// If an override names the loss, the overrides' parameters count as stated beside that name, against those of the files.
 			if p.source == fromOverride && earlier.source == fromFile && s.statedBy(fromOverride, path+".form") {
 				form = loss
 			}
@@ -101,6 +102,7 @@ func (s *resolution) mergeParams(layers []statedParams, path, loss string) map[s
 		kept = append(kept, p)
 	}
 	merged := map[string]float64{}
+	// Parameters that stand beside the name of another loss than the final one are left out.
 	for _, p := range kept {
 		if p.form == "" || p.form == loss {
 			maps.Copy(merged, p.values)

@@ -12,6 +12,8 @@ import (
 // squaredDistance by up to (d/2 + 10) u times the same sum. squaredDistance runs only on the rows within a margin wider than these errors.
 //
 // Cost: a copy of the rows, which each centroid reads once.
+// k-means++ draws each further centroid by these distances. The kernel multiplies a row with a panel, which is 16 rows (lanes)
+// side by side.
 type distances struct {
 	rows    Rows
 	opt     Options

@@ -34,7 +34,7 @@
 //
 // The result of a query depends on the query and the gallery alone (with Options.Rerank, on all queries), bit for bit. It does not
 // depend on the range, the blocks, the threads or the machine, as every kernel sums an inner product in the same order. So
-// workers that evaluate ranges of the queries (Range) need no padding, and their results, joined in the
+// workers that evaluate ranges of the queries (run.Part) need no padding, and their results, joined in the
 // order of ranks, equal the results of a single worker.
 //
 // Besides retrieval, MeasureGeometry describes how the embeddings are distributed: alignment (mean |x-y|^2 over

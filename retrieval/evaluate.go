@@ -38,6 +38,7 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 		return nil, err
 	}
 	opt = opt.fill(hi - lo)
+	// rescore returns, for a block of queries, the function that replaces a similarity by its re-ranked score, or nil.
 	rescore := func([]int32) func(q, row int, similarity float32) float32 { return nil }
 	if opt.Rerank && lo < hi {
 		r, err := newReranking(ctx, queries, gallery, opt)
@@ -53,7 +54,9 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 	}
 	classes := maps.Collect(groups(gallery.Labels))
 	out := make([]Result, hi-lo)
-	var tracks []track // the tracks of all queries; nil unless the search is symmetric
+	// The search is symmetric if the queries are the gallery. Each similarity then serves two queries, so the blocks below only find
+	// the matches, and sweepSymmetric counts the other rows. tracks has the tracks of all queries then, and is otherwise nil.
+	var tracks []track
 	if !opt.Rerank && hi-lo == queries.Len() && isSymmetric(queries, gallery, classes) {
 		tracks = make([]track, hi-lo)
 	}
@@ -165,8 +168,9 @@ type ranker struct {
 	block            []int32 // indices of the block's queries
 	scorer           *scorer
 	tracks           []track // a track for each query of the block
-	floors           []float32
-	rescore          func(q, row int, similarity float32) float32 // nil without re-ranking
+	// floors caches track.floor of each query, so that most rows cost a single comparison.
+	floors  []float32
+	rescore func(q, row int, similarity float32) float32 // nil without re-ranking
 }
 
 // begin gives the tracks their matches; classes lists the gallery rows of each label.

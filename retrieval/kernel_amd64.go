@@ -2,7 +2,7 @@ package retrieval
 
 import "golang.org/x/sys/cpu"
 
-// dotSixRows computes six rows against one panel; dim >= 1.
+// dotSixRows computes the inner products of six rows with one panel, which is 16 queries side by side (see lanes); dim >= 1.
 //
 //go:noescape
 func dotSixRows(dst *float32, stride int, rows, panel *float32, dim int)

@@ -47,6 +47,7 @@ func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*rer
 		done := int(searched.Add(int64(rows)))
 		report(done*queries.Len()/n - (done-rows)*queries.Len()/n)
 	}
+	// The farthest row of x is the nearest row of -x, and their squared distance is 2 plus twice that score.
 	opposite.X = make([]float32, len(all.X))
 	for i, x := range all.X {
 		opposite.X[i] = -x
@@ -166,6 +167,7 @@ func (r *reranking) rescore(block []int32) func(q, row int, similarity float32) 
 	}
 	return func(q, row int, similarity float32) float32 {
 		m, d := shared[row*len(block)+q], (2-2*similarity)/r.farthest[r.rowOf[block[q]]]
+		// Each V sums to 1, so the sum of max(V_q, V_g) is 2 - m, and the Jaccard distance is 1 - m/(2-m).
 		return float32((1-rerankLambda)*(m/(2-m)-1)) - float32(rerankLambda*d)
 	}
 }

@@ -128,6 +128,7 @@ func insert(list []Neighbor, n Neighbor, k int) []Neighbor {
 	return list[:min(len(list), k)]
 }
 
+// consecutive returns the indices from lo to hi-1.
 func consecutive(lo, hi int) []int32 {
 	out := make([]int32, hi-lo)
 	for i := range out {

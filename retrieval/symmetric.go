@@ -22,6 +22,7 @@ func isSymmetric(queries, gallery Rows, classes map[int32][]int32) bool {
 // sweepSymmetric fills the tracks, which have their matches, from half of the similarity matrix. The rows form a ring of blocks, and each
 // block is multiplied with itself and with the half of the ring that follows it. The results equal those of ranker.sweep: the kernels
 // give a.b and b.a the same bits, and a track does not depend on the order of its rows.
+// A track (evaluate.go) counts the rows that rank before each match of one query. Its floor is the score below which no row matters.
 func sweepSymmetric(ctx context.Context, queries, gallery Rows, tracks []track, opt Options) error {
 	n, size := len(tracks), opt.galleryBlock
 	all := &ranker{queries: queries, gallery: gallery, block: consecutive(0, n), tracks: tracks, floors: make([]float32, n)}

@@ -43,6 +43,7 @@ func (s *Sampler) sizeEpoch() error {
 		return fmt.Errorf("sampler: a batch of %d classes needs as many with at least %d images, since smaller ones are dropped, and the training set has %d: "+
 			"lower the classes or the images per batch, or pad the classes", cfg.Classes, cfg.Images, drawn)
 	}
+	// With Config.BaseClasses, the epoch has about as many rows as a pass would have with that many classes per batch.
 	base := cfg.Classes
 	if cfg.BaseClasses > 0 {
 		base = min(cfg.BaseClasses, drawn)

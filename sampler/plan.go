@@ -13,6 +13,7 @@ type pick struct{ class, index, use int32 }
 // the classes and walks every shard through the passes of the epoch. A class belongs
 // to one shard for the whole epoch, so its visits come in the order of the steps although shards
 // are walked one after the other.
+// Independent batches, a registered rule, classes by size and super classes each replace that walk by their own.
 func (s *Sampler) newPlan(epoch int) []pick {
 	plan := make([]pick, s.steps*s.passes*s.labelled())
 	if s.cfg.Independent {

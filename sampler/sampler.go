@@ -99,6 +99,8 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 		return nil, fmt.Errorf("sampler: a batch of %d unlabelled images needs at least as many in the training set, "+
 			"which has %d: lower them or keep fewer labels", cfg.Unlabelled, len(unlabelled))
 	}
+	// visits counts the appearances of classes in a pass. A pass has the steps in which the shard with the most classes shows them all,
+	// and an epoch the passes that see about every image once.
 	visits := len(s.classes)
 	s.steps = ceilDiv(ceilDiv(len(s.classes), cfg.Shards), cfg.Classes/cfg.Shards)
 	if cfg.SuperClasses > 0 {

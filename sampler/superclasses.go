@@ -8,10 +8,10 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// Batches that are balanced over super classes have c = P/G classes of each of G super classes, so that most classes of a
-// batch look alike. In a pass, a super class of n classes takes part in at least ceil(n/c) steps. There are at least as many steps
-// as the largest super class needs, and the other super classes fill them by turns. So a step never has a super class twice, and a
-// pass shows every class.
+// A super class is a coarse category of classes, such as "bicycle" among products. Batches that are balanced over super classes have
+// c = P/G classes of each of G super classes, so that most classes of a batch look alike. In a pass, a super class of n classes takes
+// part in at least ceil(n/c) steps. There are at least as many steps as the largest super class needs, and the other super classes
+// fill them by turns. So a step never has a super class twice, and a pass shows every class.
 //
 // Super classes with fewer than c classes are merged.
 
@@ -27,6 +27,7 @@ func (s *Sampler) balance(given int) error {
 		super := supers[number]
 		bySuper[super] = append(bySuper[super], i)
 	}
+	// few collects the classes of super classes that are too small, until they make one. The rest joins the last super class.
 	var few []int
 	for _, super := range slices.Sorted(maps.Keys(bySuper)) {
 		classes := bySuper[super]

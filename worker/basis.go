@@ -16,7 +16,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// basis returns everything besides the recipe that determines this worker's results bit for bit.
+// basis returns everything besides the recipe that determines this worker's results bit for bit. A run's first member fixes its basis,
+// and the coordinator refuses a worker that joins with another.
 func (c *Config) basis() *api.Basis {
 	parts := append([]string{fmt.Sprint("numerics ", numerics)}, c.revisions()...)
 	return &api.Basis{
@@ -36,6 +37,7 @@ func (c *Config) basisOfRun(own api.Basis, err error) *api.Basis {
 	switch {
 	case refusal.Part == "engine" && slices.ContainsFunc(engine.Descriptions(c.Engine), isRuns):
 		own.Engine = refusal.Want
+	// A run whose recipe has the rules of an earlier release may have recorded that release's build.
 	case refusal.Part == "build" && earlier.AdmitsThisBuild(c.Recipe):
 		own.Build = refusal.Want
 	default:

@@ -64,7 +64,8 @@ func (s *state) loadAfter(ctx context.Context, step run.Step) error {
 	return s.load(d.fetched.Folder, d.fetched.Address)
 }
 
-// catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. It returns the new greetings.
+// catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. all has each rank's greeting: its
+// step, which is noStep for an empty state, and a checksum of its state. catchUp returns the new greetings.
 func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([]greeting, error) {
 	known, err := g.allGatherUint64(ctx, "newest checkpoint", uint64(max(g.committed, t.out.takeAhead())))
 	if err != nil {

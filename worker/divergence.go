@@ -62,6 +62,7 @@ func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generat
 	// All ranks must know of the difference before the first one leaves the ring, or a rank could continue from the wrong state. An
 	// error from the barrier means that other ranks know, and have left.
 	_ = g.ring.Barrier(ctx, 0, "return to the last checkpoint")
+	// This worker is not to blame if it belongs to a strict majority, or if its state is of another step (mine is 0).
 	if mine == 0 || mine == largest && 2*largest > total {
 		return errDiffer
 	}

@@ -14,6 +14,11 @@
 // a period in which the members do not change; a change ends it and starts the next one. The ring is the process group of a
 // generation. Its workers first meet, that is, bring their states in line. Rank 0 writes the output folder.
 //
+// A spare is a member without a rank, which waits until another leaves. A boundary lies before each step and evaluation, and the ranks
+// exchange a few flags there, their votes. Rank 0 stores what is due in its outbox in the background, one batch of writes at a time.
+// The output is on a disk, or in an object store if Config.Kept is set. The test stage scores the best model after the last step, and a
+// refit trains it again on held-out images too. A worker's patience is its timeouts. A collective's argument phase is its name.
+//
 //	Run ── joins ──> plan g ──> meet ──> step, step, step … ──> finish
 //	                   ^                       │
 //	                   └── generation g+1 ─────┘  (a worker joined, left or was lost)
@@ -35,7 +40,7 @@
 // Control passes from this package to the training method, back to this package, and to the method again. The method decides what a step
 // does. The worker times and traces the step, and offers that service as method.Monitor, since a method must not import this package.
 //
-//	worker     Run, runAs                 worker.go      open the replica
+//	worker     Run, Config.run            worker.go      open the replica
 //	           member.train, membership   worker.go      join the run, and receive its plans
 //	           member.follow              worker.go      starts a goroutine for one plan
 //	           trainer.generation         generation.go  connects the ring, and synchronises the state

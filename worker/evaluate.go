@@ -87,7 +87,7 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 }
 
 // scoreSplit scores the run's sample of the queries, and all queries if this is the run's last evaluation. There is a result for
-// every query; the results of queries outside the sample are not valid.
+// every query; the results of queries outside the sample are not valid. known is the number of leading queries of trained classes.
 func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.Split, rows retrieval.Rows, known int) (*scoring.Evaluation, []retrieval.Result, error) {
 	queries, gallery := evaluate.Queries(split, rows)
 	r, all := t.cfg.Recipe, queries.Len()

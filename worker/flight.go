@@ -28,7 +28,7 @@ type flight struct {
 	// moved is when the disk last accepted data.
 	moved atomic.Pointer[time.Time]
 
-	staged chan struct{} // is closed once this machine's disk has done its part
+	staged chan struct{} // is closed once this machine's disk has done its part; an upload to an object store may go on until done is closed
 	done   chan struct{}
 
 	receipt rundir.Receipt
@@ -126,7 +126,7 @@ func (o *output) fly(f *flight, writes outbox.Writes, b rundir.Batch, hashed []c
 	go func() {
 		defer b.Staged()
 		defer close(f.done)
-		if earlier != nil { // see makeRoom
+		if earlier != nil { // A batch that is launched while another is in flight waits for that (makeRoom).
 			<-earlier.done
 		}
 		f.receipt, f.err = cfg.folder.Store(b)

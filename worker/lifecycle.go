@@ -118,6 +118,7 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 
 // faultChanged reports that the output folder has become unwritable, or writable again.
 func (t *trainer) faultChanged() {
+	// The gauge is 1 while there is a fault, and otherwise 0.
 	t.instruments.fault.Record(context.Background(), int64(min(len(t.out.fault), 1)))
 	t.report()
 }
@@ -155,6 +156,7 @@ func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation
 		}
 	}
 	sent := g.ring.Stats()
+	// late is the share of this generation's time in which this rank has waited for the previous one in the ring.
 	if g.World > 1 {
 		before := (int(g.Rank) + g.World - 1) % g.World
 		t.late = sent.Late[before].Seconds() / time.Since(g.began).Seconds()

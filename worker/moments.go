@@ -36,7 +36,8 @@ func flatTensor(name string, values []float32) checkpoint.Tensor {
 	return checkpoint.Tensor{Name: name, Shape: []int{len(values)}, Data: values}
 }
 
-// cutStoredMoments cuts the whole moments in a checkpoint of an earlier release, as trainedMoments does.
+// cutStoredMoments cuts the moments of a checkpoint as trainedMoments does. Earlier releases stored each moment whole, with the zeros
+// of the frozen weights.
 func cutStoredMoments(stored []checkpoint.Tensor, o *optim.Optimizer) (tensors []checkpoint.Tensor) {
 	state := o.State()
 	moments := state[:len(state)-1]

@@ -27,7 +27,7 @@ type output struct {
 	ahead  run.Step  // step of a stored checkpoint that is later than the state; 0 if none was seen
 
 	events   []byte // TensorBoard events that the folder has not taken yet
-	wholeLog bool   // the run stops or fails, so no segment may stay beside the step log
+	wholeLog bool   // the run stops or fails, so the segments in which the step log was stored must be merged into it
 	owesLog  bool   // as far as it knows, this worker wrote last, and so must complete the step log
 }
 
@@ -44,8 +44,9 @@ func (o *output) addEvents(events []byte) {
 	}
 }
 
-// deliver begins the writes that are due. compared says whether the state may become a checkpoint. deliver returns an error only if
-// this worker cannot access its own state, or cannot deliver the best model. Any other failure is reported as a fault, and retried.
+// deliver begins the writes that are due. compared says whether the workers have compared their states, as they must before a
+// checkpoint. deliver returns an error only if this worker cannot access its own state, or cannot deliver the best model. Any other
+// failure is reported as a fault, and retried.
 func (o *output) deliver(compared bool) error {
 	o.owesLog = true
 	if compared && o.box.Due().Has(outbox.Checkpoint) {
@@ -81,6 +82,7 @@ func (o *output) makeRoom() {
 	case f.saves && (s.evaluated || s.times.saves(s.step)):
 		o.awaitStaged()
 	case !f.saves && !o.box.Failing():
+		// The writes in flight become due again, and go into a new batch together with the checkpoint.
 		o.box.Reopen()
 	}
 }

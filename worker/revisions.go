@@ -7,8 +7,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// numerics is raised with every change of the program that alters the results of all recipes. Stored runs have it in their basis.
-// A change that affects only some recipes is a revision.
+// numerics is raised with every change of the program that alters the results of all recipes. Stored runs have it in their basis: what
+// determines their results besides the recipe, and what a worker must match to join. A change that affects only some recipes is a revision.
 const numerics = 4
 
 // releasedFrames ends the build in every basis, because runs of version 0.1.0 have it there. Today's version is Basis.Frames.
@@ -16,7 +16,8 @@ const releasedFrames = "frames 7"
 
 // A revision is a change since version 0.1.0 that alters the results of some runs. A run's basis names the revisions that affect it.
 
-// recipeRevisions are the revisions that follow from the recipe and the name of the engine.
+// recipeRevisions are the revisions that follow from the recipe and the name of the engine. A name is stored in the basis of each run
+// that it affects, so rewording it would make workers unfit for those runs.
 var recipeRevisions = []struct {
 	name    string
 	affects func(r *recipe.Recipe, engineName string) bool
@@ -35,6 +36,7 @@ var recipeRevisions = []struct {
 	}},
 }
 
+// freezes reports whether a recipe keeps some or all of the backbone's weights frozen for the whole run.
 func freezes(r *recipe.Recipe) bool {
 	return r.Model.Frozen != "" || r.Model.LoRA > 0 || r.Optimizer.BackboneLRScale == 0
 }

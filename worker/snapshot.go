@@ -62,6 +62,7 @@ func (s *state) holdBest(e *scoring.Evaluation) error {
 		now.Proxies = nil
 	}
 	m, err := s.manifest(e)
+	// A stand-in is a model that the method has set aside, to be saved for step 0 in place of the current state.
 	n := s.standIn
 	if n != nil && s.step == 0 {
 		trained.ClassesOf(n.manifest).Write(&m, nil)
@@ -93,6 +94,7 @@ func (s *state) noteHashes() {
 // checkpointOf returns views of the whole state.
 func (s *state) checkpointOf(now step.State) (*rundir.Contents, error) {
 	var e *scoring.Evaluation
+	// If this step has been evaluated, its evaluation is the last line of the step log.
 	if s.lines.Has(s.step, true) {
 		e = s.lines[len(s.lines)-1:].Records()[0].Evaluation
 	}

@@ -39,7 +39,7 @@ type state struct {
 	restored  bool     // the state comes from the output folder, or is the first; no step was done since
 	evaluated bool     // rank 0 has evaluated this step
 	lastLoss  scoring.Loss
-	last      scoring.StepRecord // of the last step
+	last      scoring.StepRecord // the record of the last step
 	best      scoring.Selection  // model selection; every rank tracks it, since any may have to save the next best model
 	products
 

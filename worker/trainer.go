@@ -22,13 +22,15 @@ type trainer struct {
 	shown   shown  // the dashboard and TensorBoard
 	figures        // this worker's own timings and counts
 
-	sampler     *sampler.Sampler
-	inTraining  *generation // the latest generation that has reached its training steps
-	schedule    optim.Schedule
-	findings    *evaluate.Findings // findings of the test stage, once it is done
-	scored      *analysis.Scored   // see keepScored
-	finished    bool
-	standing    standing
+	sampler    *sampler.Sampler
+	inTraining *generation // the latest generation that has reached its training steps
+	schedule   optim.Schedule
+	findings   *evaluate.Findings // findings of the test stage, once it is done
+	scored     *analysis.Scored   // the embeddings and results that rank 0 keeps for the report's error analysis; may be nil
+	finished   bool
+	// this worker's role in the last generation that began
+	standing standing
+	// finds out whether this worker could write the output folder in place of rank 0
 	probe       writeProbe
 	collapse    collapse
 	activity    activity
@@ -83,11 +85,12 @@ func (t *trainer) close() error {
 
 // figures are the timings and counts that a worker reports about its own part in a run.
 type figures struct {
-	phases      *phases
-	trained     run.Step // steps done by this process
-	trainTime   time.Duration
+	phases    *phases
+	trained   run.Step // steps done by this process
+	trainTime time.Duration
+	// seconds that the ring has waited for each rank
 	waits       map[string]float64
-	late        float64 // see api.Progress
+	late        float64 // fraction of the generation's time spent waiting for the previous rank
 	generations int
 	world       int
 	rate        rate

@@ -134,8 +134,9 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 	}
 	silence, waits = w.discountQuestions(now, silence, waits)
 	limit := m.cfg.patience
-	limit.lost <<= min(m.fruitless, 3) // a link may be so slow that a frame takes longer
-	if plan.World() == 1 {             // no other worker can take over the step, so a very long step must succeed in the end
+	// The limit grows with generations that broke without a step, since a link may be so slow that a frame takes longer.
+	limit.lost <<= min(m.fruitless, 3)
+	if plan.World() == 1 { // no other worker can take over the step, so a very long step must succeed in the end
 		limit.hangs <<= min(w.progress.hung, 10)
 	}
 	switch {

@@ -1,5 +1,10 @@
 // Package api is the coordinator's wire protocol: the message types, the NATS subjects, and a Client that finds the leader and
-// retries. Workers and tools import only this package, so they do not link raft. Package coordinator explains the terms.
+// retries. Workers and tools import only this package, so they do not link raft.
+//
+// A group is a few coordinators, or nodes, that replicate one state with raft. A member is a worker that has joined a run. Its lease
+// lasts as long as its beats (heartbeat messages) arrive. A plan gives each member that trains a rank and its shards, which are
+// fixed slices of the global batch; the other members are spares. The members with a rank form the ring, and exchange messages
+// called frames. The generation numbers the rings. Package coordinator explains the design.
 //
 // # How a worker uses it
 //

@@ -80,7 +80,8 @@ type outcome struct {
 	err   error
 }
 
-// try is Client.try that also takes the late answer to an earlier attempt.
+// try starts one attempt, and waits for it for the duration attempt. Unlike Client.try, it leaves a slow attempt running,
+// and returns the late answer to an earlier attempt if one has come.
 func (q *question) try(ctx context.Context) (Reply, error) {
 	if len(q.decided) > 0 {
 		o := <-q.decided
@@ -143,6 +144,7 @@ func (c *Client) request(ctx context.Context, node, kind string, payload []byte,
 	reply, err := Decode[Reply](msg.Data)
 	if err != nil {
 		c.follow(node, "")
+		// The error of Decode is an *Error, which would count as a final refusal. Only its text is kept, so that the caller retries.
 		return Reply{}, errRetry(node, errors.New(err.Error()))
 	}
 	if reply.Error == nil {

@@ -153,7 +153,7 @@ type Stage struct {
 	SecondsLeft float64 `json:"seconds_left,omitempty"` // an estimate; 0 if there is none
 	Shared      bool    `json:"shared,omitempty"`       // Done and Total count only this worker's share
 
-	RunSecondsLeft float64 `json:"run_seconds_left,omitempty"` // an estimate for the whole run, with its refit; 0 if there is none
+	RunSecondsLeft float64 `json:"run_seconds_left,omitempty"` // an estimate for the whole run, with the final training on all images (the refit); 0 if there is none
 }
 
 // Status is what the leader knows about the group and its runs.

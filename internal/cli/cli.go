@@ -37,9 +37,11 @@ func Main(cmd *cobra.Command) int {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(GCPercent)
 	}
+	// If the Python package has started this process, the process stops when Python ends, and announces its error to it.
 	if driven() {
 		followParent()
 	}
+	// Remove the temporary folders that dead processes have left behind.
 	scratch.Tidy()
 	err := Execute(cmd)
 	code := ExitCode(err)

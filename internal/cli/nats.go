@@ -35,6 +35,8 @@ func ConnectNATS(urls, name string, more ...nats.Option) (*nats.Conn, error) {
 		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(unanswered), nats.FlusherTimeout(writeTimeout),
 		nats.SkipHostLookup(), // the dialer resolves names too, and is bounded by its timeout
 	}
+	// If more has the options of GuardNATS, their dialer may refuse a server without TLS. findGuard is applied last and finds that
+	// dialer, so that its refusal can be reported as a usage error.
 	var guard *guardedDialer
 	findGuard := func(o *nats.Options) error {
 		guard, _ = o.CustomDialer.(*guardedDialer)

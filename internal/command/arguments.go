@@ -56,15 +56,17 @@ func typedValue(args []string, name string) string {
 }
 
 // withValue puts the user's value into the recipe settings that correspond to a flag of other tools. A switch, such as --amp,
-// has no value.
+// has no value. settings has the form key=example, and is returned as it is if the value does not suit the first key.
 func withValue(settings []string, value string) []string {
 	key, example, _ := strings.Cut(settings[0], "=")
 	number, notWhole := strconv.Atoi(value)
 	_, notNumber := strconv.ParseFloat(value, 64)
 	_, exampleIsText := strconv.ParseFloat(example, 64)
 	switch {
+	// There is no value, or the example is a number and the value is not.
 	case value == "" || exampleIsText == nil && notNumber != nil:
 	case key == "batch.classes": // The value is a batch size, which becomes classes x images.
+		// A batch has up to 4 images per class: the most that divide its size and leave at least two classes.
 		images := 4
 		for images > 1 && (number%images != 0 || number < 2*images) {
 			images--

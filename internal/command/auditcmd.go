@@ -89,6 +89,7 @@ func (o *auditOptions) checkOut() error {
 	return nil
 }
 
+// audit embeds the dataset into the output folder, examines the embeddings, and writes the cleaned table and the page.
 func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	ctx := cmd.Context()
 	out, err := rundir.OpenMirror(ctx, &o.out)
@@ -99,6 +100,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if err := o.checkOut(); err != nil {
 		return err
 	}
+	// halves says that the model's run has split the classes of this dataset into a training half and a test half.
 	reading, halves := readingFor(cmd.Context(), o.checkpoint, data, o.reading)
 	set, err := reading.OpenContext(cmd.Context(), data)
 	if err != nil {
@@ -122,8 +124,10 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return cli.Usage(err)
 	}
 	sayCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
+	// A halved set has no splits of its own: only the order of the class names divides it into Train and Test.
 	halved := set.Halved
-	if halved && !halves { // The dataset has no splits of its own, so clean.csv gets none.
+	// Unless the model's run has used those halves, all images become one split, so that clean.csv gets no splits.
+	if halved && !halves {
 		set = set.Divide(set.Pool().Select(nil), set.Pool())
 	}
 	if err := rundir.Make(o.out); err != nil {
@@ -155,6 +159,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	defer pics.Close()
+	// An image is compared only with the classes of its own split, unless the splits are mere halves or share classes.
 	r, err := audit.Examine(progress.watch(ctx), index, pics, halved || len(set.ClassesInBoth()) > 0, o.worst, o.threads)
 	if err != nil {
 		return progress.interrupted(err)

@@ -37,6 +37,7 @@ in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
   metrix certs certs --renew 2160h --kubernetes | kubectl apply -f -`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// The claim keeps other commands from writing certificates to the folder. A missing folder is created, except for --renew.
 			release, err := credentials.Claim(args[0], !cmd.Flags().Changed("renew"))
 			if err != nil {
 				return err
@@ -59,6 +60,7 @@ in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
 				return cli.Usage(err)
 			}
 			if secrets {
+				// The Secrets include an access key for the small store, except for --renew.
 				list, err := kube.Secrets(args[0], namespace, renew == 0)
 				if err != nil {
 					return err

@@ -56,7 +56,8 @@ that is clustered by class.`,
 					return cli.Usage(fmt.Errorf("%w; choose another folder with --out", err))
 				}
 			}
-			if text, err := json.Marshal(t); err == nil && cli.Announce("table", string(text)) { // printJSON reports the error
+			// The Python package gets the table instead of any output. If the table cannot be encoded, printJSON reports the error.
+			if text, err := json.Marshal(t); err == nil && cli.Announce("table", string(text)) {
 				return nil
 			}
 			if asJSON {
@@ -88,6 +89,7 @@ func showComparison(view output.Renderer, runs []report.Ran, t *report.Table, pa
 
 // identifyData numbers the datasets of runs, and notes how each differs from the first.
 func identifyData(ctx context.Context, runs []report.Ran) (err error) {
+	// A run's inventory is the record of its dataset that it has stored. It is nil if the run has none.
 	inventories := make([]*split.Inventory, len(runs))
 	for i, r := range runs {
 		if inventories[i], err = split.ReadInventory(ctx, r.Folder()); err != nil {

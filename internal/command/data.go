@@ -110,6 +110,8 @@ missing and corrupt files then leave the exit code at 0, since the table omits t
 	return cmd
 }
 
+// verify is metrix data verify. as names the benchmark whose published counts are compared, and out the table of usable images.
+// Either may be empty.
 func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out string, asJSON bool) error {
 	if as != "" {
 		if _, err := dataset.PublishedCounts(as); err != nil {
@@ -135,7 +137,8 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 		if err := writeClean(cmd, set, report, out); err != nil {
 			return cli.Usage(err)
 		}
-		report.OK = !report.Leaks() // The written table omits broken images, so only a leak still fails.
+		// The written table omits broken images, so only a leak still fails: a benchmark that has classes in both splits.
+		report.OK = !report.Leaks()
 	}
 	switch {
 	case refusal != nil:
@@ -165,6 +168,7 @@ func openEvenUnlabelled(ctx context.Context, reading dataset.Reading, path strin
 		return nil, nil, refusal
 	case set.Layout == dataset.LayoutPack:
 		return set, nil, nil
+	// No image has a label.
 	case slices.Equal(set.Pool().Classes, []string{""}):
 		return set, refusal, nil
 	}

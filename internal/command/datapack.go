@@ -48,6 +48,7 @@ fast, but is about ten times as large. A recipe that does not set data.store and
 			return err
 		}
 		defer stop()
+		// Without a flag for a raw pack, the pack holds the original files.
 		opt.Encoded = !slices.ContainsFunc([]string{"side", "decoder", "exif-rotation"}, f.Changed)
 		task := rendezvous.Task(os.Getenv)
 		opt.Task, opt.Tasks = task.Rank, task.Count
@@ -56,6 +57,7 @@ fast, but is about ten times as large. A recipe that does not set data.store and
 	return cmd
 }
 
+// runDataPack writes the datasets from into the pack to, or this task's parts of it, and says how to use the pack.
 func runDataPack(cmd *cobra.Command, from []string, to string, reading dataset.Reading, opt dataset.PackOptions) error {
 	if err := opt.Validate(); err != nil {
 		return cli.Usage(err)

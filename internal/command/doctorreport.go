@@ -85,6 +85,7 @@ func libraryLine(name string, l probe.Library) output.Line {
 
 // engineLines describe the engines, the fastest first. A terminal shows the one in use, and why a faster one for this hardware is not.
 func engineLines(r *devices.Report) (lines output.Report) {
+	// slower is set after the engine in use, since all further engines are slower than it.
 	slower := false
 	for _, e := range r.Engines {
 		line := output.Aligned("engine "+e.Name, "%s", e.Description).Labelled("engine")
@@ -93,6 +94,7 @@ func engineLines(r *devices.Report) (lines output.Report) {
 			line.Text = "no: " + e.Reason
 			line.Short = "cannot be used: " + e.Reason
 		}
+		// missed says that this faster engine cannot be used, although it suits the hardware or was asked for.
 		missed := !slower && !e.Usable && (!r.Irrelevant(e.Name) || e.Name == r.Asked)
 		lines.Add(line.DetailIf(e.Name != r.Used && !missed))
 		slower = slower || e.Name == r.Used

@@ -111,6 +111,8 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 		return cli.Usage(err)
 	}
 	reading, _ := o.labels(cmd, folder, images, old)
+	// A pack or a set of shards may be read piece by piece, so that a task holds only the images that it embeds. If pieces is nil,
+	// all images are opened at once, as source.
 	pieces, err := indexer.OpenPieces(ctx, images, reading, target)
 	if err != nil {
 		return cli.Usage(err)
@@ -125,6 +127,7 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 		}
 		defer source.Close()
 	}
+	// The encoder takes over the fit and the precision of an old index that is updated, or that is rebuilt from the same images.
 	followed := old
 	if !o.update && !isOf(old, images) {
 		followed = nil
@@ -176,6 +179,7 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 // updateOf decides from the flags whether the old index is updated, replaced or protected. old is nil if there is none.
 func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
 	switch {
+	// Only one of several tasks gets here (see old). It refuses the index, unless the other tasks of its job have just written it.
 	case old != nil && !o.update && !o.force:
 		return &indexer.Update{Old: old, Replaces: true, Refusal: o.exists()}, nil
 	case old != nil:

@@ -17,6 +17,7 @@ import (
 // or else is calibrated on the searches in rows. An error says why the threshold must not be stored.
 func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibration, error) {
 	searches := *rows.searches
+	// If no query is a real impostor, the searches of queries without their own class stand in for impostors.
 	searches.UseStandIns()
 	c := scoring.Calibration{
 		Queries: vfs.Abs(o.data), Split: r.Split, Index: vfs.Abs(o.index), Rows: rows.gallery.Len(), Simulated: r.Strangers == 0,

@@ -141,6 +141,8 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 	return nil
 }
 
+// evaluate is metrix eval. It hands --embeddings and --index to their own functions. Otherwise it embeds the chosen split of the
+// dataset, and searches its queries among its own images.
 func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	ctx := watching(cmd)
 	if err := o.check(cmd); err != nil {
@@ -161,6 +163,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		return cli.Usage(err)
 	}
 	defer set.Close()
+	// The choice may replace a refitted model by the one from before the refit, which has not seen the held-out images.
 	n = choice.Network
 	r := n.Recipe
 	inform(cmd, set.LeftOut())
@@ -220,7 +223,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	return report.show(view, view.next(next...))
 }
 
-// printer returns that of the report. A JSON object is built in the words of a pipe.
+// printer returns the printer of the report. With --json it is that of a pipe, so that the object's texts never depend on a terminal.
 func (o *evalOptions) printer(cmd *cobra.Command) *printer {
 	return newPrinter(cmd, false).fitToScreen(o.verbose || o.json)
 }

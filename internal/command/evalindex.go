@@ -126,6 +126,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	}
 	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, rows.gallery.Len(), countClasses(rows.gallery))
 	r.ThresholdSource = rows.source
+	// If no query is a real impostor, the searches of queries without their own class stand in for impostors.
 	rows.searches.UseStandIns()
 	r.TradeOff = rows.searches.TradeOff()
 	if rows.threshold != nil {

@@ -25,6 +25,9 @@ func (o *evalOptions) lazyNMI(ctx context.Context, rows scored) func() (float64,
 
 // clusteringProgress shows each pass of retrieval.NMI as a phase of its own. Drawing the centroids is slower than an iteration, and the
 // number of iterations is not known, so only the time of one pass can be estimated.
+//
+// count takes the number of further rows that are done, and each pass counts up to rows. The first pass is shown as a number of
+// centroids, so its counts are scaled. end completes a phase that was cut short.
 func clusteringProgress(ctx context.Context, rows, centroids int) (count func(n int), end func()) {
 	var mu sync.Mutex
 	pass, done, total := 0, 0, centroids

@@ -11,7 +11,8 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// tarAtFAR has the operating points for a false accept rate, see retrieval.Verification.
+// tarAtFAR has the threshold and the true accept rate (TAR) at one false accept rate (FAR), for two tasks. Pairs is 1:1 verification of a
+// query against one gallery row. Searches is 1:N identification, in which a query gets a class from the whole gallery.
 type tarAtFAR struct {
 	FAR      float64                  `json:"far"`
 	Pairs    retrieval.OperatingPoint `json:"pairs"`
@@ -25,6 +26,7 @@ type tarAtFAR struct {
 // predict predicts the class of every query twice: with the query's class in the gallery, and without it.
 func (o *evalOptions) predict(ctx context.Context, rows scored) (*evaluate.Searches, error) {
 	s := &evaluate.Searches{Rule: rows.rule, All: true}
+	// The index has the class of no query, so all queries are impostors.
 	if rows.inIndex && rows.indexed == 0 {
 		return s, s.AddStrangers(ctx, rows.queries, rows.gallery, o.threads)
 	}
@@ -37,6 +39,7 @@ func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows scored) 
 	if len(fars) == 0 && rows.threshold != nil && !rows.inIndex {
 		fars = []float64{0.001, 0.01, 0.1}
 	}
+	// retrieval.Verify judges a query by its nearest image. A rule that scores a class by several images needs searches of its own.
 	if rows.searches == nil && evaluate.Averages(rows.rule) && len(fars) > 0 {
 		if rows.searches, err = o.predict(ctx, rows); err != nil {
 			return err
@@ -66,8 +69,8 @@ func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows scored) 
 	return nil
 }
 
-// impostorPairs counts the pairs of a query and a gallery row that are of different classes and of the same episode. If the queries are
-// their own gallery, a pair counts once.
+// impostorPairs counts the pairs of a query and a gallery row that are of different classes and of the same few-shot episode. A dataset
+// without episodes counts as one. If the queries are their own gallery, a pair counts once.
 func impostorPairs(queries, gallery retrieval.Rows) (n int64) {
 	type class struct{ episode, label int32 }
 	classOf := func(rows retrieval.Rows, i int) class {

@@ -18,8 +18,9 @@ type scores struct {
 	// Gallery says in words what the queries were searched in.
 	Gallery string `json:"searched_in,omitempty"`
 
-	Metrics       retrieval.Metrics       `json:"metrics"`
-	StandardError float64                 `json:"recall_at_1_standard_error"`
+	Metrics       retrieval.Metrics `json:"metrics"`
+	StandardError float64           `json:"recall_at_1_standard_error"`
+	// Known and New have the metrics of the queries whose classes are, and are not, in the training split.
 	Known         *retrieval.Metrics      `json:"known_classes,omitempty"`
 	New           *retrieval.Metrics      `json:"new_classes,omitempty"`
 	Datasets      []scoring.DatasetScores `json:"datasets,omitempty"`
@@ -61,10 +62,11 @@ type scored struct {
 	searches *evaluate.Searches
 }
 
-// rank measures the retrieval metrics.
+// rank measures the retrieval metrics, with k-reciprocal re-ranking if rerank is set.
 func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s scores, err error) {
 	start, opt := time.Now(), retrieval.Options{Threads: o.threads, MAP: o.mAP, Rerank: rerank}
 	if rerank {
+		// Re-ranking first searches all rows twice among themselves, so it counts each query three times.
 		opt.Progress = progress.Begin(ctx, "searches for re-ranking", 3*rows.queries.Len())
 	} else {
 		opt.Progress = progress.Begin(ctx, "queries ranked", rows.queries.Len())
@@ -86,7 +88,8 @@ func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s sco
 	return s, nil
 }
 
-// hidesMatches reports whether a camera or a group has taken all matches from a query. A row with the query's own embedding is no other image.
+// hidesMatches reports whether a query is unscored although the gallery has another image of its class. That happens because matches
+// from the query's own camera or group are ignored. A row with the query's own embedding is no other image.
 func (rows scored) hidesMatches(results []retrieval.Result) bool {
 	embedding := func(r retrieval.Rows, i int) []float32 { return r.X[i*r.Dim:][:r.Dim] }
 	unscored := map[int32][]int{}

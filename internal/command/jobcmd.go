@@ -114,6 +114,8 @@ All flags but --transport can also be set by environment variables: --image is M
 
 // submit previews or prints the Jobs, or makes and follows them.
 func (o *jobOptions) submit(cmd *cobra.Command) error {
+	// From here on, kubectl stays with one cluster. Locate checks the flags and finds the container image and the volume claims, Plan
+	// completes the recipes, and Prepare turns the planned runs into Jobs. Only Execute creates those in the cluster.
 	pinned, err := o.Begin(kube.ShowPrompts(cmd.Context(), cmd.ErrOrStderr()))
 	if err != nil {
 		return err
@@ -164,6 +166,7 @@ func (o *jobOptions) planHere(cmd *cobra.Command) ([]kube.Planned, error) {
 		return nil, err
 	}
 	defer stop()
+	// The notes that are shown here are recorded in Shown, so that they are left out when the pods repeat them.
 	events := func(e event.Event) {
 		if !e.Always { // Only the events of a run's own preparation come from its pods too.
 			o.Shown = append(o.Shown, e.Line())

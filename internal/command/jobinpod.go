@@ -22,19 +22,23 @@ func answerInPod(cmd *cobra.Command) error {
 	})
 }
 
-// planOrSummary answers the questions about recipes and results.
+// planOrSummary answers the questions about recipes and results. q.Order is what the user has asked metrix job to train.
 func planOrSummary(ctx context.Context, q kube.Question) (a kube.Answer, err error) {
 	var text strings.Builder
 	view := logPrinter(&text)
 	unpacked := filepath.Join(os.TempDir(), "recipes")
 	switch {
+	// The question asks for the summaries or the table of these runs, whose Jobs have ended.
 	case q.Ended != nil:
 		err = view.results(ctx, q.Order.Out, q.Ended)
+	// It asks for the stored recipes of the runs in these folders.
 	case q.Begun != nil:
 		a.Begun = q.Order.FindRecipes(ctx, q.Begun)
+	// It asks only for the names of the runs' folders.
 	case q.Names:
 		err = q.Order.Unpack(unpacked)
 		a.Folders = q.Order.Folders(ctx)
+	// It asks for the plan: the order's runs, with their recipes completed for the data.
 	default:
 		err = q.Order.Unpack(unpacked)
 		if err == nil {

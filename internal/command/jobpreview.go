@@ -60,6 +60,7 @@ func (o *jobOptions) previewReport(name string, r *recipe.Recipe, plan *dryrun.P
 	if !o.Order.Sweeps() {
 		return lines
 	}
+	// In a sweep, a terminal shows only the warnings and one line with the verdict. The rest of the plan is for pipes and --verbose.
 	for i, line := range lines {
 		lines[i] = line.DetailIf(line.Section != output.Warnings && line.Audience == output.Everyone)
 	}

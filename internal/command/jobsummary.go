@@ -27,7 +27,7 @@ func (w infoWriter) Write(lines []byte) (int, error) {
 	return len(lines), nil
 }
 
-// jobState implements kube.Follower.Live.
+// jobState shows the present state of the Jobs in the live line, or removes that line for an empty text. It is kube.Follower.Live.
 func (p *printer) jobState(text string) {
 	if text == "" {
 		p.clear()
@@ -72,6 +72,7 @@ func (o *jobOptions) advise(view *printer) {
 		}
 		return
 	}
+	// The command fetches the last run's folder if that holds all runs, as it holds its twin. Otherwise it fetches the whole output.
 	from := o.Runs[len(o.Runs)-1].Out
 	if o.Order.Sweeps() || slices.ContainsFunc(o.Runs, func(r kube.Planned) bool { return !strings.HasPrefix(r.Out+"/", from+"/") }) {
 		from = o.Order.Out
@@ -106,6 +107,7 @@ func (o *jobOptions) summarize(cmd *cobra.Command, view *printer) error {
 
 // results prints the table of the runs of a sweep, which it also writes to their folder, and the summaries of other runs.
 func (p *printer) results(ctx context.Context, out string, runs []kube.Planned) error {
+	// Only the runs of a sweep have a Row.
 	if runs[0].Row == nil {
 		return p.summaries(ctx, runs)
 	}
@@ -121,6 +123,7 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 	var folders []string
 	for i, r := range runs {
 		folders = append(folders, r.Out)
+		// A twin precedes its run, and its folder is inside the run's. It is summarised together with that run.
 		if i+1 < len(runs) && strings.HasPrefix(r.Out, runs[i+1].Out+"/") {
 			continue
 		}

@@ -37,6 +37,7 @@ Without images, 'metrix train demo' generates some.`,
 		Use: "version", Short: "Print the version of this program", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "metrix", cli.Version()) },
 	})
+	// These calls adjust the subcommands, so they come after all have been added.
 	groupFlags(root)
 	addRecipeHelp(root)
 	suggestFlags(root)

@@ -81,7 +81,7 @@ func (p *printer) Send(e event.Event) {
 // events returns Send as a sink.
 func (p *printer) events() event.Sink { return p.Send }
 
-// Progress implements local.Screen.
+// Progress returns the display of one run's progress, and a function that removes its live line. It implements local.Screen.
 func (p *printer) Progress() (_ launch.Screen, end func()) { return p.progress(), p.clear }
 
 // live sets the live line of a terminal, and clear removes it.
@@ -159,6 +159,7 @@ func (p *printer) beside(screen *sync.Mutex, prefix string) *printer {
 	return logPrinter(&prefixed{to: p.out, screen: screen, prefix: prefix})
 }
 
+// prefixed writes whole lines behind a prefix, under a lock that all writers of the output share. rest is the unfinished last line.
 type prefixed struct {
 	to           io.Writer
 	screen       *sync.Mutex

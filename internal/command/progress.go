@@ -97,7 +97,7 @@ func (p *printer) stage(ctx context.Context, name string) (_ context.Context, en
 	}
 }
 
-// Line implements indexer.Progress.
+// Line shows a message of the indexer as a detail. It implements indexer.Progress.
 func (c *counter) Line(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,12 +118,13 @@ func fetching() hub.Progress {
 	return &download{counter: counter{view: printerTo(usertext.NewWriter(os.Stderr))}}
 }
 
+// download shows the progress of a model's files, one after another. file is the one that is being counted.
 type download struct {
 	counter
 	file string
 }
 
-// Arrived implements hub.Progress.
+// Arrived shows that done of the total bytes of a file have been downloaded. It implements hub.Progress.
 func (d *download) Arrived(file string, done, total int64) {
 	if total < 1<<20 { // Such a download ends before anybody could read its progress.
 		return
@@ -138,7 +139,7 @@ func (d *download) Arrived(file string, done, total int64) {
 	d.Count(int(done/1e6), int(total/1e6))
 }
 
-// Note implements hub.Progress.
+// Note shows a remark on the model. It implements hub.Progress.
 func (d *download) Note(text string) {
 	e := event.Note(usertext.Line(text))
 	e.Topic = "model"

@@ -27,6 +27,7 @@ func (f resumeFlag) Set(text string) error {
 		return errors.New("it must be true, false or auto")
 	}
 	f.request.Resume = resume
+	// With auto, the job resumes if its folder holds a run (Repeated), but only a run that this command could have begun (OnlyOwn).
 	f.request.Repeated = text == resumeAuto
 	f.request.OnlyOwn = f.request.Repeated
 	return nil

@@ -17,10 +17,12 @@ import (
 
 // bar shows one run: in the live line of a terminal, or else in a line now and then. It implements launch.Screen.
 type bar struct {
-	view    *printer
-	begin   time.Time
-	last    time.Time
-	shown   int64 // step of the last line, which is not written again during an evaluation
+	view  *printer
+	begin time.Time
+	// last is the time of the last line of progress.
+	last  time.Time
+	shown int64 // step of the last line, which is not written again during an evaluation
+	// score, fault and warning are the last texts of their kinds, so that each is told only once.
 	score   string
 	fault   string
 	warning string
@@ -99,6 +101,7 @@ func (b *bar) draw(s *api.RunStatus) {
 
 // log writes a line if there is news.
 func (b *bar) log(s *api.RunStatus, total int64) {
+	// Doing describes long work other than training steps. Its line takes the place of the steps'.
 	if len(s.Members) > 0 && s.Members[0].Progress.Doing != "" {
 		doing := usertext.Line(s.Members[0].Progress.Doing)
 		work := stage.Of(s).What

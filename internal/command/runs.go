@@ -82,6 +82,7 @@ func removeRun(ctx context.Context, c *api.Client, id run.ID, all []api.RunStatu
 	ctx, cancel := context.WithTimeout(ctx, removalTime)
 	defer cancel()
 	for _, r := range all {
+		// A refit's id is RUN-refit-HASH, where HASH has the first 8 hexadecimal digits of the hash of its recipe.
 		hash, ok := strings.CutPrefix(string(r.Run), fmt.Sprintf("%.48s-refit-", id))
 		if !ok || len(hash) != 8 || strings.Trim(hash, "0123456789abcdef") != "" || slices.Contains(named, string(r.Run)) {
 			continue

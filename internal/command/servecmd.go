@@ -99,6 +99,8 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 		return cli.Usage(err)
 	}
 
+	// The server starts first, for the probes. The shelf then holds the model and the index that are served: Watch replaces them when
+	// their files change, and Compute does the work of the requests until running ends.
 	running, end := context.WithCancel(ctx)
 	defer end()
 	served := make(chan error, 1)

@@ -8,6 +8,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
+// The workers of a run exchange their data in a ring, in the order of their ranks. Each computes some shards, the equal parts of a batch.
 // Workers of equal speed wait too: for the network and, if the shards do not divide evenly, for workers with more shards.
 // The functions here therefore report only a wait that is longer than these causes explain.
 const (
@@ -39,6 +40,7 @@ func slowest(members []api.MemberStatus) string {
 	for _, m := range others {
 		perShard = append(perShard, (1-waiting(m))/float64(m.Shards.Count))
 	}
+	// 1-waiting is the share of a step in which a worker computes. expected is that share for slow's shards at the others' usual speed.
 	expected := median(perShard) * float64(slow.Shards.Count)
 	longest := waiting(others[len(others)-1])
 	if 1-waiting(slow)-expected > longWait && longest-waiting(slow) > longWait {
@@ -58,6 +60,8 @@ func hop(members []api.MemberStatus) string {
 	for _, m := range ring {
 		mostShards = max(mostShards, m.Shards.Count)
 	}
+	// Late is the share of its time that a rank waits for the rank before it. excess is what remains without the wait that follows from
+	// having fewer shards than others.
 	var excess, late []float64
 	for _, m := range ring {
 		idle := 1 - float64(m.Shards.Count)/float64(mostShards)
@@ -81,7 +85,7 @@ func waiting(m api.MemberStatus) float64 {
 	return (phases["gather"] + phases["scatter"] + phases["reduce"]) / max(stepSeconds(m), 1e-9)
 }
 
-// stepSeconds is the time of a worker's steps in this generation.
+// stepSeconds is the time of a worker's steps in this generation, that is, since the ranks and shards were last assigned.
 func stepSeconds(m api.MemberStatus) (total float64) {
 	for _, seconds := range m.Progress.Phases {
 		total += seconds

@@ -79,6 +79,8 @@ Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. I
 	return cmd
 }
 
+// sweep is metrix sweep. It expands the recipes and the grid into the rows of the table, each with one run per seed, and checks every
+// row before anything is trained. It then prints an estimate, or trains the unfinished runs and prints the table.
 func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	o.Tasks, err = rendezvous.Detect(os.Getenv, 0)
 	if err != nil || o.Tasks.Terminal && rendezvous.InShell() { // Launcher variables that describe no job are ignored.
@@ -87,6 +89,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if o.dryRun && o.Tasks.Rank > 0 {
 		return nil
 	}
+	// With several tasks, the coordinators keep their state in memory, since a network file system can keep the lock of a lost node.
 	o.Volatile = o.Tasks.Size > 1
 	var skipped string // a note on the folders of other users
 	if !cmd.Flags().Changed("out") {
@@ -131,6 +134,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 		jobs = append(jobs, j)
 		runtime.GC() // The row's split is garbage now. A collection while it was live would let the heap grow to several times its size.
 	}
+	// other is an earlier table in the folder that has finished runs which the new table would lose. Keep copies it aside below.
 	other, err := report.FindOtherTable(cmd.Context(), stored, o.Out, rows)
 	if err != nil {
 		return err
@@ -155,6 +159,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	for _, text := range o.Shown {
 		_ = view.Show(output.Warning("Note: ", text)) // The sweep goes on if nobody reads about it.
 	}
+	// A built-in sweep, such as paper/sop, decodes all images before its first run, to find a damaged download before days of training.
 	if at := slices.IndexFunc(rows, func(r *report.Row) bool { return r.OfTable }); at >= 0 && !rundir.Holds(rows[at].Runs[0].Out) {
 		if err := o.Verify(watching(cmd), rows[at]); err != nil {
 			return err

@@ -36,7 +36,7 @@ type trainOptions struct {
 	verbose bool
 	inPod   bool
 
-	share rendezvous.Job // of which this is a task
+	share rendezvous.Job // the launcher's job, of which this process is a task
 }
 
 func newTrain() *cobra.Command {
@@ -180,6 +180,7 @@ func (o *trainOptions) assignGPUs(j *job.Job) job.Machine {
 	if !isTask { // A task has taken its GPUs before it met the others.
 		o.takeGPUs(j.Recipe.Workers)
 	}
+	// One worker for all GPUs of a task would not do for this run, so the choice of joinGPUs is undone.
 	if j.WorkerPerGPU {
 		o.SplitsGPUs = true
 		o.devices = 1

@@ -11,7 +11,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// runDetails have all scores and models of a run that has ended, for a pipe and --verbose.
+// runDetails have all scores and models of a run that has ended, for a pipe and --verbose. runs has what was read of its twin, if any,
+// and last of itself.
 func runDetails(own job.Run, plan job.Outline, runs []report.Ran) (lines output.Report, err error) {
 	table := report.ResultTable(runs, output.ScriptTerms)
 	switch final := own.Result.Final; {
@@ -58,11 +59,12 @@ func testedLines(r *scoring.Result) (lines output.Report) {
 	return lines
 }
 
-// searchDetails say what model.search has validated and tested.
+// searchDetails say what a head search (model.search) has validated and tested.
 func searchDetails(own job.Run, plan job.Outline, table report.ScoreTable) (lines output.Report) {
 	final := own.Result.Final
 	chosen := final.Chosen()
 	switch queries := chosen.Known.Queries + chosen.New.Queries; {
+	// The head was fitted with guessed labels of unlabelled images, and there are no queries to validate it.
 	case queries == 0 && chosen.Guessed > 0:
 		lines.Detailf("\nThe head is not validated: %v.", chosen)
 	case queries == 0:
@@ -83,6 +85,7 @@ func searchDetails(own job.Run, plan job.Outline, table report.ScoreTable) (line
 	switch {
 	case sourceOf(own).KeepsInitial():
 		lines.Detailf("\nTraining did not help: no head was better in validation than the pretrained model, which is kept.")
+	// The dataset has a test split of its own, which the final model is never fitted on.
 	case plan.Given:
 		lines.Detailf("\nThis is the final model, fitted on %s training images.", plan.All)
 	case !plan.Refits:
@@ -94,7 +97,7 @@ func searchDetails(own job.Run, plan job.Outline, table report.ScoreTable) (line
 	return lines
 }
 
-// trainingDetails have the scores of the evaluations of a run and, if those were for validation, of the test.
+// trainingDetails have the scores of the evaluations of a run, which are in table. If those were for validation, test has the test scores.
 func trainingDetails(own job.Run, table, test report.ScoreTable) (lines output.Report) {
 	lines.Detailf("")
 	lines.DetailTable(table.Telling())
@@ -113,6 +116,7 @@ func trainingDetails(own job.Run, table, test report.ScoreTable) (lines output.R
 	case !source.Helped():
 		lines.Detailf("\nTraining did not help: no evaluation was better than that of the initial model.")
 	}
+	// whitensLast says that the run's last step does not train, but tries within-class whitening in place of the trained head.
 	_, whitensLast := own.Recipe.Whitening()
 	stoppedEarly := int64(own.Result.Steps) < own.Steps
 	switch {

@@ -24,6 +24,7 @@ func (o *trainOptions) joinGPUs(ctx context.Context, tasks rendezvous.Job) {
 		o.JoinsGPUs = true
 		o.Joining = job.Joining{Tasks: tasks.Size, GPUs: gpus}
 		if tasks.Elastic {
+			// The number of tasks is unknown, since the pods of an elastic job come and go.
 			o.Joining.Tasks = 0
 		}
 	}

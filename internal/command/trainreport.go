@@ -140,6 +140,7 @@ func (p *printer) timeFineTuning(ctx context.Context, j *job.Job, own job.Run) *
 // selection describes the model that the scores belong to, and how it was selected.
 func selection(own job.Run, s *summary.Run) string {
 	switch {
+	// A head that was fitted with guessed labels of unlabelled images is not said to be chosen by validation.
 	case own.Recipe.Searches() && len(s.Candidates) > 1 && s.Candidates[1].Guessed > 0:
 		return s.Model
 	case own.Recipe.Searches() && len(s.Candidates) > 1:

@@ -38,7 +38,8 @@ type conclusionStyle struct {
 	inSweep bool      // inSweep gives the run one line on a terminal.
 }
 
-// conclude writes the report page of the runs that Execute has returned with the error ended, and shows their result.
+// conclude writes the report page of a job, and shows its result. trials and ended are what Execute has returned: the job's runs, of
+// which the last is the recipe's own and an earlier one its twin, and the error with which training has ended, or nil.
 func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, ended error, style conclusionStyle) error {
 	if len(trials) == 0 {
 		return ended

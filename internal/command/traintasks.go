@@ -41,12 +41,16 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	if cli.Transport(o.Planned.Transport) == cli.TransportNCCL {
 		o.NCCLInterface = rendezvous.Interface(cmd.Context(), o.address)
 	}
+	// An elastic job has no fixed number of tasks: its first pod begins the run, and others come and go.
 	if tasks.Elastic && !o.inPod && (o.Out == "" || bucket.Is(o.Out) || o.NATS != "") {
 		aside.Send(event.Advice("this pod trains alone; the pods of a job meet only in a folder --out that they share, and without --nats."))
 		tasks.Elastic = false
 	}
 	o.joinGPUs(cmd.Context(), tasks)
 	o.takeShare(tasks, aside)
+	// A command that may be started again resumes the run in its folder (Repeated): with --resume=auto, or if its launcher requeues it.
+	// An explicit --resume=false forbids that (mustBeNew). In both cases the coordinator keeps its state in memory (Volatile), since a
+	// network file system can keep the file lock of a lost node.
 	auto := o.Repeated
 	mustBeNew := cmd.Flags().Changed("resume") && !o.Resume && !auto && !o.inPod
 	if o.Out == "" && tasks.Size == 1 && !o.dryRun && !o.Resume && !mustBeNew {
@@ -65,6 +69,8 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		aside.Send(event.Advice(fmt.Sprintf("the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1)))
 	case o.dryRun && tasks.Rank > 0:
 		return nil
+	// The process works as a task if the job has several tasks or may get more. So does a launcher's only task if it has more GPUs than
+	// the workers that are asked for, and a folder in which tasks could meet. A dry run only plans for these tasks.
 	case tasks.Size > 1, tasks.Elastic && !bucket.Is(o.Out), tasks.Launcher != "" && o.Out != "" && !bucket.Is(o.Out) && o.NATS == "" && o.workersOf(tasks) > max(1, o.Workers):
 		if !o.dryRun {
 			return o.asTask(cmd, tasks, mustBeNew, view, aside)
@@ -155,6 +161,7 @@ func (o *trainOptions) detect(cmd *cobra.Command) (rendezvous.Job, error) {
 		return rendezvous.InPod(), cli.FromEnvironment(cmd)
 	}
 	tasks, err := rendezvous.Detect(os.Getenv, o.tasks)
+	// Task 0 of srun --pty trains alone if it has no folder in which to meet others, or if it was typed into that shell.
 	if tasks.Terminal && o.tasks == 0 && (o.Out == "" || rendezvous.InShell()) {
 		return tasks.Alone(), nil
 	}
@@ -170,7 +177,9 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 		return cli.Usage(errors.New("the tasks of a job start their own NATS server: leave out --nats, or use metrix worker with yours"))
 	}
 	task := &launch.Task{Settings: o.Settings, Job: tasks, Out: o.Out, Address: o.address, Workers: o.workersOf(tasks), Note: aside.Send}
+	// Flexible says that neither the user nor the launcher has chosen the number of this task's GPUs.
 	task.Flexible = !o.statesGPUs() && tasks.GPUs == 0
+	// With --resume=false, a pod that comes late would refuse the run that has begun. So the job waits for pending pods until --timeout.
 	task.AwaitsPods = mustBeNew && cmd.Flags().Changed("timeout")
 	o.Workers = 0 // --workers counts a task's workers, so it must not override the recipe's.
 	// ownRun says that the run in the output folder belongs to this job. A new leader continues such a run even with --resume=false.

@@ -40,6 +40,7 @@ func hierarchies(root fs.FS) []hierarchy {
 	all := []hierarchy{v2, v1}
 	text, _ := fs.ReadFile(root, "proc/self/mountinfo")
 	for line := range strings.Lines(string(text)) {
+		// Before the dash, fields 3 and 4 (from 0) are the mounted group and the mount point. After it, 0 is the type and 2 the options.
 		before, after, _ := strings.Cut(line, " - ")
 		place, system := strings.Fields(before), strings.Fields(after)
 		if len(place) < 5 || len(system) < 3 {

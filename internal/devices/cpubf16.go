@@ -48,6 +48,7 @@ func (e *NoBF16) Error() string {
 // CheckBF16 returns a *NoBF16 if this machine's CPU cannot compute a run that was begun with avx512_bf16. name is as for FastBF16.
 func CheckBF16(r *recipe.Recipe, name string) error {
 	e, level := r.Engine, isaForBF16()
+	// A run with the paired kernels multiplies with the bf16 instructions themselves. level is "auto" on processors other than x86.
 	needs := e.Precision == "bf16" && e.ISA == isaBF16 && e.Kernels == pairedKernels
 	forCPUs := e.Used == "" || e.Used == "onednn"
 	if needs && forCPUs && level != isaBF16 && level != isaAMX && level != "auto" && mayTakeOneDNN(r, name) {

@@ -76,6 +76,7 @@ func isInstance(d probe.Device) bool {
 }
 
 // OpenDevices opens the engine of a worker that owns count devices, the first of which is device. The worker must log the Placement.
+// A name that is not empty overrides engine.name. demand is what the worker knows of its run's need for GPU memory, or nil.
 func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand *gpumemory.Demand, log *slog.Logger) (engine.Engine, Placement, error) {
 	visible := Visible()
 	if count == allDevices {
@@ -165,6 +166,7 @@ func devicesFrom(device, count, visible int) (numbers []int, err error) {
 		return listed, nil
 	}
 	if rank := os.Getenv(LocalRank); device == RankDevice && rank != "" {
+		// The count is above any rank, so the rank is only parsed and checked.
 		process, err := DeviceOfRank(rank, 1<<20)
 		if err != nil {
 			return nil, err

@@ -11,7 +11,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine/xla"
 )
 
-// kernelParsers find the kernels in the description of an engine, by the variable that selects them.
+// kernelParsers has, for each environment variable that selects a CPU library's instruction set, the function that reads the library
+// and the instruction set from an engine's description. That is the text by which a checkpoint records the engine that computed it.
 var kernelParsers = map[string]func(description string) engine.Kernels{isaOpenBLAS: gorgonia.KernelsOf, isaOneDNN: onednn.KernelsOf}
 
 // IsEarlierXLA reports whether an earlier revision of the engine xla has computed a checkpoint with this description.

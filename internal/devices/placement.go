@@ -115,11 +115,13 @@ func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) NonUse
 	switch {
 	case len(m.Devices) == 0 && asked == "auto" && (present || forNVIDIA):
 		return NonUse{Reason: m.Driver.Problem}
+	// There is no GPU, so there is nothing to explain.
 	case len(m.Devices) == 0:
 	case isGorgoniaGraph(r):
 		return idle("the architecture %s is a Gorgonia graph; build it from the layers of package model to use them", r.Model.Arch)
 	case asked != "auto":
 		return idle("the engine is set to %s; set it to auto to use them", asked)
+	// The engine cuda needs no plugin, so only skipped can say why it is not used.
 	case cuda.Built && chosen == "auto":
 	case missing != nil:
 		return idle("%v", missing)

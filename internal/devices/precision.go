@@ -9,12 +9,15 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// Values of engine.isa (the instruction set to which a run limits its CPU libraries), engine.layout and engine.kernels.
 const (
+	// AVX-512 without instructions for bf16
 	isaEmulatingBF16 = "avx512_core"
 	isaBF16          = "avx512_core_bf16"
 	isaAMX           = "avx512_core_amx"
 	channelsLast     = "channels_last"
-	pairedKernels    = "paired"
+	// onednn's own kernels also multiply in bf16, in wide layers and attention
+	pairedKernels = "paired"
 )
 
 // needsOneDNN3 is the message for a processor with AMX whose oneDNN is too old to use it.

@@ -128,7 +128,8 @@ func openXLA(precision string, device int, demand *gpumemory.Demand) (engine.Eng
 }
 
 // Of returns the engine settings of a recipe; a name that is not empty overrides engine.name. It also checks that the engine can
-// compute the network: only gorgonia computes user-defined layers, and cuda computes only some networks.
+// compute the network: only gorgonia computes user-defined layers (Network.External), and cuda computes only some networks. Inner
+// blocks are the means of a backbone's inner layers, which are appended to its pooled features.
 func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	e := r.Engine
 	if name != "" {
@@ -150,6 +151,7 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 		return e, usererror.Mark(errors.New("engine cuda does not compute inner blocks; use engine xla or auto, or train with --set model.inner_blocks=no"))
 	case !network.External && e.Name == "cuda" && !cuda.Computes(network):
 		return e, usererror.Mark(fmt.Errorf("engine cuda does not compute %s with the pooling %s and the head %s; use another engine or auto", r.Model.Arch, r.Model.Pool, r.Model.Head))
+	// auto could select cuda, which cannot compute this network, so another engine is named here.
 	case !network.External && e.Name == "auto" && cuda.Built && (!square || !cuda.Computes(network)):
 		e.Name = "onednn"
 		if Accelerated() {
@@ -263,6 +265,7 @@ func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Place
 	switch first.Name() {
 	case "xla":
 		return all, at, nil
+	// The other GPUs are opened below.
 	case "cuda":
 	default:
 		return slices.Repeat(all, min(2, threads)), at, nil

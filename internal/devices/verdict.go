@@ -13,11 +13,13 @@ func (r *Report) Verdict() string {
 		return asked + " cannot be used here."
 	}
 	text := fmt.Sprintf("%s computes on %s.", asked, r.Used)
+	// The engines are listed fastest first, so those before the used one are faster.
 	for _, e := range r.Engines {
 		if e.Name == r.Used {
 			break
 		}
 		switch {
+		// xla is not worth a mention if cuda uses the GPU, or if there is no NVIDIA GPU.
 		case e.Name == "xla" && (r.Used == "cuda" || len(r.CUDA.Devices) == 0):
 		case r.Asked != engine.Auto && e.Usable:
 			text += fmt.Sprintf(" %s is faster and can be used here; engine.name: auto takes it.", e.Name)

@@ -42,6 +42,7 @@ type Drawing struct {
 // DrawingOf returns the Drawing of a run whose split.json has no folds. It also returns the dataset as the run saw it: with or
 // without given splits (Set.Halved).
 func DrawingOf(f *splitfile.File, set *dataset.Set, r *recipe.Recipe) (*dataset.Set, Drawing) {
+	// A refit trains on held-out images too, and has a split.json that was drawn with the protocol of the run that it refits.
 	isRefit := (r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain) && !agrees(f, r, "data.protocol")
 	how := Drawing{
 		Own:       !isRefit && agrees(f, r, "seed"),
@@ -49,6 +50,7 @@ func DrawingOf(f *splitfile.File, set *dataset.Set, r *recipe.Recipe) (*dataset.
 		Evenly:    isFirst(r) || r.Version < withExactShares,
 		Refits:    r.Version < withGroups && r.Searches(),
 	}
+	// Those releases rounded the validation share to one of a whole number of folds.
 	if share := r.Data.Validation; share > 0 && how.Evenly {
 		how.ValidationFolds = max(2, int(math.Round(1/share)))
 	}
@@ -64,16 +66,19 @@ func agrees(f *splitfile.File, r *recipe.Recipe, key string) bool {
 	return !strings.Contains(f.DrawnBy, key+"=") || drawnWith(f, r.Settings(key)[0])
 }
 
+// drawnWith reports whether the split in f was drawn with a setting, which has the form key=value.
 func drawnWith(f *splitfile.File, setting string) bool {
 	return slices.Contains(strings.Fields(f.DrawnBy), setting)
 }
 
-// wasHalved reports whether a run found no splits in its dataset. The stored roles tell that, unless the run's protocol may
-// have overruled the splits; then today's reader decides.
+// wasHalved reports whether a run found no given splits in its dataset; see Set.Halved. The stored roles tell that, unless the
+// run's protocol may have overruled the splits; then today's reader decides.
 func wasHalved(f *splitfile.File, today *dataset.Set) bool {
 	if len(f.Images) == 0 {
 		return today.Halved
 	}
+	// given says that the run tested on the test split of its dataset. With the protocol auto, that decides. With halves, legacy
+	// and all, the roles prove nothing. With any other protocol, a run that tested on other images counts as having no splits.
 	switch given := testsSecondPart(f); {
 	case drawnWith(f, "data.protocol=auto"):
 		return !given

@@ -12,7 +12,8 @@ import (
 )
 
 // PlansOfShards returns the plan hashes under which releases before 0.5.0 wrote the parts of an index of a sharded dataset.
-// plain is the hash of the index's model, data and reading.
+// plain is the hash of the index's model, data and reading. A plan hash identifies the work to which unfinished parts belong, so
+// it must match for them to be continued. Those releases used plain itself, or hashed it with the salt 9; today's salt is 10.
 func PlansOfShards(plain string) []string {
 	return []string{fmt.Sprintf("%.16x", sha256.Sum256(fmt.Append(nil, plain, 9))), plain}
 }

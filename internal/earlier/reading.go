@@ -33,6 +33,7 @@ type search struct {
 // read is the reading that shows the fewest changes, if any.
 func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *recipe.Recipe) (read, own *dataset.Set) {
 	s := search{open, data, f, r}
+	// misfits are the sets that differ from the run's by more than added images.
 	var misfits []*dataset.Set
 	for _, reading := range s.readings() {
 		set, err := s.read(ctx, reading, false)
@@ -56,9 +57,12 @@ func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *rec
 			misfits = append(misfits, set)
 			continue
 		}
+		// The set has the run's images, and differs only in how the reader names or groups them. So the run's view counts as read.
 		if found != set && f.Identifies(set) && s.keepsLabels(set) {
 			set = found
 		}
+		// The annotations are the groups and the validation split. The reading is right if no digest of them is stored, or if the
+		// digest matches, with or without the images that were added since.
 		if f.Annotations == "" || splitfile.AnnotationsOf(set) == f.Annotations || !f.Identifies(set) && splitfile.AnnotationsOf(found) == f.Annotations {
 			return set, found
 		}
@@ -66,6 +70,8 @@ func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *rec
 			read, own = set, found
 		}
 	}
+	// No reading gives the run's annotations. A run that read its dataset as 0.7.0 did keeps the first reading with its images.
+	// For any other run, and if no reading has the images, the set is rebuilt from the list in split.json.
 	if own != nil && r.Version >= withLastDetection {
 		return read, own
 	}
@@ -176,6 +182,7 @@ func (s search) keepsLabels(set *dataset.Set) bool {
 // if they would have chosen another layout.
 func (s search) asFirst(set *dataset.Set, reading dataset.Reading) *dataset.Set {
 	r := s.recipe
+	// The first two releases (WasLegacy) detected none of the later layouts, and read a table only if it was the given path.
 	if r.WasLegacy() && reading.Layout == dataset.LayoutAuto {
 		later := []string{dataset.LayoutNested, dataset.LayoutNames, dataset.LayoutMarket, dataset.LayoutOmniglot}
 		if slices.Contains(later, set.Layout) || set.Layout == dataset.LayoutTable && set.TableFile != s.data {
@@ -188,6 +195,8 @@ func (s search) asFirst(set *dataset.Set, reading dataset.Reading) *dataset.Set 
 	if !isFirst(r) {
 		return set
 	}
+	// The first three releases read no groups. The first two read only paths and classes from a table, and no cameras from the
+	// other layouts, except for benchmarks and packs. A pack is a dataset that dataset.Pack has written.
 	switch {
 	case !r.WasLegacy() || set.IsBenchmark() || set.Layout == dataset.LayoutPack:
 		return changeImages(set, withoutGroup)
@@ -232,6 +241,8 @@ func withUnlabelledClass(set *dataset.Set) *dataset.Set {
 	if with == set || !set.Halved || set.Layout != dataset.LayoutFolder && !nested {
 		return set
 	}
+	// The unlabelled images join the pool under the names of their folders. The classes are then sorted by label and halved
+	// again, with the larger half for training.
 	pool := set.Pool()
 	var rows []row
 	for i, im := range slices.Concat(pool.Images, with.Train.Images[len(set.Train.Images):]) {

@@ -19,6 +19,9 @@ import (
 // This file rebuilds a run's dataset from its split.json, which lists the paths, labels and boxes of the images in order.
 // Today's reader supplies the files with their cameras and groups. A few details are in neither source, such as the numbering
 // of the classes. Their possible values are tried until the set has the stored digest.
+//
+// A pack is a dataset that dataset.Pack has written, and whose images are found by number. A shard is one of the archives of a
+// dataset that consists of several. "Listed" images are those of split.json.
 
 // row is an image as today's reader sees it. Its Class is the rank of its class among today's classes of all splits.
 type row struct {
@@ -34,7 +37,8 @@ func byRank(a, b row) int   { return cmp.Compare(a.Class, b.Class) }
 func byLabel(a, b row) int  { return strings.Compare(a.label, b.label) }
 func asListed(_, _ row) int { return 0 }
 
-// validationFirst is the order of a copy of SOP in Parquet files.
+// validationFirst is the order of a copy of Stanford Online Products in Parquet files: the validation classes by label, and then
+// the other classes by rank.
 func validationFirst(a, b row) int {
 	switch first, second := a.part == splitfile.Val, b.part == splitfile.Val; {
 	case first && second:
@@ -104,14 +108,16 @@ func (h half) relabel(listed []splitfile.Image) {
 
 // locate finds listed images, all below one root. The result has no rows if an image is missing. For leftovers, see take.
 func (s imageLookup) locate(ctx context.Context, listed []splitfile.Image, leftovers bool) half {
-	var fallback half                            // The fallback has the right names but other contents, which the run then notices.
-	for _, inPack := range []bool{false, true} { // The pool of a pack puts a folder before each path.
+	var fallback half // The fallback has the right names but other contents, which the run then notices.
+	// A pack's images are listed as train/PATH and test/PATH, since its splits can have the same paths. The second try cuts that off.
+	for _, inPack := range []bool{false, true} {
 		pathOf := func(im splitfile.Image) string {
 			if _, below, _ := strings.Cut(im.Path, "/"); inPack {
 				return below
 			}
 			return im.Path
 		}
+		// A root must lead to every image, so three images are enough to find the candidates.
 		roots := slices.Concat(s.rootsOf(pathOf(listed[0])), s.rootsOf(pathOf(listed[len(listed)/2])), s.rootsOf(pathOf(listed[len(listed)-1])))
 		slices.Sort(roots)
 		for _, root := range slices.Compact(roots) {
@@ -218,7 +224,7 @@ func (s search) relist(ctx context.Context) *dataset.Set {
 				return f.Own(annotated)
 			}
 		}
-		own = cmp.Or(own, f.Own(set)) // split.json has the groups that count, even if it lacks the declared ones.
+		own = cmp.Or(own, f.Own(set)) // If no variant has the run's annotations, the groups in split.json are used.
 	}
 	return own
 }
@@ -253,6 +259,8 @@ func (s search) wasRelabelled(rows []row) bool {
 	for _, im := range s.file.Images {
 		classes[dataset.CanonicalLabel(im.Label)] = true
 	}
+	// It is an edit if an image has moved to another of the run's classes, if a label has changed that the reader cannot have
+	// renamed, or if only some images of a class have another label.
 	for i, r := range rows {
 		was, is := dataset.CanonicalLabel(s.file.Images[i].Label), dataset.CanonicalLabel(disk.Text(r.label))
 		switch {
@@ -284,11 +292,15 @@ func (s search) hasOtherSplits(today *dataset.Set, test []row) bool {
 // candidates yields the sets that the run may have made of two halves, the likeliest first. They differ in the numbering of
 // the classes, the roots, the numbers of validation and query images, and the presence of cameras.
 func (s search) candidates(base *dataset.Set, all *dataset.Split, train, test half) iter.Seq[*dataset.Set] {
+	// The validation images end the first half. The guesses of their number are: as many as today's reader finds, none, and as
+	// many as had the role val in the run.
 	validating := slices.Compact([]int{
 		trailing(train.rows, func(i int) bool { return train.rows[i].part == splitfile.Val }),
 		0,
 		trailing(train.rows, func(i int) bool { return s.file.Images[i].Role == splitfile.Val }),
 	})
+	// The queries begin the second half, and the gallery ends it. The guesses of the number of queries are: as many as today's
+	// reader finds, none, and all images before the final stretch that is sorted by label.
 	gallery := trailing(test.rows, func(i int) bool { return test.rows[i].part != "query" })
 	sorted := trailing(test.rows, func(i int) bool { return i+1 == len(test.rows) || byLabel(test.rows[i], test.rows[i+1]) <= 0 })
 	queries := slices.Compact([]int{(len(test.rows) - gallery) % len(test.rows), 0, len(test.rows) - sorted})

@@ -3,7 +3,7 @@ package earlier
 import "github.com/metrixml/metrix/recipe"
 
 // ResumeNote returns the note that a user sees when an unfinished run resumes. It is empty if this release computes as the
-// run's release did.
+// run's release did. A recipe "has older rules" if this release may compute another result from its keys than its own release did.
 func ResumeNote(r *recipe.Recipe) string {
 	if !r.HasOlderRules() {
 		return ""

@@ -9,8 +9,8 @@ import (
 type Part = optim.Range
 
 // Layout says where each part lies in the flat blocks. Blocks.Weights holds the parameters of the backbone, the parameters of the
-// head, and the proxies. Blocks.Sums holds their gradients, then what forward passes in the mode Train add up
-// (batch statistics and the number of passes), then the caller's own sums.
+// head, and the proxies. Blocks.Sums holds their gradients, then what forward passes in the mode Train add up (the batch statistics
+// in Statistics, and the number of passes in Forwards), then the caller's own sums (Extra), such as the loss.
 type Layout struct{ Backbone, Head, Proxies, Statistics, Forwards, Extra Part }
 
 // Params returns the part that holds the network's parameters: the backbone and the head.

@@ -116,6 +116,7 @@ func (l Supervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, 
 
 // Value is a part of the loss. All its parts have been multiplied by their weights.
 type Value struct {
+	// Clean is the loss of the unmixed rows, Mixed is the loss of mixup, and Mined is the loss of the triplets with unlabelled images.
 	Clean, Mixed, Mined float64
 	Terms               [MostTerms]float64 // the further terms of a LossSum
 }
@@ -212,7 +213,7 @@ func Devices(r Replica) int {
 // Forward holds the options of a forward pass.
 type Forward struct {
 	Shard  int    // index, among this worker's shards, of the shard that the rows belong to
-	Stages Stages // Both or HeadOnly
+	Stages Stages // Both or HeadOnly; BackboneOnly only in a step that mixpool.Device fuses
 	Mode   Mode
 	Maps   bool // whether Tape.Maps is to return the feature maps
 	// Pooled, with HeadOnly, says that the rows are pooled features: they skip the global pooling with which the head begins, and
@@ -280,9 +281,14 @@ type Comparison struct {
 	Context context.Context
 }
 
-// Summands are one worker's contribution to a sum of integers, see allreduce.Integers.
+// Summands are one worker's contribution to a sum of integers, see allreduce.Integers. Indices count from the beginning of the part
+// that is reduced.
 type Summands interface {
+	// Load writes the worker's summands from the index lo on to dst.
 	Load(dst []int64, lo int) error
+	// Add adds these summands to dst.
 	Add(dst []int64, lo int) error
+	// Finish takes the sums over all other workers from the index lo on, and completes them with this worker's summands. It may
+	// modify others.
 	Finish(others []int64, lo int) error
 }

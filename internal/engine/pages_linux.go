@@ -13,6 +13,7 @@ const hugePage = 2 << 20
 // It is only a hint, and changes no result.
 func inHugePages(block []float32) []float32 {
 	bytes := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(block))), 4*len(block))
+	// Only the huge pages that lie wholly within the block are asked for. skip is the number of bytes before the first of them.
 	skip := int(-uintptr(unsafe.Pointer(unsafe.SliceData(bytes))) % hugePage)
 	if whole := (len(bytes) - skip) &^ (hugePage - 1); whole > 0 {
 		_ = unix.Madvise(bytes[skip:skip+whole], unix.MADV_HUGEPAGE)

@@ -38,6 +38,7 @@ type Machine struct {
 func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	r, here := j.Recipe, cmp.Or(j.Planned.Workers, j.Recipe.Workers)
 	gpus, _ := j.Target(r)
+	// A resumed run whose checkpoint is of an earlier version of the xla engine gets a warning, since it now rounds differently.
 	if compiled := gpus || engine.Has(r.Engine.Name, engine.Compiles); compiled && j.Resume {
 		if _, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out)); err == nil && m.Step > 0 && devices.IsEarlierXLA(m.Extra[checkpoint.Engine]) {
 			all = []string{checkpoint.OtherEngine}
@@ -66,6 +67,7 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	if !on.Tasks {
 		all = append(all, j.adviceOnGPUs(func(workers int) int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, workers) * each })...)
 	}
+	// busy becomes the number of this machine's GPUs that the data loader must feed. A GPU needs at least one shard of the batch.
 	busy := here * each
 	if on.Tasks {
 		busy = visible

@@ -17,7 +17,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// announce checks the initial model, and says what the job will do. A dry run has that information in Needs instead.
+// announce checks the initial model, and says what the job will do. A dry run has that information in Needs instead. A supervised
+// worker says nothing, since the process that leads its run does. metrix job and a standalone worker tell only notes and warnings.
 func (p *preparation) announce(ctx context.Context) error {
 	switch {
 	case p.Purpose == Work && !p.Standalone:

@@ -10,7 +10,10 @@ import (
 )
 
 // Estimate is how long the job takes on a layout of GPUs, also if it was planned for CPUs. It is nil for cached features, and if the size
-// of the dataset is unknown.
+// of the dataset is unknown. loading is the cost of the data loader.
+//
+// A recipe's defaults depend on the hardware. For a job that was planned for CPUs, the estimate therefore uses Likely, the same recipe
+// as it would be resolved for GPUs.
 func (j *Job) Estimate(at dryrun.Layout, loading dryrun.Loading) *dryrun.Estimate {
 	if j.Needs == nil {
 		return nil
@@ -33,6 +36,7 @@ func (j *Job) estimatesLikely() bool {
 
 // likelyPlan plans Likely for the workers of a layout. It is nil if the batch that GPUs would get does not fit the data.
 func (j *Job) likelyPlan(at dryrun.Layout) *dryrun.Alternative {
+	// WithoutImages has made the plans in advance, while the job still had its images.
 	if j.measured != nil {
 		return j.measured.likely[at.Nodes*at.Workers]
 	}

@@ -13,6 +13,9 @@ import (
 
 // GPUAdvice returns r.GPUAdvice, with a remedy for idle GPUs that has been checked against the dataset. count maps the number of
 // workers that the recipe asks for to the number of GPUs.
+//
+// A batch is divided into batch.shards shards, each of which one GPU computes. So GPUs are idle if the shards are too few, or do not
+// divide evenly among them. batch.micro is the number of images in a shard.
 func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string {
 	fit := j.fit(count)
 	all := r.AdviceOnGPUSpeed()
@@ -117,6 +120,7 @@ func (j *Job) unaskedGPUs(workers, asked, visible int) string {
 	shardsOfAGPU := func(gpus int) int { return (shards + gpus - 1) / gpus }
 	switch {
 	case workers > 1: // each worker would take all GPUs
+	// The present shards suffice for all GPUs and give each less to do, so the recipe need not change.
 	case shards >= visible && shardsOfAGPU(visible) < shardsOfAGPU(asked):
 		j.planRemedy(allDevices, nil)
 	case set != nil:

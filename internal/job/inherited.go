@@ -23,6 +23,7 @@ func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 	if isKept || p.Split == nil || !p.mayStartFromOwnModel() {
 		return nil
 	}
+	// head names an earlier head of the initial model that the run takes, or is empty for the model's own head.
 	start, head := split.Start(r, p.Split, p.Images.HeldOut)
 	initial, err := trained.Open(ctx, start.Pretrained, nil)
 	if err != nil { // Whoever loads the weights reports the error.
@@ -40,6 +41,7 @@ func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 func (p *preparation) selectedByTest(ctx context.Context, initial *trained.Network) string {
 	folder := filepath.Dir(initial.Path)
 	out := filepath.Dir(folder)
+	// Only a run's best checkpoint has been selected, and only a test split that comes with the dataset is the same in both runs.
 	if folder != rundir.Best(out) || !p.Split.Given {
 		return ""
 	}
@@ -104,13 +106,16 @@ func (p *preparation) seenByExport(initial *trained.Network) string {
 }
 
 // trainedClasses returns a warning if a checkpoint's model was trained on test classes, or may have been. Otherwise it returns "".
+// record says which images the model's run has seen, and may be nil.
 func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, record *split.Record, plan *split.Plan) string {
 	queries := plan.Test.Queries
 	if plan.Given {
+		// The first queries are of training classes by design, so only the others count.
 		queries = queries[plan.Test.Known:]
 	}
 	classes, tested := trained.ClassesOf(m), plan.Pool.Select(queries).Classes
 	both := classes.Among(tested)
+	// The classes have the same names, but the model has seen none of the queries' files.
 	if len(both) > 0 && record != nil && plan.Sums != nil && record.Seen.Among(split.SeenIn(plan.Sums, queries)) == 0 {
 		return split.SameNames(len(both), len(tested), both[0])
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// PlannedNodes is Nodes for the tasks of a dry run. It is nil unless they train on GPUs.
+// PlannedNodes returns the estimate of Nodes for the tasks that a dry run plans. It is nil unless several tasks train on GPUs.
 func (j *Job) PlannedNodes(ctx context.Context) *dryrun.Nodes {
 	p := j.Planned
 	if gpus, _ := j.Target(j.Recipe); !gpus || p.Tasks < 2 {
@@ -46,12 +46,14 @@ func (j *Job) Nodes(at dryrun.Layout, loading dryrun.Loading) *dryrun.Nodes {
 // alternatives returns changes of the command that may keep the GPUs busier. Each has been checked against the recipe and the data.
 func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 	at := own.Layout
+	// One alternative sums the gradients in the workers' own ring instead of with NCCL.
 	if at.NCCL {
 		ring := own
 		ring.Flags = "--transport tls"
 		ring.Layout.NCCL = false
 		all = append(all, ring)
 	}
+	// Another gives all GPUs of a node to one worker.
 	if at.Workers > 1 && engine.HasOnGPUs(j.Recipe.Engine.Name, engine.SeveralDevices) {
 		joined := dryrun.Layout{Nodes: at.Nodes, Workers: 1, GPUs: at.Workers * at.GPUs, Cores: at.Cores, NCCL: at.NCCL}
 		if a, err := j.alternative(j.Recipe, joined); err == nil {
@@ -69,6 +71,7 @@ func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 			continue
 		}
 		a, err := j.alternative(r, at)
+		// Overrides are not recommended if they add a flaw to the plan, or do not fit even the largest of the common GPUs.
 		if err != nil || own.Plan.HasNewFlaw(own.Recipe, a.Plan, a.Recipe) || !own.Plan.WouldFit(r, at.GPUs, cards[len(cards)-1]) {
 			continue
 		}
@@ -87,6 +90,8 @@ func (j *Job) speedSettings(at dryrun.Layout) (all [][]string) {
 			all = append(all, set)
 		}
 	}
+	// In order, the overrides move the work of mixup, send the gradients in fewer bytes (train.wire), mix only within a shard, sample
+	// the proxies, and enlarge the batch.
 	mixup := mixpool.Place(r.MixupSetup(j.Needs.Data.Train.Classes))
 	add(mixup.Setting != "", mixup.Setting)
 	add(r.Train.Wire != "byte" && engine.HasOnGPUs(r.Engine.Name, engine.ScalesGradients), "train.wire=byte")

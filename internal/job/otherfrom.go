@@ -43,6 +43,8 @@ func (p *preparation) checkFrom(ctx context.Context) error {
 		return err
 	}
 	own := p.Begun.Model.Pretrained
+	// The names differ. inPlace says that the job names the location from which the run took its model. A run that began from random
+	// weights is always refused.
 	switch inPlace := own != "" && namesPlaceOf(name, own); {
 	case own == "":
 	case p.Start == Restart && (inPlace || !p.initialModel(ctx).isProvablyNot(name)):
@@ -217,6 +219,8 @@ func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFact
 		same, err := parent.MayBecome(m.ctx, now.Address(), now.Manifest)
 		return !same && err == nil
 	}
+	// Without a record of the parent, only the step can tell. Other weights at the same or an earlier step, in the same part of a run's
+	// folder, cannot be a later state of the initial model.
 	nowStep, isStep := checkpoint.StepOf(path.Base(found.Name))
 	thenStep, _ := checkpoint.StepOf(path.Base(own))
 	folderOf := func(name string) string {

@@ -34,6 +34,7 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 		return false
 	}
 	now, before := j.Recipe.Eval, begun.Eval
+	// amends says that either recipe states a threshold, or that the prediction rule is not the one that the run has had and calibrated.
 	amends := now.Threshold != 0 || before.Threshold != 0 || now.Prediction != before.Prediction || now.Prediction != ruleOf(result)
 	if !amends && earlier.CanRepeatTest(begun) || j.Recipe.Data.Refit != begun.Data.Refit {
 		return false
@@ -43,7 +44,8 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 	return damaged == nil && rundir.CheckDelivery(ctx, out, result) == nil
 }
 
-// ruleOf is the prediction rule for which a run has calibrated its threshold.
+// ruleOf is the prediction rule (eval.prediction) for which a run has calibrated its threshold. The rule says how a search turns an
+// image's neighbours into a class, and the threshold is the similarity below which that class is "unknown".
 func ruleOf(result *scoring.Result) string { return cmp.Or(result.Best.Prediction, evaluate.Nearest) }
 
 // DeliverOverrides stores the request's eval.threshold and eval.recall in the model of the finished run at the address out.
@@ -73,6 +75,7 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	if q.Recipe != nil {
 		asked = q.Recipe.Eval
 	}
+	// A stated threshold comes first. The run's own threshold holds only for the rule for which it was calibrated.
 	var threshold *float64
 	if stated := asked.Threshold; stated != 0 {
 		threshold = &stated

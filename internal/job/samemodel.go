@@ -41,13 +41,15 @@ type otherModel struct{ text string }
 
 func (e otherModel) Error() string { return e.text }
 
-// describe is recipe.Facts.Model.
+// describe returns the facts of the named model if that counts as the run's initial model, and otherwise an otherModel error. The
+// recipe resolver calls it as recipe.Facts.Model.
 func (m *initialModel) describe(name string) (_ *recipe.ModelFacts, err error) {
 	own := m.begun.Model.Pretrained
 	switch {
 	case m.found != nil:
 	case own == "":
 		err = otherModel{fmt.Sprintf("it began from random weights, not from %s", usertext.Line(name))}
+	// The command names another part of a run than the command that began this run did, so only the same weights will do.
 	case m.parent != nil && m.parent.Named != "" && m.parent.Named != namedPart(name):
 		err = m.findExact(name)
 	case namesModel(name, own):
@@ -148,7 +150,7 @@ func isFinishedRefit(full string) bool {
 	return step > 0 && path.Dir(rundir.PartOf(full)) == filepath.ToSlash(rundir.Best(rundir.Refit("/")))
 }
 
-// namedPart returns the value of split.Parent.Named for a model's name.
+// namedPart returns which part of a run's folder a model's name refers to, as split.Parent.Named records it. It is "." for the whole run.
 func namedPart(name string) string { return "." + rundir.PartOf(name) }
 
 // identityOf converts a result of trained.FindParent to the record that identifies a parent. It returns nil for nil.
@@ -190,6 +192,7 @@ func (m *initialModel) findExact(name string) error {
 func (m *initialModel) findMoved(name string) error {
 	own := m.begun.Model.Pretrained
 	other := m.findExact(name)
+	// rest is the path from the named folder to where the initial model would be, if the parent had been moved there.
 	rest, mayHaveHeldIt := strings.CutPrefix(rundir.PartOf(own), rundir.PartOf(name))
 	if !errors.As(other, new(otherModel)) || !mayHaveHeldIt || rest == "" || onHub(name) {
 		return other

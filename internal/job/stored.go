@@ -29,6 +29,8 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	if stored == nil {
 		return resolveOwn(ctx, q, defaults)
 	}
+	// The command is resolved up to twice: as a new run (fresh), and with the stored values in place of the defaults (kept). Only the
+	// events of the version that is returned are sent.
 	held, releaseFresh := q.holdingEvents()
 	held.OnlyChecks = true // Near-duplicates seldom change a recipe, so the first attempt does not look for them.
 	fresh, failed := resolveOwn(ctx, held, defaults)

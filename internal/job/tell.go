@@ -22,6 +22,8 @@ func (p *preparation) tellOfData() {
 		return
 	}
 	set := p.Split.Described()
+	// The notes are told apart by where they come from. choices remain without the unreadable files and folders, so they only say how
+	// the dataset was read. The set's other notes concern those files. doubts are marked as uncertain, and become warnings.
 	readable := *set
 	readable.Unread = nil
 	readable.Denied = nil

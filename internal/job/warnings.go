@@ -44,7 +44,8 @@ func (p *preparation) planWarnings(ctx context.Context) {
 func (p *preparation) warningsBesidePlan(ctx context.Context) []event.Event {
 	r := p.Recipe
 	all := event.Warn("").Each(slices.Concat(p.highBackboneRate(), p.idlePatience())...)
-	if p.Images != nil && p.Split.Guessed == 0 { // a catalogue has no batches
+	// A catalogue, whose run guesses the labels of unlabelled images, has no batches.
+	if p.Images != nil && p.Split.Guessed == 0 {
 		repeated := event.Advice("")
 		repeated.Remedy = "Lower batch.images."
 		all = append(all, repeated.Each(repeatedImages(r.Batch.Images, split.Trained(p.Images, p.Split, r)))...)
@@ -74,6 +75,7 @@ func (p *preparation) highBackboneRate() []string {
 	if o.Eps >= largeEps {
 		return nil
 	}
+	// The default rate is that of a recipe which states only this architecture and image size, and has weights of this model's scale.
 	ownWeights := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{WeightScale: func(recipe.Model) float64 { return trained.WeightScale(r.Model) }}, nil
 	}
@@ -82,6 +84,7 @@ func (p *preparation) highBackboneRate() []string {
 		return nil
 	}
 	rate, want := o.LR*o.BackboneLRScale, usual.Optimizer.LR*usual.Optimizer.BackboneLRScale
+	// There is no warning either if the parent run has trained the backbone from random weights.
 	if parent, _ := p.parentRun(r); rate < 9.99*want || parent != nil && parent.Recipe.Model.Pretrained == "" {
 		return nil
 	}

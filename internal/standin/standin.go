@@ -78,6 +78,7 @@ func newMachine(t testing.TB, driver string) *Machine {
 	m := &Machine{trace: filepath.Join(dir, "trace"), PipCuDNN: filepath.Join(packages, "nvidia/cudnn/lib/libcudnn.so.9")}
 	m.NCCL = filepath.Join(system, "libnccl.so.2")
 	m.Env = []string{"LD_LIBRARY_PATH=" + system, "METRIX_XLA_PLUGIN=" + packages, "STANDIN_TRACE=" + m.trace, "XDG_CACHE_HOME=" + dir, "METRIX_CUDA_LIBS="}
+	// The trial sums of a worker's check are the short sum and the long ones.
 	m.Env = append(m.Env, unoptimized, fmt.Sprint("STANDIN_RIGHT_SUMS=", 1+len(gpulink.LongSums())))
 	plugins, _ := filepath.Glob(filepath.Join(from, "jax_plugins/*/*plugin*.so"))
 	require.NotEmpty(t, plugins, "%s has no plugin", from)

@@ -25,15 +25,18 @@ type operation struct {
 	apply  func(p *raster.Planes, strength float64)
 }
 
+// upTo returns a strength that grows linearly from 0 to most.
 func upTo(most float64) func(share float64, side int) float64 {
 	return func(share float64, _ int) float64 { return float64(float32(most * share)) }
 }
 
+// shift is the strength of a translation, in pixels. torchvision moves an image by at most 150/331 of its side.
 func shift(share float64, side int) float64 {
 	return float64(float32(150.0 / 331 * float64(side) * share))
 }
 
-// operations are those of torchvision's RandAugment, in its order.
+// operations are those of torchvision's RandAugment, in its order. The arguments of Move are an affine transform, row by row, from
+// a pixel of the result to its source.
 var operations = []operation{
 	{"Identity", nil, false, func(*raster.Planes, float64) {}},
 	{"ShearX", upTo(0.3), true, func(p *raster.Planes, m float64) { p.Move([6]float64{1, m, 0, 0, 1, 0}) }},

@@ -22,6 +22,7 @@ func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes
 			names[i] = nameWithoutHashes(r, s)
 		}
 	}
+	// ofWords is what the splits would be without the letters of hashes, which can make one split look like many.
 	ofWords := rows.SplitsOf(slices.Collect(maps.Values(names)))
 	toNote := rows.Splits{}
 	plain := map[string]string{}                                  // for each part, the first shard whose name alone gives it that part
@@ -30,9 +31,13 @@ func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes
 		s, name := &shards[i], names[i]
 		part := ""
 		switch {
+		// The shard has a part already, or a partition gives its split explicitly.
 		case s.Part != rows.PartOther || isPartition(*s):
+		// Only a hash made the name differ from that of a part.
 		case ofWords[name] != rows.PartOther:
 			part = cmp.Or(splits.PartBeside(name), ofWords[name])
+		// The name has further words, as train_batch2 has. The shard joins the part that it resembles, unless it is named like a copy
+		// or follows the conventions of the Hub.
 		case !rows.IsCertain(name) && !namesCopy(name) && !namesSplitsOnTheHub(s.Path):
 			part = splits.PartBeside(name)
 		}

@@ -47,6 +47,8 @@ func (c *Chooser) checkLake(folder string) error {
 // itself cannot show that, so it looks in the folder above.
 func CheckLakeAbove(ctx context.Context, at *listing.Place) error {
 	var logs []string
+	// Iceberg keeps its files in a folder data, beside metadata. Delta and Hudi keep their logs beside the folders of the partitions.
+	// Nothing lies above a whole bucket.
 	switch above, name := path.Split(at.Address); {
 	case strings.HasSuffix(above, "://"):
 	case name == "data":

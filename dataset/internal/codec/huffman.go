@@ -100,6 +100,7 @@ func (b *bits) difference(h *huffman) int64 {
 	b.invalid = b.invalid || c.length == 0
 	b.at += uint(c.length + size)
 	value := int64(window << c.length >> (64 - size))
+	// As JPEG codes values, one whose top bit is 0 is negative.
 	if 2*value < 1<<size {
 		value -= 1<<size - 1
 	}
@@ -111,6 +112,7 @@ func (b *bits) skipAC(h *huffman) {
 	const endOfBlock, mostBits = 0, longestCode + 15
 	window, used := b.window(), uint(0)
 	for k := 1; k < BlockSide*BlockSide; k++ {
+		// The window is refilled if it may lack the bits of one more code with its value.
 		if used > 57-mostBits {
 			b.at += used
 			window = b.window()
@@ -127,6 +129,7 @@ func (b *bits) skipAC(h *huffman) {
 		if c.symbol == endOfBlock {
 			break
 		}
+		// The high four bits of the symbol count the zero coefficients that are skipped.
 		k += int(c.symbol >> 4)
 	}
 	b.at += used

@@ -92,6 +92,8 @@ func (f *frame) readSegment(marker byte, segment []byte) bool {
 	return marker >= markApplication && marker != 0xff
 }
 
+// readComponents reads the header of a frame: the precision, which must be 8 bits, the height, the width, the number of components,
+// and three bytes for each. It accepts grey and YCbCr files with sampling factors of 1 or 2.
 func (f *frame) readComponents(segment []byte) bool {
 	if len(segment) < 6 || segment[0] != 8 || len(segment) != 6+3*int(segment[5]) {
 		return false
@@ -112,9 +114,11 @@ func (f *frame) readComponents(segment []byte) bool {
 		f.components[0].down = 1
 		return true
 	}
+	// Components with the IDs R, G and B are not YCbCr.
 	return len(f.components) == 3 && f.components[0].id != 'R'
 }
 
+// readTables reads a segment of Huffman tables. Kind 0 is for DC coefficients, and kind 1 for AC coefficients.
 func (f *frame) readTables(segment []byte) bool {
 	for len(segment) > 0 {
 		kind, number := segment[0]>>4, segment[0]&15
@@ -139,6 +143,8 @@ func (f *frame) unit() (across, down int) {
 
 // scan decodes the first scan, which must have all components. In a progressive file, it has only the high bits of the DC coefficients.
 func (f *frame) scan(header, coded []byte) bool {
+	// The header has the number of components, an ID and the table numbers for each, the first and the last coefficient of the scan,
+	// and the number of low bits that it leaves out.
 	n := len(f.components)
 	if len(header) != 4+2*n || int(header[0]) != n || header[1+2*n] != 0 || header[3+2*n] > 3 {
 		return false
@@ -176,6 +182,7 @@ func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
 						in.skipAC(c.ac)
 					}
 					doubled := (2*last[k]+1)<<lowBits - 1 // This is twice the middle of the values that the high bits leave open.
+					// The mean of a block is an eighth of its DC coefficient, plus 128. The shift by 4 also undoes the doubling, with rounding.
 					mean := 128 + (doubled*int64(f.quantizers[c.quantizer])+BlockSide)>>4
 					c.means[(row*c.down+y)*c.stride+column*c.across+x] = uint8(min(max(mean, 0), 255))
 				}
@@ -188,6 +195,7 @@ func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
 	return true
 }
 
+// pixels converts the means to RGB, with one pixel for each block. Subsampled components are repeated.
 func (f *frame) pixels() *image.RGBA {
 	img := image.NewRGBA(image.Rect(0, 0, ceilDiv(f.size.X, BlockSide), ceilDiv(f.size.Y, BlockSide)))
 	across, down := f.unit()

@@ -21,6 +21,7 @@ func readCSV(r *Request, text io.Reader, name string) error {
 		return errprefix.Dataset.Errorf("read %s: %w", name, err)
 	}
 	at := r.findHeader(first)
+	// No line names a column of paths, so the file may be a list without a header.
 	if at.score == 0 {
 		if above := r.findList(first, name); above >= 0 {
 			return readList(r, all, name, above)
@@ -69,6 +70,8 @@ type tableLines struct {
 // readAhead is the size of the buffer below the CSV reader.
 const readAhead = 1 << 16
 
+// Read returns the next record. It renews the limit on the bytes that may be read, with room for buffering, so that a quote which
+// is never closed cannot pull the whole file into memory.
 func (t *tableLines) Read() ([]string, error) {
 	t.text.N = rows.MaxTableLine + 2*readAhead
 	begin := t.InputOffset()

@@ -1,5 +1,9 @@
 // Package formats yields the records of CSV, JSON Lines and Parquet files, of lists, and of WebDataset samples. A format does not know
 // what its keys mean. A new format of tables is one file, and one line in Tables.
+//
+// A key is the name of a column, and a cell is a record's value for it. A list has a line "path label" for each image. A sample is an
+// image with the label, JSON and text files of the same name beside it. The WebDataset key is that shared name. The fields of a struct
+// or a JSON object become columns of their own, unless the object is sparse: it has many fields, most of them empty (nested.go).
 package formats
 
 import (

@@ -14,6 +14,7 @@ import (
 const mostPlainFields = 64
 
 // isSparse reports whether an object stays one column. It has a number of fields, which fill a number of cells in a number of rows.
+// It stays one if it has too many fields for columns, or if it has many that fill less than a sixteenth of their cells.
 func isSparse(fields, cells, rows int) bool {
 	return fields > MostKeys || fields > mostPlainFields && 16*cells < fields*rows
 }

@@ -20,11 +20,13 @@ type AllRows struct {
 	LeftOut []bool     // LeftOut says for each row that a run on the dataset does not use it.
 	Notes   phrase.Notes
 
-	reader  Reader
+	reader Reader
+	// listed has the paths of Rows, and classes the labels of the dataset's own rows.
 	listed  map[string]bool
 	labels  map[string][]string // labels has up to two labels of the rows of each folder.
 	classes map[string]bool
-	nested  bool
+	// nested says that the labels are paths of folders, as in the layout Nested.
+	nested bool
 }
 
 // ListAll returns the rows of the dataset at a path, and then its other images with the names of their folders as labels. It skips only
@@ -95,6 +97,7 @@ func (all *AllRows) addSurvey(d *Survey, refused bool) {
 func (all *AllRows) addImages(root, folder string) error {
 	files := listing.Lister{Tree: all.reader.FS, Root: root}
 	images, err := files.ListImages(root, folder)
+	// If the dataset has rows, a run uses only those, so the other images are marked as left out. Otherwise none is marked.
 	leftOut := len(all.labels) > 0
 	for _, image := range images {
 		file := path.Join(root, image)

@@ -97,6 +97,8 @@ func (t Reader) openIndexFile(file string) (io.ReadCloser, error) {
 	return f, nil
 }
 
+// holdsBenchmark reports whether a folder or one of its subfolders has a published layout. An error, such as that for two
+// benchmarks, counts as yes.
 func (t Reader) holdsBenchmark(dir string) bool {
 	l, _, err := t.find(dir, Auto)
 	return l != nil || err != nil

@@ -35,6 +35,7 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 			return nil, err
 		}
 	}
+	// about collects the notes and refusals that concern the archives themselves. They are added to the survey of the view below.
 	about := r.newShards(root, files)
 	var others []unpacking
 	view, err := r.merge(dir, archives)
@@ -75,6 +76,7 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	d.drawnTest = cmp.Or(d.drawnTest, about.drawnTest)
 	d.Omitted += about.Omitted
 	d.amend(func(amended *Survey) {
+		// Only the survey of all images, for embedding, gets the archives that belong to no split.
 		if amended != d {
 			r.addArchives(amended, dir, others)
 		}

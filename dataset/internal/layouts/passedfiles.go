@@ -41,7 +41,8 @@ func accompanies(t listing.FS, file string, extensions ...string) bool {
 	return slices.ContainsFunc(extensions, func(extension string) bool { return stem+extension != file && t.IsFile(stem+extension) })
 }
 
-// notePassed adds a note on the unused files below root that may hold labels, unless another note mentions them.
+// notePassed adds a note on the unused files below root that may hold labels, unless another note mentions them. These are the
+// files that were passed over when the images were listed; Pass records them in Passed.
 func (s *Survey) notePassed(root string) {
 	said := strings.Join(s.Remarks().Texts(), " ")
 	var names []string

@@ -48,6 +48,7 @@ func (r Reader) readSamplesOf(to *formats.Request, root, name string, sum *Summa
 	return formats.ReadSamples(to, root, photographs, field)
 }
 
+// addPath records whether the path of an image may have a label: whether it has a folder, and a name that begins with a class.
 func (s *Summary) addPath(image string) {
 	folder, file := path.Split(image)
 	s.InFolders = s.InFolders || folder != ""
@@ -146,6 +147,9 @@ func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 		err = errprefix.Dataset.Errorf("the label %q names a column, and %s is not a table, nor has it label files with this extension or key; give the CSV file", r.Label, s.Root)
 	}
 	marks := set != nil && set.countLeftOut() > 0 // With the labels of the paths, these left-out images would be used.
+	// Label files that cannot be used are an error if nothing can replace them, and otherwise get a note. Usable ones win if the
+	// paths have failed or the user has named them, if they mark images as left out, if they give more classes (any other classes,
+	// for .cls files), or if they add splits for all images. If the paths win, the label files can still add annotations.
 	switch {
 	case err != nil && (failed != nil || r.Label != "" || marks || r.isMiswritten(err)):
 		if set != nil {

@@ -20,9 +20,10 @@ const Alike = "equal labels"
 type View struct {
 	*Survey
 	Train, Test, Rest Group
-	Halved            bool
-	Embeds            bool  // Embeds says that the view is from ForEmbedding.
-	Undrawable        error // Undrawable says why no test split may be drawn from the rows.
+	// Halved says that the dataset has no test split, so that Train and Test are merely the halves of its classes.
+	Halved     bool
+	Embeds     bool  // Embeds says that the view is from ForEmbedding.
+	Undrawable error // Undrawable says why no test split may be drawn from the rows.
 	// Validating counts the validation rows at the end of Train. Queries counts the queries at the start of Test, and Partless the rows
 	// without a split at its end. Trainable counts the rows at the start of Rest that a run may train on without a label.
 	Validating, Queries, Partless, Trainable int
@@ -82,6 +83,7 @@ func (d *Survey) ForEmbedding() (*View, error) {
 			v.Rest.Rows[i].Part = ""
 		}
 	}
+	// If the remaining rows of a listing name no split, they follow the test split and do not form a list of their own.
 	if d.listed && !slices.ContainsFunc(v.Rest.Rows, func(it rows.Row) bool { return it.Part != "" }) {
 		v.Partless = len(v.Rest.Rows)
 		v.Test.Rows = slices.Concat(v.Test.Rows, v.Rest.Rows)
@@ -94,13 +96,14 @@ func (d *Survey) ForEmbedding() (*View, error) {
 	return v, nil
 }
 
-// divide sorts the rows by their roles.
+// divide sorts the rows by their roles under the policy p, and cuts them into Train, Test and Rest. The survey loses its rows.
 func (d *Survey) divide(p roles.Policy) *View {
 	counts := roles.CensusOf(d.items)
 	a := roles.Assign(counts, p)
 	v := &View{Survey: d, Halved: a.Halved && !p.Halves, Undrawable: d.undrawable(a)}
 	a.Explain(counts, d.where, &v.Aside)
 	of := make([]roles.Role, len(d.items))
+	// The rows of a held-out part without real labels lose theirs.
 	for i, it := range d.items {
 		_, d.items[i].Class.Name = a.OfRow(it)
 	}

@@ -30,6 +30,7 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 			f.Address, usertext.Bytes(TotalBytes(files)), usertext.Bytes(limit), usertext.Quote(f.Address))
 	}
 	store := f.folder.Store()
+	// This keeps the cleaning of the cache from deleting the copies while this process lives.
 	scratch.HoldShards(store.Copies())
 	kept := make([]string, len(files))
 	fetched := progress.Logged("files of "+usertext.Line(f.Address)+" fetched", len(files))

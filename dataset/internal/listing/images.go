@@ -120,6 +120,7 @@ func (t FS) IsImage(file string) (is, readable bool) {
 		return format != nil, format != nil && format.Decode != nil
 	}
 	const noImage, unreadImage, readableImage = 0, 1, 2
+	// The scan caches the kind of each file. The second result says that the answer is valid, which it is not for an unreadable file.
 	kind := t.Folders().Sniff(file, func() (byte, bool) {
 		head := t.Head(file)
 		switch format := codec.Sniff(head); {

@@ -1,4 +1,7 @@
 // Package listing shows the files of a disk or a bucket as one kind of tree, and finds the images in it.
+//
+// While a dataset is opened, the tree is in a scan (archive.Tree.BeginScan), during which it lists each folder only once. Folders
+// returns the cache of that scan, or nil outside one.
 package listing
 
 import (

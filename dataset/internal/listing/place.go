@@ -27,6 +27,7 @@ type Place struct {
 
 	folder  vfs.Folder
 	objects map[string]bucket.Object // objects has the one listing of a bucket. It is nil on a disk, whose tree is listed as it is walked.
+	// failure is the first error of a read from the bucket; see Explain.
 	failure atomic.Pointer[error]
 }
 
@@ -59,6 +60,7 @@ func (f *Place) Beside(ctx context.Context, folder string) (*Place, error) {
 	return listBucket(ctx, strings.TrimSuffix(above, "/"), folder+"/", "")
 }
 
+// listBucket lists the objects at an address whose names begin with prefix. Unless single is empty, it keeps only that object.
 func listBucket(ctx context.Context, address, prefix, single string) (*Place, error) {
 	store, err := bucket.Open(ctx, address)
 	if err != nil {

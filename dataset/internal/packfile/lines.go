@@ -70,6 +70,8 @@ func (l *Lines) summarize(run *sortedRun) {
 		l.Summary.Boxes = l.Summary.Boxes || !row.Box.Empty()
 		r, _ := l.roleOf(row)
 		l.addCamera(l.cameras, r, row.Camera)
+		// Restricted says that cameras limit which images may match. Rows that train or test count only if they have several cameras,
+		// which Lines checks at the end.
 		if row.Camera > 0 && (l.Flat || r >= roles.Unlabelled) {
 			l.Summary.Restricted = true
 		}
@@ -102,6 +104,7 @@ func (l *Lines) Read(ctx context.Context, first, end int, take func(Line)) error
 	return nil
 }
 
+// hold makes the run of a shard the one that is held, and sorts it by line.
 func (l *Lines) hold(ctx context.Context, shard int) (err error) {
 	if l.held != nil && l.heldAt == shard {
 		return nil

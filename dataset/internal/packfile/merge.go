@@ -16,13 +16,15 @@ import (
 )
 
 // merger builds the index of a pack from the runs of its shards, in constant memory. The result is the same as for a set that has all
-// rows in memory.
+// rows in memory. It works in three steps: add feeds each run into external sorts by class and by offset, divide distributes the
+// sorted rows to their roles and numbers the classes, and write encodes the files.
 type merger struct {
 	*Merging
 	header  Header
 	headers headerList
-	usable  Summary
-	copies  CopyCounter
+	// usable summarises the rows whose images could be decoded.
+	usable Summary
+	copies CopyCounter
 
 	byClass, byOffset *record.Spill[*sortedRow]
 	labels            *record.Spill[string] // labels of each run, if the set is halved
@@ -30,9 +32,10 @@ type merger struct {
 	byRole            [roles.Count]roleRows
 	classes           [roles.Count]*classList // classes of each role; the roles of a split share a list, except for validation
 
-	roots     [3]string // folder that the paths of each split are relative to
-	cameras   cameraSet
-	similar   *record.Spill[string] // similar has the rows.SimilarEntries of the labels.
+	roots   [3]string // folder that the paths of each split are relative to
+	cameras cameraSet
+	similar *record.Spill[string] // similar has the rows.SimilarEntries of the labels.
+	// namedWebP says that a row of Train or Test has the extension of WebP, which the pack records as a correction.
 	namedWebP bool
 	spills    []interface {
 		Err() error
@@ -42,8 +45,9 @@ type merger struct {
 
 // roleRows are the rows of a role.
 type roleRows struct {
-	spill          *record.Spill[*sortedRow]
-	cells          *record.Spill[Row] // lines and cells of the rows, kept apart since only ColumnsFile needs them
+	spill *record.Spill[*sortedRow]
+	cells *record.Spill[Row] // lines and cells of the rows, kept apart since only ColumnsFile needs them
+	// listed counts all rows of the role, and usable those without a fault, which are the ones in spill.
 	listed, usable int
 	firstFault     *sortedRow
 	webP           []int // indices of the listed rows that are WebP by their contents, but not by name
@@ -66,6 +70,7 @@ func newMerger(runs *Merging, header Header) *merger {
 	return m
 }
 
+// splitOf returns which of the pack's three splits has the rows of a role. With Partless, the test split also takes the rest.
 func (m *merger) splitOf(r roles.Role) int {
 	switch {
 	case r <= roles.Val:
@@ -117,6 +122,7 @@ func (m *merger) close() {
 
 // add adds the run of the next shard. start is the offset of its first image in the pack.
 func (m *merger) add(run *sortedRun, start int64) {
+	// The run numbers its lists of column names by itself. headers converts these numbers to those of the whole pack.
 	headers := []int{0}
 	for _, names := range run.Headers {
 		headers = append(headers, m.headers.number(names))
@@ -204,6 +210,7 @@ func (m *merger) divide(ctx context.Context) {
 			to.firstFault = cmp.Or(to.firstFault, new(*row))
 			continue
 		}
+		// The rows of a class with several spellings do not arrive together.
 		if len(m.spellings[row.Label]) > 1 {
 			row.Class = m.classes[r].numberUnsorted(row.Label)
 		} else {

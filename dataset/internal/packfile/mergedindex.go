@@ -101,7 +101,7 @@ func NoteUnusable(images int, example string) string {
 }
 
 // holdsWebP reports whether the pack has WebP images, by the same rule as dataset.Set: the names of all files, and the contents of a
-// sample of each split.
+// sample of each split. Early releases decoded WebP differently, so the pack records it as a correction, as its files would.
 func (m *merger) holdsWebP() bool {
 	var sizes, before [3]int
 	for r, list := range m.byRole {
@@ -158,6 +158,7 @@ func inTurn[T any](ctx context.Context, lists []*record.Spill[T]) iter.Seq[T] {
 	}
 }
 
+// unpack returns a sorted row as a Row, with the names of its cells in place of their number.
 func (m *merger) unpack(sorted *sortedRow) Row {
 	row := sorted.Row
 	row.Cells.names = m.headers.at(sorted.header)
@@ -187,6 +188,7 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 	if m.holdsWebP() {
 		x.Corrections = append(x.Corrections, "WebP")
 	}
+	// A spill that fails just ends its rows early, so its error must fail the file too.
 	putWhole := func(name string, write func(io.Writer) error) error {
 		return put(name, func(out io.Writer) error { return cmp.Or(write(out), m.err()) })
 	}

@@ -6,6 +6,10 @@
 // of its shard. The rows are read again from that if the schema differs, or if the labels follow only from all paths together.
 //
 // metrix embed writes the same parts with embeddings in place of the images, and reads their rows one shard at a time (lines.go).
+//
+// A row's role is what training does with it (package roles). Roles are ordered, and those below roles.Unlabelled are trained on or
+// scored with their labels. A dataset without a test split is halved: the second half of its classes stands in for one. A spill is a
+// list in a temporary file, which may sort its entries (record.Spill). A light stream is one with fast compression.
 package packfile
 
 import (
@@ -153,6 +157,7 @@ func (x *Header) WriteAbout(put PutFile) error {
 	return put(AboutFile, func(out io.Writer) error { return json.NewEncoder(out).Encode(x) })
 }
 
+// TooManyImages returns the error for a dataset at root that has more than MaxImages images.
 func TooManyImages(root string, images int) error {
 	return errprefix.Dataset.Errorf("pack: %s has %d images, and the limit of a pack is %d; pack a table that lists fewer", root, images, MaxImages)
 }

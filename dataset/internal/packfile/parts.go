@@ -106,6 +106,7 @@ func buffered(s *io.SectionReader) io.Reader {
 func decodePart(s sections) (*PartIndex, error) {
 	x := &PartIndex{Faults: map[int]string{}, Bytes: s.imageBytes}
 	r := record.NewReader(buffered(s.index))
+	// Memory is reserved for at most this many images, since a damaged count must not cause a huge allocation.
 	const believed = 1 << 16
 	count := r.UpTo(MaxImages)
 	x.Images = make([]Stored, 0, min(count, believed))

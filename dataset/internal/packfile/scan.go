@@ -59,7 +59,8 @@ type shardScanner struct {
 	waitingBytes int
 }
 
-// wantedBytes is an archive.Wanted. It refuses a file that may hold labels if the file is larger than its reader would accept.
+// wantedBytes returns how many leading bytes of a large file in a shard standIn needs: all of an image or of a file that may hold
+// labels, and none of others. It refuses a file that may hold labels if the file is larger than its reader would accept.
 func wantedBytes(name string, size int64, head []byte) (int64, error) {
 	const mostIndexBytes = 16 << 20 // The index of a benchmark has a few MiB.
 	limit := int64(rows.MaxTableLine)

@@ -9,6 +9,7 @@ func convolveX(dst, src []byte, step int, t *Taps) {
 		return
 	}
 	_, _ = dst[4*len(t.First)-1], src[(int(t.First[len(t.First)-1])+t.N-1)*step+3] // the assembly checks no bounds
+	// The assembly computes four results at a time, and needs each weight once for each colour channel. This layout is built once.
 	if len(t.interleaved) == 0 {
 		t.interleaved = Grow(t.interleaved, 4*len(t.W))
 		for i := range t.First {

@@ -42,7 +42,8 @@ func sinc(x float64) float64 {
 	return math.Sin(x) / x
 }
 
-// setPillow is Set with Pillow's weights.
+// setPillow is Set with Pillow's weights for the filter f. It computes the results [lo, hi) of resizing from size to full pixels.
+// Here and in cubic, the conversions to float64 forbid fused multiply-add, so that all machines get the same bits.
 func (t *Taps) setPillow(f *filter, size, full, lo, hi int) {
 	scale := float64(size) / float64(max(full, 1))
 	wide := max(scale, 1)

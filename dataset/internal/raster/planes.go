@@ -8,6 +8,7 @@ type Planes struct {
 	Planes, other [3][]uint8 // red, green, blue; other is where the next operation writes
 }
 
+// Load fills the image from three planes of floats with values of 0..255.
 func (p *Planes) Load(src []float32, width, height int) {
 	p.Width, p.Height = width, height
 	area := width * height
@@ -140,7 +141,8 @@ func (p *Planes) Stretch(float64) {
 	p.LookUp(func(c, v int) int { return int(float64(float64(v)*scale[c]) + offset[c]) })
 }
 
-// Equalize makes all values of a channel about equally frequent.
+// Equalize makes all values of a channel about equally frequent. Like Stretch, it ignores its argument, which only gives it the
+// signature of the other operations of RandAugment.
 func (p *Planes) Equalize(float64) {
 	counts := p.count()
 	var step, below [3]int
@@ -152,6 +154,7 @@ func (p *Planes) Equalize(float64) {
 		step[c] = (len(p.Planes[c]) - counts[c][last]) / 255
 		below[c] = step[c] / 2
 	}
+	// LookUp asks for the values in ascending order, so below can accumulate the histogram.
 	p.LookUp(func(c, v int) int {
 		if step[c] == 0 {
 			return v

@@ -8,8 +8,8 @@ import (
 
 // A word in a name only suggests a split: test_results is not a split, and train_batch2 is not a split apart from train.
 
-// IsCertain reports whether a name certainly means the split that SplitsOf takes it for. The list has the names that
-// docs/reference/formats.md shows, and must not grow.
+// IsCertain reports whether a name certainly means the split that SplitsOf takes it for. That holds for the plain names of parts,
+// and for a few usual ones. The list has those that docs/reference/formats.md shows, and must not grow.
 func IsCertain(name string) bool {
 	shown := []string{"trainval", "test_images", "test_seen", "test_unseen", "train_extra", "test_blurred", "image_query", "image_test"}
 	return PartOf(name) != "" || slices.Contains(shown, strings.NewReplacer("-", "_", " ", "_").Replace(strings.ToLower(name)))

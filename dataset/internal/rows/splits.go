@@ -57,6 +57,7 @@ func SplitsOf(names []string) Splits {
 	for _, name := range names {
 		splits[name] = PartOther
 	}
+	// A split such as trainval repeats the rows of train or val, so it gets a part only if there is no other of these.
 	overlaps := len(claims[PartTrain])+len(claims[PartVal]) > 1
 	for _, part := range NamedParts() {
 		kept := slices.DeleteFunc(claims[part], func(name string) bool {

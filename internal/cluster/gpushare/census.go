@@ -9,7 +9,7 @@ import (
 )
 
 // Count returns how many GPUs the tasks of a job have, and on how many of them a worker computes. Every task must have reported its GPUs,
-// which the caller checks with Known.
+// which the caller checks with Known. A task's Cards list the UUIDs of the GPUs that it sees, and Takes indexes those that it uses.
 //
 // A GPU that several tasks see counts once. If the launcher has allocated more GPUs on a host than its tasks see, the allocation counts.
 func Count(tasks []claim.Holder) (all, used int) {

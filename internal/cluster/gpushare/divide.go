@@ -39,6 +39,7 @@ func Divide(tasks []claim.Holder, complete bool) map[string][]int {
 	slices.SortFunc(tasks, func(a, b claim.Holder) int {
 		return cmp.Or(cmp.Compare(len(a.Cards.UUIDs), len(b.Cards.UUIDs)), cmp.Compare(a.Cards.Rank, b.Cards.Rank), cmp.Compare(a.Name, b.Name))
 	})
+	// load counts the workers on each GPU, by UUID. It begins with the settled tasks, whose GPUs can no longer change.
 	load := map[string]int{}
 	for _, t := range tasks {
 		if t.Cards.Settled {
@@ -100,6 +101,8 @@ func partLeft(t claim.Holder, rivals []claim.Holder, load map[string]int) int {
 }
 
 // part returns the number of GPUs for a task. rivals are the tasks that see some of its GPUs, including the task itself.
+// Rivals that all see the same GPUs, and may all change their number, get equal parts. The first of them get one GPU each of the
+// remainder, unless all have already planned the equal part. In any other case the task keeps the number that it planned.
 func part(t claim.Holder, rivals []claim.Holder) int {
 	own, seen := len(t.Cards.Takes), len(t.Cards.UUIDs)
 	equal := max(1, seen/len(rivals))
@@ -121,17 +124,21 @@ func part(t claim.Holder, rivals []claim.Holder) int {
 // choose returns count GPUs for a task, and adds them to load, the number of workers on each GPU.
 func choose(t claim.Holder, count int, load map[string]int) (takes []int) {
 	c := t.Cards
+	// Among GPUs of equal load, the first in preferred wins: the planned ones, then the others. A task that takes a single GPU
+	// passes over those that another process has filled (Busy).
 	preferred := slices.Clone(c.Takes)
 	for at := range c.UUIDs {
 		if count > 1 || !slices.Contains(c.Busy, at) {
 			preferred = append(preferred, at)
 		}
 	}
+	// each is the number of GPUs per worker. A Joined task gives all its GPUs to one worker.
 	each := max(1, t.Devices)
 	if c.Joined {
 		each = count
 	}
 	for i := range count {
+		// ofWorker is the GPUs that the present worker already has, which it must not get twice.
 		ofWorker := takes[i-i%min(each, len(c.UUIDs)):]
 		left := slices.DeleteFunc(slices.Clone(preferred), func(at int) bool { return slices.Contains(ofWorker, at) })
 		at := slices.MinFunc(left, func(a, b int) int { return cmp.Compare(load[c.UUIDs[a]], load[c.UUIDs[b]]) })

@@ -80,11 +80,14 @@ func (t *Task) assembly(stage Stage, arrived int, hosts string, waited time.Dura
 	job := t.Job
 	wanted := max(job.Size, job.Least)
 	count := fmt.Sprintf("%d of %d tasks have arrived", arrived, wanted)
+	// patience is how long to wait for pending pods. moment is the short wait in which tasks that start together arrive.
 	patience := min(pendingTimeout, cmp.Or(t.Timeout, pendingTimeout))
 	moment := min(patience, rendezvous.Precedence)
 	if t.AwaitsPods {
 		patience = t.Timeout
 	}
+	// Follows marks a pod whose rank or index is above 0, Queued a job of pods that may stay pending, and Elastic a job whose
+	// pods come and go. A stranded pod is such a follower that is alone and would have to begin a new run.
 	stranded := job.Follows && stage == New && arrived == 1
 	overdue := t.Timeout > 0 && waited >= t.Timeout
 	switch {

@@ -47,7 +47,8 @@ type Options struct {
 	NATS        string        // URL of a server; empty for an embedded one, whose token only the user can read
 	NATSOptions []nats.Option // options of the connection to that server
 	Out         string
-	Stored      *rundir.Mirror
+	// Stored links Out to an output folder in an object store, of which Out is the local copy. It is nil for an ordinary folder.
+	Stored *rundir.Mirror
 	// Volatile keeps the coordinator's state in memory instead of in the output folder. State in the folder needs a file lock, and a
 	// network file system can keep the lock of a lost node.
 	Volatile bool
@@ -91,7 +92,8 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	return c, rundir.Cluster{NATS: c.url, Group: c.group}.Publish(o.Out)
 }
 
-// coordinate starts the coordinator. Its log is not essential: without it, a run continues from its checkpoints.
+// coordinate starts the coordinator. Its log is not essential: without it, a run continues from its checkpoints. With volatile,
+// the state is kept in memory, and any log in the output folder is dropped.
 func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (err error) {
 	cfg := coordinator.Config{ID: "local", Group: c.group, DataDir: rundir.Coordinator(out), NATS: c.nc}
 	if volatile {

@@ -17,7 +17,11 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// vote gives the election (rendezvous.Voter) an observation, and does what it decides.
+// vote gives the election (rendezvous.Voter) an observation, and does what it decides. s is the state of the rendezvous, and
+// unreadable is the error of reading it.
+//
+// In this file, t.reached says that the task has been connected to a leader at some time. An election after that is a takeover,
+// whose errors do not end the task. Before that, the winner is the job's first leader, and makes its group and certificates.
 func (t *Task) vote(ctx context.Context, s rendezvous.State, unreadable error) error {
 	o := rendezvous.Observation{At: time.Since(t.began), State: s, Unreadable: unreadable != nil, Connected: t.connected()}
 	if t.leading != nil {
@@ -95,6 +99,7 @@ func (l *leadership) serve(ctx context.Context) error {
 	}
 	c.group, l.record.Address = l.record.Group, c.server.Address()
 	l.undo = rundir.NewUndo(t.Out, nil)
+	// The coordinator of a job keeps its state in memory.
 	if err := c.coordinate(ctx, t.Out, true); err != nil {
 		return err
 	}
@@ -102,7 +107,8 @@ func (l *leadership) serve(ctx context.Context) error {
 	return errors.Join(err, rundir.Cluster{NATS: c.server.URL(), Group: c.group, TLS: tls}.Publish(t.Out), t.folder.Publish(l.term, l.record))
 }
 
-// led handles the return of Task.Lead. Unless the task was stopped, that is the end of the job.
+// led handles the return of Task.Lead. Unless the task was stopped, that is the end of the job. t.forAll says that the job
+// already has an outcome for all tasks, and endAll publishes one.
 func (t *Task) led(ctx context.Context, err error) {
 	t.leading.done = nil
 	switch {

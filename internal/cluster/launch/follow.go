@@ -40,12 +40,14 @@ const (
 // ErrFailed says that a run has ended with a fault that every worker would meet again, such as a loss that is not finite.
 var ErrFailed = errors.New("failed")
 
-// follow shows the run until it is over.
+// follow shows the run until it is over. It returns ErrStopped when stop is closed, and nil when ended is closed (see job.assign).
 func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluster, spec api.Spec, show Screen) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
+	// running is the time of the run's last sign of life, and patience is how long the next may take. counted is the time of the
+	// last census.
 	toJoin := max(t.Timeout, leastPatience)
 	patience, running, counted := toJoin, time.Now(), time.Now()
 	reports := int64(0) // progress reports from workers that are still preparing

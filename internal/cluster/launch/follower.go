@@ -43,7 +43,8 @@ func (f *follower) connected() bool { return f.cluster != nil && f.cluster.nc.Is
 
 func (f *follower) supervising() bool { return f.ending != nil }
 
-// follow keeps this task connected to the leader, and starts workers for the leader's assignment.
+// follow keeps this task connected to the leader, and starts workers for the leader's assignment. waiting is like ctx, but also
+// ends when the task is asked to stop. While the previous workers are still stopping, follow does nothing until a later call.
 func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	if l := s.Leader; l != nil && (t.cluster == nil || l.Group != t.leader.Group) {
 		t.dismiss()
@@ -159,7 +160,7 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 	return nil
 }
 
-// share returns this task's share of the workers.
+// share returns this task's share of the workers: how many it runs, their local ranks on the node, and the prefix of their names.
 func (t *Task) share() share {
 	return share{count: t.Workers, first: t.Job.LocalRank * t.Workers, shared: t.Job.LocalSize > 1, name: fmt.Sprintf("task-%d-", t.Job.Rank)}
 }
@@ -193,6 +194,8 @@ func (t *Task) supervised(ctx context.Context) {
 			t.Note(event.About("stopped", "unless other tasks continue, "+text))
 		}
 	}
+	// The workers were asked to stop, or their hardware does not fit the run (misplaced), or the user has to correct an error, or
+	// they died too often. In an elastic job, whose pods come and go, unfit hardware ends only this task.
 	if w.isDismissed() {
 		w.lost.Store(nil) // the next assignment starts new workers
 	} else if t.Job.Elastic && w.misplaced != "" {

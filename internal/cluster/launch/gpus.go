@@ -18,7 +18,8 @@ import (
 // A task first plans its GPUs as if it were alone, and writes them into its claim. When the tasks have arrived, the leader divides the
 // GPUs that several of them see, and publishes the division with the assignment. A later task takes the GPUs that the others left.
 
-// placement is the GPUs of the workers of one process.
+// placement is the GPUs of the workers of one process. A card is a GPU, and a share is the workers that one process supervises.
+// A plan is settled once the division can no longer change it. Joined GPUs all belong to one worker.
 type placement struct {
 	gpus  []devices.GPU // the GPUs that the workers can take; nil if their UUIDs are unknown
 	cards *claim.Cards  // the plan as it appears in the claim; nil if gpus is nil
@@ -43,8 +44,10 @@ func (s *Settings) place(ctx context.Context, own share) {
 	}
 	var count devices.Count
 	_ = count.Parse(cmp.Or(s.Devices, os.Getenv(envDevices), "1")) // the workers report an invalid value
+	// each is the number of GPUs per worker. stated says that the user has named a GPU with METRIX_DEVICE.
 	each, stated := count.GPUs(), os.Getenv(envDevice) != ""
 	p := placement{}
+	// If the process was given several MIG instances, it deals them to its workers in place of whole GPUs.
 	if each == 1 && !stated && !s.Beside && len(s.Cards) <= 1 {
 		p.gpus = devices.Instances(ctx)
 		p.dealt = p.gpus != nil
@@ -68,6 +71,7 @@ func (s *Settings) place(ctx context.Context, own share) {
 			p.cards.Takes = append(p.cards.Takes, (first+next)%len(p.gpus))
 		}
 	}
+	// The only worker on a machine, if it is told no GPU, takes the first free one.
 	seeksFree := own.count == 1 && each == 1 && !own.shared && !stated && !p.dealt && len(s.FirstGPUs) == 0
 	if seeksFree && len(p.gpus) > 1 {
 		p.passOverBusy()

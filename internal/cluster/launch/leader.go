@@ -36,8 +36,10 @@ type leadership struct {
 	division map[string][]int // GPUs of each task that had arrived; see gpushare.Divide
 }
 
+// working reports whether Task.Lead is running.
 func (l *leadership) working() bool { return l != nil && l.done != nil }
 
+// outcome returns the channel with the error of Task.Lead. It is nil, and so never ready, unless Lead runs.
 func (l *leadership) outcome() <-chan error {
 	if l == nil {
 		return nil
@@ -84,6 +86,7 @@ func (l *leadership) tasks(ctx context.Context, t *Run) (tasks []claim.Holder) {
 	return tasks
 }
 
+// hosts lists the hosts of tasks for a message.
 func hosts(tasks []claim.Holder) string {
 	var names []string
 	for _, s := range tasks {
@@ -96,6 +99,7 @@ func hosts(tasks []claim.Holder) string {
 	return strings.Join(names, ", ")
 }
 
+// assign publishes the run as the assignment of all tasks. It returns no channel, since the workers belong to the tasks.
 func (l *leadership) assign(ctx context.Context, t *Run, _ Screen) (<-chan struct{}, error) {
 	out, err := filepath.Rel(l.task.Out, t.Out)
 	if err != nil {

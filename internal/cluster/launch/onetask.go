@@ -42,6 +42,8 @@ func (t *Run) localShare() share {
 // complete is false: the run is complete when the workers have ended.
 func (*oneTask) complete(*Run) bool { return false }
 
+// dismiss waits until the workers have ended, and fetches their files if the output folder is in an object store (t.Stored).
+// If the run is not complete, it tells the user how many steps are lost.
 func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) error {
 	w := j.workers
 	j.workers = nil

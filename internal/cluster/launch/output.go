@@ -13,12 +13,14 @@ import (
 // longestLine bounds what is kept of a line that does not end.
 const longestLine = 1 << 16
 
-// tailWriter takes the events out of a worker's output, and writes the rest to its log. Its findings may be read once the process has ended.
+// tailWriter takes the events out of a worker's output, and writes the rest to its log. An event is a line with a code, by which
+// the worker tells its supervisor something. The findings of a tailWriter may be read once the process has ended.
 type tailWriter struct {
 	to      io.Writer
 	relay   func(event.Event) // receives events such as the worker's device, warnings and progress
 	partial []byte
 
+	// cause picks the reason for a crash out of the output.
 	cause     crash.Cause
 	failure   event.Event // the error with which the worker ended, if that has a code
 	unsaved   int64       // the step at which the worker stopped without a checkpoint; on a full disk, the only record of it

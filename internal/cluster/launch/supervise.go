@@ -47,7 +47,8 @@ func (w *workers) begin(ctx context.Context) error {
 	return nil
 }
 
-// supervise is the loop of every task.
+// supervise handles the exits of workers, a request to stop, and SIGUSR1, which it passes on as a request for a checkpoint.
+// It returns when no worker is left or ctx ends.
 func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
 	every := 5 * time.Second
 	if w.run.Timeout > 0 {

@@ -24,6 +24,9 @@ import (
 // Task is this process as one of the tasks of a job. Every task supervises workers of its own (follower.go). One also leads: it runs the
 // servers, and does everything else that metrix train does on one machine (leader.go). If it is lost, another task takes its place, to
 // which the workers reconnect with their state.
+//
+// In an elastic job, pods come and go while the run trains. A job's id is unique if no earlier job can have had it; otherwise the
+// rendezvous may hold files of an earlier job. A task is retired once its workers have died too often to be replaced.
 type Task struct {
 	Settings
 	Job     rendezvous.Job
@@ -76,6 +79,7 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 		leader, there := t.claims.One(ctx, t.before.Leader.Claim)
 		t.late = there && !leader.Outdated()
 	}
+	// Task 0, whose output users look at, gets the first chance to lead.
 	if t.Job.Rank > 0 {
 		t.voter.NotBefore = rendezvous.Precedence
 	}
@@ -276,6 +280,7 @@ func (t *Task) leave(ctx context.Context, why error) error {
 		t.resign()
 	}
 	t.claim.Release()
+	// Another process still has a claim on the output folder, so this task is not the last.
 	if rundir.Writing(ctx, t.Out) != nil {
 		return why
 	}

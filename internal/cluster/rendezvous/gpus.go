@@ -7,9 +7,10 @@ func (j Job) Devices(visible int) int {
 	return max(1, min(visible, cmp.Or(j.GPUs, max(visible, j.NodeGPUs)/j.LocalSize)))
 }
 
-// Keeping is for a task that trains a run of its own. It widens the task's share to the number of GPUs that the run wants, if the
-// visible GPUs may already belong to this task alone: they are too few to divide among the node's tasks, or CUDA_VISIBLE_DEVICES has
-// chosen them. If other tasks see the same GPUs after all, each GPU has as many workers as it would have within the shares.
+// Keeping is for a task that trains a run of its own beside the launcher's other tasks (Job.Beside). It returns the job with the
+// task's share widened to the number of GPUs that the run wants, if the visible GPUs may already belong to this task alone: they are
+// too few to divide among the node's tasks, or CUDA_VISIBLE_DEVICES has chosen them. If other tasks see the same GPUs after all,
+// each GPU has as many workers as it would have within the shares.
 func (j Job) Keeping(getenv func(string) string, visible, wanted int) Job {
 	mayBeOwn := visible < j.LocalSize || getenv("CUDA_VISIBLE_DEVICES") != ""
 	seesNode := visible == j.NodeGPUs

@@ -66,6 +66,7 @@ func Detect(getenv func(string) string, tasks int) (Job, error) {
 		e.mpirun(&j, "PMI_SIZE", "PMI_RANK", "MPI_LOCALNRANKS", "MPI_LOCALRANKID")
 	case step != "":
 		e.srun(&j)
+	// Here Requeues means that this is a batch script of Slurm, which has started the command without srun.
 	case j.Requeues:
 		j.Idle = max(0, e.number("SLURM_JOB_NUM_NODES", 1)-1)
 	case e.isKubeflowPod():
@@ -115,7 +116,8 @@ type environment struct {
 // mostTasks bounds all numbers of a launcher.
 const mostTasks = 1 << 20
 
-// number is the value of a variable, or 0 if it is not set.
+// number returns the value of a variable, or 0 if it is not set. A value that is no whole number from least to mostTasks is
+// recorded in e.err, and counts as least.
 func (e *environment) number(name string, least int) int {
 	text := e.getenv(name)
 	if text == "" {

@@ -100,7 +100,8 @@ func (r request) others() (lower, higher []string) {
 	return lower, higher
 }
 
-// awaitAnswer returns nil if no lower rank appears before a deadline, or none is alive any more.
+// awaitAnswer returns the answer that a lower rank has written for this request. It returns nil if no lower rank appears before
+// the deadline, or none is alive any more. A task is alive as long as the contents of its request keep changing.
 func (r request) awaitAnswer(ctx context.Context, deadline time.Time) (answer []byte) {
 	beats, changed := map[string]string{}, time.Now()
 	poll(ctx, oncePoll, func() bool {

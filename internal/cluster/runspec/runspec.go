@@ -13,10 +13,12 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// AsBegun resolves a recipe again, for a run that has begun with another.
+// AsBegun resolves this process's recipe again, now taking the values with which the run began in place of today's defaults.
+// begun is the recipe that the coordinators have for the run.
 type AsBegun func(begun *recipe.Recipe) (*recipe.Recipe, error)
 
-// Join creates the run that spec names with the recipe r, or checks that the existing run has the same recipe. again may be nil.
+// Join creates the run that spec names with the recipe r, or checks that the existing run has the same recipe. If the recipes
+// differ, it first tries again, which may be nil, and overwrites *r if the result matches. It then tries to retake the name.
 func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, again AsBegun) error {
 	err := CreateRun(ctx, client, r, spec)
 	if errors.Is(err, api.ErrConflict) && again != nil { // the defaults may have changed since the run began

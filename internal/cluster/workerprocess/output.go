@@ -58,6 +58,8 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	// the coordinators lose this run and it is created again.
 	me := claim.Holder{Owner: fmt.Sprint(p.Group, " ", p.Run, " ", s.Created.UnixNano()), Command: "a worker of run " + p.Run, Group: p.Group, Worker: p.Name}
 	me.Cards = cardsOf(p.gpus)
+	// The claim of another owner shares the folder if it is of the same coordinator group and, if it is a worker's, that worker is
+	// a member of this run.
 	c, err := rundir.Claim(waiting, folder, p.Out, me, func(other claim.Holder) bool {
 		if other.Group != p.Group || other.Worker == "" { // each metrix train has a group of its own
 			return other.Group == p.Group

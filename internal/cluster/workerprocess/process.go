@@ -2,6 +2,11 @@
 // run, and trains. It separates errors that a retry can fix from errors that the user must correct.
 //
 // A worker is either supervised, that is started by metrix train or run inside another program, or standalone, as in a Kubernetes Job.
+//
+// A run has up to two stages: the training, and the refit, which trains the selected model again with the held-out images as a
+// run of its own. A job (package job) is a recipe with its images and their split; a Job with a capital is Kubernetes'. A claim is
+// a lease on the output folder (package claim). A context named waiting also ends when the worker is asked to stop, so it bounds
+// waits, while ctx lets the worker finish its writes. An error marked with cli.Usage is one that the user must correct.
 package workerprocess
 
 import (
@@ -76,7 +81,7 @@ type Process struct {
 	datasets *split.Opener
 	images   string // the dataset, if File stands for one or Data names it
 
-	notes       *rundir.Notes // that a standalone worker has told
+	notes       *rundir.Notes // the warnings and other events that a standalone worker has logged, kept for the report
 	refits      bool          // this worker trains the refit, which has no warnings of its own
 	wroteResult bool          // this worker wrote the result of the stage that it trained
 	leftLast    bool          // no other worker had the output folder when this one stopped or failed
@@ -242,6 +247,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	} else if err != nil {
 		return p.refused(waiting, client, err)
 	}
+	// isEarly says that a standalone worker ends before its run has finished. The last such worker writes the run's report.
 	isEarly := false
 	defer func() {
 		unclaim()

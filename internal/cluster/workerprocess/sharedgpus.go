@@ -10,7 +10,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 
-// cardsOf describes the GPUs that this worker has opened for its claim. It is nil without UUIDs.
+// cardsOf returns the entry of this worker's claim that lists the GPUs which it has opened. It is nil if the worker has no GPUs,
+// or the driver gives no UUIDs.
 func cardsOf(gpus []int) *claim.Cards {
 	if len(gpus) == 0 {
 		return nil

@@ -115,6 +115,8 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 		ctx, cancel := cli.WhileOpen(cmd.Context(), nc)
 		defer cancel()
 		cfg.NATS, cfg.Logger = nc, log
+		// A node ends with ErrRescue if most nodes of its group have lost their data. It then starts again as a group of its own, with the
+		// state that it has, and lets the others in.
 		for {
 			err := serve(ctx, cfg, page, tel)
 			if !errors.Is(err, coordinator.ErrRescue) {

@@ -51,6 +51,7 @@ func (c *checker) compareAttention(ctx context.Context, plain string) (string, e
 	if !(relative <= attentionTolerance) { // The negation also catches NaN.
 		return "", fmt.Errorf("with fused attention, the gradient has a relative error of %.2g (tolerance %g)", relative, attentionTolerance)
 	}
+	// The three runs are plain attention, fused attention, and fused attention again, which must give the same hash.
 	var speeds [3]float64
 	var hashes [3]string
 	for i, set := range []string{plain, fused, fused} {

@@ -19,7 +19,8 @@ const (
 	byteTolerance = 0.1
 )
 
-// byteWire compares a run with train.wire byte against a run with short, and checks that the first is reproducible.
+// byteWire compares a run with train.wire byte against a run with short, and checks that the first is reproducible. train.wire is the
+// format in which workers exchange gradients. An error of 0 fails too, since the gradients were then not rounded to bytes.
 func (c *checker) byteWire(ctx context.Context) (string, error) {
 	if !engine.MayHave(c.Engine.Name, engine.ScalesGradients) {
 		return "the " + c.Engine.Name + " engine has no train.wire byte", errSkipped

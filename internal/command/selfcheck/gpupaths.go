@@ -48,7 +48,8 @@ func (c *checker) checkTransfers(name string) error {
 	return err
 }
 
-// recompute trains as a GPU does that lacks the memory for the activations of all shards, and compares that with the fused run.
+// recompute trains as a GPU does that lacks the memory for the activations of all shards of a batch: with the gradient cache, and with a
+// second forward pass. The parameters must equal those of the usual run, which keeps its activations.
 func (c *checker) recompute(ctx context.Context) (string, error) {
 	if engine.Has(c.Engine.Name, engine.DecidesRecompute) {
 		return "the " + c.Engine.Name + " engine recomputes only if it lacks memory", errSkipped

@@ -55,6 +55,7 @@ func (c *checker) compare(ctx context.Context, check string, trials ...trial) (s
 			}
 		}
 		text += fmt.Sprintf("; in %s: loss %.2g, gradient %.2g", precision, lossError, gradientError)
+		// These apply to the second pass, in the lower precision of training.
 		trials, lossTolerance, tolerance = trials[:1], 0.02, 0.5
 	}
 	return text, nil
@@ -67,6 +68,7 @@ func (c *checker) gradient(ctx context.Context, name, set string) (loss float64,
 		return 0, nil, err
 	}
 	_, files, err := checkpoint.Load(filepath.Join(rundir.Checkpoints(filepath.Join(c.dir, name)), "step-00000001"))
+	// SGD stores its step count and the momentum buffer.
 	for _, t := range files["optimizer"] {
 		if t.Name != "steps" {
 			gradient = t.Data

@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// runRecipe is contrastive feature mixup with all negatives, which xla fuses. The evaluation in the middle interrupts its steps.
+// runRecipe is the recipe from which all checks start. It is contrastive feature mixup with all negatives, whose whole step xla fuses.
+// The evaluation in the middle interrupts its steps. train adds the batch and the engine.
 const runRecipe = `name: doctor
 data: {size: 32, resize: 32, augment: {color: 0}}
 model: {arch: conv4, width: 8, dim: 16, norm: batch}
@@ -39,7 +40,8 @@ func (c *checker) steps(ctx context.Context, name string, n int64, overrides str
 	return log, err
 }
 
-// train runs metrix train into the folder name, and returns the parameter hash.
+// train runs metrix train into the folder name, and returns the parameter hash. The first call generates the images and the recipe file.
+// kill may be nil; once it returns true, the run's workers are killed.
 func (c *checker) train(ctx context.Context, name string, steps int64, kill func() bool, flags ...string) (string, error) {
 	shards := max(2, devices.Visible())
 	file, images, out := filepath.Join(c.dir, "recipe.yaml"), filepath.Join(c.dir, "images"), filepath.Join(c.dir, name)

@@ -115,6 +115,7 @@ func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, e
 			means.X = append(means.X, unit(a.classes[c].sum)...)
 		}
 		images := retrieval.Rows{Dim: a.set.Dim, X: a.set.X[h.images[0]*a.set.Dim : h.images[1]*a.set.Dim]}
+		// The two nearest classes suffice: at most one of them is the image's own, and only the nearest other class is used.
 		near, err := retrieval.Search(ctx, images, means, 0, images.Len(), 2, a.options(ctx, "images compared with classes", images.Len()))
 		if err != nil {
 			return nil, err
@@ -192,6 +193,7 @@ const candidates = 10
 // with up to evidence images each.
 func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) {
 	sums := retrieval.Rows{Dim: a.set.Dim}
+	// With IDs, the search does not find a class as its own neighbour.
 	for i, c := range a.classes {
 		sums.X, sums.IDs = append(sums.X, unit(c.sum)...), append(sums.IDs, int64(i))
 	}

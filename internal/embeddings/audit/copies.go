@@ -79,7 +79,7 @@ func thumbnails(ctx context.Context, threads int, small map[int][]uint8, load fu
 		defer loaded(1)
 		img, err := load(images[at])
 		if err != nil {
-			return nil // The file has vanished, or its pack has. That is no evidence of a copy.
+			return nil // The image's file, or the pack that held it, is gone. That is no evidence of a copy.
 		}
 		tiny := image.NewRGBA(image.Rect(0, 0, copySide, copySide))
 		imagedraw.BiLinear.Scale(tiny, tiny.Rect, img, img.Rect, imagedraw.Src, nil)

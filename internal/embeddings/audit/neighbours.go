@@ -25,7 +25,7 @@ const (
 // Unless exact is set, it searches an inverted file. Its centroids are probes*sqrt(N) random images. Each image is put into the
 // cells of its nearest centroids, and is compared with the images in those cells. That takes 2*probes*N*sqrt(N) comparisons
 // instead of N^2. Near-duplicates nearly always share a cell; other neighbours may be missed.
-// Of images with equal vectors, only the first is in the cells, which thousands of placeholders would otherwise fill.
+// Of images with equal vectors, only the first is in the cells, which thousands of copies of a placeholder image would otherwise fill.
 func (a *Audit) neighbours(ctx context.Context, k int, exact bool) ([][]retrieval.Neighbor, error) {
 	n := a.set.Len()
 	rows := retrieval.Rows{X: a.set.X, Dim: a.set.Dim, IDs: make([]int64, n)}
@@ -118,7 +118,7 @@ func (a *Audit) cells(ctx context.Context, rows retrieval.Rows, equals [][]int32
 		chosen[i] = int32(image)
 	}
 	centroids := rows.Select(chosen)
-	centroids.IDs = nil // an image is in its own cell
+	centroids.IDs = nil // Without IDs, an image that is a centroid finds itself, and so is in its own cell.
 	nearest, err := retrieval.Search(ctx, rows, centroids, 0, n, probes, a.options(ctx, "images indexed", n))
 	cells := make([][]int32, len(chosen))
 	for image, list := range nearest {

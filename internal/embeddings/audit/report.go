@@ -18,6 +18,7 @@ type Report struct {
 	// Counts counts all findings, while the lists above have only the worst ones.
 	Counts Counts `json:"counts"`
 
+	// unlisted has the suspects that shorten has cut from Suspects. The table of the dataset still marks them.
 	unlisted []Suspect
 }
 
@@ -32,7 +33,8 @@ type Counts struct {
 // evidence is how many similar images of each class are shown.
 const evidence = 3
 
-// Examine counts the findings of each kind, and lists the worst ones. See New for together.
+// Examine counts the findings of each kind, and lists up to worst of each, the worst first. With together, an image is compared
+// with all classes; otherwise training images are compared only with training classes, and other images with the other classes.
 func Examine(ctx context.Context, index *vectors.Set, pics *serve.Images, together bool, worst, threads int) (*Report, error) {
 	a, err := New(index, together, threads)
 	if err != nil {

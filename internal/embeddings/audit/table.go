@@ -28,11 +28,12 @@ const (
 	pathColumn = iota
 	labelColumn
 	splitColumn
+	// ownColumns is the number of these columns.
 	ownColumns
 )
 
-// Table returns the table of the report. whole is the result of dataset.Set.Table. A line of it is dropped only if its image is in
-// the audited splits and could not be read. With relabel, wrong labels are replaced instead of removed.
+// Table returns the table of the report. whole is the CSV text of the entire dataset, from dataset.Set.Table. A line of it is dropped
+// only if its image is in the audited splits and could not be read. With relabel, wrong labels are replaced instead of removed.
 func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited ...*dataset.Split) (*Table, error) {
 	source, err := readLines(whole)
 	if err != nil {
@@ -72,6 +73,7 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 			image = mostAlike(index, candidates, label, split)
 			label, split = index.Labels[image], index.Splits[image]
 		}
+		// These are the cells of the columns was, looks_like and score.
 		verdict := make([]string, 3)
 		if s, found := suspects[image]; found {
 			verdict = []string{label, s.Like, strconv.FormatFloat(s.Score, 'f', 3, 64)}

@@ -18,11 +18,13 @@ import (
 
 // Encoder embeds images with the network of a checkpoint, on all cores or on all GPUs of the machine.
 type Encoder struct {
-	Path      string // path of the checkpoint, or the name of the pretrained network
+	Path string // path of the checkpoint, or the name of the pretrained network
+	// Published says that the network is pretrained or exported, and is not the checkpoint of a run.
 	Published bool
 	Name      string // name of the run, followed by WeightsID or ExactID
 	Network   *trained.Network
 	Recipe    *recipe.Recipe
+	// Maker has the hashes of the weights and of the preprocessing. Embeddings are comparable only if their makers are equal.
 	Maker     vectors.Maker
 	Placement devices.Placement
 	// Threshold is the similarity below which a Prediction is "unknown"; nil for none.
@@ -63,7 +65,8 @@ func On(n *trained.Network, all []engine.Engine, at devices.Placement, threads i
 	return e, nil
 }
 
-// WeightsID returns the suffix of a model's name that identifies its weights. It is used if the model has its own fit.
+// WeightsID returns the suffix of a model's name that identifies its weights. It is used if the model has its default fit. The fit
+// is how an image is brought to the network's input size: by cropping or by squeezing.
 func WeightsID(m vectors.Maker) string { return fmt.Sprintf(":%.12s", m.Network) }
 
 // ExactID is like WeightsID, but also covers the preprocessing. Clients compute it from the metadata of an index

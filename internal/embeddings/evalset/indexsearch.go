@@ -131,8 +131,8 @@ func tableOf(set *dataset.Set) (t *vectors.Table, keys []string) {
 	return t, keys
 }
 
-// keyOf identifies an image in every view of a set. The views of a pack put different folders before its paths, so there the
-// key has only the file's name and stamp.
+// keyOf identifies an image however its set was opened. A pack's paths begin with different folders depending on how it is opened,
+// so there the key has only the file's name and its stamp, which is a stored hash.
 func keyOf(set *dataset.Set, s *dataset.Split, i int) string {
 	if set.Layout != dataset.LayoutPack {
 		return vfs.Abs(s.File(i)) + s.Images[i].Box.String()

@@ -261,6 +261,7 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 // withoutLeftOut filters a list of an index's rows: it deletes the rows that are marked in the column left_out.
 func withoutLeftOut(t *vectors.Table, rows []int) []int {
 	for name, cells := range t.Columns {
+		// The value "yes" only tests whether this column is left_out.
 		if !dataset.LeavesOut(name, "yes") {
 			continue
 		}
@@ -389,7 +390,7 @@ func TrainedOn(t *vectors.Table) bool {
 	return record != nil && record.Seen.Among(sums) > 0
 }
 
-// contentSum returns the content hash of a row's image, in the form that dataset.Files.Sums has.
+// contentSum returns the content hash of a row's image, in the form that dataset.Files.Sums has: the first 48 bits of its key.
 func contentSum(t *vectors.Table, row int) uint64 { return sumOfKey(t.Contents[row]) }
 
 func sumOfKey(key vectors.Key) uint64 { return binary.BigEndian.Uint64(key[:]) >> 16 }

@@ -100,7 +100,8 @@ func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) 
 			sums = append(sums, sum)
 		}
 	}
-	if len(cameras) == 2 && !queries.table.Restricted && !gallery.table.Restricted { // A dataset drops a camera that all its images have.
+	// The map has the empty name and one camera. A dataset drops a camera that all its images have, so the same is done here.
+	if len(cameras) == 2 && !queries.table.Restricted && !gallery.table.Restricted {
 		for i := range test.Images {
 			test.Images[i].Camera = 0
 		}

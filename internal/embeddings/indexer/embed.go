@@ -39,6 +39,7 @@ func (w *indexing) readKeys(ctx context.Context, rows []int) error {
 }
 
 // embedRows embeds the given rows and adds their vectors to the partial file. Either all rows have their keys, or none has.
+// It calls embedded with the number of rows of each finished block.
 func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n int)) error {
 	if len(rows) == 0 {
 		return ctx.Err()
@@ -140,12 +141,14 @@ func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) er
 		return err
 	})
 	var file *dataset.FileError
+	// The file existed at the start and is out of reach now. Many such files mean that the storage is down.
 	if errors.As(err, &file) && !file.Broken && w.images[i].planned {
 		if err := w.checkVanished(i); err != nil {
 			return err
 		}
 		err = use(w.images[i]) // The network share may be back already.
 	}
+	// An error in a pack, or one that is not about this file, fails the command. Otherwise only this image is left out.
 	if err = cmp.Or(err, denied); w.images[i].packed || !errors.As(err, new(*dataset.FileError)) {
 		return err
 	}

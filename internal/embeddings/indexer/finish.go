@@ -15,6 +15,8 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	if err := p.loadOld(ctx); err != nil {
 		return err
 	}
+	// One file needs the vectors and the rows of all parts. An index in parts needs only the rows, to compare them with the old index,
+	// or only their number if there is no old index.
 	switch {
 	case !p.target.InParts():
 		if p.hasOutdated() { // Other tasks have replaced some of the vectors that this task has kept.
@@ -63,7 +65,8 @@ func (p *inParts) discardRefused(ctx context.Context) error {
 	return errors.Join(folder.Discard(ctx, p.refused), folder.Close())
 }
 
-// becomeFile replaces a new index in parts by one file. Some stores cannot have a file and a folder of one name, and the parts then stay.
+// becomeFile replaces a new index in parts by one file, for a task that turns out to share its output folder with no other task.
+// Some stores cannot have a file and a folder of one name, and the parts then stay.
 func (p *inParts) becomeFile(ctx context.Context, m *parts.Manifest) error {
 	t := p.target
 	folder, err := parts.Open(ctx, t.Folder)

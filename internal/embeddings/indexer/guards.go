@@ -81,6 +81,7 @@ func (w *indexing) doubtsRebuild() bool {
 		return false
 	}
 	listed := w.table
+	// The keys are not read yet. A zero key would count as a removed image, so every row gets a dummy key that is not zero.
 	listed.Contents = slices.Repeat([]vectors.Key{{1}}, listed.Len())
 	return w.update.check(w.target.Address, &listed) != nil
 }

@@ -107,12 +107,14 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	t := p.target
 	job := p.job(id)
 	if !t.InParts() {
+		// These parts are temporary. With the version of the existing index in the ID, no later job reuses their names.
 		job.ID += t.Version()
 	}
 	job.Parts = p.count
 	job.Write = p.writePart
 	job.Finish = p.finish
 	job.Progress = countParts(ctx, "parts written")
+	// A rebuild, or an update that changes rows, replaces the existing index even if that has the same ID.
 	job.Anew = t.Exists && (!p.update.keepsVectors() || p.changesRows())
 	task := t.Task
 	if p.scans != nil { // The task that joins scans writes all parts, since no other has the rows.
@@ -205,7 +207,8 @@ func countParts(ctx context.Context, what string) func(finished, total int) {
 }
 
 func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
-	if p.target.InParts() && !p.target.Exists && !p.target.Task.Alone() { // See becomeFile.
+	// Another task may have published the index as one file meanwhile (see becomeFile).
+	if p.target.InParts() && !p.target.Exists && !p.target.Task.Alone() {
 		changed, err := p.target.Changed(ctx)
 		if changed {
 			return fmt.Errorf("%s %w", p.target.Address, parts.ErrOvertaken)

@@ -74,6 +74,7 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 			row.Split = set.Part(one.split, one.at)
 		}
 		t.Append(row)
+		// Restricted records that cameras, episodes or groups limit which images a query may be compared with when the index is scored.
 		t.Restricted = t.Restricted || im.Camera > 0 || im.Episode > 0 || im.Group > 0 && one.packed && len(row.Columns) == 0
 	}
 	return all, t, nil

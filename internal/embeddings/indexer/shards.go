@@ -27,6 +27,8 @@ type scans struct {
 	bytes  []int64 // size of the vectors in each scan, in bytes
 }
 
+// writeShards writes the index of a set of shards. It opens them as one set instead of scanning them if the engine's vectors depend
+// on the batch, if there are fewer local shards than tasks and no scans exist yet, or if scanning ends in dataset.ErrWhole.
 func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces) (err error) {
 	u, t := w.update, w.target
 	job := &parts.Job{
@@ -139,13 +141,14 @@ func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s
 	source := w.pieces.source
 	source.Set = scanned.Set
 	if u := w.update; u.hasOld() && !u.Rereads && u.Old.Reading != nil && inPaths(u.Old.Reading.Found) && u.Old.Reading.Found != source.Layout {
-		return dataset.ErrWhole // See ReopenSource.
+		return dataset.ErrWhole // The layout differs from the old index's. ReopenSource can keep the old one, but only for a whole set.
 	}
 	if text := source.LeftOut(); text != "" {
 		w.show.Line("%s", text)
 	}
 	w.scans = s
 	w.unsupported = source.Unread
+	// Without a Read function, scanned.Set has all rows. With one, the rows are read a part at a time where possible, or else all at once.
 	switch {
 	case scanned.Read == nil:
 	case w.target.Folder != "" && !w.update.keepsVectors():

@@ -139,6 +139,8 @@ func (u *Update) checkReading(file string, t *vectors.Table) error {
 	old, found := u.Old.Reading, t.Reading.Found
 	why := "it does not record how its labels were read"
 	switch {
+	// The layout is not the cause if an index without a record now has labels that do not come from paths, if the layout is unchanged,
+	// or if the labels do not come from paths and the data is at another address.
 	case old == nil && !inPaths(found), old != nil && old.Found == found, u.Old.Data != t.Data && !inPaths(found):
 		return nil
 	case old != nil:

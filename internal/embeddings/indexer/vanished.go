@@ -55,6 +55,7 @@ func (w *indexing) checkVanished(i int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	maps.Copy(w.vanished, gone)
+	// The image counts as deleted if few files have vanished, both among its neighbours and in the whole task.
 	if len(gone) <= max(few, min(maxFaults, len(near)/10)) && len(w.vanished) <= max(maxFaults, len(w.images)/100) {
 		return nil
 	}

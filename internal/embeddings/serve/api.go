@@ -95,7 +95,7 @@ func (p *pair) plan(q *question) (*plan, error) {
 var modelID = regexp.MustCompile(`:[0-9a-f]{12}$`)
 
 // answersTo reports whether id, a match of modelID, names the served model. Earlier releases named a model by its weights alone,
-// even if an index gave it another fit.
+// even if an index made it crop images instead of squeezing them, or the reverse.
 func (p *pair) answersTo(id string) bool {
 	m := p.model
 	return id == modelID.FindString(m.Name) || id == encoder.ExactID(m.Maker) || p.index != nil && id == encoder.WeightsID(m.Maker)

@@ -10,7 +10,7 @@ import (
 )
 
 // AwaitShelf is like OpenShelf, for a server that may start after its model was replaced and before its index was. It waits until
-// the two match or ctx ends, unless the model is pinned. It must be called only once.
+// the two match or ctx ends, unless the model is pinned, which means that it is never reloaded. It must be called only once.
 func (s *Server) AwaitShelf(ctx context.Context, origin Origin) (*Shelf, error) {
 	tried, _ := origin.look(ctx) // OpenShelf reports the error
 	shelf, err := OpenShelf(ctx, origin, s.config.Threads)

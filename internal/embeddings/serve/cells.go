@@ -17,6 +17,7 @@ func (c *column) addLines(code int32, cell string) {
 	if values == nil {
 		return
 	}
+	// An array of lines is told from a list by its spelling: it is exactly what usertext.JSON writes.
 	ofLines := usertext.JSON(values) == cell
 	for k, value := range values {
 		values[k] = c.normal(value)

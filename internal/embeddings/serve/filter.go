@@ -21,16 +21,19 @@ type plan struct {
 	top        int
 	conditions []*condition // sorted by their number of matching rows, the fewest first
 	groups     *column      // column to group by; nil for none
-	predicts   bool
-	byLine     bool // Some condition is met by one value of a cell with several (cells.go).
+	// predicts says that the search also predicts a class, which needs an index with labels.
+	predicts bool
+	byLine   bool // Some condition is met by one value of a cell with several (cells.go).
 }
 
-// condition is a filter on one column. A row meets it if its cell has one of the wanted values.
+// condition is a filter on one column. A row meets it if its cell has one of the wanted values. A column numbers its distinct
+// cells, and these numbers are their codes.
 type condition struct {
 	column  *column
 	allowed bitset // codes of the cells that meet the condition
-	codes   []int32
-	rows    int
+	// codes lists the members of allowed, and rows counts the rows that have them.
+	codes []int32
+	rows  int
 
 	values map[string]bool // wanted values, in their normal form
 	whole  map[int32]bool  // codes of the cells that equal a wanted value as a whole

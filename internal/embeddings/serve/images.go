@@ -37,7 +37,9 @@ func OpenImages(t *vectors.Table) (*Images, error) {
 		return nil, err
 	}
 	p := &Images{table: t, Decode: decode}
-	if !t.BlackGrounds { // A release up to 0.7.0 has written the paths.
+	// A table without BlackGrounds was written by a release up to 0.7.0. Its paths into zip files have the names as that release
+	// decoded them.
+	if !t.BlackGrounds {
 		p.files.ZipNames = earlier.GuessZipNames
 	}
 	return p, nil
@@ -81,6 +83,7 @@ func (p *Images) packed(i int) (*dataset.Split, int) {
 
 // Close closes the pack or the archives that the images are in.
 func (p *Images) Close() error {
+	// This waits for an openPack in progress, and prevents a later one.
 	p.opening.Do(func() {})
 	if p.pack != nil {
 		return p.pack.Close()

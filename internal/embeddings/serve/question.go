@@ -27,7 +27,8 @@ type question struct {
 	threshold  *float64 // overrides the model's threshold
 	path       string   // path of a row of the index
 	box        *Box     // box of that row
-	large      bool
+	// large asks for an image that fills a screen instead of a thumbnail.
+	large bool
 
 	routeParameters []string          // parameters that the route accepts
 	given           map[string]string // values of the single-valued parameters that were given

@@ -107,6 +107,7 @@ func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
 	if err != nil {
 		return err
 	}
+	// oldMismatch is nil if the live model has made the index.
 	oldMismatch := s.match(old.model.Encoder, set)
 	if oldMismatch == nil && seen.model == old.from.model && (s.origin.Pinned || old.hasPrecisionOf(set)) {
 		return s.put(old.model, set, seen)

@@ -62,7 +62,8 @@ type Shelf struct {
 	retiring sync.WaitGroup         // replaced models that still have requests
 
 	// loading is held while files are read, during which requests go on with the last pair. It guards the following fields.
-	loading      sync.Mutex
+	loading sync.Mutex
+	// tried has the versions of the last attempt to load, whether or not it succeeded.
 	tried        versions
 	retry        time.Time // when to load the versions in tried again; zero for never
 	smallVersion version   // version of the small index that a request has last read

@@ -110,6 +110,8 @@ func objectVersion(ctx context.Context, address string) (_ version, err error) {
 // they are all its files.
 func folderVersion(glob func(pattern string) []string, look func(name string) (version, error)) (version, error) {
 	pattern := "*"
+	// The first of these folders that has a manifest holds the checkpoints: the folder itself, its subfolders, the best checkpoints of
+	// the run's refit, the run's own best checkpoints, and its other checkpoints.
 	for _, folder := range []string{"", "*", rundir.Best(rundir.Refit("")) + "/*", rundir.Best("") + "/*", rundir.Checkpoints("") + "/*"} {
 		if len(glob(path.Join(folder, "manifest.json"))) > 0 {
 			pattern = path.Join(folder, "*.json")

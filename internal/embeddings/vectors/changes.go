@@ -169,6 +169,7 @@ func CheckRebuild(file string, old, now *Table, toRemove string) error {
 	return checkMany(file, old, now, removed, toRemove)
 }
 
+// checkMany refuses the removal of more than half of the old images, or of more than a tenth if that is at least many images.
 func checkMany(file string, old, now *Table, removed int, toRemove string) error {
 	const many = 100 // From here on, a tenth of the images is too much.
 	if 2*removed <= old.Len() && (removed < many || 10*removed <= old.Len()) {

@@ -25,6 +25,7 @@ func (t *Target) Header(ctx context.Context) (*Table, error) {
 	if err == nil {
 		err = json.Unmarshal(text, &header)
 	}
+	// Only a part of an index names a column with the rows' positions, in Order.
 	isPart := t.Manifest == nil && header.Order != ""
 	if err == nil && header.Format == Format && header.Network != "" && !isPart {
 		return &header, nil

@@ -24,6 +24,7 @@ func KeyOfImage(split *dataset.Split, i int, raw bool) (Key, error) {
 		if err != nil {
 			return Key{}, err
 		}
+		// The width is appended, so that images with the same samples and different shapes get different keys.
 		return KeyOf(append(img.Pix, byte(img.Rect.Dx()), byte(img.Rect.Dx()>>8))), nil
 	}
 	var key Key

@@ -35,7 +35,8 @@ const (
 	numpyByte  = "|u1"
 )
 
-// numpy is the sink of a .npy file. The header is written last, when the number of rows is known.
+// numpy is the sink of a .npy file, which holds two arrays: the vectors, and then the bytes of the table's JSON. The header of the
+// vectors is written last, when the number of rows is known.
 type numpy struct {
 	file  *os.File
 	buf   *bufio.Writer
@@ -48,6 +49,7 @@ func createNumPy(f *os.File, t *Table, dim int) (sink, error) {
 	return &numpy{file: f, buf: bufio.NewWriterSize(f, 1<<20), table: t, dim: dim}, err
 }
 
+// write appends vectors. The format does not need the index of their first row.
 func (n *numpy) write(x []float32, _ int) error {
 	_, err := n.buf.Write(dtype.Bytes(x))
 	return err

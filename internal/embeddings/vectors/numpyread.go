@@ -68,6 +68,8 @@ func readArray(f io.ReaderAt, offset int64) (a array, err error) {
 // visitFloats is how many values a visitor gets at a time.
 const visitFloats = 1 << 18
 
+// readNumPy reads an index from a .npy file, and returns it with its number of vectors. If visit is not nil, the vectors go to it
+// in blocks, with their keys, instead of into Set.X. A table that does not match the vectors is left to the caller to refuse.
 func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
 	a, err := readArray(f, 0)
 	if err != nil {

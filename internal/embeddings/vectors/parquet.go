@@ -62,6 +62,7 @@ func schemaOf(t *Table) *parquet.Schema {
 		}
 	}
 	for _, name := range t.ColumnNames() {
+		// In a part of an index, this column has each row's position in the whole index.
 		if name == t.Order {
 			g.add(name, parquet.Int(64))
 			continue
@@ -109,6 +110,7 @@ func (p *parquetSink) appendRow(row parquet.Row, i int, vector []float32) parque
 	addText(t.Labels[i])
 	addText(t.Splits[i])
 	for k, v := range vector {
+		// The repetition level is 0 for the first element of a list and 1 for the others. The definition level 1 says that it exists.
 		row = append(row, parquet.FloatValue(v).Level(min(k, 1), 1, column))
 	}
 	column++

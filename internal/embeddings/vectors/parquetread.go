@@ -72,6 +72,7 @@ func (t *Table) readColumns(file *parquet.File) error {
 	own := map[string][]string{}
 	for _, column := range file.Root().Columns() {
 		name := column.Name()
+		// pandas stores the index of a data frame in columns with this prefix.
 		if !column.Leaf() || column.Repeated() || strings.HasPrefix(name, "__index_level_") {
 			continue
 		}

@@ -36,8 +36,9 @@ type Partial struct {
 	file  *os.File
 	id    [sha256.Size]byte // hash at the start of the file
 
-	nameless bool // see Target.Scratch
-	// Outdated says that a release without Table.BlackGrounds has begun the file.
+	nameless bool // the file is temporary, has no name and cannot be resumed; see Target.Scratch
+	// Outdated says that an earlier release has begun the file. It laid all transparent images over white, so some of its vectors may
+	// be those of blank images (see Table.BlackGrounds).
 	Outdated bool
 
 	mu   sync.Mutex
@@ -70,6 +71,7 @@ func (p *Partial) open() (err error) {
 	if err != nil {
 		return fmt.Errorf("%w; choose another file with --out", err)
 	}
+	// A file that an earlier release began has an ID without the precision, and is resumed under that ID.
 	if earlier := partialID(p.maker, p.dim); p.reread(make([]byte, len(earlier)), 0, earlier[:]) == nil {
 		p.id = earlier
 		p.Outdated = true

@@ -22,7 +22,7 @@ import (
 // PartExtension is the file extension of a part, and of an index in parts.
 const PartExtension = ".parquet"
 
-// orderColumn is the usual Table.Order.
+// orderColumn is the usual Table.Order: the name of the column in which a part stores each row's position in the whole index.
 const orderColumn = "_row"
 
 // partBytes is the size up to which a part in a bucket is fetched with one request.

@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// readAt reads the index at a path or an address.
+// readAt reads the index at a path or a bucket address. If visit is not nil, the vectors go to it instead of into Set.X.
 func readAt(ctx context.Context, address string, visit visitor) (*Set, error) {
 	address = Clean(address)
 	if isDir(address) {
@@ -25,6 +25,7 @@ func readAt(ctx context.Context, address string, visit visitor) (*Set, error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return s, err
 	}
+	// In a bucket, a .parquet address that is no object may be a folder of parts.
 	if bucket.Is(address) && path.Ext(address) == PartExtension {
 		s, failure := readFolder(ctx, address, visit)
 		if !errors.Is(failure, fs.ErrNotExist) {
@@ -35,9 +36,11 @@ func readAt(ctx context.Context, address string, visit visitor) (*Set, error) {
 			return s, nil
 		}
 	}
+	// While a file replaces a folder of parts, the parts have a hidden name.
 	if isDir(asideOf(address)) {
 		return readFolder(ctx, asideOf(address), visit)
 	}
+	// There is no index. Parts that wait to be joined, or the embeddings of shards, show that one is unfinished.
 	for _, suffix := range []string{stagedSuffix, scansSuffix} {
 		_, failure := manifestAt(ctx, workName(address, suffix))
 		if failure == nil {

@@ -33,7 +33,7 @@ func workName(address, suffix string) string {
 }
 
 // Target is the destination of an index that a command writes. It remembers what was there when it was opened, so that it notices
-// if another command writes the index meanwhile.
+// if another command writes the index meanwhile. Several processes, called tasks, may share the work; Task says which one this is.
 type Target struct {
 	Address string
 	Task    parts.Task
@@ -126,8 +126,8 @@ func (t *Target) Changed(ctx context.Context) (bool, error) {
 	return err == nil && version != t.version, err
 }
 
-// Published reports whether the index with the given plan was completed since OpenTarget. The error is a parts.ErrOvertaken if an
-// index with another plan was.
+// Published reports whether the index with the given plan, a hash of its model and its images, was completed since OpenTarget.
+// The error is a parts.ErrOvertaken if an index with another plan was.
 func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
 	now := *t
 	changed, err := t.Changed(ctx)
@@ -204,6 +204,7 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	}
 	switch {
 	case !t.onDisk():
+		// t.version is the object's size, a space and the store's own version (see look).
 		_, version, _ := strings.Cut(t.version, " ")
 		return vfs.UploadIf(ctx, t.parent.Store(), t.name, version, fill)
 	case t.InParts():
@@ -273,6 +274,7 @@ func checkOnlyParts(ctx context.Context, address string) error {
 	return err
 }
 
+// asideOf returns the hidden name that a folder of parts has while a file replaces it.
 func asideOf(address string) string {
 	return filepath.Join(filepath.Dir(address), disk.Discarded+filepath.Base(address))
 }

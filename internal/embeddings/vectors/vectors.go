@@ -61,14 +61,15 @@ type Table struct {
 	Packed *Reading `json:"packed,omitempty"`
 	// CheckpointAddress is the address of the checkpoint if it is in a bucket. Checkpoint is then a local copy.
 	CheckpointAddress string `json:"checkpoint_address,omitempty"`
-	// Fit is the fit that --fit has given a pretrained model in place of its own.
+	// Fit is how images were brought to the input size, by cropping or squeezing, if --fit has overridden a pretrained model's own way.
 	Fit string `json:"fit,omitempty"`
 	// Precision is the precision that the model was asked to compute in. The files of earlier releases lack it, and were computed in
 	// the model's own precision.
 	Precision string `json:"precision,omitempty"`
-	// BlackGrounds says that images which would be blank over white were laid over black. Up to release 0.7.0, they were blank.
+	// BlackGrounds says that transparent images which would be blank over white were laid over black. Up to release 0.7.0, they were blank.
 	BlackGrounds bool `json:"black_grounds,omitempty"`
-	// Plan identifies the model and the images of an index that tasks have written, so that a late task knows that its work is done.
+	// Plan is a hash of the model and the images of an index that several processes (tasks) have written. A task that starts after
+	// the others have finished knows by it that its work is done.
 	Plan string `json:"plan,omitempty"`
 	// Update extends Plan by the contents of the images, if an update has written the index.
 	Update string `json:"update,omitempty"`

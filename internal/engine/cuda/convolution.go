@@ -94,6 +94,7 @@ func (p *convPlan) describe(n *dnn) error {
 	}
 	for i := range p.conv {
 		do(n.f.newConv, uintptr(unsafe.Pointer(&p.conv[i])))
+		// The two ones are the dilations, and typeFloat is the type in which products are added.
 		do(n.f.setConv, p.conv[i], uintptr(s.pad), uintptr(s.pad), uintptr(s.stride), uintptr(s.stride), 1, 1, crossCorrelation, typeFloat)
 		do(n.f.setMath, p.conv[i], math)
 	}
@@ -141,6 +142,8 @@ func (p *convPlan) choose(n *dnn, direction int) error {
 	if err := n.check(status, "asking for algorithms"); err != nil {
 		return err
 	}
+	// The precision f32 must not round its factors, so it excludes both math types with tensor cores. tensorMath+1 is
+	// CUDNN_TENSOR_OP_MATH_ALLOW_CONVERSION.
 	exact := !p.shape.bf16 && n.math == fmaMath
 	var best *perf
 	for i := range found[:count] {
@@ -167,7 +170,7 @@ func (p *convPlan) choose(n *dnn, direction int) error {
 	return n.check(status, "asking for a workspace")
 }
 
-// run calls cuDNN.
+// run calls cuDNN. x, w, y and workspace are addresses on the GPU. The output is overwritten, not added to.
 func (p *convPlan) run(n *dnn, c *convolve, x, w, y, workspace uintptr) error {
 	o := p.operands(c.direction)
 	a, b, out := x, w, y

@@ -36,6 +36,8 @@ func (o *convOp) forward(b *builder) {
 	}
 }
 
+// backward emits the gradients of the weights, of the bias and, unless x is the image, of x. cuDNN writes the weights' gradient in the
+// type and the padded layout of their copy (layout.go), from which the kernel weights_gradient takes it to the parameter's gradient.
 func (o *convOp) backward(b *builder) {
 	dy := b.take(o.y)
 	dw := b.temporary(o.weights.elements() * elementSize(o.x.bf16))

@@ -52,6 +52,9 @@ const (
 
 // isFatal reports whether a result of the driver leaves the context unusable. The driver's log names the Xid error behind it.
 func isFatal(result int) bool {
+	// The values of CUresult are: a driver that has shut down (4); uncorrectable errors of ECC and NVLink (214, 220); an error that the
+	// GPU has contained (226); a destroyed context (709); a kernel that has faulted or timed out (700, 702, 710, 714 to 719, 721); a
+	// system that is not ready (802); and an unknown error (999).
 	switch result {
 	case 4, 214, 220, 226, 700, 702, 709, 710, 714, 715, 716, 717, 718, 719, 721, 802, 999:
 		return true

@@ -19,7 +19,8 @@ type layout struct {
 
 // weights is the copy of one convolution's weight.
 type weights struct {
-	of                 *value // a value with the same element type as the copy
+	of *value // a value with the same element type as the copy
+	// k and c are the output and input channels, taps is the pixels of the kernel, and padded is c with its padding.
 	k, c, taps, padded int
 	copy               place
 }

@@ -46,6 +46,7 @@ func (n *norm) images(b *builder) (images, area int) {
 	return b.n, n.x.area()
 }
 
+// columns returns the launch geometry of the kernels that go over x.
 func (n *norm) columns(b *builder) kernels.Geometry {
 	images, area := n.images(b)
 	return columns(area, n.x, images)
@@ -74,6 +75,7 @@ func (n *norm) statistics(b *builder) {
 	b.call("group_statistics", kernels.Warps(sets), n.mean, n.inverse, partial, slices, int32(area), c, int32(n.groups), int32(images), eps)
 }
 
+// partialBytes is the size of the partial sums of a reduction: two floats for each image, slice of its pixels and channel.
 func (n *norm) partialBytes(g kernels.Geometry, images int) int64 {
 	return 4 * 2 * int64(images) * int64(g.Slices()) * int64(n.x.channels)
 }

@@ -49,7 +49,7 @@ func (t *tape) release(s model.Stage) {
 
 var _ engine.ImageNormalizer = (*replica)(nil)
 
-// NormalizesImages implements engine.ImageNormalizer.
+// NormalizesImages implements engine.ImageNormalizer. The engine takes images as bytes only if they are square.
 func (r *replica) NormalizesImages() bool { return r.network.Input.H == r.network.Input.W }
 
 // Forward implements engine.Replica.
@@ -81,12 +81,14 @@ var errClosed = errors.New("cuda: the replica is closed")
 
 // forward runs the stages one after the other, each on the output of the stage before.
 func (t *tape) forward(x engine.Input, stages []model.Stage, opt engine.Forward) error {
+	// take uploads the weights if the host has changed them, and pack then renews the copies that convolutions read.
 	if err := t.take(); err != nil {
 		return err
 	}
 	if err := t.pack(); err != nil {
 		return err
 	}
+	// counts says whether the batch statistics of this pass are added to the sums of the step.
 	counts := opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat
 	if counts {
 		if err := t.device.zero(t.fixed[ofStatistics].Address, 4*int64(len(t.blocks.Buffers))); err != nil {
@@ -239,6 +241,7 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 	if lo, hi := t.network.StageRange(model.Backbone); opt.Ready != nil && lo < hi {
 		opt.Ready(lo, hi)
 	}
+	// Only a caller that has given feature maps to the forward pass, or has got them from it, gets their gradient.
 	if opt.Stages != engine.HeadOnly || t.stages[model.Backbone].program != nil && t.Maps() == nil {
 		return nil, nil
 	}

@@ -39,6 +39,7 @@ func (r *replica) sum(s model.Stage) error {
 	if r.training.Short {
 		b.call("exact_round", kernels.Blocks((hi-lo+exact.Block-1)/exact.Block), gradients, n)
 	}
+	// exact_add takes the limit of a summand as the bits of a float, and sets the overflow flag if a gradient exceeds it.
 	b.call("exact_add", kernels.Each(n), place{space: ofSums, at: 8 * int64(lo)}, gradients, int32(math.Float32bits(limit)),
 		place{space: ofSums, at: r.overflow()}, n)
 	if err := r.now(b); err != nil {
@@ -77,7 +78,9 @@ func (r *replica) bringSums(s model.Stage, dst []int64) error {
 	return r.checkRange()
 }
 
-// Update implements engine.Replica.
+// Update implements engine.Replica. The host updates the weights if the GPU has no kernel for the update (replica.moves). Otherwise
+// the gradients that the host has reduced are uploaded. If the network's sums have never left the GPU (host.DeviceSums.Alone), only
+// the proxies' gradients are uploaded, and the GPU converts its own sums.
 func (r *replica) Update(lr float64, headOnly bool) error {
 	b, t := r.blocks, r.training
 	if r.closed {
@@ -118,6 +121,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		return fmt.Errorf("cuda: updating: %w", err)
 	}
 	r.ahead, r.packed = true, false
+	// The host updates the running statistics, and the GPU gets a copy.
 	host.TakeTrained(b, headOnly)
 	return r.device.send(r.fixed[ofBuffers].Address, bytesOf(b.Buffers))
 }

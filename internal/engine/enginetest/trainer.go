@@ -41,6 +41,7 @@ func NewTrainer(t testing.TB, e engine.Engine, m *model.Network, batch, threads 
 	for i := range batch {
 		tr.Labels = append(tr.Labels, int32(i/4))
 	}
+	// The seed, 3, is fixed, so all trainers of a network start from the same weights.
 	m.Init(tr.Blocks.Params().Of(tr.Weights), tr.Buffers, 3)
 	training := &engine.Training{
 		Shards: 1, Loss: engine.Supervised{Loss: loss}, Optimizer: optim.DefaultConfig(),
@@ -81,6 +82,7 @@ func (tr *Trainer) Step(t testing.TB, x []float32, lr float64) float64 {
 		_, err = tr.Backward(tape, grads[i*n*dim:][:n*dim], opt)
 		require.NoError(t, err)
 	}
+	// Unless the trainer is Alone, it acts as a worker whose peers add only zeros, which brings the gradients to Sums.
 	for _, part := range []engine.Part{tr.Backbone, tr.Rest()} {
 		var sum func(engine.Summands) error
 		if !tr.Alone {

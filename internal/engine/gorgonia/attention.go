@@ -37,6 +37,7 @@ func (h head) weights(dst []float32) {
 }
 
 // attention adds a self-attention. The backward pass recomputes the attention weights, so no area x area matrix is kept.
+// A row of x has the queries, the keys and the values, one after the other; part is the size of each.
 func (p assembler) attention(l *model.Attention, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	out := l.Output(in)
 	area, size := in.H*in.W, out.C/l.Heads
@@ -61,6 +62,8 @@ func (p assembler) attention(l *model.Attention, x *gg.Node, in model.Shape) (*g
 			weights, ds := scratch[:area*area], scratch[area*area:]
 			d, part := dy[at:][:size*area], out.C*area
 			h.weights(weights)
+			// The four products give the gradients with respect to the values, the attention weights, the queries and the keys. After the
+			// second, the loop takes ds back through the softmax and the scale.
 			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, d, area, weights, area, 0, dx[q+2*part:][:size*area], area)
 			product(blas.Trans, blas.NoTrans, area, area, size, 1, d, area, h.v, area, 0, ds, area)
 			for i := range area {

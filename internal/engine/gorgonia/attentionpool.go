@@ -52,7 +52,8 @@ func (q query) back(weights []float64, values, dy []float32) []float64 {
 	return ds
 }
 
-// attentionPool lets one learned query attend to all pixels.
+// attentionPool lets one learned query attend to all pixels. A row of x has c channels of keys, and then c channels of values.
+// The query is the matrix l.Q times the learned vector l.Latent, plus the bias l.B.
 func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	out := l.Output(in)
 	c, area := out.C, in.H*in.W

@@ -47,6 +47,7 @@ func (b BLAS) String() string {
 	return b.native.name
 }
 
+// rowMajor is CblasRowMajor.
 const rowMajor = 101
 
 // order translates gonum's names of transposition into cblas numbers.

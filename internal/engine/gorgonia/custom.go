@@ -18,9 +18,11 @@ type named struct {
 	build Builder
 }
 
+// added holds the builders that Register has been given.
 var added registry.List[named]
 
-// Register implements the function of that name in the public package engine/gorgonia.
+// Register makes build the graph of the model.External layer with the given name, in all engines that New makes afterwards. It
+// implements the function of that name in the public package engine/gorgonia.
 func Register(name string, build Builder) {
 	var taken []string
 	for _, b := range added.All() {

@@ -7,6 +7,11 @@
 // number of threads does not change a bit of the result. Compiled graphs are cached by stage, mode and
 // batch size. The machine would keep a buffer for every node, so outputs come from an arena (countUses).
 //
+// An assembler has a method for each kind of layer, which adds that layer to the graph of a program over p.n rows. Most methods
+// pass a forward and a backward kernel to assembler.unary; the backward kernel gets a nil dx if its input needs no gradient.
+// Values are NCHW. A plane is one channel of one row, and area is its number of pixels, or of tokens. A worker is here one of the
+// threads of parallel.For. dotSums(x, d) returns the sum of d at index 0, and the dot product at index 1.
+//
 // Parameters are not part of the graph. Kernels read them in place in the caller's flat block, and a layer's backward pass
 // adds straight to the caller's gradients, so nothing is copied between the graph and the optimizer. A layer does that before it
 // computes the gradient with respect to its input. So the gradients of parameters are

@@ -149,6 +149,7 @@ func (net *network) acquire(k key) (*program, error) {
 		net.idle[k] = list[:len(list)-1]
 		return list[len(list)-1], nil
 	}
+	// A new program may need buffers of other sizes, so the idle buffers are dropped.
 	net.arena.trim()
 	return net.newProgram(k)
 }

@@ -42,6 +42,7 @@ type op struct {
 
 // apply adds o to the graph over children.
 func (p assembler) apply(o *op, children ...*gg.Node) (*gg.Node, error) {
+	// The salt gives all ops other hashes when a graph is built again after a collision (newProgram).
 	o.p, o.id = p.program, p.salt+uint32(len(p.ops)+1)
 	for _, c := range children {
 		source, _ := c.Op().(*op)
@@ -55,6 +56,7 @@ func (p assembler) apply(o *op, children ...*gg.Node) (*gg.Node, error) {
 	}
 	p.ops = append(p.ops, o)
 	o.idle = p.idle
+	// The node needs no gradient if neither its own parameters nor anything before it is trained.
 	p.frozen[node] = !p.net.model.Trains(o.learned...) && !slices.ContainsFunc(children, func(c *gg.Node) bool { return !p.frozen[c] })
 	return node, nil
 }
@@ -159,6 +161,7 @@ func (o *op) SymDiff(in gg.Nodes, out, grad *gg.Node) (gg.Nodes, error) {
 	if o.diff == nil {
 		return nil, fmt.Errorf("%s cannot be differentiated", o.name)
 	}
+	// The ops that diff adds for a frozen node must be in the graph, but compute nothing.
 	o.p.idle = o.p.frozen[out]
 	defer func() { o.p.idle = false }()
 	return o.diff(in, out, grad)

@@ -105,6 +105,7 @@ func (p assembler) l2Norm(name string, x *gg.Node, in model.Shape) (*gg.Node, er
 			}
 			length := math.Sqrt(sum)
 			inverse[i] = 1 / length
+			// A row that is too short to have a direction is divided by L2Eps instead, and gets no gradient.
 			if length < model.L2Eps {
 				inverse[i] = 0
 				length = model.L2Eps

@@ -27,6 +27,7 @@ type key struct {
 // the caller passed.
 type program struct {
 	key
+	// salt offsets the IDs of the ops, and so changes their hashes; see newProgram.
 	salt  uint32
 	net   *network
 	graph *gg.ExprGraph
@@ -39,6 +40,7 @@ type program struct {
 	vm     gg.VM
 	dx     *op // computes the gradient with respect to the input, if there is a backward pass
 
+	// out is the output of the forward pass. dOut and ready are the arguments of backward, and are set only while it runs.
 	out    []float32
 	paused bool
 	dOut   []float32
@@ -200,7 +202,8 @@ func (p *program) forward(x []float32) error {
 	return nil
 }
 
-// backward runs the rest and returns the gradient with respect to feature maps.
+// backward runs the rest and returns the gradient with respect to feature maps. ready, if not nil, is called with the range of each
+// parameter as soon as its gradient is complete.
 func (p *program) backward(dOut []float32, ready func(lo, hi int)) ([]float32, error) {
 	p.dOut, p.ready = dOut, ready
 	err := p.vm.RunAll()

@@ -13,6 +13,8 @@ import (
 func (p assembler) rotary(l *model.Rotary, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, size := in.H*in.W, in.C/3/l.Heads
 	angles := l.Angles(area, size)
+	// turn rotates forwards if way is 1, and backwards if it is -1. In each head, the channels k and k + size/2 are a point in the
+	// plane. The values, and the l.Skip tokens before the patches, stay as they are.
 	turn := func(dst, src []float32, way float64) {
 		copy(dst, src)
 		parallel.For(p.net.threads, p.n*2*l.Heads, func(_, i int) {

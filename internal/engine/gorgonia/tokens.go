@@ -9,7 +9,8 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// tokens adds the class token, the registers and the position embeddings to a grid of patches.
+// tokens adds the class token, the registers and the position embeddings to a grid of patches. The output has the class token
+// (class is 1 if there is one, and otherwise 0), then the registers, and from the index skip on the patches. Registers get no position.
 func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, count, skip := in.H*in.W, l.Output(in).H, l.Before()
 	class := skip - l.Registers
@@ -124,7 +125,8 @@ func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, er
 	})
 }
 
-// poolTokens adds the pooling of class token and patches.
+// poolTokens adds the pooling of class token and patches. The output has the class token if l.Class is set, and then, if l.Mean is
+// set, the mean of the tokens from l.Skip on.
 func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, out := in.H*in.W, l.Output(in)
 	share := 1 / float64(area-l.Skip)
@@ -175,7 +177,8 @@ func (p assembler) pad(l *model.Pad, x *gg.Node, in model.Shape) (*gg.Node, erro
 	})
 }
 
-// drop adds stochastic depth: it multiplies each row by its factor, see engine.Forward.Keep.
+// drop adds stochastic depth: it multiplies each row by its factor, see engine.Forward.Keep. at is the index of the residual branch
+// among those that can be dropped.
 func (p assembler) drop(at int, x *gg.Node, shape model.Shape) (*gg.Node, error) {
 	size := shape.Size()
 	multiply := func(dst, src []float32) {

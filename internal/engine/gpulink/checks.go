@@ -2,7 +2,8 @@ package gpulink
 
 import "time"
 
-// Two checks share these figures: the check of a link between workers, and the check among the devices of one worker.
+// Two checks share these figures: the check of a link between workers, and the check among the devices of one worker. Both run trial
+// sums, which are all-reduces of known numbers before the first step, because faulty hardware can sum wrongly or hang without an error.
 
 const (
 	// ShortSum is the number of elements of the first trial sum.
@@ -25,6 +26,7 @@ func Factors(devices int) []int64 {
 	all := make([]int64, devices)
 	for d := range n {
 		square := (d + 1) * (d + 1)
+		// A pseudo-random multiple of n below 2^31/n, plus d+1, which makes the factors differ.
 		all[d] = int64((square*Odd>>33)/n/n*n + d + 1)
 	}
 	return all

@@ -19,10 +19,12 @@ type Accelerator interface {
 type Link interface {
 	// NewID creates the ID of a new fabric. Only one worker calls it.
 	NewID() (ID, error)
-	// Connect waits for the devices of all workers, and runs the trial sums.
+	// Connect waits for the devices of all workers, and runs the trial sums: all-reduces of known numbers, which show whether the fabric
+	// sums correctly. The caller judges their results.
 	Connect(Member) (Trial, error)
 
-	// Begin is called after engine.Replica.Begin, and makes that step use the link. The step must be fused.
+	// Begin is called after engine.Replica.Begin, and makes that step use the link. The step must be fused: its head, mixup and loss
+	// must run on the devices (mixpool.Device).
 	Begin()
 	// Start queues the sums of the gradients of all weights from the index from on. Their backward passes must have been launched.
 	Start(from int) error

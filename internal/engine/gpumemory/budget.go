@@ -12,7 +12,8 @@ type Demand struct {
 	UsesFabric func(limit int64) bool
 }
 
-// Budget divides the memory of a worker's GPUs. Its zero value leaves all decisions to the allocator's limit.
+// Budget divides the memory of a worker's GPUs. Its zero value leaves all decisions to the allocator's limit. The pool is the memory
+// that XLA's allocator may take; the driver and NCCL allocate outside it.
 //
 // Only the speed depends on the free memory: it decides whether activations are recomputed. Refusals depend on the total alone, so
 // a worker on another GPU does not get another answer.
@@ -44,6 +45,7 @@ func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
 	}
 	bytes := func(share float64) int64 { return int64(share * float64(total)) }
 	alone := d.Alone(len(gpus))
+	// room is the fraction that is left to the driver, and planned is the fraction that the run can count on.
 	room := min(driverShare, 1-share)
 	planned := min(share, free-room)
 	smallest, fits := alone.Within(bytes(planned))
@@ -51,6 +53,7 @@ func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
 		planned = min(share, free*(1-room))
 	}
 	b := Budget{Share: share, Empty: int64(share * float64(gpus[0].Total)), Limit: max(1, bytes(planned))}
+	// A fraction that the user has set remains the pool's limit. Only the plan follows the free memory.
 	if statesFraction() {
 		return b, nil
 	}
@@ -58,6 +61,7 @@ func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
 	if bytes(1-free) > min(mostContextBytes, bytes(driverShare)) {
 		b.Held = bytes(share - planned)
 	}
+	// NCCL's room is taken out of the pool only if the worker will use NCCL, and the run fits without that room.
 	alone.NCCL = true
 	_, fits = alone.Within(b.Limit)
 	b.NCCL = fits && (len(gpus) > 1 || d.UsesFabric != nil && d.UsesFabric(b.Limit))

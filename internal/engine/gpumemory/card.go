@@ -44,6 +44,7 @@ type Card struct {
 
 // CommonCards returns an L4, an A100 and an H100, from the smallest to the largest.
 func CommonCards() []Card {
+	// limit returns the allocator's default limit on a GPU with the given MiB of memory.
 	limit := func(mib float64) int64 { return int64(mib*(1-driverShare)) << 20 }
 	return []Card{{"24 GB", limit(22563)}, {"40 GB", limit(40326)}, {"80 GB", limit(81008)}}
 }

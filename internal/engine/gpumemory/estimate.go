@@ -55,7 +55,7 @@ type Batch struct {
 	Rows, Shards                   int // rows of a shard, and shards of this GPU
 	Classes, ClassRows, Unlabelled int // classes, rows of each class and unlabelled rows in the global batch
 	Remembered                     int // embeddings in the cross-batch memory
-	GroupClasses                   int // see metrix.Form
+	GroupClasses                   int // classes in each group of negatives, or 0 for a single group; see metrix.Form
 
 	MixedImages, MixedMaps int  // mixes of each image with its hardest negatives, as images and as feature maps
 	MixesAll               bool // the GPU mixes feature maps with all negatives
@@ -83,7 +83,8 @@ func total(terms []Term) (bytes int64) {
 // Bytes is the sum of Terms.
 func (r Run) Bytes() int64 { return total(r.Terms()) }
 
-// Terms lists what the GPU holds at its peak.
+// Terms lists what the GPU holds at its peak. The sizes of the network's layers come from a pass (pass.go), which follows one image
+// through the network, and counts its saved activations and the weights that are trained.
 func (r Run) Terms() []Term {
 	p := r.pass()
 	weights, trained := floatBytes*int64(r.Network.NumParams()+r.Proxies), floatBytes*(p.trained+int64(r.Proxies))
@@ -122,6 +123,7 @@ func (r Run) passes(p *pass) []Term {
 	if r.Recompute && r.Shards+r.MixedImages > 1 { // a later forward pass runs while all gradients of the first backward pass are held
 		gradients = r.gradientBytes(p.tally)
 	}
+	// The peak may lie after any layer of the first backward pass. left counts the layers that this pass has yet to go through.
 	for _, left := range p.after {
 		a := kept*p.saved - rows*(p.saved-left.saved)
 		g := r.gradientBytes(p.tally) - r.gradientBytes(left)
@@ -138,7 +140,8 @@ func (r Run) gradientBytes(t tally) int64 {
 	return when(r.Shards > 1, exactBytes*t.trained) + when(r.Shards == 1 || r.MixedImages > 0, floatBytes*t.reached)
 }
 
-// updateBytes returns the size of the gradients between the backward pass and the end of the update.
+// updateBytes returns the size of the gradients between the backward pass and the end of the update. own is what the backward passes
+// have left, and floats is one copy of the summed gradients.
 func (r Run) updateBytes(p *pass) int64 {
 	trained, gpus := p.trained+int64(r.Proxies), int64(r.GPUs)
 	own := r.gradientBytes(p.tally) + exactBytes*int64(r.Proxies)

@@ -43,7 +43,8 @@ const NoRoomForFabric = "the GPUs lack the memory for eight bytes of every gradi
 // LastResort is the advice for a run that fits with no value of batch.micro.
 const LastResort = "use a smaller model or data.size, or train fewer weights with model.frozen"
 
-// Micro returns the largest batch.micro below the present shard size with which the run fits, or 0 if there is none.
+// Micro returns the largest batch.micro below the present shard size with which the run fits, or 0 if there is none. batch.micro is
+// the recipe's number of rows in a shard. Only shard counts that divide both the classes and the unlabelled rows are tried.
 func (r Run) Micro(limit int64) int {
 	own := r.Rows * r.Shards
 	for shards := r.size()/r.Rows + 1; shards <= r.Classes; shards++ {

@@ -75,10 +75,13 @@ func (p *pass) layers(layers []model.Layer, x *value) *value {
 	return x
 }
 
+// layer counts one layer, and returns its output.
 func (p *pass) layer(l model.Layer, x *value) *value {
 	weights := weightsOf(l)
 	y := &value{Shape: l.Output(x.Shape), trained: x.trained || p.network.Trains(weights...)}
 	var needed []*value // values that the backward pass needs
+	// further is what the layer saves besides the needed values, and scratch is its temporary memory. fused is the output of the layer
+	// before, if the two layers are fused so that only one output counts.
 	var further, scratch, fused int64
 	switch l := l.(type) {
 	case *model.Residual:
@@ -96,6 +99,7 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 	case *model.MaxPool:
 		needed = []*value{x, y}
 		fused = p.bytes(x)
+	// The backward pass of these layers needs no activation.
 	case *model.Tokens, *model.PoolTokens, *model.Rotary, *model.Pad:
 	default:
 		needed = []*value{x}
@@ -123,6 +127,7 @@ func (p *pass) attention(l *model.Attention, x *value) (saved, scratch int64) {
 	return p.width * (tokens*int64(x.C) + scores), (floatBytes + p.width) * scores
 }
 
+// save counts activations as saved. One that several layers need counts once.
 func (p *pass) save(values []*value) {
 	for _, x := range values {
 		if !x.saved {
@@ -132,6 +137,7 @@ func (p *pass) save(values []*value) {
 	}
 }
 
+// count adds the weights of a layer that the backward pass reaches to the tally.
 func (p *pass) count(weights []model.Ref) {
 	for _, ref := range weights {
 		if ref == model.None {

@@ -30,6 +30,7 @@ func Clipped(b *engine.Blocks, factor float32) {
 		return
 	}
 	squared := float64(factor) * float64(factor)
+	// The factor of sqrt(2) makes Ilogb round log2(1/squared) to the nearest integer, and not down.
 	exponent := float32(min(mostClipping, math.Ilogb(math.Sqrt2/squared)))
 	c[clippedUpdates] = min(c[clippedUpdates]+1, clippingWindow)
 	c[clippedBy] += (exponent - c[clippedBy]) / c[clippedUpdates]

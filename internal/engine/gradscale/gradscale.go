@@ -60,6 +60,7 @@ func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	if !t.Scaled || part.Hi > stage.Hi {
 		return Scale{}
 	}
+	// updates is the fewest updates that a trained group of the stage has had. The last entry of the state counts them by group.
 	state, updates := b.Optimizer.State(), math.Inf(1)
 	for i, g := range t.Groups {
 		if g.LRScale != 0 && g.Lo < stage.Hi && stage.Lo < g.Hi {
@@ -69,6 +70,7 @@ func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	if updates < warmUpdates {
 		return Scale{}
 	}
+	// correction is Adam's bias correction of the second moment. Below, the factor of sqrt(2) makes Ilogb round to the nearest exponent.
 	correction := 1 - math.Pow(t.Optimizer.Betas[1], updates)
 	factor := resolution * resolution / float64(t.Shards) / correction // the squared step, as a share of the second moment
 	return Scale{
@@ -110,6 +112,7 @@ func (s Scale) exponent(square float32) int32 {
 
 func power(biasedExponent int32) float32 { return math.Float32frombits(uint32(biasedExponent) << 23) }
 
+// applyPlain is Apply in plain Go. power(2*bias - e) is the inverse of the step power(e).
 func (s Scale) applyPlain(x, squares []float32) {
 	for i, v := range x {
 		if math.Abs(float64(v)) <= float64(s.Range) {

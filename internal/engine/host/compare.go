@@ -15,7 +15,9 @@ import (
 // Share computes one shard's share of the loss, and adds its gradient to grad, which is zero on entry.
 type Share func(grad metrix.Gradient, shard int) (engine.Value, error)
 
-// Compare implements engine.Replica.Compare on the host. It evaluates each shard with share or, if share is nil, with t.Loss.
+// Compare evaluates the loss for the shards of c on the host, and returns the value of each. It adds the gradients to the exact sums:
+// those of the embeddings to c.Rows and c.Mixed, and those of the proxies to b. It implements engine.Replica.Compare, and evaluates each
+// shard with share or, if share is nil, with t.Loss. A shard's share of a supervised loss is the terms of a range of the anchors.
 func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Share) ([]engine.Value, error) {
 	if err := b.CheckStep(t); err != nil {
 		return nil, err
@@ -97,7 +99,8 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 	return v, proxies, err
 }
 
-// move adds a shard's gradient to the exact sums and then zeroes it, piece by piece while the piece is in the cache.
+// move adds a shard's gradient to the exact sums and then zeroes it, piece by piece while the piece is in the cache. With short, it
+// rounds the gradient to fewer bits first.
 func (x *comparison) move(sums []int64, grad []float32, short bool) error {
 	const piece = 128 * exact.Block
 	return parallel.Each(x.ctx, x.training.Threads, (len(grad)+piece-1)/piece, func(i int) error {

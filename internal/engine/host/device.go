@@ -22,7 +22,8 @@ func (d *DeviceSums) Begin(b *engine.Blocks) {
 	d.onHost = [2]bool{}
 }
 
-// Reduce implements engine.Replica.Reduce. bring copies the sums of a stage to the host, and is called at most once per stage and step.
+// Reduce implements engine.Replica.Reduce: it sums a part of Blocks.Sums over all workers, by calling sum, which is nil for a worker
+// without peers. bring copies the sums of a stage to the host, and is called at most once per stage and step.
 func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, sum func(engine.Summands) error, bring func(s model.Stage, dst []int64) error) error {
 	if part.Lo < b.Proxies.Hi { // the part has gradients, not only statistics and the caller's sums
 		d.Alone = sum == nil && Moves(t) && t.ClipNorm == 0

@@ -3,6 +3,11 @@
 // An engine implements Net, which computes one stage of the network at a time on flat blocks of floats. The replica adds
 // what these engines have in common: the loss (package metrix), the exact sums over shards and the optimizer.
 //
+// The global batch is cut into a fixed number of shards, which the workers divide among them. Each shard's gradient is converted to
+// fixed-point integers (package exact) before it is added, so these exact sums do not depend on which worker has which shard.
+// engine.Blocks holds the weights and the sums as flat arrays, and an engine.Part is a range in them. A stage is the backbone or the
+// head. Gradients are short if they are rounded to fewer bits first (Training.Short), and scaled if package gradscale quantises them.
+//
 // A worker with a single shard keeps no fixed-point accumulator. It sends float gradients, and converts and clips the sums when they
 // arrive (summands.go).
 package host

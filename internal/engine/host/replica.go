@@ -39,7 +39,8 @@ type replica struct {
 	training *engine.Training
 	threads  int
 
-	open    func(*model.Network) (Net, error)
+	open func(*model.Network) (Net, error)
+	// the head's global pooling, which rows of pooled features skip; set together with rest
 	pooling *mixpool.Pooling
 	rest    Net // the head after its pooling; opened on first use
 
@@ -49,7 +50,7 @@ type replica struct {
 	pixels   []float32
 }
 
-// Begin implements engine.Replica.
+// Begin implements engine.Replica. It zeroes the exact sums for a step in which this worker computes own shards.
 func (r *replica) Begin(own int) error {
 	r.own = own
 	need := 0
@@ -114,6 +115,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		t.Release()
 		return nil, err
 	}
+	// With Still the backbone is frozen in this step, so no backward pass needs its tape.
 	if opt.Still && !opt.Maps && t.backbone != nil {
 		t.backbone.Release()
 		t.backbone = nil
@@ -210,6 +212,7 @@ func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
 	switch {
 	case s == model.Head:
 		return r.addShard(b.ExactOf(b.Head), b.Head)
+	// Ready is set only for the worker's last shard.
 	case opt.Ready == nil:
 		return r.addShard(r.backbone, b.Backbone)
 	}
@@ -225,7 +228,7 @@ func (r *replica) addShard(sums []int64, part engine.Part) error {
 	})
 }
 
-// Reduce implements engine.Replica.
+// Reduce implements engine.Replica. It sums a part of Blocks.Sums over all workers, by calling sum, which is nil without peers.
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	b := r.blocks
 	if part.Lo >= b.Backbone.Hi {

@@ -24,7 +24,8 @@ func CountForward(b *engine.Blocks, t *engine.Training) error {
 	return errors.Join(err, exact.Add(b.ExactOf(b.Statistics), b.Statistics.Of(b.Sums), t.Shards))
 }
 
-// Reduce implements engine.Replica.Reduce on the host. acc has the exact sums of this worker's shards, and latest has the gradients
+// Reduce implements engine.Replica.Reduce on the host: it leaves the sums over all workers in a part of Blocks.Sums. sum runs the
+// all-reduce, and is nil for a worker without peers. acc has the exact sums of this worker's shards, and latest has the gradients
 // of one more shard, which are not in acc. Either may be nil.
 func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32, sum func(engine.Summands) error) error {
 	if err := checkPart(b, t, part, acc, latest); err != nil {
@@ -33,6 +34,7 @@ func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64,
 	s := &summands{
 		acc: acc, latest: latest, sums: part.Of(b.Sums), shards: t.Shards, short: t.Short, gradients: min(part.Hi, b.Proxies.Hi) - part.Lo, clip: t.ClipValue,
 	}
+	// Scaled gradients are quantised already, and are clipped only when Update has unscaled them.
 	if gradscale.Of(b, t, part).On() {
 		s.scaled, s.short, s.clip = true, false, 0
 	}

@@ -20,7 +20,7 @@ type summands struct {
 	clip      float64 // magnitude to which gradients are clipped, if it is above 0
 }
 
-// Load implements engine.Summands.
+// Load implements engine.Summands. It writes this worker's summands from the index lo on to dst.
 func (c *summands) Load(dst []int64, lo int) error {
 	if c.acc == nil {
 		clear(dst)
@@ -38,7 +38,7 @@ func (c *summands) Stored(lo, hi int) []int64 {
 	return c.acc[lo:hi]
 }
 
-// Add implements engine.Summands.
+// Add implements engine.Summands. It adds this worker's summands from the index lo on to dst.
 func (c *summands) Add(dst []int64, lo int) error {
 	if c.acc != nil {
 		exact.AddIntegers(dst, c.acc[lo:])
@@ -46,7 +46,8 @@ func (c *summands) Add(dst []int64, lo int) error {
 	return c.addLatest(dst, lo)
 }
 
-// Floats implements allreduce.Convertible. Rounded summands take fewer bytes as integers.
+// Floats implements allreduce.Convertible. It returns the summands [lo, hi) if they are the floats of a single shard, which the ring may
+// then send as they are, and otherwise nil. Rounded summands take fewer bytes as integers.
 func (c *summands) Floats(lo, hi int) []float32 {
 	if c.acc != nil || c.short || c.scaled {
 		return nil
@@ -54,12 +55,13 @@ func (c *summands) Floats(lo, hi int) []float32 {
 	return c.latest[lo:hi]
 }
 
-// AddFloats implements allreduce.Convertible.
+// AddFloats implements allreduce.Convertible. It converts the floats that another worker has sent, and adds them to dst.
 func (c *summands) AddFloats(dst []int64, x []float32) error {
 	return exact.Add(dst, x, c.shards)
 }
 
-// Short implements allreduce.Convertible.
+// Short implements allreduce.Convertible. It writes one block of rounded summands from the index lo on to dst, as 16-bit integers that
+// are shifted right by shift bits. A negative shift says that the summands cannot be written so.
 func (c *summands) Short(dst []byte, lo int) (shift int) {
 	if c.acc != nil || !c.short {
 		return -1
@@ -85,7 +87,8 @@ func add(sums []int64, x []float32, shards int, short bool) error {
 // blockInts is the number of sums that are finished at a time. It is small enough for the L1 cache.
 const blockInts = 1 << 11
 
-// Finish implements engine.Summands.
+// Finish implements engine.Summands. others has the other workers' sums from the index lo on. Finish adds this worker's summands to
+// them, and writes the totals to c.sums as floats, with the gradients clipped.
 func (c *summands) Finish(others []int64, lo int) error {
 	for from := 0; from < len(others); from += blockInts {
 		block := others[from:min(len(others), from+blockInts)]

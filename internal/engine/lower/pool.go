@@ -23,6 +23,7 @@ func NewPool(unit int64, take func(int64) (uintptr, error), give func(Piece) err
 	return &Pool{take: take, give: give, unit: unit, all: map[uintptr]int64{}}
 }
 
+// search returns the index of the first idle piece of at least the given size, or len(p.idle) if there is none.
 func (p *Pool) search(bytes int64) int {
 	i, _ := slices.BinarySearchFunc(p.idle, bytes, func(x Piece, n int64) int { return int(min(max(x.Bytes-n, -1), 1)) })
 	return i
@@ -41,7 +42,8 @@ func (p *Pool) Get(bytes int64) (Piece, error) {
 		p.idle = slices.Delete(p.idle, i, i+1)
 		return x, nil
 	}
-	if i > 0 { // One piece that serves both takes the place of the next smaller one.
+	// The largest idle piece that is too small is freed, since the new piece can also serve its requests.
+	if i > 0 {
 		if err := p.free(i - 1); err != nil {
 			return Piece{}, err
 		}

@@ -9,7 +9,8 @@ import (
 // which is the head, mixup and the loss. It must be able to fuse every step for which Place says so.
 //
 // A mix counts only for the class of its first image. So each shard mixes the images of some whole classes, and mixes never leave their
-// device. If the rows of a class are not adjacent, the device takes them from the partners, which must then be the whole batch.
+// device. The partners are the images that a shard's images are mixed with: those of the same shard, or the whole batch. If the rows
+// of a class are not adjacent, the device takes them from the partners, which must then be the whole batch.
 type Device interface {
 	// FusesLoss reports whether the device has programs for a comparison without mixed images or feature maps.
 	FusesLoss(c engine.Comparison) bool
@@ -33,7 +34,7 @@ type Step struct {
 	// Pairs lists all mixes of the batch, for losses that count them.
 	Pairs func() *metrix.MixedRows
 	// Gather completes this worker's rows in x with the rows of the other workers. Scatter adds the other workers' sums to this worker's
-	// rows. Both are nil if the run has a single worker.
+	// rows. Both are nil if the run has a single worker. what names the exchange, such as "embeddings", and width is the length of a row.
 	Gather  func(what string, x []float32, width int) error
 	Scatter func(what string, x []int64, width int) error
 }

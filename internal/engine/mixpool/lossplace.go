@@ -18,7 +18,9 @@ type Term struct {
 const TooManyTerms = "a shard of the loss compares too many embeddings for a GPU; more shards, or a smaller batch or memory.size, keep it there"
 
 // HasProgram reports whether accelerators can compute a loss. They compute any sum over pairs, and know listwise losses by name.
-// sup_ap counts only if it is the built-in loss, since a user's program may have registered another loss under that newer name.
+// A program is here the loss as the engine compiles it for a device. There is none for the triplet loss with swap, which also
+// needs the distances between positives and negatives. sup_ap counts only if it is the built-in loss, since a Go program that uses
+// metrix may have registered another loss under that newer name.
 func HasProgram(f metrix.Form) bool {
 	if _, isSum := f.PairLoss(); isSum {
 		return true
@@ -33,7 +35,8 @@ func MinesFirst(f metrix.Form) bool {
 	return f.Name == "triplet" && f.Constants["hard"] != 0
 }
 
-// WhyNoProgram returns the reason why a sum of losses stays on the host for any batch, or "" if there is none.
+// WhyNoProgram returns the reason why a sum of losses stays on the host for any batch, or "" if there is none. semi says that the
+// batch has unlabelled rows.
 func WhyNoProgram(semi bool, terms ...metrix.Form) string {
 	if semi {
 		return "the loss is semi-supervised"
@@ -94,7 +97,8 @@ func (s Setup) furtherFit(shards int) bool {
 	})
 }
 
-// cleanTerms returns the Terms of a loss without mixup. memory is the number of rows in the cross-batch memory.
+// cleanTerms returns the Terms of a loss without mixup. memory is the number of rows in the cross-batch memory. For a listwise loss,
+// Terms.Firsts is the number of positives that its program lists for each anchor: the rows of a class, with those in the memory.
 func (s Setup) cleanTerms(f metrix.Form, memory int) Terms {
 	t := Terms{Anchors: s.Rows, Candidates: s.Rows, Memory: PaddedMemory(memory)}
 	switch {

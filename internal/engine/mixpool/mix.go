@@ -16,7 +16,8 @@ type Mixes struct {
 	slots [][lanes]int32 // the slot of each channel's maximum, by block and pair
 }
 
-// Mix pools the mixes of pairs of packed feature maps. dst refers to pairs until the next call.
+// Mix pools the mixes of pairs of packed feature maps. dst refers to pairs until the next call. A packed feature map has a block for
+// each group of lanes channels. A block has slots of lanes values: the linear part in slot 0, and the positions in the further slots.
 func (p *Pooling) Mix(dst *Mixes, packed []float32, pairs metrix.Operator, threads int) {
 	channels, width, size := p.Channels(), p.Width(), p.slots*lanes
 	if cap(dst.Pooled) < len(pairs)*channels {

@@ -40,7 +40,8 @@ const WithinShards = "mix.partners=shard"
 // FewNegatives is the Setting that replaces all negatives by the fewest from which every loss learns.
 const FewNegatives = "mix.feature.hardest=2"
 
-// Flags returns a Setting as the flags of a command. Spread classes can be mixed within shards only with few negatives.
+// Flags returns a value of Placement.Setting as the flags of a command. Classes that are spread over several shards can be mixed
+// within shards only with few negatives.
 func (s Setup) Flags(setting string) string {
 	if setting == WithinShards && s.Spread && s.mixesAllNegatives() {
 		return "--set " + setting + " --set " + FewNegatives
@@ -70,6 +71,7 @@ func (s Setup) mixesAt(level string) bool {
 	return (s.Mix.Level == level || s.Mix.Level == metrix.LevelRandom) && s.Mix.At(level).Weight > 0
 }
 
+// The Reason and the Setting for a loss that is evaluated in fewer shards than the batch has. 0 gives it the shards of the batch.
 const (
 	fewLossShards = "loss.shards is below batch.shards"
 	allLossShards = "loss.shards=0"
@@ -105,6 +107,8 @@ func (s Setup) placeAllNegatives() Placement {
 // whyNeverFused returns what rules out Device.Fuse with all negatives for any batch, or "" if nothing does.
 func (s Setup) whyNeverFused() string {
 	switch f := s.Loss; {
+	// These losses add their mixes to the batch as rows, have no meaning for labels between 0 and 1, or have several proxies of a class
+	// as anchors.
 	case f.Virtual, f.Listwise != nil && !f.Listwise.Soft, f.Anchors == metrix.Proxy && f.Centers > 1:
 		return fmt.Sprintf("the GPUs cannot mix all negatives for the loss %s", f.Name)
 	case Of(s.Network) == nil:
@@ -138,6 +142,7 @@ func (s Setup) placeEmbeddings() Placement {
 func (s Setup) largestTerms() Terms {
 	t := Terms{Anchors: s.Rows, Firsts: s.ClassRows - 1, Candidates: s.Rows, Memory: PaddedMemory(s.memoryOfFirst())}
 	switch {
+	// The batch grows by the mixes of every two rows of a class.
 	case s.Loss.Virtual:
 		t.Firsts = s.ClassRows * (s.ClassRows + 1) / 2
 		t.Anchors = s.Rows * (s.ClassRows + 1) / 2

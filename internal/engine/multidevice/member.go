@@ -30,6 +30,8 @@ func (r *replica) newMember(c engine.Config) (*member, error) {
 	_, follower := r.members[0].Replica.(Follower)
 	m := &member{follows: follower && host.Moves(c.Training)}
 	weights, groups := len(r.blocks.Weights), c.Training.Groups
+	// A follower shares the caller's weights and needs no moments on the host. Its optimizer only counts updates, so it gets a
+	// single dummy weight for each group.
 	if m.follows {
 		m.blocks = &engine.Blocks{Layout: r.blocks.Layout, Live: r.blocks.Live, Weights: r.blocks.Weights, Buffers: make([]float32, len(r.blocks.Buffers))}
 		weights, groups = len(groups), make([]optim.Group, len(groups))

@@ -54,6 +54,7 @@ func (e several) Open(c engine.Config) (engine.Replica, error) {
 	if c.Training == nil || c.Network == nil || c.Blocks == nil || c.Blocks.Optimizer == nil || len(e.devices) == 1 {
 		return e.Engine.Open(c)
 	}
+	// seen differs from the present version, so that the first call of syncMembers copies the blocks.
 	r := &replica{blocks: c.Blocks, backbone: c.Blocks.Backbone, seen: c.Blocks.Version - 1}
 	for _, device := range e.devices {
 		m, err := r.newMember(c)
@@ -210,7 +211,8 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	return r.members[0].Compare(c)
 }
 
-// Backward implements engine.Replica.
+// Backward implements engine.Replica. In a device's last backward pass of the step, opt.Ready is replaced by a function that counts
+// the devices, so that the caller hears of a part only when all of them have completed it.
 func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
 	own, ok := t.(*tape)
 	if !ok {
@@ -349,6 +351,7 @@ func (r *replica) mergeStatistics() {
 
 // gather collects the summands of all members by nested calls of Reduce, and then calls sum with all of them.
 func gather(from []*member, have summands, part engine.Part, sum func(engine.Summands) error) error {
+	// Devices without a shard have nothing to add. The first device takes part in any case, since it receives the result.
 	for len(from) > 0 && len(have) > 0 && from[0].own == 0 {
 		from = from[1:]
 	}
@@ -384,6 +387,8 @@ func (s summands) Finish(others []int64, lo int) error {
 // Update implements engine.Replica: all members make the same update.
 func (r *replica) Update(lr float64, headOnly bool) error {
 	r.syncMembers()
+	// The other members get Sums from the index from on. If the devices sum among themselves, Spread has given them the gradients, and
+	// only what follows is left to copy: the batch statistics and the caller's sums, which begin at figures.
 	from := 0
 	if r.joint != nil {
 		if err := r.joint.Spread(headOnly); err != nil {

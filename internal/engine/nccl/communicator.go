@@ -37,6 +37,7 @@ type config struct {
 	network        uintptr
 }
 
+// nonBlocking returns NCCL_CONFIG_INITIALIZER of version 2.17, with calls that return at once, so that they can be aborted.
 func nonBlocking() *config {
 	const undefined = math.MinInt32
 	return &config{
@@ -57,8 +58,8 @@ type Options struct {
 	Stuck      func(error)
 }
 
-// Communicator holds the ranks that one process has in an NCCL communicator. Only one goroutine at a time may call Connect and
-// AllReduce. Any goroutine may call the other methods.
+// Communicator holds the ranks that one process has in an NCCL communicator. A rank is one GPU, and d is its index among the local
+// ranks. Only one goroutine at a time may call Connect and AllReduce. Any goroutine may call the other methods.
 //
 // A kernel waits for ever for a rank that is lost, and so does all that waits for the kernel's result. A goroutine therefore polls for
 // errors, and aborts the kernels. Their results are then arbitrary, and so may be the results in other processes that see no error.
@@ -92,6 +93,7 @@ func (l *Library) Open(o Options) *Communicator {
 // Connect numbers this process's ranks from first on, and waits for all other ranks. ranks is the total number.
 func (c *Communicator) Connect(id ID, first, ranks int) error {
 	return c.group("ncclCommInitRankScalable", func(d int) int32 {
+		// The 1 is the number of IDs.
 		return c.library.initRank(&c.ranks[d], int32(ranks), int32(first+d), 1, &id, nonBlocking())
 	})
 }

@@ -8,6 +8,9 @@ import (
 
 // batchedOp is a convolution or a linear layer computed by the kernels of shim/batched.h or shim/matmul.h. It takes a section of its
 // own, whose tasks are ranges of channels and of rows. Results do not depend on these ranges, so they may follow the number of workers.
+//
+// A 3 x 3 convolution may use Winograd's method. A tile is then 4 x 4 output pixels, and its points are the 6 x 6 values that the
+// transform makes of each channel. The tasks multiply points, and a last transform turns the sums back into pixels.
 type batchedOp struct {
 	c    *convolution
 	x, y *value
@@ -96,6 +99,7 @@ func (o *batchedOp) forward(b *builder) {
 
 func (o *batchedOp) backward(b *builder) {
 	c, g := o.c, b.takeOne(o.y)
+	// forData and forWeights are the output's gradient g as the tasks of the input gradient and of the weight gradient read it.
 	var forData, x, forWeights *buffer
 	var ofRows []float32
 	if !o.x.frozen {

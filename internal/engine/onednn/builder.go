@@ -177,7 +177,8 @@ func (b *builder) give(v *value, d *buffer) {
 	v.gradient = append(v.gradient, d)
 }
 
-// writable says whether a gradient may be overwritten by the steps that come next.
+// writable says whether a gradient may be overwritten by the steps that come next. It may not if it is the gradient of several values,
+// or if a task of this section or a later one still reads it, which pins it.
 func (b *builder) writable(d *buffer) bool { return !d.shared && d.pinned < b.now() }
 
 // take returns the contributions to the gradient with respect to a value: one, or two that are yet to be added.
@@ -293,6 +294,7 @@ func (b *builder) finish() (*half, error) {
 	}
 	var local, shared []*lower.Span
 	for _, t := range b.slab {
+		// A buffer that only one section uses is local: each worker needs room for just the span that it computes.
 		if t.First == t.Last && t.row > 0 && len(b.sections[t.First].spans) > 0 {
 			t.local = true
 			t.Bytes = t.row * b.sections[t.First].largest()

@@ -15,7 +15,10 @@ const (
 	backwardWeights
 )
 
-// geometry is the C struct of that name in shim.c.
+// geometry is the shape and the options of a convolution. It is the C struct of that name in shim/shim.h, field by field. Its flags are
+// 0 or 1: plainInput for images in the caller's C x H x W layout, pointwise for the kernels of shim/pointwise.h, last for channels
+// last, sum for adding to the output's content, paired for multiplying in bfloat16, and packed for weights that matmul_pack has packed.
+// relu and gelu fuse that activation. If the convolution is a range of a layer's output channels, wholeOut is the number of all.
 type geometry struct {
 	direction, bf16, rows, in, height, width, out, outHeight, outWidth, kernelHeight, kernelWidth int64
 	stride, pad, plainInput, bias, relu, pointwise                                                int64
@@ -113,7 +116,7 @@ func (c *convolution) close() {
 	c.packed = [2]lower.Piece{}
 }
 
-// isFresh reports whether refresh has nothing to do.
+// isFresh reports whether refresh has nothing to do. directions is 1 for the forward pass alone, or 2 to include backwardData.
 func (c *convolution) isFresh(net *network, directions int) bool {
 	for d := range directions {
 		needed := c.like[d] != 0 || d == forward && c.derivesWeights()

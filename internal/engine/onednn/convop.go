@@ -56,6 +56,8 @@ func (g *graph) geometry(x, y *value) geometry {
 	}
 }
 
+// convolution adds the op of a convolution or a linear layer from x to y. It tries channels last first, and otherwise takes the blocked
+// layout. fold is the layer that is folded into the weights, or nil.
 func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x, y *value) (err error) {
 	base = g.forInference(base)
 	c := g.lastConvolution(name, w, bias, fold, base, x)
@@ -183,7 +185,8 @@ func (o *convOp) weightsByPieces(b *builder, at int, x, g *buffer, list []span) 
 	}
 }
 
-// addUp emits tasks, in the given section, that add the parts of a weight gradient to the caller's gradient.
+// addUp emits tasks, in the given section, that add the parts of a weight gradient to the caller's gradient. parts has count gradients,
+// one for each piece of rows, which begin apart floats from each other.
 func (o *convOp) addUp(b *builder, section int, parts *buffer, apart int64, count int) {
 	c := o.c
 	if c.lib.convBlocked(c.like[backwardWeights]) == 0 {

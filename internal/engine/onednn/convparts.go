@@ -1,8 +1,11 @@
 package onednn
 
-// convPart computes a part of a convolution for one row. It takes the same addresses as the whole convolution.
+// convPart computes a part of a convolution for one row: some output channels, or with channels last some pixels. Parts let several
+// workers share a row in a call with few rows. It takes the same addresses as the whole convolution.
 type convPart func(w *worker, x, weights, bias, y uintptr)
 
+// division prepares o.parts, and says how they divide a row. It returns the zero division, which leaves rows whole, if the convolution
+// cannot be divided, or if it is too small to be worth it and the current section is not already divided in the same way.
 func (o *convOp) division(b *builder) division {
 	g, by := o.c.base, partitionOf(o.y)
 	d := division{partition: by, own: g.last != 0, worth: o.c.weights*pixels(o.y) >= int64(b.parts)*leastProducts}

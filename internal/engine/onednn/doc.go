@@ -28,6 +28,12 @@
 // where all rows must be known: at the statistics of live batch norm and at the sums of weight
 // gradients.
 //
+// An op computes nothing itself. Its methods forward and backward emit closures into a builder (b), which run later in an execution (r)
+// on a worker (w). A step runs once for each span, and a task once for the whole call. A closure calls a C kernel with an array of
+// addresses and an array of integers (numbers), whose order the comment of that kernel in shim/ gives. In the backward pass, an op takes
+// the gradient of its output from the builder, gives gradients to its inputs, and reports the parameters whose gradients are complete.
+// A value is kept if the backward pass reads it, and frozen if it needs no gradient.
+//
 // The bits of a call depend on its rows and on the processor, never on the number of threads: spans
 // that decide the rounding are cut by the number of rows alone (manycores.go), oneDNN computes each on one thread, and what is summed over
 // spans is summed in their order. (oneDNN's own threads would split weight gradients by their number.)

@@ -15,10 +15,11 @@ import (
 type opener struct {
 	lib       *library
 	precision engine.Precision
-	last      bool // see ChannelsLast
-	paired    bool // see Paired
+	last      bool // backbones keep their activations with channels last, see ChannelsLast
+	paired    bool // our own kernels multiply in bfloat16, see Paired
 	shared    int  // threads of all replicas together, see Sharing
-	busy      *atomic.Int32
+	// counts the forward passes in progress in the replicas that share threads; nil without Sharing
+	busy *atomic.Int32
 }
 
 // Tunable is what the engine of this package offers to the selection of engines.
@@ -89,6 +90,7 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 		l2Eps: []float64{model.L2Eps}, short: shorten(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
 	}
 	var wrapper uintptr
+	// Attention weights underflow, and denormal numbers are slow to multiply. The wrapper calls each kernel with them flushed to zero.
 	if (m.BatchedKernels || e.paired) && m.Tokens {
 		wrapper = e.lib.flushing
 	}

@@ -4,9 +4,10 @@ import "github.com/metrixml/metrix/model"
 
 // gemOp is the generalised mean of each channel. It keeps its input, and the means of the powers.
 type gemOp struct {
-	l          *model.GeM
-	x, y       *value
-	means      *buffer
+	l     *model.GeM
+	x, y  *value
+	means *buffer
+	// the lower bound to which inputs are clamped, as a slice so that kernels can take its address
 	least      []float32
 	byExponent []float32 // each row's gradient with respect to the exponent
 }

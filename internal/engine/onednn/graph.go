@@ -55,6 +55,8 @@ type graph struct {
 	image   *value // equals in if its only reader is a first convolution of few channels; otherwise nil
 }
 
+// newGraph translates the layers of a stage into ops. With short, it takes the layers that compute only the class token after the last
+// attention (shorten).
 func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*graph, error) {
 	g := &graph{net: net, stage: stage, mode: mode}
 	layers := net.model.Layers(stage)

@@ -31,7 +31,8 @@ func (o *convOp) weightsByMatmul(b *builder, x, g *buffer) {
 }
 
 // matmulDataRanges cuts a forward pass or an input gradient into large tasks, of which all workers get equally many if the rows allow it.
-// The channels are cut into at least parts ranges, if there are enough channels.
+// A task is a range of rows and a range of channels. area is the number of pixels of a row, and written the number of channels of the
+// result. The channels are cut into at least parts ranges, if there are enough channels.
 func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, channels []span) {
 	channels = channelSpans(written, evenChannels(written, parts))
 	if workers > pieces && rows*area*len(channels) < workers*matmulPixels { // Narrower tasks keep more pixels for each packed weight.
@@ -52,7 +53,8 @@ func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, chann
 	return rowRanges, channels
 }
 
-// evenChannels is the width of a task. If one that is wide enough gives the parts of a row equally many tasks, it is that.
+// evenChannels returns the number of channels of a task. It prefers a width of at least half of matmulChannels that gives each of the
+// parts of a row equally many tasks.
 func evenChannels(written, parts int) int {
 	for width := matmulChannels; parts > 1 && width >= matmulChannels/2; width -= taskChannels {
 		if written%(width*parts) == 0 {

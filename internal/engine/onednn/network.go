@@ -15,11 +15,11 @@ import (
 type network struct {
 	lib     *library
 	model   *model.Network
-	short   [][]model.Layer // see shorten
+	short   [][]model.Layer // the layers of each stage that compute only the class token after the last attention; nil if that saves nothing
 	mem     *host.Memory
 	bf16    bool
-	last    bool // see ChannelsLast
-	paired  bool // see Paired
+	last    bool // the backbone keeps its activations with channels last
+	paired  bool // our own kernels multiply in bfloat16
 	workers []*worker
 	spare   []*worker     // extra workers for calls with few rows, see Sharing
 	busy    *atomic.Int32 // number of forward passes in progress in the networks that share the spare threads

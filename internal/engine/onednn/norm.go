@@ -46,8 +46,9 @@ type affine struct {
 	inverse    []float64 // 1 / standard deviation
 }
 
-// sums is the workspace of a norm in a program, by row and channel. b and c are the coefficients of
-// the input gradient, see slope in typed.h.
+// sums is the workspace of a norm in a program, by row and channel. In the forward pass, s1 is the mean of a plane (one channel of one
+// row), and s2 its sum of squared distances from that mean. In the backward pass, they are the plane's sums of the gradient g and of
+// g (x - mean). b and c are the coefficients of the input gradient, dx = a g + b (x - mean) + c, see slope in typed.h.
 type sums struct{ s1, s2, b, c []float32 }
 
 func (g *graph) newNorm(l model.Layer, x *value) *norm {
@@ -167,8 +168,8 @@ func (o measureOp) division(*builder) division { return division{} }
 
 func (o measureOp) backward(*builder) {}
 
-// combine merges the statistics of the planes that are normalised together. It returns their mean, and the sum of squared distances
-// from it: a variance is the mean of the variances plus the variance of the means.
+// combine merges the statistics of the planes that are normalised together: count planes, at the indices first, first+step and so on.
+// It returns their mean, and the sum of squared distances from it: a variance is the mean of the variances plus the variance of the means.
 func (n *norm) combine(t *sums, first, step, count int) (mean, m2 float64) {
 	for k := range count {
 		mean += float64(t.s1[first+k*step])
@@ -220,6 +221,7 @@ func (n *norm) combineGroups(r *execution, rows span) {
 func (n *norm) division(b *builder) division { return b.elementwise(n.y) }
 
 func (n *norm) forward(b *builder) {
+	// The statistics of the batch are complete only when the section that collects them has ended.
 	if n.kind == ofBatch && n.measured == b.now() {
 		b.cut()
 	}
@@ -392,6 +394,7 @@ func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
 	}
 }
 
+// reportGroups adds the gradients of a group norm's weight and bias, summed over all rows.
 func (n *norm) reportGroups(r *execution) {
 	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
 	for c := range r.net.param(n.w) {

@@ -6,8 +6,9 @@ import "github.com/metrixml/metrix/internal/engine"
 // faster (channelslast.go).
 const pairedISA = "avx512_core_bf16"
 
-// Paired returns an engine whose backbones multiply in bfloat16 by the batched kernels, also in attention (shim/pairs.h). In single
-// precision, with channels last and with another instruction set, it returns the engine unchanged.
+// Paired returns an engine whose backbones multiply in bfloat16 by the batched kernels, also in attention (shim/pairs.h). Such products
+// are called paired, since one instruction takes two terms of a sum. In single precision, with channels last and with another
+// instruction set, it returns the engine unchanged.
 func (e *opener) Paired() engine.Engine {
 	paired := *e
 	paired.paired = e.precision == engine.BF16 && !e.last && e.lib.isa == pairedISA

@@ -12,7 +12,7 @@ type key struct {
 	stage model.Stage
 	mode  engine.Mode
 	n     int
-	short bool // see shorten
+	short bool // only the class token is computed after the last attention, see shorten
 }
 
 // program is one stage over n rows, forward and backward. It serves any number of tapes, one call at
@@ -65,7 +65,7 @@ func (p *program) free() []*worker {
 	return p.workers
 }
 
-// back returns the backward half.
+// back returns the backward half, and builds it on first use.
 func (p *program) back() (*half, error) {
 	if p.backward != nil {
 		return p.backward, nil
@@ -73,6 +73,7 @@ func (p *program) back() (*half, error) {
 	b := p.graph.builder(p.n)
 	for _, v := range p.graph.values {
 		v.gradient = nil
+		// no section pins the buffer yet, so gradients may overwrite it
 		v.buf.pinned = -1
 	}
 	for _, o := range slices.Backward(p.graph.ops) {

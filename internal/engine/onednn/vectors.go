@@ -8,7 +8,8 @@ import (
 // leastVectors is the number of rows from which the kernel vectors, whose tiles have eight rows, is faster than oneDNN.
 const leastVectors = 4
 
-// suitsVectors says whether the kernels of shim/vectors.h can compute a convolution.
+// suitsVectors says whether the kernels of shim/vectors.h can compute a convolution. They are for linear layers in single precision whose
+// rows are vectors (maps of one pixel), as in a head.
 func (l *library) suitsVectors(g geometry) bool {
 	plain := g.bf16 == 0 && g.plainInput == 0 && g.last == 0 && g.relu == 0
 	return l.vectors != 0 && plain && g.isProduct() && g.height*g.width == 1 && g.in%16 == 0 && g.out%16 == 0

@@ -15,6 +15,7 @@ func (l *lowering) attention(layer *model.Attention, x tensor) (tensor, back) {
 	if l.fused && x.kind == "bf16" && gpumemory.CanFuseHeads(size) {
 		return l.fusedAttention(layer, x)
 	}
+	// Tokens are padded with zeros to a multiple of gpumemory.TokenMultiple, for the tensor cores. Padded keys get the score -Inf.
 	padding, none := -count&(gpumemory.TokenMultiple-1), make([]int, 4)
 	split := func(v tensor) tensor {
 		v = l.transpose(l.reshape(v, n, count, layer.Heads, size), 0, 2, 1, 3)

@@ -50,6 +50,8 @@ func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) 
 		}
 		x, all = y, append(all, section{engine.Part{Lo: from, Hi: l.reached}, b, l.allFrozen})
 	}
+	// Layers are merged into sections from the last layer on. The backbone is cut when a section has leastLeg gradients, and where
+	// the remaining layers have at most lastLeg. The head is never cut.
 	cut := []section{{part: engine.Part{Lo: hi, Hi: hi}, back: func(dy tensor) tensor { return dy }, allFrozen: l.allFrozen}}
 	for _, earlier := range slices.Backward(all) {
 		last := &cut[len(cut)-1]
@@ -97,6 +99,8 @@ func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) (le
 		}
 		functions, results, legs = append(functions, l.function), append(results, out), append(legs, leg{part: section.part})
 	}
+	// Going backwards finds the last leg that reads each saved value. uses counts the legs with the same text, such as those of equal
+	// blocks. Each gets a loaded copy of its own (copies.go), unless they are more than mostUses.
 	later, uses := map[string]bool{}, map[unique.Handle[string]]int{}
 	for i, f := range slices.Backward(functions) {
 		x := &legs[i]

@@ -39,15 +39,18 @@ type compiled struct {
 	written   sync.Map // programs by purpose; see once
 	constants sync.Map // numbers that stay on a device; see client.resident
 	launched  sync.Map // the launches that have run before; see execute
+	// The next fields belong to firstrun.go, lock.go and views.go.
 	firstRuns firstRuns
 	locks     locks
 	leases    leases
 	packs     sync.Mutex // see uploadPacked
 	cards     []*client  // all clients, if their devices are GPUs
+	// exchanged belongs to failure.go, and handlers to signals_linux.go.
 	exchanged exchanged
 	handlers  handlers
 	budget    gpumemory.Budget
 
+	// patience bounds the check of the devices before their first sum, and verdict is its result (joincheck.go).
 	patience    patience
 	verdict     verdict
 	peersIntact bool        // see checkPeers
@@ -132,6 +135,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 		if err != nil {
 			return nil, err
 		}
+		// The value of an option is a union in C, so a number is written over the handle.
 		*(*float32)(handle(&options[1].value)) = float32(cmp.Or(from.budget.Share, share))
 		options[2].count = uintptr(len(devices))
 		args.options, args.count = &options[0], uintptr(len(options))
@@ -192,6 +196,7 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 	c.pluginVersion = strings.Join(strings.Fields(ask(platformVersion, c.client).text()), " ")
 	c.version = from.version(c.pluginVersion)
 	c.platform = ask(platformName, c.client).text()
+	// With several devices, a program is compiled for none in particular, so that all of them can run it.
 	fixed := []uint64{uint64(id)}
 	if c.several() {
 		fixed = nil

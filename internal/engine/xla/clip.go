@@ -14,6 +14,7 @@ func (r *replica) clipFactor(active engine.Part) (float32, error) {
 	if limit == 0 {
 		return 1, nil
 	}
+	// r.given is the packed gradients of the update as floats. If the host has not sent them, they are made from the device's own sums.
 	if r.given == nil {
 		u := &update{invocation: newInvocation(r.client), replica: r}
 		results, err := u.invocation.run(u.gradients(active))
@@ -47,7 +48,7 @@ func (r *replica) clipFactor(active engine.Part) (float32, error) {
 	return float32(min(1, limit/norm)), nil
 }
 
-// clipValue is optim.ClipValue.
+// clipValue clamps x to [-limit, limit], as optim.ClipValue does. A limit of 0 leaves x as it is.
 func (b *builder) clipValue(x tensor, limit float64) tensor {
 	if limit <= 0 {
 		return x

@@ -19,7 +19,7 @@ const mostCopies = 8
 // mostUses is how many layers of a stage may each have their own copy of one program. A program with more uses is program.shared.
 const mostUses = 2
 
-// forShard returns the copy of a program for a device's shard i.
+// forShard returns the copy of a program for a device's shard i. Each shard has mostUses copies, one for each layer that uses the program.
 func (p program) forShard(i int) program {
 	if !p.shared {
 		p.copy += mostUses * min(i, mostCopies-1)
@@ -57,6 +57,7 @@ type imageSlot struct {
 }
 
 // MoveToSlot moves uploaded images to the buffers of a slot. If the slot has no buffers yet, it adopts the buffers of the images.
+// number is the index of the shard among those of the device. The slot's earlier images must have been released.
 func (a accelerator) MoveToSlot(images engine.DeviceRows, number int) error {
 	x := images.(*rows)
 	slot := imageSlot{number, x.n, x.mirrored == nil}

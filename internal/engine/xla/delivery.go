@@ -39,7 +39,8 @@ const (
 	longestTail = 1 << 20
 )
 
-// Deliver implements multidevice.Receiver.
+// Deliver implements multidevice.Receiver. The host's sums are final from the weight with the index from on. Deliver uploads those that
+// the devices lack, if they are enough for a piece. Whatever it leaves is uploaded by deliverRest, before the update.
 func (g *gradients) Deliver(from int) (err error) {
 	defer nameStage(&err, "sending gradients")
 	if !host.Moves(g.training) || g.noRoom {

@@ -6,6 +6,8 @@ import "github.com/metrixml/metrix/model"
 func (l *lowering) depthwise(layer *model.Depthwise, x tensor) (tensor, back) {
 	const images = "[b, 0, 1, f]"
 	c, pad := layer.Channels, layer.Kernel/2
+	// around has stride 1, the same padding on all sides, and no dilation. The convolutions of images have c groups of features, and
+	// that of the weights' gradient has c groups of the batch.
 	around, shape := windows{1, pad, pad, pad, 1, 1}, l.network.Params[layer.W].Shape
 	weight := l.as(x.kind, l.param(layer.W))
 	y := l.convolveGroups(x, weight, images+"x[o, i, 0, 1]->"+images, around, c, 1, x.dims...)

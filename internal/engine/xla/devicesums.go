@@ -18,7 +18,7 @@ import (
 // If a run has a single worker, its devices instead sum all gradients in one all-reduce after the backward pass. A device runs its
 // programs in order, so a collective overlaps with nothing, and each collective costs a launch.
 
-// Join implements multidevice.Joint.
+// Join implements multidevice.Joint. It checks that the devices sum correctly (joincheck.go), and then marks them as joined.
 func (g *gradients) Join(all []engine.Replica) error {
 	g.all = nil
 	for _, one := range all {
@@ -52,7 +52,8 @@ func (c *client) jointly() *client {
 	return &joint
 }
 
-// Shares implements multidevice.Joint.
+// Shares implements multidevice.Joint. It reports whether sums are split into shares for the host as soon as they are complete. That is
+// so if the host has asked for gradients in this step or the one before, and the step has no link.
 func (g *gradients) Shares() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -254,15 +255,18 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 	defer nameStage(&err, "sending gradients")
 	b, t := g.blocks, g.training
 	active := host.Active(b, headOnly)
+	// If the host updates the weights, each device's replica needs the gradients only in its blocks.
 	if !host.Moves(t) {
 		for _, one := range g.all[1:] {
 			copy(active.Of(one.blocks.Sums), active.Of(b.Sums))
 		}
 		return nil
 	}
+	// If the host has the reduced gradients, the devices get those that have not been delivered yet (delivery.go).
 	if !g.alone {
 		return g.deliverRest(active)
 	}
+	// Otherwise the gradients have stayed on the devices. A link has summed them already.
 	if g.link == nil {
 		if err := errors.Join(g.sumEverywhere(), g.checkAll(nil, nil)); err != nil {
 			return err
@@ -274,6 +278,7 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 			copy(b.Proxies.Of(one.blocks.Sums), b.Proxies.Of(b.Sums))
 		}
 	}
+	// Sums that have been split into shares all the same, such as those of the proxies, are gathered again.
 	var trained, sizes []int
 	shares := make([][]handle, len(g.all))
 	for i, x := range g.sums {

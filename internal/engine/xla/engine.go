@@ -33,7 +33,8 @@ func (d *device) Description() string {
 	return fmt.Sprintf("%s [revision %d]", d.description(d.version), revision)
 }
 
-// EarlierDescriptions implements engine.Redescribed. The first revision had no number, and version 0.1.0 named no libraries.
+// EarlierDescriptions implements engine.Redescribed. It lists revision 2, then revision 1, which wrote no number, and then the form of
+// release 0.1.0, which did not name the versions of the libraries beside the plugin either.
 func (d *device) EarlierDescriptions() []string {
 	return []string{d.description(d.version) + secondRevision, d.description(d.version), d.description(d.pluginVersion)}
 }

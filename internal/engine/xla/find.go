@@ -86,6 +86,7 @@ var withoutPlugin sync.Map
 
 // in finds a plugin in a folder of Python packages.
 func in(root string) *Plugin {
+	// The first pattern matches the plugins of JAX, and the second those that are built from XLA itself, such as the one for CPUs.
 	for _, pattern := range []string{"jax_plugins/*/*plugin*.so", "*/pjrt_c_api_*_plugin.so"} {
 		if found, _ := filepath.Glob(filepath.Join(root, pattern)); len(found) > 0 {
 			return &Plugin{Path: slices.Max(found), root: root} // the last name is the newest plugin

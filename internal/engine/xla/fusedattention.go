@@ -43,6 +43,7 @@ func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, bac
 		`"dimensions": [%d, %d, %d, %[4]d], "layout": {"minor_to_major": [3, 2, 1, 0]}, "is_dynamic_dimension": [false, false, false, false]}`,
 		1/math.Sqrt(float64(size)), n, layer.Heads, count)
 	q, k, v := take(0), take(1), take(2)
+	// The names are XLA's: bmm1 is the product of queries and keys, bmm2 that of scores and values, and each has two gradients.
 	out := l.callCuDNN("fmhaSoftmax", []string{common, overChannels("bmm1"), overTokens("bmm2", 3)},
 		[]tensor{q, k, v}, heads, tensor{kind: "f32", dims: heads.dims[:3]})
 	y, statistics := merge(out[0]), out[1]
@@ -58,6 +59,8 @@ func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, bac
 func overChannels(name string) string         { return dotNumbers(name, 3, 3, 2) }
 func overTokens(name string, over int) string { return dotNumbers(name, over, 1, 1) }
 
+// dotNumbers returns the dimensions of one product for the configuration of a call. left and right are the dimensions that it sums
+// over. Rows and heads are batch dimensions; the heads are dimension leftHeads of the left operand, and 2 of the right.
 func dotNumbers(name string, left, right, leftHeads int) string {
 	return fmt.Sprintf(`"%s_dot_dimension_numbers": {"lhs_contracting_dimensions": [%d], "rhs_contracting_dimensions": [%d], `+
 		`"lhs_batch_dimensions": [0, %d], "rhs_batch_dimensions": [0, 2]}`, name, left, right, leftHeads)

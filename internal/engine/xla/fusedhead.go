@@ -84,7 +84,8 @@ func (f *fusion) compareFurther(values []shardValue) error {
 	return f.reportLosses(values, losses)
 }
 
-// backwardHeads sums the gradients of the loss, and starts the backward pass through the head for each of the worker's shards.
+// backwardHeads sums the gradients of the loss, and starts the backward pass through the head for each of the worker's shards. mixed
+// has the results of mixAll. Of a comparison's sums, the first is for the embeddings, and the last for partners from other shards.
 func (f *fusion) backwardHeads(maps []handle, mixed [][]handle) ([]engine.DeviceRows, error) {
 	byEmbeddings, err := f.startTotal("embedding gradients", 0, f.Rows)
 	totals := []*rowSums{byEmbeddings}
@@ -141,6 +142,7 @@ func (f *fusion) dealMixup() {
 		f.Mix.Rows = f.Pairs()
 	}
 	x := newComparison(f.replica, f.Comparison)
+	// Without proxies only the equality of labels matters, so the programs can number the classes themselves.
 	if x.own() {
 		x.classRows = f.ClassRows
 	}

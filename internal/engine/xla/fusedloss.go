@@ -84,6 +84,7 @@ func (f *fusion) compareEmbeddings(own []handle) (values []shardValue, err error
 	if err != nil {
 		return nil, err
 	}
+	// Embeddings that have not passed through the host are downloaded, since the caller expects them in Batch.Embeddings.
 	if f.amongDevices() {
 		err = report(f, home, all[0])
 	}

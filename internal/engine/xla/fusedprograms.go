@@ -34,14 +34,15 @@ func (l *lowering) headGradient() []tensor {
 	return []tensor{block}
 }
 
-// headOutline is what the programs of a fused head add to an outline.
+// headOutline is what the programs of a fused head add to an outline, the key under which a program is written only once (script.go).
 type headOutline struct {
 	name                       string
 	classRows                  int
 	crosses, bfloat16, counted bool
 }
 
-// perform starts one of the programs of a shard. write may set the error of s.
+// perform starts one of the programs of a shard. write may set the error of s. counted says that the program takes the counts of
+// non-zero terms as an argument.
 func (f *fusion) perform(s *share, name string, counted bool, write func() []tensor) ([]handle, error) {
 	return s.perform(headOutline{name, f.ClassRows, f.crossesShards(), f.BFloat16, counted}, write)
 }
@@ -60,7 +61,8 @@ func (f *fusion) embed(c *comparison, shard int, maps handle) ([]handle, error) 
 	})
 }
 
-// mixupArguments are the first arguments of the program of mixAndCompare. partners and counts may be absent.
+// mixupArguments are the first arguments of the program of mixAndCompare: the shard's feature maps, the index of its first row, the
+// feature maps of the whole batch, and all shards' counts of non-zero terms. partners and counts may be absent.
 type mixupArguments struct{ maps, first, partners, counts tensor }
 
 // mixAndCompare starts mixup and loss of a shard, and their backward pass. It adds to the sums of c. It returns the loss, the gradient
@@ -83,7 +85,8 @@ func (f *fusion) mixAndCompare(c *comparison, shard int, maps, partners, counts 
 	return f.addToSums(c, out)
 }
 
-// writeMixup writes the program of mixAndCompare.
+// writeMixup writes the program of mixAndCompare. Each of the f.n feature maps in a is mixed with each of the m partners in b.
+// s.write writes the loss, and calls s.mixes for its mixed part. The head keeps the run's precision, and the loss uses the highest.
 func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 	m, pooling := f.n, mixpool.Of(f.network)
 	a := l.featureMaps(in.maps, f.n)
@@ -158,6 +161,7 @@ func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 func (f *fusion) addToSums(c *comparison, out []handle) (others []handle, err error) {
 	for i, to := range c.sums { // the last shard's gradients stay floats, which the collective converts
 		if to.shard != nil {
+			// Sum 1 is that of the proxies if the loss has any, and only their gradients are rounded.
 			err = errors.Join(err, c.accumulate(to, f.training.Short && i == 1 && !c.own()))
 		}
 		to.shard = out[1+i]

@@ -32,6 +32,7 @@ func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish fun
 
 func (a accelerator) newFusion(s mixpool.Step) *fusion {
 	f := &fusion{replica: a.replica, Step: s, n: s.Batch.Size() / a.training.Shards}
+	// A single worker checks the range of its gradients a step later, so that its devices need not wait (late.go).
 	f.checksLater = s.Gather == nil
 	f.Batch.Proxies = f.blocks.Proxies.Of(f.blocks.Weights)
 	keepLocked(f.gradients, "rows", s.Batch.Embeddings)
@@ -61,6 +62,7 @@ func (f *fusion) deal(x *comparison, partners bool) {
 func (f *fusion) end() {
 	f.free(slices.DeleteFunc(f.left, func(x handle) bool { return slices.Contains(f.copying, x) })...)
 	for _, c := range f.own {
+		// The embeddings are in left, so they are not freed with the comparison's other vectors.
 		delete(c.sent, "rows")
 		for _, v := range c.sent {
 			f.copying = append(f.copying, v.at)
@@ -103,7 +105,8 @@ func column(results [][]handle, at int) (handles []handle) {
 	return handles
 }
 
-// amongDevices reports whether the devices exchange rows without the host.
+// amongDevices reports whether the devices exchange rows without the host. Without a link, that needs a single worker whose devices
+// have equally many shards.
 func (f *fusion) amongDevices() bool {
 	return f.link != nil || f.Gather == nil && (len(f.own) == 1 || f.joined && f.Count%len(f.own) == 0)
 }
@@ -167,6 +170,7 @@ func (f *fusion) giveAll(x []float32) ([]handle, error) {
 
 // sumProxies makes the gradient of the proxies one of the sums of the step.
 func (f *fusion) sumProxies() (err error) {
+	// The method own reports that the loss has no proxies.
 	if f.own[0].own() {
 		return nil
 	}

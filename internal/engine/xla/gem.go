@@ -2,7 +2,9 @@ package xla
 
 import "github.com/metrixml/metrix/model"
 
-// gem is the generalised mean of each channel.
+// gem is the generalised mean of each channel, for x in the layout channels-first. With v = max(x, eps) and m = mean v^p, y = m^(1/p) and
+//
+//	dx = dy y/m v^(p-1) / pixels where x > eps,  dp = dy y/m (mean(v^p ln v) - m ln(m)/p) / p
 func (l *lowering) gem(layer *model.GeM, x tensor) (tensor, back) {
 	n, channels := x.dims[0], x.dims[1]
 	share := 1 / float64(x.dims[2]*x.dims[3])

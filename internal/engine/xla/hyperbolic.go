@@ -2,18 +2,21 @@ package xla
 
 import "math"
 
-// nearness is minus the distance of the Poincaré ball, see package metrix. With q = tanh(sqrt(c) r)^2 and x = 2q (1-s) / (1-q)^2 it is
+// nearness is minus the distance of the Poincaré ball, see package metrix. c is the ball's curvature, r is the radius of the embeddings,
+// and s is their cosine similarity. With q = tanh(sqrt(c) r)^2 and x = 2q (1-s) / (1-q)^2 it is
 //
 //	-2/sqrt(c) arsinh( sqrt(x) )
 //
 // In this form, single precision is accurate to its last digits.
 func nearness(c, r float64) adjust {
 	root := math.Sqrt(c)
+	// q is kept below 1, where the distance would be infinite.
 	q := min(math.Pow(math.Tanh(root*r), 2), 1-2e-3)
 	steep := 2 * q / (1 - q) / (1 - q)
 	return func(t terms) (tensor, back) {
 		one, zero := t.number(t.s, 1), t.number(t.s, 0)
 		away := t.do("subtract", one, t.s)
+		// Rows that nearly coincide get the distance 0 and no gradient, since the root has no derivative there.
 		apart := t.compare("GE", away, t.number(away, coincident/2))
 		x := t.scale(t.do("select", apart, away, one), steep)
 		v, w := t.do("sqrt", x), t.do("sqrt", t.do("add", x, one))

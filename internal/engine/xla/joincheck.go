@@ -95,6 +95,7 @@ func (g *gradients) sumInPlace(p program, own []handle) error {
 func (g *gradients) startCollectives(enter func(awaited)) error {
 	arguments := make([][]handle, len(g.all))
 	defer func() { g.free(slices.Concat(arguments...)...) }()
+	// Each device first runs a program alone, which shows that it works at all. The result, -1, makes skippedSum skip its sum.
 	for d, one := range g.all {
 		v := newInvocation(one.client)
 		branch, err := v.run(v.do("negate", send(v, []int32{1})))

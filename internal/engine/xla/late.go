@@ -21,7 +21,8 @@ type late struct {
 
 	// A buffer that is freed during its download becomes free at an unpredictable time, which shifts the addresses of later buffers
 	// (copies.go). So these small buffers are kept until the figures have arrived, or until the next step replaces them.
-	copying        []handle
+	copying []handle
+	// largest is the result of the latest range check (checkAll), and rates is the table of the latest update's hyperparameters.
 	largest, rates handle
 }
 

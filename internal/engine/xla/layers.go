@@ -65,7 +65,7 @@ func (l *lowering) gradient(r model.Ref, d tensor) {
 	}
 }
 
-// zeros puts zeros into values for each frozen view that the function some selects.
+// zeros puts zeros into values for each frozen view that the function some selects. A view is one parameter or buffer of a flat vector.
 func (l *lowering) zeros(views []model.Param, values map[model.Ref]tensor, some func(p model.Param) bool) {
 	for i, p := range views {
 		if p.Frozen && some(p) {
@@ -74,6 +74,7 @@ func (l *lowering) zeros(views []model.Param, values map[model.Ref]tensor, some 
 	}
 }
 
+// layers writes a list of layers. Its backward pass leaves out the leading layers up to which nothing is trained (allFrozen).
 func (l *lowering) layers(layers []model.Layer, x tensor) (tensor, back, error) {
 	var backs []back
 	for _, layer := range layers {
@@ -192,6 +193,8 @@ func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, back) {
 		if layer.B != model.None {
 			l.gradient(layer.B, l.sum(l.as("f32", dy), 0, 1, 2))
 		}
+		// The weights' gradient convolves x by dy, with the roles of rows and channels swapped, and the stride as the dilation of dy.
+		// The input's gradient convolves dy, dilated by the stride, by the reversed weights.
 		l.gradient(layer.W, l.convolve(x, dy, "[f, 0, 1, b]x[i, 0, 1, o]->[f, b, 0, 1]",
 			windows{1, layer.Pad, -h, -w, 1, layer.Stride}, l.network.Params[layer.W].Shape...))
 		turned := l.op("reverse", "{dimensions = array<i64: 2, 3>}", x.kind, l.network.Params[layer.W].Shape, weight)
@@ -246,6 +249,7 @@ func (l *lowering) relu(x tensor) (tensor, back) {
 	}
 }
 
+// residual writes both branches of a block, and their sum. Each branch starts with the allFrozen of the block's input.
 func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, back, error) {
 	before := l.allFrozen
 	main, mainBack, err := l.layers(layer.Main, x)
@@ -344,6 +348,7 @@ func (l *lowering) globalMaxPool(x tensor) (tensor, back) {
 	}
 }
 
+// l2Norm divides each row by its length. A row that is shorter than model.L2Eps is divided by that instead, and gets no gradient.
 func (l *builder) l2Norm(x tensor) (tensor, back) {
 	length := l.do("sqrt", l.sum(l.do("multiply", x, x), 1, 2, 3))
 	y := l.do("divide", x, l.spread(l.do("maximum", length, l.number(length, model.L2Eps)), x, 0))

@@ -85,7 +85,8 @@ func (l *link) NewID() (gpulink.ID, error) { return l.library.NewID() }
 func (l *link) Abort(cause error)          { l.comm.Abort(cause) }
 func (l *link) Err() error                 { return l.comm.Err() }
 
-// Connect implements gpulink.Link.
+// Connect implements gpulink.Link. It joins the communicator of all workers, runs the short and the long trial sums, and measures the
+// bandwidth if m asks for that.
 func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
 	if err := l.comm.Connect(m.ID, m.First, m.Devices); err != nil {
 		return trial, err
@@ -230,7 +231,8 @@ func allReduceOver[E float32 | int64](l *link, own []handle, n int, r role) erro
 	return err
 }
 
-// handOver gives each stream its buffer, and returns the addresses. It fails if the program of a buffer has already failed.
+// handOver gives each stream its buffer, and returns the addresses. It fails if the program of a buffer has already failed. A lease
+// keeps a buffer's memory valid while NCCL and later programs use it (views.go).
 func (l *link) handOver(leased []*lease) (addresses []uintptr, err error) {
 	for d, s := range l.streams {
 		q, err := s.ask(bufferReady, leased[d].buffer)

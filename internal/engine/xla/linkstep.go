@@ -10,7 +10,7 @@ import (
 // A step over a link sums the embeddings, their gradients, and each leg's gradients as soon as the leg is launched. Every device then has
 // all sums, as the devices of a single worker do. Each worker checks the range of its own summands, and tells the others the result.
 
-// Begin implements gpulink.Link.
+// Begin implements gpulink.Link. It makes the step that the replicas have just begun sum over the link.
 func (l *link) Begin() {
 	l.started = 0
 	for _, one := range l.devices {
@@ -18,8 +18,9 @@ func (l *link) Begin() {
 	}
 }
 
-// Start implements gpulink.Link. Each sum is a separate collective, so all workers run the same collectives, however their calls of
-// Start divide the gradients.
+// Start implements gpulink.Link. It queues the all-reduce of each sum that is not queued yet, and whose weights lie at the index from
+// or later. The sums are in the order of the backward pass, the last layers first. Each sum is a separate collective, so all
+// workers run the same collectives, however their calls of Start divide the gradients.
 func (l *link) Start(from int) (err error) {
 	defer nameStage(&err, "summing gradients")
 	for ; l.started < len(l.devices[0].sums); l.started++ {
@@ -73,7 +74,8 @@ func (g *gradients) complement(x *sum) error {
 	return err
 }
 
-// Wait implements gpulink.Link.
+// Wait implements gpulink.Link. It waits for the backward pass on the worker's devices, calls computed, and then waits for the sums.
+// It returns exact.ErrRange if this worker's summands were out of range.
 func (l *link) Wait(computed func()) (err error) {
 	defer nameStage(&err, "summing gradients")
 	ranges := make([]sum, len(l.devices))
@@ -143,7 +145,8 @@ func (f *fusion) gatherOverLink(own []handle, size int) ([]handle, error) {
 	return all, allReduceOver[float32](f.link, all, n, blocking)
 }
 
-// totalOverLink is totalAmongDevices over the devices of all workers.
+// totalOverLink gives every device the sum over the devices of all workers, as totalAmongDevices does for a single worker. sums has
+// each device's own sum. Wait checks the range of the summands.
 func (f *fusion) totalOverLink(sums []*sum) (all []handle, err error) {
 	err = each(f.own, func(d int, c *comparison) error { return c.complement(sums[d]) })
 	if err == nil {

@@ -66,13 +66,13 @@ func (f *follower) count(change func(*gpulink.Tally)) {
 	change(&f.tally)
 }
 
-// Tally implements gpulink.Link.
+// Tally implements gpulink.Link. It returns the counts so far, and does not wait.
 func (l *link) Tally() (now gpulink.Tally) {
 	l.follower.count(func(t *gpulink.Tally) { now = *t })
 	return now
 }
 
-// Total implements gpulink.Link.
+// Total implements gpulink.Link. It is Tally once all queued sums have been counted.
 func (l *link) Total() gpulink.Tally {
 	l.follower.open.Wait()
 	return l.Tally()
@@ -80,6 +80,7 @@ func (l *link) Total() gpulink.Tally {
 
 // follow adds a sum of the given size to the tally. The caller must call queued with the sum's results, or with nil after an error.
 func (l *link) follow(summands []handle, bytes int64, r role) (queued func(results []handle) error, err error) {
+	// In a ring all-reduce, each of n devices sends 2 (n-1)/n times the size of the vector.
 	x := followed{ends: make(chan []arrival, 1), bytes: 2 * bytes * int64(l.ranks-1) / int64(l.ranks), role: r}
 	x.summands, err = l.arrivals(summands)
 	if err != nil {

@@ -1,7 +1,8 @@
 package xla
 
 // Listwise losses compare each positive of an anchor with the anchor's other candidates. Their programs work on tensors of
-// [anchors][positives][candidates].
+// [anchors][positives][candidates]. t.s has the similarities, and t.at lists the columns of each anchor's positives, padded with -1.
+// t.label is 1 for positives, and t.member is 1 for all candidates that take part. factors[0] multiplies an anchor's loss.
 
 // own returns the similarities of the positives that t.at lists. all has the dimensions [anchors][positives][candidates]. toTerms maps
 // a gradient with respect to own to a gradient with respect to all similarities.
@@ -59,7 +60,7 @@ func smoothPrecision(temperature float64) formula {
 	}
 }
 
-// boundedPrecision is SupAP, 1 - (1/|P|) SUM_p r+_p / (r+_p + SUM_n H(s_n - s_p)), see package metrix.
+// boundedPrecision is SupAP, 1 - (1/|P|) SUM_p r+_p / (r+_p + SUM_n H(s_n - s_p)), see package metrix. c has the loss's constants.
 func boundedPrecision(c map[string]float64) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		count, listed := t.positives()
@@ -80,7 +81,8 @@ func boundedPrecision(c map[string]float64) formula {
 	}
 }
 
-// stepFromAbove is the function H of SupAP, with its derivative.
+// stepFromAbove is the function H of SupAP, with its derivative. H is a smooth upper bound of the step function: a logistic function,
+// raised by a half above 0, and a line with the slope rho beyond delta.
 func (t terms) stepFromAbove(x tensor, c map[string]float64) (y, slope tensor) {
 	zero, delta := t.number(x, 0), t.number(x, c["delta"])
 	y = t.do("logistic", t.scale(x, 1/c["temperature"]))
@@ -91,7 +93,9 @@ func (t terms) stepFromAbove(x tensor, c map[string]float64) (y, slope tensor) {
 	return t.do("select", linear, line, y), t.do("select", linear, t.number(x, c["rho"]), slope)
 }
 
-// smoothRecall is one minus the mean of the recall at 1, 2, 4, 8 and 16, see package metrix.
+// smoothRecall is one minus the mean of the recall at 1, 2, 4, 8 and 16, see package metrix. near is the temperature of the smooth
+// ranks. rank is the temperature of the test whether a rank is within k, and is multiplied by k if byK is set. With countsQuery,
+// the anchor itself counts in the ranks.
 func smoothRecall(rank float64, byK bool, near float64, countsQuery bool) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		count, listed := t.positives()

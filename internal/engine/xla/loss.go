@@ -17,11 +17,12 @@ type terms struct {
 	margin           tensor // the margin of each class, if the loss has such margins
 }
 
-// formula writes the loss of each anchor, and the backward pass to the similarities. The two factors are those of
-// metrix.Loss.Factors.
+// formula writes the loss of each anchor, and the backward pass to the similarities. The two factors multiply the positive and the
+// negative part of the loss; see metrix.Loss.Factors.
 type formula func(t terms, factors [2]tensor) (tensor, back)
 
-// sums is tau(sig+(SUM y rho+(s)) + sig-(SUM (1-y) rho-(s))), see package metrix.
+// sums is tau(sig+(SUM y rho+(s)) + sig-(SUM (1-y) rho-(s))), see package metrix. y is the label and tau is f.Outer. rho and sig are
+// the Term and the Aggregate of f.Positive and f.Negative. With allInDenominator, the second sum has the weight 1 in place of 1-y.
 func sums(f metrix.PairLoss, allInDenominator bool) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		others := t.member
@@ -89,7 +90,7 @@ func (t terms) distance(s tensor) (d, slope tensor) {
 	return t.do("select", apart, d, zero), t.do("select", apart, t.do("divide", t.number(s, -1), d), zero)
 }
 
-// termsAbove returns form.above for a metrix.PairLoss.
+// termsAbove returns form.above for a metrix.PairLoss: the masks of the positive and the negative pairs whose hinge is above zero.
 func termsAbove(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
 	side := func(t terms, f metrix.PairSum, w tensor) tensor {
 		s := t.s
@@ -134,7 +135,8 @@ type adjust func(t terms) (tensor, back)
 // asTheyAre is the adjust that leaves the similarities unchanged.
 func asTheyAre(t terms) (tensor, back) { return t.s, func(d tensor) tensor { return d } }
 
-// softmaxOfPositives is SUM_p y_p log(1 + SUM_n (1 - y_n) e^{(s_n - own(s_p))/t}).
+// softmaxOfPositives is SUM_p y_p log(1 + SUM_n (1 - y_n) e^{(s_n - own(s_p))/t}). t is the temperature, and own applies a margin to
+// the similarities of the positives.
 func softmaxOfPositives(t float64, own adjust) form {
 	// exponents returns the exponent x of each candidate as a positive, with its weight y.
 	exponents := func(of terms) (x, y tensor, toTerms back) {
@@ -171,7 +173,7 @@ func (t terms) softplus(x tensor) tensor {
 	return t.do("add", t.do("maximum", x, t.number(x, 0)), t.do("log_plus_one", t.do("exponential", t.do("negate", t.do("abs", x)))))
 }
 
-// softplusAbove says where the host's softplus, which is in double precision, is above zero.
+// softplusAbove says where the host's softplus, which is in double precision, is above zero. e^x underflows to 0 near x = -745.
 func (t terms) softplusAbove(x tensor) tensor { return t.compare("GT", x, t.number(x, -745)) }
 
 // exponentials is log SUM w e^{s/t}.

@@ -9,8 +9,9 @@ import (
 type form struct {
 	formula formula
 	// above says which terms of the positive and of the negative part are above zero, for a mean over the non-zero terms.
-	above   func(t terms) (positive, negative tensor)
-	mine    bool // clean pairs are chosen by the multi-similarity miner
+	above func(t terms) (positive, negative tensor)
+	mine  bool // clean pairs are chosen by the multi-similarity miner
+	// epsilon is the margin of that miner.
 	epsilon float64
 	lists   bool // the formula needs terms.at, the list of each anchor's positives
 	unmixed bool // the loss is not defined for mixes, although it needs no such list

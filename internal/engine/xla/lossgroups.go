@@ -67,7 +67,8 @@ func (s *share) slotTables() tensor {
 	return s.fill(tensor{kind: "i32", dims: []int{len(tables)}}, "["+list(tables, func(i int32) string { return fmt.Sprint(i) })+"]")
 }
 
-// compareGroups returns the clean loss with grouped negatives, and its gradient with respect to s.h.
+// compareGroups returns the clean loss with grouped negatives, and its gradient with respect to s.h, the similarities of the anchors
+// to all rows. It first rearranges the columns of s.h into the slots of the table, [groups x classes][rows].
 func (s *share) compareGroups() (value, dh tensor) {
 	g, n, size := s.of.grouped, s.n, s.of.Batch.Size()
 	tables := s.slotTables()

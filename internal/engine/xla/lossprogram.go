@@ -15,6 +15,9 @@ import (
 // A matrix of similarities has a row for each anchor and a column for each candidate. The candidates of the cross-batch memory come last.
 // The similarities of mixed pairs have a third dimension between the two, for the first rows (first partners) of an anchor's pairs. As in
 // package metrix, no mixed embedding is ever materialised. Similarities of mixes of length r are accurate to about 1e-7 / r^2.
+//
+// The program is written once, so whatever changes from step to step must be an argument: given, sent and kept declare one (script.go).
+// comparison.own says that the loss has no proxies, so that the rows of the batch are both anchors and candidates.
 type share struct {
 	*invocation
 	of     *comparison
@@ -55,6 +58,7 @@ const nobody = math.MinInt32
 func (s *share) write() []tensor {
 	x := s.of
 	s.numbers = kept(s, x.ofTerm("numbers"), func(x *comparison) []float32 { return x.numbers })
+	// For a mean over the non-zero terms, each factor is the number of anchors over the count of its terms, or 0 without terms.
 	if n := s.counted; n.from != nil {
 		factors := s.do("select", s.compare("GT", n, s.number(n, 0)), s.do("divide", s.number(n, float64(x.anchors)), n), n)
 		s.numbers = s.join(0, s.part(s.numbers, engine.Part{Hi: 2}), s.as("f32", factors))
@@ -97,6 +101,7 @@ func (s *share) write() []tensor {
 	s.dAnchors = s.do("add", s.dAnchors, s.product(s.dh, s.columns.rows, 1, 0))
 	s.dCandidates = s.do("add", s.dCandidates, s.product(s.leading(x.candidates(), s.dh, 1), s.anchors.rows, 0, 0))
 
+	// whole is the gradient with respect to all anchors, which is zero outside this share.
 	whole := s.number(anchors.rows, 0)
 	whole = s.op("dynamic_update_slice", "", "f32", whole.dims, whole, s.dAnchors, first, s.fill(first, "0"))
 	if s.dAllAnchors.from != nil {
@@ -206,6 +211,7 @@ func (s *share) evaluate(t terms, mixed bool) (value, ds tensor) {
 	}
 	rows := tensor{kind: "f64", dims: t.s.dims[:1]}
 	groups := t.s.dims[0] / s.n // an anchor has a row for each group of its negatives
+	// Of s.numbers, 1 is the weight of the mixed part, 2 and 3 are the factors of the clean part, and 4 and 5 those of the mixed part.
 	each := func(i int) tensor { return s.spread(s.as("f64", s.numbered(i)), rows) }
 	factors, d := [2]tensor{each(2), each(3)}, s.number(rows, s.of.loss.weight/float64(s.of.anchors*groups))
 	if mixed {
@@ -289,6 +295,7 @@ func (s *share) comparePairs() {
 	columns := s.leading(m, s.columns.rows, 0)
 	at := sent(s, (*share).pairs)
 	firsts := s.lookup(columns, at)
+	// g has the similarities between the two rows of each mix.
 	g := s.reshape(s.product(firsts, columns, 1, 1), s.n, x.firsts, m)
 	lambda := s.lambdas(g)
 	first, second := s.sides(lambda, s.squared(lambda, g, firsts, columns))

@@ -23,7 +23,7 @@ type loss struct {
 	weight float64
 	term   int // 0 for the first term of the sum
 
-	sum     *engine.LossSum // of the first term alone, as is further
+	sum     *engine.LossSum // only the first term has sum and further
 	further []*loss
 }
 
@@ -189,6 +189,7 @@ func (x *comparison) group() {
 		add(x.Batch.MemoryLabels, x.candidates())
 		x.firsts = mixpool.PaddedFirsts(x.firsts)
 	}
+	// An anchor's first rows are its listed positives; or itself or its proxy alone; or the rows of its class other than itself.
 	switch {
 	case x.loss.lists:
 	case x.withAnchor(), x.loss.Candidates == metrix.Proxy:
@@ -281,6 +282,7 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 		}
 		switch {
 		case err != nil || all[0].whole == nil:
+		// Sum 1 is that of the proxies, which stays on the devices. The other sums are downloaded.
 		case i == 1 && !x.own():
 			for d, c := range own {
 				err = errors.Join(err, c.adoptProxies(all[d]))
@@ -390,6 +392,7 @@ func (x *comparison) count(own []*comparison) error {
 	for _, c := range own {
 		c.counting = false
 		c.setFactors(factors)
+		// The vector with the old factors is dropped, so that the next program uploads the new one.
 		x.free(c.sent[c.ofTerm("numbers")].at)
 		delete(c.sent, c.ofTerm("numbers"))
 	}

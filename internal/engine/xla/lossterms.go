@@ -58,7 +58,8 @@ func (x *comparison) ofTerm(name string) string {
 	return [1 + engine.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
 }
 
-// countFurther is count for the further terms that need it.
+// countFurther counts the non-zero terms, and sets the factors from them (comparison.count), for each further term of the loss that is
+// a mean over these. own has each device's copy of the first term's comparison.
 func countFurther(own []*comparison) error {
 	for i, term := range own[0].further {
 		if !term.counting {

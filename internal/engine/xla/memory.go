@@ -28,7 +28,8 @@ func (a accelerator) EmptyLimit() int64 { return cmp.Or(a.budget.Empty, a.memory
 // spareShare is the fraction of the usable memory that Reserve leaves free. Reserving only makes a run faster, which is worth no risk.
 const spareShare = 0.15
 
-// Reserve implements engine.Accelerator. It allocates the memory once and frees it again, because other processes may be using the GPU.
+// Reserve implements engine.Accelerator. It reports whether the device has room for the activations of the given passes, each of the
+// given rows, and for bytes more. It allocates the memory once and frees it again, because other processes may be using the GPU.
 // The allocator then keeps that memory for this process.
 func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	run, limit := a.Memory()

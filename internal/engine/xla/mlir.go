@@ -149,6 +149,7 @@ func (b *builder) local(operands []tensor) []tensor {
 func (b *builder) op(operation, attributes, kind string, dims []int, operands ...tensor) tensor {
 	operands = b.local(operands)
 	out := b.value(kind, dims)
+	// These operations cost next to nothing, so a later function may repeat them in place of saving their result.
 	switch operation {
 	case "reshape", "convert", "slice", "transpose", "broadcast_in_dim", "constant":
 		out.stored = len(operands) == 0 || operands[0].stored

@@ -29,6 +29,7 @@ type tape struct {
 // stageTape is what a forward pass through a stage has left besides its output. stage is nil if the tape holds nothing of that stage.
 type stageTape struct {
 	*stage
+	// slot says which loaded copy of the stage's programs the tape uses; see copies.go.
 	slot    int
 	counted handle            // statistics of live batch norms
 	values  map[string]handle // values saved for the backward pass, by name
@@ -95,6 +96,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		t.Release()
 		return nil, errprefix.XLA.Errorf("forward, %d rows: %w", n, err)
 	}
+	// The rows that were added as padding are cut off.
 	for i, out := range t.out {
 		t.out[i] = out[:len(out)/t.rows*n]
 	}
@@ -103,6 +105,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 
 // forward starts the stages one after the other, each on the output of the stage before.
 func (t *tape) forward(x *rows, opt engine.Forward) error {
+	// take uploads the weights if the host has changed them.
 	if err := t.take(); err != nil {
 		return err
 	}
@@ -147,6 +150,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 			}
 		}
 	}
+	// Only a fused step goes through the backbone alone. It reads the statistics later, so that the device need not wait (late.go).
 	if opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat {
 		err = t.count()
 	} else if opt.Mode == engine.Train && opt.Stages == engine.BackboneOnly && !opt.Repeat {

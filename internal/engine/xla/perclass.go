@@ -8,10 +8,14 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// With metrix.Mix.Draws and Blocks, the classes of a batch are mixed in different ways. A program gets what differs as arguments, so
-// that it stays the same from step to step. The draws follow the step's other numbers in their vector, and take no upload of their own.
+// With metrix.Mix.Draws and Blocks, the classes of a batch are mixed in different ways. A draw is the lambda and the pair type of a row's
+// class. The pair type says whether negatives are mixed with the anchor itself or with its positives. Blocks are equal parts of
+// the batch, and an anchor's mixes use only the negatives of its own block.
+//
+// A program gets what differs as arguments, so that it stays the same from step to step. The draws follow the step's other numbers in
+// their vector, and take no upload of their own.
 
-// scalars is how many of the numbers of a step come before the draws.
+// scalars is how many of the numbers of a step come before the draws: lambda, the weight of the mixed part, and the loss's factors.
 const scalars = 2 + termKinds
 
 // appendDraws appends the lambdas of all rows, and then their pair types.

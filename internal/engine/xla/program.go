@@ -57,6 +57,7 @@ func (c *client) compile(p program) (handle, error) {
 	if err != nil {
 		return nil, err
 	}
+	// NVIDIA's run-time compiler damages the signal handlers of the process; see signals_linux.go.
 	restoreHandlers := c.handlers.keep()
 	defer restoreHandlers()
 	if original != nil {
@@ -66,6 +67,7 @@ func (c *client) compile(p program) (handle, error) {
 			return loaded, nil
 		}
 	}
+	// No program has MaxInt32 kernels, so a shared program gets no CUDA graph at all.
 	switch {
 	case p.shared:
 		c = c.withLeastGraph(math.MaxInt32)

@@ -18,6 +18,7 @@ func (g *gradients) adoptProxies(x *sum) error {
 	if earlier := g.sumOf(g.blocks.Proxies); earlier != nil {
 		return g.merge(earlier, x)
 	}
+	// The proxies' sum comes first, where onDevice looks for it. x is emptied, since its buffers now belong to the step.
 	x.part = g.blocks.Proxies
 	g.sums = slices.Insert(g.sums, 0, *x)
 	*x = sum{}
@@ -87,7 +88,7 @@ func (r *replica) proxyBlocks() []proxyBlock {
 	return blocks
 }
 
-// FetchProxies implements engine.ProxyHolder.
+// FetchProxies implements engine.ProxyHolder. It downloads the proxies and their moments, unless the host's are as new.
 func (r *replica) FetchProxies() (err error) {
 	if !r.ahead || r.proxiesFetched || r.version != r.blocks.Version {
 		return nil
@@ -110,7 +111,7 @@ func (r *replica) bringProxies(x proxyBlock) error {
 	return download(r.client, x.home, part)
 }
 
-// SendProxies implements engine.ProxyHolder.
+// SendProxies implements engine.ProxyHolder. It overwrites the proxies and their moments on the device with the host's.
 func (r *replica) SendProxies() error {
 	if r.weights == nil || r.version != r.blocks.Version {
 		return nil // take will upload all weights

@@ -12,7 +12,7 @@ type gallery struct {
 // IsGPU implements gpurank.Device.
 func (a accelerator) IsGPU() bool { return a.card != "" }
 
-// Hold implements gpurank.Device.
+// Hold implements gpurank.Device. It uploads the gallery, or returns gpurank.ErrNoRoom.
 func (a accelerator) Hold(shape gpurank.Shape, rows gpurank.Rows) (_ gpurank.Gallery, err error) {
 	defer nameStage(&err, "uploading the gallery")
 	if !a.hasRoom(shape.Bytes()) {
@@ -83,6 +83,8 @@ func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err er
 }
 
 // searchProgram returns the program that compares a block of queries with a gallery. Shape.Bytes counts the arrays that XLA keeps for it.
+// Each query has s.Matches windows, which are ranges of similarities. For each window, the program returns the four fields of a
+// gpurank.Tally, as four vectors one after the other. Its second result is the similarities of the first gpurank.Shown queries.
 func searchProgram(s gpurank.Shape) program {
 	b := &builder{function: &function{}, precision: "HIGHEST"} // not TF32, which the bound on the rounding does not cover
 	n := s.Queries()

@@ -24,7 +24,8 @@ func (l *lowering) logisticGELU(layer *model.GELU, x tensor) (tensor, back) {
 	}
 }
 
-// rotary sees queries and keys as [rows][tokens][heads of both][halves][points].
+// rotary sees queries and keys as [rows][tokens][heads of both][halves][points]. It rotates each point by an angle that follows from its
+// patch's position, and leaves the values as they are. The backward pass rotates the other way.
 func (l *lowering) rotary(layer *model.Rotary, x tensor) (tensor, back) {
 	n, area, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
 	angles := layer.Angles(area, size)

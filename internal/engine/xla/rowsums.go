@@ -7,6 +7,7 @@ import (
 
 // rowSums is a gradient with respect to all rows of the batch, summed exactly over all shards, in a fused step. If there are other
 // workers, only this worker's rows are complete.
+// The field what names the sum when the workers exchange it.
 type rowSums struct {
 	what     string
 	onDevice []handle // by device; nil if the sums pass through the host

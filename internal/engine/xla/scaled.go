@@ -8,7 +8,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gradscale"
 )
 
-// The device scales the gradients, because it has the second moments. It computes the same bits as package gradscale. The host only sums
+// With train.wire byte, each gradient becomes a whole number of quantisation steps, whose size follows from Adam's second moment. The
+// device scales the gradients, because it has the second moments. It computes the same bits as package gradscale. The host only sums
 // the scaled gradients.
 
 // rounds reports whether the gradients of a part are rounded in blocks when they become integers. Scaled gradients are already rounded.
@@ -16,7 +17,8 @@ func (g *gradients) rounds(part engine.Part) bool {
 	return g.training.Short && !gradscale.Of(g.blocks, g.training, part).On()
 }
 
-// scaleShard is gradscale.Scale.Apply for the gradients of a whole shard.
+// scaleShard rounds the gradients of a whole shard to quantisation steps, as gradscale.Scale.Apply does. Gradients that are out of range
+// stay as they are, so that the range check finds them.
 func (r *replica) scaleShard(x *sum) error {
 	s := gradscale.Of(r.blocks, r.training, x.part)
 	if !s.On() {
@@ -39,7 +41,8 @@ func (r *replica) scaleShard(x *sum) error {
 	return nil
 }
 
-// unscaleGiven is gradscale.Scale.Undo and the clipping by value, for the packed sums of an update.
+// unscaleGiven multiplies r.given, the packed sums of an update, by their quantisation steps and clips them by value, as
+// gradscale.Scale.Undo does.
 func (r *replica) unscaleGiven(active engine.Part) error {
 	b, t := r.blocks, r.training
 	if !t.Scaled {

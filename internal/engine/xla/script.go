@@ -49,9 +49,10 @@ func (s *share) outline(more any) outline {
 }
 
 // perform starts the program of the share. The first time, it calls write to write the program. Arguments that were given before the call
-// remain the program's first arguments.
+// remain the program's first arguments. more becomes outline.more.
 func (s *share) perform(more any, write func() []tensor) ([]handle, error) {
 	key := s.outline(more)
+	// turn is the index of the shard among those of its device, which selects a loaded copy of the program (copies.go).
 	turn := max(0, s.shard-s.of.First) / max(1, s.device.devices)
 	if known := s.of.scripts[key]; known != nil {
 		for _, r := range known.requests {

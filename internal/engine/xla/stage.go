@@ -29,7 +29,8 @@ type stage struct {
 	statistics engine.Part
 	legs       []leg // the programs of the backward pass, in the order in which they run
 	compiled   bool  // the programs of both passes have been compiled
-	slots      slots
+	// slots says which loaded copies of the programs are in use by tapes; see copies.go.
+	slots slots
 }
 
 // stage returns the programs for a key.

@@ -361,7 +361,7 @@ func (b *builder) greatest(x tensor, over int) tensor {
 }
 
 // round rounds as exact.AddRounded does. It adds and subtracts a number that is so much larger than the largest value of a block that
-// the low bits are lost.
+// the low bits are lost. That number is 1.5 x 2^9 times the power of two of the largest value, which leaves 15 bits.
 func (b *builder) round(x tensor) tensor {
 	n := x.size()
 	blocks := (n + exact.Block - 1) / exact.Block

@@ -16,7 +16,8 @@ import (
 // Gradients are downloaded only if the host asks for them. Sums that are complete by then are downloaded at once, and the others as soon
 // as they are complete. The device copies them while it computes the next ones.
 
-// Reduce implements engine.Replica.
+// Reduce implements engine.Replica. A worker without peers (sum is nil) leaves its gradients on the device, if the device updates the
+// weights and the gradients are not scaled. Otherwise the part is downloaded, and package host reduces it.
 func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	b, t := g.blocks, g.training
 	if part.Lo < b.Proxies.Hi {

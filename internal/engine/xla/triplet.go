@@ -1,6 +1,8 @@
 package xla
 
-// tripletMargins writes x = d(a,p) - d(a,n) + m for the triplets of each anchor. kept is a mask of the triplets that count.
+// tripletMargins writes x = d(a,p) - d(a,n) + m for the triplets of each anchor a, with a positive p, a negative n and the margin m.
+// kept is a mask of the triplets that the loss adds up: those that exist and that mining has chosen. toTerms maps a gradient with
+// respect to x to the similarities. Throughout this file, c has the constants of the loss, in which a switch is on if it is not 0.
 type tripletMargins func(t terms) (x, kept tensor, toTerms back)
 
 // tripletDistance is the distance d of the triplet loss, with its derivative.
@@ -69,7 +71,7 @@ func hardestTriplets(c map[string]float64) form {
 	return f
 }
 
-// overTriplets is the loss of the triplets that count.
+// overTriplets returns the form that adds up the hinge of the kept margins, or their softplus if the constant smooth is set.
 func overTriplets(c map[string]float64, margins tripletMargins) form {
 	return form{
 		formula: func(t terms, factors [2]tensor) (tensor, back) {

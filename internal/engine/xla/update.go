@@ -11,7 +11,8 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// Update implements engine.Replica.
+// Update implements engine.Replica. The host updates the weights if there is no program for that (host.Moves). Otherwise the gradients
+// come from the device's own sums, or from r.given, the packed floats that the host has reduced and sent (delivery.go).
 func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	b, t := r.blocks, r.training
 	if !host.Moves(t) {
@@ -26,6 +27,7 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 		r.free(r.buffers)
 		return r.takeStatistics(headOnly)
 	}
+	// Joined devices have got their gradients from Spread.
 	if !r.alone && !r.joined {
 		if err := r.deliverRest(active); err != nil {
 			return err
@@ -80,7 +82,8 @@ func (r *replica) lose(cause error) error {
 	return cause
 }
 
-// update is one step of the optimizer. It updates the weights as package optim does, to the last bit.
+// update is one step of the optimizer. It updates the weights as package optim does, to the last bit. Its program is written once, so
+// each argument is declared through need, whose function later steps call again (updatescript.go).
 type update struct {
 	*invocation
 	*replica

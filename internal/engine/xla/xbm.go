@@ -8,13 +8,14 @@ import (
 // storedMemory is the cross-batch memory on a device, padded with zeros.
 type storedMemory struct {
 	vector
-	enqueued int64 // see engine.Comparison
+	enqueued int64 // how many rows had entered the memory in the whole run when this copy was made; see engine.Comparison
 }
 
 // memoryRows brings the device's cross-batch memory up to date and returns it. After a step, only that step's rows are uploaded.
 func (x *comparison) memoryRows() (vector, error) {
 	b, stored := x.Batch, &x.replica.xbm
 	size, fresh := len(b.MemoryLabels), x.Enqueued-stored.enqueued
+	// follows says that the device has an earlier state of the same memory, which lacks only the fresh rows.
 	follows := x.Enqueued > 0 && stored.at != nil && stored.n == x.memory*b.Dim
 	if follows && fresh == 0 {
 		return stored.vector, nil

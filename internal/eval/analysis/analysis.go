@@ -14,6 +14,7 @@ import (
 )
 
 const (
+	// The report lists the listedClasses worst classes, and shows an image for the first picturedClasses of them.
 	listedClasses   = 200
 	picturedClasses = 8
 )

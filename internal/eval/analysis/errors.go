@@ -11,6 +11,7 @@ import (
 )
 
 const (
+	// To trace an error is to look up the query's nearest image. At most tracedErrors errors are traced.
 	tracedErrors   = 1000
 	tracedPerClass = 100 // limit for each class if there are more errors than tracedErrors
 	shownPairs     = 6

@@ -66,6 +66,7 @@ const fewUnits = 10
 func fewGroups(plan *split.Plan) []caveat {
 	queries, sizes, squares := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))], map[int32]int{}, 0
 	for _, q := range queries {
+		// squares is the sum of the squared group sizes. The effective number of groups is the squared number of queries divided by it.
 		squares += 2*sizes[plan.Groups[q]] + 1
 		sizes[plan.Groups[q]]++
 	}

@@ -90,7 +90,8 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 		t.Threshold = f.Searches.Effect(r.Eval.Threshold)
 	case best.Threshold != nil:
 		t.Threshold = f.Searches.Effect(best.Threshold.Threshold)
-		keepsParent := best.Step == 0 && best.Margin > 0 // The parent's calibration then stays.
+		// The best model is still that of the earlier run from which this one has started, so that run's calibration stays.
+		keepsParent := best.Step == 0 && best.Margin > 0
 		if !keepsParent {
 			f.Searches.recalibrate(t)
 		}

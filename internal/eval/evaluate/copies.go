@@ -9,7 +9,8 @@ import (
 )
 
 // joinIdentical gives identical files one ID, so that none finds another. With cameras, a copy counts as taken by the camera of the
-// first file. Otherwise the groups of the two files become one.
+// first file. Otherwise the groups of the two files become one. ids has the ID of each image; a query does not find the images
+// with its own ID. A negative ID stands for a class and a camera.
 func joinIdentical(ids []int64, test *dataset.Split) {
 	joined := map[int64]int64{}
 	root := func(id int64) int64 {

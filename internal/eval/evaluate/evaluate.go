@@ -5,6 +5,11 @@
 // Workers embed whole blocks of images, without padding. Each scores its share of the queries against all embeddings, and the per-query
 // scores are gathered, so metrics are bitwise reproducible. If earlier evaluations use a sample of the queries, the last one scores
 // that sample too.
+//
+// A split.Plan divides the pool, which is all labelled images of a dataset, into training, validation and test images. Its test is
+// given if the dataset has it, and drawn if the run has held it out. A group is a set of related images, such as the frames of one
+// recording. Known classes were trained on. An impostor is a query whose class the gallery lacks. A refit trains the tested model
+// again with the held-out images included.
 package evaluate
 
 import (
@@ -37,7 +42,7 @@ type Embedder struct {
 	Network   *model.Network
 	Transform *dataset.Transform
 	Threads   int // goroutines that decode images
-	// Features asks for the features at the cut of the network, instead of embeddings.
+	// Features asks for the features that the network's backbone passes to its head, instead of embeddings.
 	Features bool
 	// Frozen runs the network as a training step with frozen batch norm does, which can round differently from an evaluation.
 	Frozen bool
@@ -162,6 +167,7 @@ func (e *Embedder) buffers(n, together int, asBytes bool) (all []engine.Input, m
 	rows, count := min(together, max(n, 1)), 1
 	size := rows * e.Network.Input.Size()
 	if asBytes {
+		// The buffer is made of float32 values, each of which holds four bytes.
 		size = (size + 3) / 4
 	}
 	if len(engine.Accelerators(e.Replica)) > 0 && n > together {

@@ -74,7 +74,7 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 	return n, err
 }
 
-// sheetBytes is the largest size of a sheet's JPEG. A message holds a megabyte, and carries the sheet in base64.
+// sheetBytes is the largest size of a sheet's JPEG. A worker's message holds a megabyte, and carries the sheet in base64.
 const sheetBytes = 600 << 10
 
 // compress encodes a sheet as JPEG, and lowers the quality until it fits into a message.

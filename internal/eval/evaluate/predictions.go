@@ -54,6 +54,7 @@ func Predictions(ctx context.Context, queries, gallery retrieval.Rows, names Nam
 	number := func(similarity float32) string { return strconv.FormatFloat(float64(similarity), 'f', -1, 32) }
 	lines := [][]string{header}
 	for q, f := range found {
+		// A negative label marks a broken image.
 		if queries.Labels[q] < 0 {
 			continue
 		}

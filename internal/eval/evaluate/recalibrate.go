@@ -27,6 +27,8 @@ func (s Searches) recalibrate(t *scoring.Tested) {
 	t.Refuted = old
 	threshold, enough := s.Threshold()
 	t.Threshold = s.Effect(threshold)
+	// Without real impostors, known queries that were searched for without their class stand in for them. s is a copy, so the
+	// caller's searches stay as they are.
 	s.UseStandIns()
 	if !enough || s.Effect(threshold).Accepted.Share() > MostAccepted {
 		t.Threshold = nil

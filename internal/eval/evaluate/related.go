@@ -15,6 +15,7 @@ import (
 // Two images are near-duplicates if their distance is below this share of the usual distance within a class. Being relative, the
 // limit needs no tuning to a model.
 const (
+	// This limit is for the features of a pretrained model.
 	NearInFeatures   = 0.2
 	NearInEmbeddings = 0.03 // for a model that was trained to pull each of these classes together, unrelated images included
 )
@@ -42,7 +43,7 @@ type classOfImages struct {
 }
 
 // nearLimits returns the images and the near-duplicate limit of each class of a split, or nil if no class has two unrelated images.
-// locate returns the row of an image.
+// locate returns the row of an image. nearDuplicate is the share, NearInFeatures or NearInEmbeddings.
 func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int32), nearDuplicate float32) []classOfImages {
 	classes, widest := make([]classOfImages, len(split.Classes)), make([]float32, len(split.Classes))
 	for i, im := range split.Images {

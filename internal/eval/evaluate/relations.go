@@ -67,7 +67,8 @@ func (r *Relations) standFor(others []int, image int) bool {
 }
 
 // idsOf returns an ID for each image. It identifies the image's class and camera if cameras count, or else its group if groups count,
-// or else the image itself.
+// or else the image itself. The three kinds cannot collide: IDs of cameras are negative, those of single images are below the
+// number of images, and those of groups are above it.
 func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
 	n := len(split.Images)
 	ids, queries := make([]int64, n), map[dataset.Image]int{}
@@ -94,6 +95,7 @@ func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
 // dividesClasses reports whether some class has images of two groups. Otherwise each class lies within one group, and hiding a
 // query's group would leave it no match.
 func dividesClasses(split *dataset.Split) bool {
+	// first has 1 plus the group of each class's first image, and 0 for a class that has not occurred yet.
 	first := make([]int, len(split.Classes))
 	for _, im := range split.Images {
 		if first[im.Class] != 0 && first[im.Class] != 1+im.Group {

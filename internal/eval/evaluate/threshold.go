@@ -100,6 +100,7 @@ func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows,
 		return nil, nil
 	}
 	queries = queries.Select(chosen)
+	// A search leaves out the rows with the query's ID, so with the labels as IDs it leaves out the query's whole class.
 	for _, rows := range []*retrieval.Rows{&queries, &gallery} {
 		if withoutOwnClass {
 			rows.IDs, rows.Groups = make([]int64, rows.Len()), nil

@@ -22,7 +22,9 @@ import (
 type Rows struct {
 	folder, dir string
 	width       int
-	wider       *Rows // cache of the same backbone with inner blocks, whose rows begin with this cache's rows; may be nil
+	// wider is the cache of the same backbone with model.inner_blocks, which appends the means of some inner blocks to the pooled
+	// features. Its rows begin with this cache's rows, so it can answer for this one. It may be nil.
+	wider *Rows
 
 	mu      sync.Mutex
 	index   map[key]rowLocation // nil before the folder is read
@@ -203,6 +205,7 @@ func (c *Rows) Save(rows []float32, images []string) error {
 	defer c.mu.Unlock()
 	c.scan()
 	c.note(path, entries)
+	// The cache is trimmed at the first Save, and then whenever another sixteenth of Most has been written.
 	const between = Most / 16
 	before := c.written
 	if c.written += int64(len(data)); before > 0 && before/between == c.written/between {

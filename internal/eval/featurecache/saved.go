@@ -105,6 +105,7 @@ func (s *Saved) write(ctx context.Context) error {
 	if len(s.pending) == 0 {
 		return nil
 	}
+	// The timeout grows by a second for every 4 MiB.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience+time.Duration(len(s.pending)>>22)*time.Second)
 	defer cancel()
 	checksum := sum(s.pending)

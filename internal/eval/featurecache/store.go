@@ -4,8 +4,9 @@
 // nothing is ever out of date, and whatever is damaged or missing is computed again. Rows caches features by image. Where the bits
 // of an image can depend on the rest of its batch, a Store caches them by batch.
 //
-// A head search on onednn or xla uses Rows, and other runs use a Store. A worker that joins gets the features from the others. The
-// features of a head search on a sample stay in the output folder until the run ends (Saved).
+// A head search, which chooses a head for a frozen backbone by validation, uses Rows on onednn or xla, and other runs use a Store.
+// A worker that joins gets the features from the others. The features of a head search on a sample stay in the output folder until
+// the run ends (Saved).
 package featurecache
 
 import (
@@ -123,7 +124,8 @@ func byLastUse(paths []string) (files []cacheFile) {
 
 func sum(rows []byte) uint32 { return crc32.Checksum(rows, crc32.MakeTable(crc32.Castagnoli)) }
 
-// Preprocessing is the part of the cache's key that says how images are prepared. Its wording belongs to version 1 of the cache.
+// Preprocessing is the part of the cache's key that says how images are prepared. Its wording, with the fields that are always
+// zero, is that of version 1 of the cache; any other wording would make the features that are cached already unreachable.
 func Preprocessing(t *dataset.Transform) string {
 	key := fmt.Sprintf("{Size:%d Resize:%d Scale:[0 0] Ratio:[0 0] Flip:0 Color:0 Erase:0 Mean:%v Std:%v Filter:%s Fit:%s Operations:0 Magnitude:0}",
 		t.Size, t.Resize, t.Mean, t.Std, t.Filter, t.Fit)

@@ -74,6 +74,7 @@ func (s *search) checkSimilarities(ctx context.Context, held []gpurank.Gallery, 
 	want := make([]float32, len(sample)*n)
 	err := retrieval.Scan(ctx, queries, s.gallery, nil, func(row int, scores []float32) {
 		for i, score := range scores {
+			// A device gives -Inf to the rows of the query's class and to the rows that it must not find.
 			if queries.Labels[i] == s.gallery.Labels[row] || retrieval.Excluded(&queries, &s.gallery, int32(i), int32(row)) {
 				score = float32(math.Inf(-1))
 			}
@@ -105,7 +106,8 @@ func (s *search) checkSimilarities(ctx context.Context, held []gpurank.Gallery, 
 	})
 }
 
-// endOnHost ranks the crowded queries on the host. It also ranks the sample there, and fails if the devices' results differ.
+// endOnHost ranks the crowded queries, whose windows have too many rows, on the host. It also ranks the sample there, and fails if
+// the devices' results differ.
 func (s *search) endOnHost(ctx context.Context, crowded, sample []int32) error {
 	rows := slices.Concat(crowded, sample)
 	results, err := retrieval.Evaluate(ctx, s.queries.Select(rows), s.gallery, 0, len(rows), s.opt)

@@ -106,6 +106,7 @@ func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
 		if !s.isPossible(t) {
 			return fmt.Errorf("the GPU's counts for query %d are impossible", q.row)
 		}
+		// Without the full MAP, the scores need only the first match and the matches among the first q.matches ranks.
 		if !s.opt.MAP && i > 0 && 1+i+int(t.Above) > q.matches {
 			q.windows = q.windows[:i]
 			break
@@ -197,6 +198,7 @@ func (s *search) settle(ctx context.Context, block []query) error {
 	return nil
 }
 
+// result converts the settled windows into the query's scores. full is Options.MAP.
 func (q *query) result(full bool) retrieval.Result {
 	between := make([]int32, len(q.windows))
 	var before int32

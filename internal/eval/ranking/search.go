@@ -12,7 +12,8 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// errCrowded ends a search in which the devices would save little. The host alone can compute each similarity once for both rows.
+// errCrowded ends a search in which most queries are crowded: their windows have too many rows, so the host must rank them and the
+// devices would save little. The host alone can compute each similarity once for both rows.
 var errCrowded = errors.New("most embeddings are nearly equal")
 
 // search is a worker's share of an evaluation.

@@ -28,6 +28,7 @@ func isCatalogue(set *dataset.Set, r *recipe.Recipe) bool {
 	}
 	sizes := classSizes(set)
 	affordable := !exceeds(len(with.Train.Images)+len(with.Test.Images), r.Model.SearchImages)
+	// A catalogue is bare, or else fewer than half of its classes have four images and a head search can take all its images.
 	return isBare(sizes) || 2*atLeast(4, sizes) < len(sizes) && affordable
 }
 

@@ -95,7 +95,7 @@ func (v *Inventory) Diff(later *Inventory) (c Changes) {
 	switch {
 	case len(v.images) == 0 || len(later.images) == 0:
 		c.unlisted = !sameIndex
-	case sameIndex && len(v.images) == len(later.images): // The positions agree, whereas the paths of a pack have another prefix.
+	case sameIndex && len(v.images) == len(later.images): // The positions agree, so images are compared by position. Their paths may not, as a pack puts a folder before them.
 		for i, im := range later.images {
 			c.note(v.images[i], im)
 		}
@@ -144,7 +144,7 @@ func match(earlier, later []item) (c Changes) {
 	return c
 }
 
-// samePath reports whether two paths are the same, apart from the folder that the pool of a pack puts before each.
+// samePath reports whether two paths are the same, apart from the folder train/ or test/ that a packed dataset puts before each.
 func samePath(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a

@@ -14,8 +14,9 @@ const (
 	byFold    division = "fold"      // The workers get a fold of the pool.
 )
 
-// Divide returns the set whose Train a run trains on, and whose Test it evaluates meanwhile. It sets Folded, and leaves in Validation
-// only what the run validates on. A head search has many folds, so it gets the undivided set.
+// Divide returns the set whose Train a run trains on, and whose Test it evaluates meanwhile. It sets Folded, which says that the
+// run validates on the plan's folds, and leaves in Validation only what the run validates on. A head search has many folds, so it
+// gets the undivided set.
 func (p *Plan) Divide() (*dataset.Set, error) {
 	if p.division == "" {
 		if err := p.chooseDivision(); err != nil {
@@ -47,6 +48,7 @@ func (p *Plan) Divide() (*dataset.Set, error) {
 }
 
 // withCameraRule returns the set with CamerasAlone set on its test images where Plan.Split would set it, so that both score alike.
+// CamerasAlone says that only an image's camera hides matches from it, and its group does not.
 func (p *Plan) withCameraRule(set *dataset.Set) *dataset.Set {
 	if p.groupsBesideCameras || !set.Test.HasGroupsBesideCameras() {
 		return set
@@ -66,8 +68,10 @@ func (p *Plan) chooseDivision() error {
 		return nil
 	}
 	validates := (r.AsksForValidation() || p.OwnValidation || p.Inherited) && r.Data.Protocol != recipe.ProtocolTrain
-	if p.Given && len(p.set.ClassesInBoth()) == 0 && !p.Inherited { // Benchmarks have such splits.
+	// The test split is given and shares no class with training, as in benchmarks. An empty case below falls to the division byFold.
+	if p.Given && len(p.set.ClassesInBoth()) == 0 && !p.Inherited {
 		switch {
+		// Identical files change the test, so the workers need the plan's fold instead of the set's own split.
 		case !validates && p.hasCopies():
 		case !validates:
 			p.Validation = nil
@@ -76,6 +80,7 @@ func (p *Plan) chooseDivision() error {
 			return p.validateEvenly()
 		case len(p.Validation) > 0 && p.Validation[0].limited: // only a drawn fold keeps the bound
 		case r.Data.Validation == 0 && len(p.set.Train.Classes) < 2*validationParts: // Even spacing would hold out less than two classes.
+		// Without groups in the index, evenly spaced classes can be held out. With them, only a drawn fold keeps each group on one side.
 		case !p.indexGroups:
 			return p.validateEvenly()
 		}

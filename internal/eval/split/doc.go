@@ -9,6 +9,10 @@
 // images are the gallery. With new classes, the images of classes that were never trained on are compared with each other. Both at once
 // share one gallery, as in a deployed index: the training images and those of the new classes.
 //
+// A head search is a run that caches the features of a frozen backbone, and chooses its head by cross-validation. A refit trains the
+// tested model again with the held-out images included. A set without splits is halved: the order of the class names alone divides it.
+// A catalogue has few labelled images of most classes, and unlabelled images whose labels a head search guesses.
+//
 // A Plan is a split. Opener.Open decides the plan of a run, in one of three ways:
 //
 //   - It is loaded, if the run has begun (resume.go). The file split.json has how the dataset was read, every image with its label, role

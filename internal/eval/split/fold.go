@@ -149,6 +149,7 @@ func (p *Plan) deal(images []int, protocol string, part fraction, level uint64) 
 	case protocol == recipe.ProtocolNew && part.held*(len(classes)/2) < part.of:
 		part = oneOf(len(classes) / 2) // a single class would always find itself
 	case protocol == recipe.ProtocolBoth && part.total:
+		// Classes and images are both held out, so each gets the share s for which 1 - (1-s)^2 is the total.
 		part = inTotal(1 - math.Sqrt(1-float64(part.held)/float64(part.of)))
 	}
 	ranks := p.ranks(classes, min(len(classes)*part.held/part.of, len(classes)/4))
@@ -166,7 +167,10 @@ func (p *Plan) deal(images []int, protocol string, part fraction, level uint64) 
 		var held []int
 		stays := func(group []int) bool { return !part.holds(turn[p.Groups[group[0]]]-1, f) }
 		for c, own := range classes {
+			// whole says that the fold holds out the entire class, and some that it holds out those of its groups that were dealt to the fold.
 			whole, some := protocol != recipe.ProtocolKnown && part.holds(ranks[c], f), protocol != recipe.ProtocolNew
+			// All groups of this class were dealt to the fold. The first stays for training, and the others are held out only if the fold's
+			// share is above a half.
 			if !whole && !slices.ContainsFunc(own, stays) {
 				own, some = own[1:], some && 2*part.held > part.of
 			}

@@ -19,8 +19,9 @@ func RunOf(model string) string {
 	return belowRun.ReplaceAllString(vfs.Abs(rundir.BeforeRefit(model)), "")
 }
 
-// halvedAsParent returns a set whose classes are in the halves that they had in the run from which a recipe starts. A class that has
-// come or gone since would move the middle, and the test would have a class that the initial model was trained on.
+// halvedAsParent returns a set whose classes are in the halves that they had in the run from which a recipe starts. The first half
+// of the sorted classes is for training, and the second for the test. A class that has come or gone since would move the middle,
+// and the test would have a class that the initial model was trained on.
 func (o *Opener) halvedAsParent(ctx context.Context, set *dataset.Set, data string, r *recipe.Recipe) *dataset.Set {
 	if !Halves(r) || !set.Halved || set.Layout == dataset.LayoutPack || r.Model.Pretrained == "" {
 		return set

@@ -10,7 +10,8 @@ import (
 )
 
 // Start returns the model from which a run starts, and which of that model's earlier heads it uses, or "" for its own head. With an
-// inherited split, the head is one that has seen neither the validation nor the test images.
+// inherited split, the head is one that has seen neither the validation nor the test images. Otherwise, if the new run holds out
+// validation images (holdsOut), it is the head from before the refit, which has not seen the earlier run's test images.
 func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head string) {
 	m = r.Model
 	switch {
@@ -116,6 +117,7 @@ func (c *Record) roles(plan *Plan, was []*recorded) []Role {
 	return roles
 }
 
+// lower keeps the lowest role for a key, in the order Trains, Validates, Tests.
 func lower[K comparable](roles map[K]Role, key K, role Role) {
 	if old, ok := roles[key]; !ok || role < old {
 		roles[key] = role

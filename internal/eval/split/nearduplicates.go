@@ -208,6 +208,7 @@ func (p *Plan) givesScore(f Fold) bool {
 func (p *Plan) unite(pairs [][2]int, before []Role) []Role {
 	moves, touched := map[int32]Role{}, map[int]bool{}
 	for _, pair := range pairs {
+		// The ID of a group is its first image, so before[group] is that image's role.
 		touched[p.Pool.Images[pair[0]].Class] = true
 		if group := p.Groups[pair[0]]; before[pair[0]] != before[pair[1]] {
 			moves[group] = before[group]

@@ -190,6 +190,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 			return nil, err
 		}
 	}
+	// A run with one of these protocols inherits no split.
 	if r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain || Halves(r) {
 		parent = nil
 	}

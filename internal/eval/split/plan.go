@@ -125,6 +125,8 @@ func (p *Plan) draw() error {
 	p.Test, validation = p.given(set)
 	halves := Halves(r)
 	p.Protocol = p.Test.Protocol()
+	// The cases are: halves are asked for and the given split has known classes, so its classes are halved; the classes of a benchmark
+	// or of halves overlap, which is an error; the given split fits the protocol and is kept; or else the pool is split anew.
 	switch {
 	case asked == recipe.ProtocolHalves && p.Protocol == recipe.ProtocolKnown:
 		p.Test, p.Protocol, p.Given, validation = p.halve(p.Test, validation), recipe.ProtocolNew, true, nil
@@ -137,6 +139,7 @@ func (p *Plan) draw() error {
 		if asked == recipe.ProtocolAuto || asked == recipe.ProtocolAll {
 			p.Protocol = recipe.ProtocolBoth
 		}
+		// The test is the first fold that is dealt. The level 0 gives it other random numbers than validation, which has the level 1.
 		p.Test = p.holdOut(p.Final, p.deal(p.Final, p.Protocol, oneOf(testParts), 0)[0])
 		if asked == recipe.ProtocolNew && p.Test.Protocol() != asked {
 			return fmt.Errorf("%s has %d classes, too few to hold out new ones: that takes 4 with two unrelated images or more; use --protocol known", set.Root, len(p.Pool.Classes))

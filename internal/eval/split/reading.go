@@ -70,6 +70,8 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 	set, err := o.Whole(ctx, path, r)
 	found := finding{set: set}
 	switch {
+	// An error from a bucket is returned as it is. A split that an earlier release has stored is looked for as that release read the
+	// dataset (package earlier). Any other is looked for as the recipe reads it, and then with the recorded layout or table.
 	case bucket.Is(path) && err != nil:
 	case earlier.Reads(f):
 		if read, own := earlier.Find(ctx, o.read, vfs.Abs(path), f, r); read != nil {

@@ -97,7 +97,8 @@ func (c *Record) SeenWith(head string) Seen {
 	return c.Before.With(fitted)
 }
 
-// Write adds the record to a checkpoint. Each number of 48 bits takes two floats. A nil record adds nothing.
+// Write adds the record to a checkpoint. Its tensors hold float32 values, which are exact up to 24 bits, so each number of 48 bits
+// takes two. A nil record adds nothing.
 func (c *Record) Write(m *checkpoint.Manifest, files map[string][]checkpoint.Tensor) {
 	if c == nil {
 		return

@@ -76,6 +76,8 @@ func (o *Opener) refuseChanges(ctx context.Context, f *splitfile.File, set *data
 
 // load returns the plan that f, the split.json in the output folder out, describes. set has only the run's own images.
 func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*Plan, error) {
+	// how says whether the file is this run's own, drawn with its settings. Earlier releases stored no reading and no folds, so for
+	// their files it also says how that release drew the folds.
 	how := earlier.Drawing{Own: isDrawnBy(f, r)}
 	if f.Reading == nil {
 		set, how = earlier.DrawingOf(f, set, r)
@@ -124,6 +126,8 @@ func (p *Plan) loadImages(f *splitfile.File) (groups []int32, roles []Role, vali
 		}
 		groups[i], roles[i], sums[i] = im.Group, Role(role), im.Sum
 	}
+	// Without hashes there is nothing to copy. Those of a split that was decided by the index alone were read later, and did not
+	// form its groups, so they are kept apart from Sums.
 	switch {
 	case slices.Max(sums) == 0:
 	case f.ByIndex:

@@ -22,7 +22,7 @@ const (
 
 // Stages returns what a recipe does with a dataset that is divided by a plan.
 func Stages(r *recipe.Recipe, plan *Plan) []Stage {
-	if plan.stages != nil && r.Data.Refit == plan.storedRefit { // The twin run without mixup shares the split, but has no refit.
+	if plan.stages != nil && r.Data.Refit == plan.storedRefit { // A stored split has its stages. The run without mixup that a run is compared with shares the split, but has no refit.
 		return slices.Clone(plan.stages)
 	}
 	stages, refits := []Stage{BaselineStage, TrainingStage, TestStage}, r.Data.Refit != "no" && (!plan.Given || plan.Inherited)

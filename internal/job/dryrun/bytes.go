@@ -29,11 +29,14 @@ type Bytes struct {
 
 // needs estimates the sizes for n, the network that the steps train. With cached features (model.features keep), n is only the head.
 func (d *Plan) needs(r *recipe.Recipe, n *model.Network, form metrix.Form) sizes {
+	// A value is a float32 of 4 bytes. untrained has the bytes of the frozen backbone, if n is only the head.
 	untrained := 4 * int64(d.Parameters-n.NumParams())
 	weights, buffers := int64(n.NumParams()+d.Proxies), int64(n.NumBuffers())
 	needs := sizes{Sent: d.sent(r, n, false, 0), Memory: d.memory(r, n, form, 0)}
 	needs.MemoryBytes = Total(needs.Memory)
+	// A checkpoint has the weights, the optimizer's moments, the buffers and the cross-batch memory.
 	needs.Checkpoint = 4*(weights+moments(r)*int64(d.trainable+d.Proxies)+buffers) + 4*int64(r.Memory.Size)*int64(n.Dim) + untrained
+	// The disk holds at most train.keep checkpoints and one more, and two copies of the best model, which has no optimizer.
 	needs.Disk = int64(r.Train.Keep+1)*needs.Checkpoint + 8*(weights+buffers) + 2*untrained
 	needs.Files = int64(d.Batch.Rows/d.Batch.Shards*d.Batch.Own) * (mixedBytes(r, n) - mixedInMemory(r, n))
 	return needs
@@ -73,7 +76,8 @@ func mixes(r *recipe.Recipe) (images, maps int64) {
 }
 
 // allNegatives describes mixup of feature maps with all negatives, and returns zeros for any other recipe. mixes is the number of mixes
-// for each row of the batch. packed is the number of values in a packed feature map, which workers gather instead of the whole map.
+// for each row of the batch. packed is the number of values in a packed feature map: the form in which package mixpool keeps a map
+// for pooling its mixes, and which workers gather instead of the whole map.
 func allNegatives(r *recipe.Recipe, n *model.Network) (mixes, packed int64) {
 	pooling, classes := mixpool.Of(n), r.Batch.Classes
 	if level := r.Mix.Level; level != metrix.LevelFeature && level != metrix.LevelRandom || r.Mix.Feature.Hardest > 0 || pooling == nil {
@@ -119,6 +123,7 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks in
 	if r.Mix.Images == "fetch" {
 		partners = 4 * images * int64(n.Input.Size())
 	}
+	// feature is the bytes of one value of a feature map, together with its gradient on the way back.
 	feature := int64(8)
 	if r.Mix.Wire == "bfloat16" {
 		feature = 4
@@ -132,6 +137,7 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks in
 	if r.Mix.Partners == "shard" {
 		partners = 0
 	}
+	// elsewhere is the part of some bytes that goes to other workers.
 	elsewhere := func(bytes int64) int64 { return bytes * (workers - 1) / workers }
 	gradients := elsewhere(d.gradientBytes(r, n))
 	if ncclRanks > 0 { // every exchange is an all-reduce in one ring of all GPUs, and sums stay integers

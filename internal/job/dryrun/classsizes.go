@@ -57,6 +57,7 @@ func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, all int) []string {
 		unseen += max(0, len(images)-drawn)
 	}
 	bySize := r.Batch.BySize == "drop" || r.Batch.BySize == "pad"
+	// The warning needs a largest class of which an epoch draws less than a tenth, and more than a quarter of all images left out.
 	if bySize || largest <= 10*drawn || 4*unseen <= all {
 		return nil
 	}

@@ -32,6 +32,7 @@ func (d *Plan) searchSeconds(pairs int64, dim int) float64 {
 	return seconds
 }
 
+// search counts the queries and the gallery of an evaluation. Without separate queries, each test image is searched among all.
 func (d *Plan) search(r *recipe.Recipe) Search {
 	s := Search{Queries: d.Data.Test.Images, Gallery: d.Data.Test.Images}
 	if d.Data.queries > 0 {

@@ -27,7 +27,8 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 	}
 	data, train, err := assume("no --data is given, so these are the published numbers of "+known.Name, known.Train, known.Test)
 	data.queries = known.Query.Images
-	if known.Layout == dataset.LayoutSOP { // no other benchmark is known to have only small classes
+	// The classes of Stanford Online Products have at most 12 images. No other benchmark is known to have only small classes.
+	if known.Layout == dataset.LayoutSOP {
 		data.kind = galleryKind{largestClass: 12}
 	}
 	return data, train, err
@@ -47,6 +48,8 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 		data.Protocol += "; the counts are before near-duplicates are grouped"
 	}
 	data.plan = plan
+	// pooled counts the labelled images of both splits. chosen counts those whose features a head search computes, and is 0 if it takes
+	// all. guessed counts the unlabelled images whose labels the run guesses.
 	data.pooled = len(plan.Pool.Images)
 	data.chosen = len(plan.Featured)
 	data.guessed = plan.Guessed
@@ -70,7 +73,7 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 	return data, train
 }
 
-// indexed is the number of images in a worker's index.
+// indexed is the number of images in a worker's index, its list of the images' paths and classes.
 func (d Data) indexed() int {
 	if d.chosen > 0 {
 		return d.pooled

@@ -6,7 +6,8 @@ import (
 )
 
 // GPUDemand describes a run on the given number of classes, so that a worker can budget the memory of its GPUs. nccl says that the
-// worker has --transport nccl. Unlike a Plan, the result needs no dataset.
+// worker has --transport nccl. Unlike a Plan, the result needs no dataset. Its Alone describes a worker that has all shards, as after
+// the others have failed. Its UsesFabric says whether a worker with one GPU would sum with NCCL, given its memory limit.
 func GPUDemand(r *recipe.Recipe, classes int, nccl bool) (*gpumemory.Demand, error) {
 	n, err := r.NewNetwork()
 	if err != nil {

@@ -48,6 +48,7 @@ func allocatorIndex(gpus int, bytes int64, card gpumemory.Card) Bytes {
 
 // extractionMemory is the host memory with which GPUs extract the cached features of a network.
 func extractionMemory(n *model.Network, gpus int, card gpumemory.Card) []Bytes {
+	// Each GPU has two blocks of float32 images in transit.
 	images := 4 * int64(n.Input.Size()) * 2 * evaluate.BlockRows * int64(gpus)
 	return append(pluginMemory(images), Bytes{"images of the feature extraction", images}, allocatorIndex(gpus, extractedWeightBytes*int64(n.NumParams()), card))
 }
@@ -80,6 +81,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	d.Memory, d.Sent = d.memory(r, n, form, gpus), d.sent(r, n, run.MixesAll, ncclRanks)
 	d.Mixup = d.mixupText(r)
 	d.Loss = d.lossOnGPUs(r)
+	// Within gives the fastest variant of the run that fits a memory limit, or else the smallest. All variants have the same result.
 	placed, _ := run.Within(largest.Limit)
 	for _, term := range placed.Terms() {
 		d.gpu = append(d.gpu, Bytes(term))
@@ -151,7 +153,7 @@ const plainFit = "fits"
 func (f cardFit) String() string { return f.name + ": " + f.text }
 
 // fits says for each kind of GPU whether the run fits. The first worker begins alone and the last may end alone, so the run must fit with
-// all shards on one worker.
+// all shards on one worker. recomputes says that the gradient cache repeats forward passes, which the user is then told.
 func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) (all []cardFit) {
 	alone := run
 	alone.Shards = (d.Batch.Shards + run.GPUs - 1) / run.GPUs

@@ -41,11 +41,14 @@ const probeFlops = 150e9
 
 // ProbeRows returns the number of rows for the probe, the pass that is timed to predict the run's time. A short run gets a short probe.
 func (d *Plan) ProbeRows(r *recipe.Recipe, n *model.Network) int {
+	// A multiplication is 2 FLOPs, and training takes 3 times the forward pass.
 	image := 3 * 2 * multiplications(n.Backbone, n.Input)
 	images, most := float64(d.Steps)*float64(d.Batch.Rows), d.Batch.Rows/d.Batch.Shards
 	if r.KeepsFeatures() {
+		// An image whose features are cached has only a forward pass, so it counts as a third.
 		images, most = float64(d.Data.featured())/3, 32
 	}
+	// The probe has at most a shard's rows, probeFlops of work, and a 200th of the run's images.
 	return max(2, int(min(float64(most), probeFlops/image, images/200)))
 }
 
@@ -53,6 +56,7 @@ func (d *Plan) ProbeRows(r *recipe.Recipe, n *model.Network) int {
 func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed) *Duration {
 	embedded := s.Embedded + s.Decoded/float64(s.Cores)
 	if r.KeepsFeatures() {
+		// The search is scaled from 384 features and 300 steps of 64 rows, and is assumed to gain nothing from more than 6 cores.
 		search := headSearchSeconds * math.Pow(float64(n.Dim)/384, 2) * float64(d.Steps) * float64(d.Batch.Rows) / (300 * 64)
 		return &Duration{Seconds: float64(d.Data.featured())*embedded + (search+d.Search.CoreSeconds)/float64(min(s.Cores, 6)), cached: true, remedy: remedy(r)}
 	}
@@ -72,10 +76,13 @@ func (d *Plan) stepSeconds(r *recipe.Recipe, n *model.Network, s Speed) float64 
 	if r.Batch.GradientCache == "on" {
 		image += s.Embedded * repeatedShare(r, d.Batch.Own)
 	}
+	// Each mixed image passes through the network like a row.
 	passes := (rows*image + float64(d.Batch.Shards)*s.Shard) * float64(1+images)
+	// headOnly is the share of the steps that train only the head, so that the backbone has no backward pass.
 	headOnly := min(1, r.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(d.Steps))
 	passes = (1-headOnly)*(passes+s.Update) + headOnly*rows*s.Embedded*float64(1+images)
 
+	// The loss compares each row with its candidates: the proxies or the batch, the cross-batch memory, and those of further terms.
 	candidates := cmp.Or(float64(d.sampled)/dim, rows) + float64(r.Memory.Size)
 	for _, t := range r.Loss.Terms() {
 		candidates += rows
@@ -101,6 +108,7 @@ func (d *Plan) Unmeasured(r *recipe.Recipe, n *model.Network, l Loading) float64
 // remedy names what shortens a run on a CPU.
 func remedy(r *recipe.Recipe) string {
 	ways := []string{"a GPU"}
+	// Half the size is suggested only if it is a multiple of a usual patch size of transformers, 14 or 16.
 	if half := r.Data.Size / 2; r.Data.Width == 0 && half >= 64 && (half%14 == 0 || half%16 == 0) {
 		smaller := fmt.Sprint("--set data.size=", half)
 		if !r.KeepsFeatures() && r.Data.Resize != r.Data.Size*8/7 || r.Data.Resize == r.Data.Size {

@@ -13,7 +13,8 @@ import (
 
 // The costs of an evaluation on a worker with GPUs. bench/model/README.md has the source of each.
 const (
-	// blockSeconds is the time of a GPU's host thread for one block of images, per parameter tensor of the network.
+	// blockSeconds is the time of a GPU's host thread for one block of images, per parameter tensor of the network. It was measured for
+	// a ResNet-50, which has 161 tensors.
 	blockSeconds = throughput.DriverMargin * 0.74e-3 / 161
 	// rankingShare is the host's time while a GPU ranks, as a share of the time that the host would need for the same pairs.
 	rankingShare = 0.02
@@ -40,7 +41,7 @@ func kindOf(gallery []dataset.Image) (kind galleryKind) {
 	return kind
 }
 
-// pairsForGPUs returns the pairs of a search if GPUs would rank them, and otherwise 0.
+// pairsForGPUs returns the number of query-gallery pairs of a search if GPUs would rank them, and otherwise 0.
 func pairsForGPUs(r *recipe.Recipe, queries, gallery int, kind galleryKind) int64 {
 	wanted, _ := gpurank.Wanted() // a worker reports a wrong value
 	shape := gpurank.Shape{Gallery: gallery, Dim: r.Model.Dim, Matches: kind.largestClass}

@@ -42,6 +42,7 @@ func LoadingOf(r *recipe.Recipe, data Data, set *dataset.Set) Loading {
 	if set != nil {
 		_, l.Packed = set.Packed()
 		if !l.Packed && r.Data.Store == 0 && data.decoded > 0 {
+			// A decoded pixel has 4 bytes. In a raw pack, it has 3.
 			l.pixels = float64(data.decoded) / 4
 		}
 		return l
@@ -51,6 +52,7 @@ func LoadingOf(r *recipe.Recipe, data Data, set *dataset.Set) Loading {
 	}
 	stored := l.pixels
 	if side := float64(r.Data.Store); side > 0 {
+		// data.store is the shorter side of a stored image, which is assumed to have the aspect ratio 4:3.
 		stored = min(stored, side*side*4/3)
 	}
 	l.Pack.Bytes = int64(3 * stored * float64(data.Train.Images+data.Test.Images))

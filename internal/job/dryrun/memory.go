@@ -61,6 +61,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 	perWeight, copied := d.hostWeightBytes(r, gpus), 8+4*moments(r)+averageBytes(r) // copied is per weight, for the checkpoint and the best model
 	loaded := pixels
 	if !r.KeepsFeatures() && r.Data.Transform().TakesBytes() {
+		// The loader keeps a byte for each value, and no float32.
 		loaded /= 4
 	}
 	batch := held * loaded
@@ -71,6 +72,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 	if d.sampled < int64(d.Proxies) {
 		stored = (4 + 4*moments(r)) * int64(d.Proxies)
 	}
+	// snapshot is the copy of the state from which a checkpoint is written. A run with very many proxies makes no such copy.
 	snapshot := copied*(int64(n.NumParams())+d.sampled) + stored
 	if !outbox.CopiesState(stored) {
 		snapshot = 0
@@ -162,13 +164,16 @@ func (d *Plan) loss(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
 		candidates = d.sampled / dim
 	}
 	pair := int64(8) // a similarity and its gradient
+	// Embedding mixup adds the similarity of a mix and its gradient.
 	if level := r.Mix.Level; (level == metrix.LevelEmbed || level == metrix.LevelRandom) && !form.Virtual {
 		pair += 8
 	}
+	// A virtual form adds the mixes of each class to the batch as rows, so K images become K(K+1)/2.
 	if form.Virtual && r.Mix.Level != metrix.LevelNone {
 		larger := float64(r.Batch.Images+1) / 2
 		pair = int64(math.Ceil(float64(pair) * larger * larger))
 	}
+	// further is for the other terms of a sum of losses.
 	further := int64(len(r.Loss.Terms())) * (8*rows*dim + 8*rows/shards*(dim+rows+memory))
 	return 24*rows*(1+max(images, maps))*dim + 4*memory*dim + 8*anchors*dim + pair*anchors*candidates + further
 }

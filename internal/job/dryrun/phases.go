@@ -28,6 +28,7 @@ func (d *Plan) UnreachedPhases(r *recipe.Recipe) []string {
 	if warmup := schedule.Warmup(d.PerEpoch); warmup > d.Steps {
 		missed = append(missed, fmt.Sprintf("the warm-up is over (it has %d steps)", warmup))
 	}
+	// keys names the recipe keys from which the steps in decays come: epochs, steps, or both.
 	decays, keys := schedule.Decays(d.PerEpoch), "schedule.milestones"
 	switch {
 	case schedule.Name == "step" && schedule.Factor != 1:

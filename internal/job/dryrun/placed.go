@@ -92,6 +92,7 @@ func (p *placed) card(flops float64, recomputes bool) card {
 	c := card{flops: flops, step: w, headOnly: w}
 	c.headOnly.Compute *= forward
 	c.headOnly.Launch *= forward
+	// Such a step has one leg of the backward pass (see throughput.Leg), without any gradients of the backbone.
 	c.headOnly.Legs = []throughput.Leg{{Compute: 1, Launch: 1}}
 	if recomputes {
 		gpus := p.at.allGPUs()

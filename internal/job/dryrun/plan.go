@@ -83,7 +83,7 @@ type Data struct {
 	queries int         // number of queries among the test images, if the rest are the gallery
 	decoded int64       // mean bytes of a training image in the loader's cache; 0 for a raw pack, which needs no cache
 
-	pooled, chosen, guessed int // len(plan.Pool.Images), len(plan.Featured) and plan.Guessed
+	pooled, chosen, guessed int // the numbers of labelled images, of those whose features a head search computes (0 for all), and of unlabelled ones
 
 	kind galleryKind // properties of the evaluations' gallery
 

@@ -29,12 +29,12 @@ type Pod struct {
 // The pods of a Kubernetes Job cannot change, and a repeated command must describe the same pods. So their cores follow from these
 // constants, which must stay fixed even when the other estimates change.
 const (
-	// The pixels that a core loads in a second.
+	// The pixels that a core loads in a second: from a raw pack, with libjpeg-turbo, and with Go's JPEG decoder.
 	packedPixels  = 3450 * 224 * 224
 	turboPixels   = 417 * 224 * 224
 	decodedPixels = 177 * 224 * 224
 
-	// The host's seconds for a parameter tensor in a shard, and for all else in a step.
+	// The host's seconds for a parameter tensor in a shard, and for all else in a step. A ResNet-50 has 161 tensors.
 	tensorSeconds = (6e-3 + 3e-3) / 161
 	restSeconds   = 2e-3
 )

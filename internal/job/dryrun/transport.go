@@ -30,7 +30,9 @@ func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 	mixup := d.mixup(r)
 	images, maps := mixes(r)
 	trainsBackbone := slices.ContainsFunc(n.Params, func(p model.Param) bool { return p.Stage == model.Backbone && !p.Frozen })
+	// liveHead says that the head has batch norm statistics that training updates.
 	liveHead := r.Model.BatchNorm != "frozen" && slices.ContainsFunc(n.Buffers, func(p model.Param) bool { return p.Stage == model.Head && !p.Frozen })
+	// NCCL serves only fused steps with exact gradients.
 	switch {
 	case !engine.HasOnGPUs(r.Engine.Name, engine.NCCL):
 		return "the engine is not xla"

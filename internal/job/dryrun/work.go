@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The xla engine ends a leg of the backward pass (see package throughput) once it has leastLeg gradients. The first layers, with about
-// lastLeg parameters, get their own leg.
+// A leg is the part of the backward pass that one program computes, and whose gradients are summed while later legs compute. The xla
+// engine ends a leg once it has leastLeg gradients. The first layers, with about lastLeg parameters, get their own leg.
 const (
 	leastLeg = 2 << 20
 	lastLeg  = 1 << 19

@@ -1,6 +1,7 @@
 package throughput
 
-// Costs are the inputs of the model that depend on metrix's code. Times are in seconds.
+// Costs are the inputs of the model that depend on metrix's code. Times are in seconds. A chunk is a frame of integers in the all-reduce.
+// The early sums of gradients return to the GPUs while the all-reduce goes on, and the late sums only after it.
 type Costs struct {
 	// AllReduce is a node's CPU time per value, by train.wire, among four nodes with TLS and one connection to each peer.
 	AllReduce map[string]float64

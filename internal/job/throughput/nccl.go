@@ -21,14 +21,18 @@ func (s step) usesNCCL() bool { return s.NCCL && s.world() > 1 && s.Wire == "exa
 // the one before.
 func (s step) secondsWithNCCL() float64 {
 	const forward = 1 - Backward
+	// rows counts the values of all embeddings, and maps the bytes that all workers together exchange for mixup.
 	rows := float64(s.Shards) * s.Embeddings
 	maps := s.Exchanged * float64(s.world()) / float64(s.world()-1)
 	var e ends
+	// First come the forward passes of a GPU's own shards, the gathering of the embeddings, and the sum of their gradients. Then come
+	// the backward passes of all shards but the last, which the loop below follows leg by leg.
 	e.launched = s.own()*forward*s.Launch + s.LinkedLoss
 	e.computed = max(s.own()*forward*s.Compute+s.overFabric(4*rows+maps)+s.overFabric(8*rows), e.launched)
 	e.launched += (s.own() - 1) * Backward * s.Launch
 	e.computed = max(e.computed+(s.own()-1)*Backward*s.Compute, e.launched)
 	issued, summing := e.launched, 0.0 // the sums run without a pause from summing to e.summed
+	// sum queues the all-reduce of some gradients, which are integers of 8 bytes.
 	sum := func(values float64) {
 		if values > 0 {
 			issued = max(issued, e.launched) + s.LinkedSum*float64(s.GPUs)

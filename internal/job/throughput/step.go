@@ -36,6 +36,7 @@ func (s step) seconds() float64 {
 	}
 	pass := max(s.Compute, s.Launch)
 	host := s.Exposed + s.Serial + s.Proxies*s.SerialPerProxy
+	// All passes of the busiest GPU count in full, except the last backward pass, which update includes.
 	return (s.own()-Backward)*pass + s.loss() + s.update(s.lastBackward()) + host
 }
 
@@ -45,6 +46,7 @@ func (s step) own() float64 { return float64((s.Shards + s.allGPUs() - 1) / s.al
 // loss is the time between the forward and the backward pass, in which the embeddings and their gradients cross the host and the network.
 func (s step) loss() float64 {
 	all, own := float64(s.Shards)*s.Embeddings, s.own()*s.Embeddings
+	// An embedding's value has 4 bytes, and its gradient is an integer of 8.
 	copies := (4*all + 8*own*s.UploadedGradients) / Bus
 	network := s.across(all, "exact") + 2*s.latency() + s.Exchanged*float64(s.Workers)/s.bandwidth()
 	return copies + network + s.within(all)/2 + s.within(s.Proxies)/2
@@ -81,7 +83,8 @@ func (s step) lastBackward() (e ends) {
 	return e
 }
 
-// update is the time at which the GPUs have all sums, from the beginning of the last backward pass. The early sums return in pieces, each
+// update is the time at which the GPUs have all sums, from the beginning of the last backward pass. The late sums are the last
+// LateSums gradients of the all-reduce, and all others are early. The early sums return in pieces, each
 // with a collective of its own. XLA queues them behind the backward pass, so they overlap only with the rest of the all-reduce. The copy of
 // a piece overlaps with the collective of a largest piece before it. Each GPU then fetches the late sums by itself.
 func (s step) update(e ends) float64 {
@@ -111,6 +114,7 @@ func (s step) weights() float64 {
 // deliver is the time in which sums reach the GPUs. Each GPU gets its part from the host, and the other parts from its neighbours.
 func (s step) deliver(sums float64) float64 { return s.upload(sums) + s.within(sums)/4 }
 
+// upload is the time in which each GPU of a worker gets its part of some float32 sums from the host.
 func (s step) upload(sums float64) float64 { return 4 * sums / float64(s.GPUs) / Bus }
 
 // proxyWire is the wire format of the proxies' gradients. They are never scaled to a byte.
@@ -121,8 +125,10 @@ func (s step) proxyWire() string {
 	return s.Wire
 }
 
+// within is the time of an all-reduce among the GPUs of one worker.
 func (s step) within(values float64) float64 { return Within(s.GPUs, values) }
 
+// collective is the time to launch a collective among the GPUs of one worker.
 func (s step) collective() float64 {
 	if s.GPUs == 1 {
 		return 0
@@ -160,6 +166,7 @@ func (s step) bandwidth() float64 {
 	return min(efficiency*s.Gbit*1e9/8, float64(peers*s.stripes())*connection)
 }
 
+// world is the number of workers of all nodes.
 func (s step) world() int { return s.Nodes * s.Workers }
 
 // stripes is the number of connections to a peer. It depends on all cores of a worker, including those that do other work.

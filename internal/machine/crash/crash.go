@@ -26,6 +26,7 @@ type Cause struct {
 	mu      sync.Mutex
 	partial []byte // the unfinished line
 	last    string // the last line, or the cause of the crash
+	// crashed says that a fatal line has been seen, so last is final. logged is the last error that XLA has logged.
 	crashed bool
 	logged  string
 	age     int // lines since the error in logged
@@ -45,6 +46,7 @@ func (c *Cause) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// take reads one whole line. It keeps the line in last, until a fatal line ends the search.
 func (c *Cause) take(line string) {
 	if line == "" || c.crashed {
 		return

@@ -26,6 +26,7 @@ func read(root fs.FS, now time.Time) Clock {
 	for _, thread := range threads {
 		text, _ := fs.ReadFile(root, thread) // the thread may have ended
 		fields := strings.Fields(string(text))
+		// The first two fields of schedstat are the time on a core, and the time spent waiting for one.
 		for _, nanoseconds := range fields[:min(2, len(fields))] {
 			c.wanted += count(nanoseconds)
 		}

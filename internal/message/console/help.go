@@ -60,6 +60,7 @@ func entriesOf(lines []string) (entries []entry) {
 		text := strings.TrimLeft(line, " ")
 		indent, column := len(line)-len(text), len(last.head)
 		head := columnEnd.FindString(line)
+		// A line with a name and a description begins a row. A line that is indented like the text of the last entry continues it.
 		switch {
 		case head != "":
 		case last.text != "" && indent == column && (last.isRow() || indent == 0):

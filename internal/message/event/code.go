@@ -9,7 +9,9 @@ import (
 	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
-// Code identifies an event or an error across processes and versions.
+// Code identifies an event or an error across processes and versions. It travels as a tag at the end of a line, such as
+// " [metrix:unsaved=120]", in which the value after the = is the event's Subject. A worker's supervisor is the metrix train
+// process that has started it.
 type Code string
 
 // The codes of errors.
@@ -39,7 +41,8 @@ const (
 	OtherHardware Code = "other_hardware"  // the worker was refused, because its CPU or GPU rounds differently
 )
 
-// The codes of what a pod tells metrix job.
+// The codes of what a pod tells metrix job. The refit trains the selected model again, with the held-out images. An incident is a
+// failure from which the run recovers by itself.
 const (
 	RunBegins   Code = "run"
 	TwinBegins  Code = "twin" // the twin is the same run without mixup

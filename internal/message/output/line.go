@@ -91,8 +91,8 @@ func Conclusion(text string) Line { return Field("result", usertext.Line(text)).
 // Gap returns the empty line with which a terminal begins a section.
 func Gap(s Section) Line { return Line{Audience: Summary, Section: s} }
 
-// FromEvent returns the line of an event. A terminal shows a warning or an event with a topic once, although the twin, the refit and the
-// final report may repeat it.
+// FromEvent returns the line of an event. A terminal shows a warning or an event with a topic once, although the final report may
+// repeat it, and so may the twin (the same run without mixup) and the refit (the run on all images).
 func FromEvent(e event.Event) Line {
 	l := Line{Label: e.Topic, Prefix: e.Prefix, Text: e.Text}
 	switch {

@@ -17,8 +17,8 @@ type Terms struct {
 }
 
 var (
-	// ScriptTerms are those of pipes and of stored results, which scripts read.
+	// ScriptTerms are the terms of pipes and of stored results, which scripts read.
 	ScriptTerms = Terms{Seen: "known", Unseen: "new", Backbone: "trunk"}
-	// GlossaryTerms are those of terminals and pages.
+	// GlossaryTerms are the terms of terminals and pages.
 	GlossaryTerms = Terms{Seen: "seen", Unseen: "unseen", Backbone: "backbone"}
 )

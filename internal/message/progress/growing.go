@@ -14,7 +14,8 @@ type Growing struct {
 	status Status // status has the elapsed time at which it was last shown.
 }
 
-// LoggedGrowing is Logged for a Growing phase. The caller must call End.
+// LoggedGrowing begins a Growing phase that counts what. If it takes long, its progress goes to the default log, or to that log's
+// Display if it has one. The caller must call End.
 func LoggedGrowing(what string) *Growing {
 	return &Growing{show: logged(), began: time.Now(), status: Status{What: what}}
 }

@@ -32,7 +32,7 @@ func CodeOf(note string) event.Code {
 	return ""
 }
 
-// With returns those of some stored notes that have a code.
+// With returns the stored notes that have the given code.
 func With(code event.Code, notes []string) []string {
 	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return CodeOf(note) != code })
 }
@@ -41,6 +41,7 @@ func With(code event.Code, notes []string) []string {
 func NamesLeftOutColumn(note string) bool { return strings.Contains(note, leftOutColumn) }
 
 // IsAboutThreshold reports whether a warning of a result is about the rates of the tested threshold.
+// Impostors are images of unknown classes, which the threshold should reject. Earlier releases called them strangers.
 func IsAboutThreshold(warning string) bool {
 	begins := func(words string) bool { return strings.HasPrefix(warning, words) }
 	return slices.ContainsFunc([]string{"the threshold ", "the impostors are ", "the strangers are "}, begins)
@@ -48,7 +49,8 @@ func IsAboutThreshold(warning string) bool {
 
 var glossaryTerms = strings.NewReplacer("known classes", "seen classes", "new classes", "unseen classes")
 
-// InGlossaryTerms rewords, within a text, the description of a test that a result has stored in the words of pipes.
+// InGlossaryTerms rewords, within a text, the description of a test that a result has stored. Stored results say "known" and "new"
+// classes, as the output for scripts does, where the manual's glossary says "seen" and "unseen".
 func InGlossaryTerms(text, description string) string {
 	return strings.Replace(text, description, glossaryTerms.Replace(description), 1)
 }

@@ -275,6 +275,7 @@ func (c *Client) finish(file string, a metadata, part *os.File, path string) err
 		return err
 	}
 	var sum hash.Hash = sha256.New()
+	// A small file's etag is git's blob hash: the SHA-1 of a header and the contents.
 	if len(a.etag) == 40 {
 		sum = sha1.New() //nolint:gosec // see above
 		fmt.Fprintf(sum, "blob %d\x00", size)

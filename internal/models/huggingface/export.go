@@ -76,13 +76,15 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 	if err := write(ctx, temp, n, n.Description(m), t, cfg); err != nil {
 		return nil, fmt.Errorf("export to %s: %w", folder, err)
 	}
+	// The head also takes the means of inner blocks, so the folder has model code.
 	if t.inner > 0 {
 		notes = notesOnCode(folder)
 	}
 	return append(notes, differences(n.Recipe)...), publish(temp, folder)
 }
 
-// write writes all files to an empty folder.
+// write writes all files to an empty folder. own is metrix's description of the model, which goes into config.json, and cfg is
+// timm's pretrained_cfg. The originals are metrix's tensors that were converted for timm; with them metrix loads the same weights.
 func write(ctx context.Context, folder string, n *trained.Network, own pretrained.Export, t *timmModel, cfg map[string]any) (err error) {
 	own.Converted = t.converted
 	if own.Weights, err = writeTensors(filepath.Join(folder, weightsFile), t.tensors); err != nil {

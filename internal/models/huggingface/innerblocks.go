@@ -25,8 +25,9 @@ var (
 	wrapperCode []byte
 )
 
-// takeInnerBlocks makes the model's architecture the backbone of innerArchitecture. The blocks are those of model.Spec.InnerBlocks, in
-// the numbering of timm's forward_intermediates.
+// takeInnerBlocks makes the model's architecture the backbone of innerArchitecture, whose head takes the means of some inner blocks
+// besides the pooled features. The blocks are those of model.Spec.InnerBlocks, in the numbering of timm's forward_intermediates.
+// width is the number of features that their means add.
 func (t *timmModel) takeInnerBlocks(width int) {
 	indices := []int{2, 3}
 	if depth, isTransformer := t.args["depth"].(int); isTransformer {

@@ -109,6 +109,7 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 		depth++
 	}
 	_, letter, _ := strings.Cut(r.Arch, "_")
+	// A name without a size letter counts as small.
 	size := map[byte]string{'s': "small", 'b': "base", 'l': "large"}[(letter + "s")[0]]
 	suffix := "224"
 	t.firstConv, t.classifier, t.fixedSize = "patch_embed.proj", "head", true

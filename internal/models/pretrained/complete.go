@@ -178,6 +178,7 @@ func (n *Network) recognise(ctx context.Context) (model.Spec, error) {
 	}
 	n.hasHead = slices.ContainsFunc(tensors, func(t checkpoint.Tensor) bool { return t.Name == "embedding.weight" })
 	for _, arch := range model.Architectures() {
+		// Vision transformers are tried without registers and with four. The embedding size is only a placeholder.
 		for _, registers := range []int{0, 4} {
 			spec := model.Spec{Arch: arch, Side: 224, Dim: 2, Registers: registers}
 			if fits(spec, tensors) {

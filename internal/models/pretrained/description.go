@@ -46,6 +46,7 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	if err != nil && !unavailable(err) {
 		return d, err
 	}
+	// n.single is the name of the weights file if the user gave a file. An export's config.json describes only the first of weightFiles.
 	if n.single == "" || n.single == weightFiles[0] {
 		export, err := parseExport(config)
 		n.export = export
@@ -66,6 +67,7 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 			return description{}, err
 		}
 	}
+	// OpenCLIP's own file is tried if config.json describes no usable model, or if the given file is OpenCLIP's.
 	if !described || d.badModel != nil || strings.HasPrefix(n.single, "open_clip") {
 		switch text, other := n.read(ctx, n.file, "open_clip_config.json"); {
 		case text != nil:

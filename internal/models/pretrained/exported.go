@@ -26,8 +26,8 @@ const (
 	// FlatOriginalsFile replaces OriginalsFile in the folders of format 1.
 	FlatOriginalsFile = "metrix.safetensors"
 
-	// UnmergedPrefix begins the names of LoRA's adapters, and of the weights from before they were merged. An exported file has these
-	// tensors beside the others, and a folder has them in OriginalsFile.
+	// UnmergedPrefix begins the names of LoRA's adapters, and of the weights from before the adapters were merged into them. An
+	// exported file has these tensors beside the others, and a folder has them in OriginalsFile.
 	UnmergedPrefix = "metrix.unmerged."
 )
 
@@ -161,6 +161,7 @@ func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 	if n.export.rank > 0 {
 		settings = append(settings, fmt.Sprint("model.lora=", n.export.rank))
 	}
+	// data.store=0 turns off the shrinking of images before their preprocessing, which other programs do not do.
 	if !n.export.inFile {
 		settings = append(settings, "data.store=0", "data.decoder="+dataset.DecoderGo)
 	}

@@ -137,7 +137,7 @@ func (f fields) expect(key string, values ...any) {
 	}
 }
 
-// expectOr is expect for a field whose default, otherwise, may itself be unsupported.
+// expectOr is expect for a field whose default, otherwise, may itself be unsupported. A missing field is checked as that default.
 func (f fields) expectOr(key string, otherwise any, values ...any) {
 	if !f.has(key) {
 		f.values[key] = otherwise

@@ -63,7 +63,8 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 		n.file, n.single = local(filepath.Dir(text)), filepath.Base(text)
 	case err == nil:
 		n.file = local(text)
-	case named && !isWeightsFile(text) && (text != name.Repo || !isFolder(filepath.Dir(text))): // otherwise text is a missing path
+	// The text is a name on the Hub, unless it looks like a missing path: a weights file, or OWNER/NAME where OWNER is a local folder.
+	case named && !isWeightsFile(text) && (text != name.Repo || !isFolder(filepath.Dir(text))):
 		return n, n.open(ctx, name)
 	case bucket.Is(text):
 		folder := text

@@ -26,6 +26,7 @@ func describeOpenCLIP(text []byte) (d description) {
 	}
 	d.badModel = f.err()
 
+	// The preprocessing is refused separately from the model, so from here on v reports to the refusal of cfg.
 	cfg := f.fresh().object("preprocess_cfg")
 	v.refusal = cfg.refusal
 	size := v.side("image_size", 224)
@@ -46,7 +47,8 @@ func openCLIPTower(m, v fields) model.Spec {
 	if m.flag("quick_gelu", false) {
 		family = "clip"
 	}
-	v.expectOr("layers", 12, depth(width)) // a list of layers means a ResNet
+	// The first value is OpenCLIP's default, and the second is what metrix supports. A list of layers means a ResNet.
+	v.expectOr("layers", 12, depth(width))
 	if projections[width] == 0 {
 		return known(model.Spec{}, v, "width")
 	}

@@ -60,11 +60,13 @@ func timmModel(f fields, key string, args fields, quick bool) (s model.Spec) {
 	vit, other := timmTransformer.FindStringSubmatch(strings.ToLower(name)), timmFamily.FindStringSubmatch(name)
 	activation, patch := "gelu", 0
 	switch {
+	// metrix's ViTs with patches of 14 pixels are those of DINOv2, so the name must have both or neither.
 	case vit != nil && (vit[2] == "14") == (vit[4] == "dinov2"):
 		patch, _ = strconv.Atoi(vit[2]) // the pattern guarantees a number
 		s = ofFamily("vit", patch, widths[vit[1]])
 		s.Registers, _ = strconv.Atoi(vit[3]) // 0 if the name has no registers
 	case other != nil:
+		// named says that the name itself ends in clip_quickgelu. metrix's family clip has QuickGELU, and openclip has GELU.
 		family, _, named := strings.Cut(other[3], "_")
 		switch {
 		case family == "siglip":

@@ -18,6 +18,7 @@ func describeTransformers(f fields) (d description) {
 		d.spec = resnet(f)
 	case "convnext", "dinov3_convnext":
 		d.spec = convnext(f)
+	// These models resize their position embeddings without antialiasing, which model.positions calls plain.
 	case "vit", "dinov2", "clip", "clip_vision_model", "siglip", "siglip_vision_model":
 		d.spec, d.side, d.positions = transformer(f, v, d.modelType), v.side("image_size", 0), "plain"
 	case "vit_msn", "vit_mae", "deit", "dinov2_with_registers", "dinov3_vit":
@@ -48,6 +49,7 @@ func visionTower(f fields, kind string) fields {
 func transformer(f, v fields, kind string) model.Spec {
 	family, _, _ := strings.Cut(kind, "_")
 	name, activation, eps := "vit", "gelu", []any{model.LayerNormEps}
+	// These are the defaults of transformers for a ViT. The cases below set those of the other families.
 	width, heads, mlp, patch, registers := 768, 12, 3072, 16, 0
 	switch family {
 	case "vit", "deit":

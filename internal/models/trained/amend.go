@@ -22,6 +22,7 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return err
 	}
+	// The checkpoint is in a bucket, and n.Path is its local copy.
 	if n.address != n.Path {
 		rundir.CopyAmendment(ctx, n.Path, stored)
 	}

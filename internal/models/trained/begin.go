@@ -107,6 +107,7 @@ func (s *Loaded) withHead(stored []checkpoint.Tensor, name string) []checkpoint.
 			s.Heads, stored = append(s.Heads, stored[at]), slices.Concat(stored[:at], stored[at+1:])
 		}
 	}
+	// An earlier head is one tensor: the weights, and then the bias. Without such a head, the first case skips every tensor.
 	for i, t := range stored {
 		switch {
 		case len(t.Data) > len(head):

@@ -10,8 +10,10 @@ import (
 
 // Difference is how the model of a recipe differs from the one that it starts from. Each entry reads "KEY is NEW instead of OLD".
 type Difference struct {
-	Embedding []string // if this is empty, the run begins with the embeddings of the initial model
-	Training  []string
+	// Embedding has the keys that change the embeddings; if it is empty, the run begins with the embeddings of the initial model.
+	Embedding []string
+	// Training has the keys that only change how the model is trained. It is empty if either run trains on cached features.
+	Training []string
 }
 
 // Compare returns how a recipe differs from that of its initial model.
@@ -48,6 +50,7 @@ func BeginRun(r *recipe.Recipe, m recipe.Model, n *model.Network, params, buffer
 	if err != nil || weight.Shape[0] != weight.Shape[1] || (was.Model.Head == "residual") == (r.Model.Head == "residual") {
 		return s, err
 	}
+	// A residual head computes x + Wx + b, so its W is that of the equal linear head minus the identity.
 	identity := float32(1)
 	if r.Model.Head == "residual" {
 		identity = -1

@@ -32,7 +32,9 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 		return nil, err
 	}
 	r := *n.Recipe
-	if n.joinsCache(engines[0]) { // The cut moves the pooling to the backbone's precision, so it must not depend on what is cached.
+	// The cut between backbone and head decides whether the pooling runs in the backbone's precision. It is set whether or not any
+	// features are cached, so that the embeddings do not depend on the cache.
+	if n.joinsCache(engines[0]) {
 		r.Model.Cut = model.AfterPooling
 	}
 	network, err := r.NewNetwork()

@@ -7,7 +7,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// framing is the part of the preprocessing that data.fit decides.
+// framing is the part of the preprocessing that data.fit decides. The fit says whether an image is cropped or squeezed to the
+// network's input size.
 type framing struct {
 	fit    string
 	resize int

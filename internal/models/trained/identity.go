@@ -52,6 +52,7 @@ func (n *Network) PrepareAs(network, preprocessing string) {
 		run := n.export.Data
 		asTrained.Store, asTrained.Decoder, asTrained.Filter = run.Store, run.Decoder, run.Filter
 	}
+	// Pillow's preprocessing has no first resize to data.store, and uses the exact bilinear filter.
 	asPillow := asTrained
 	asPillow.Store, asPillow.Decoder = 0, bestDecoder()
 	if asPillow.Filter == dataset.FilterBilinear {

@@ -3,6 +3,9 @@
 //
 // A Network describes a model, whether it comes from a checkpoint, an export or the Hub. recipe.RoleOf says which keys belong to that
 // description. So a new key of model or data is inherited by --from, exported and compared without a further list.
+//
+// A head search is a run that chooses a head for a frozen backbone by validation. A refit trains the tested model again with the
+// held-out images included. A head search keeps its earlier heads, from before the refit and before validation, in its checkpoint.
 package trained
 
 import (

@@ -13,6 +13,8 @@ func (n *Network) BeforeRefit(ctx context.Context, record *split.Record) (*Netwo
 	if record == nil {
 		return nil, nil, nil
 	}
+	// A head search refits within its run, so the tested model is this checkpoint with an earlier head. Any other refit is a run of
+	// its own, whose model has another address.
 	if record.Heads {
 		tested, own := *n, *record
 		tested.head = split.HeadBeforeRefit

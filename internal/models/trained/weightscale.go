@@ -8,7 +8,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// WeightScale measures recipe.Facts.WeightScale. It is 0 for weights that cannot be read: Begin says why, before any training.
+// WeightScale measures recipe.Facts.WeightScale, the typical size of the initial model's convolution weights (see medianRMS). It is 0
+// for weights that cannot be read: Begin says why, before any training.
 func WeightScale(m recipe.Model) float64 {
 	_, tensors, err := loadInitial(m)
 	if err != nil {

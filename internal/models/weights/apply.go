@@ -151,8 +151,9 @@ const embedding = "embedding"
 // innerNorm is the root of the names of the norms of model.Spec.InnerBlocks.
 const innerNorm = "inner_norm"
 
-// matchInnerBlocks adapts tensors that differ from the network in whether inner blocks are pooled. Their embedding layer is
-// ignored, and the norms of the inner blocks are initialised from the final norm.
+// matchInnerBlocks adapts tensors that differ from the network in whether inner blocks are pooled, that is, whether the means
+// of some inner blocks are appended to the features. Their embedding layer is ignored, and the norms of the inner blocks are
+// initialised from the final norm.
 func (a *applier) matchInnerBlocks(network *model.Network) {
 	if !a.differsInInnerBlocks(network) {
 		return
@@ -184,7 +185,8 @@ func (a *applier) differsInInnerBlocks(network *model.Network) bool {
 		return false
 	}
 	own := network.Params[at].Shape[1]
-	return 7*min(own, stored[1]) == 4*max(own, stored[1]) // the two inner stages have a half and a quarter of the last stage's channels
+	// The two inner stages have a half and a quarter of the last stage's channels, so with them there are 7/4 as many features.
+	return 7*min(own, stored[1]) == 4*max(own, stored[1])
 }
 
 // keepsEmbedding reports whether the embedding layer keeps its initial values: the tensors have no part of that layer, or have
@@ -206,6 +208,7 @@ func (a *applier) keepsEmbedding(network *model.Network) bool {
 		}
 		dims[t.Shape[0]] = true
 	}
+	// The layer has two tensors, the weight and the bias.
 	return own > 0 && there == 0 || there == 2 && len(dims) == 1 && !dims[network.Dim]
 }
 

@@ -37,6 +37,7 @@ func load(r *io.SectionReader) ([]checkpoint.Tensor, error) {
 		return nil, err
 	}
 	head = head[:n]
+	// The formats show by their first bytes: a zip archive, a tar archive, a JSON header after its length, and a pickle's protocol.
 	switch {
 	case disk.IsLFSPointer(head):
 		return nil, errors.New("it is a pointer of Git LFS in place of the weights; fetch them with `git lfs pull`")

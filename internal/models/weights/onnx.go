@@ -132,6 +132,7 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 			return g.flatten(value{g.node("GlobalAveragePool", g.poolName(), []string{v.name}), out, false}), nil
 		}
 		return value{g.poolTokens(l, v), out, true}, nil
+	// Each pooling of a network with inner blocks is padded to its place among the features. poolName numbers the poolings by this count.
 	case *model.Pad:
 		g.paddings++
 		amounts := g.ints(fmt.Sprintf("pads_%d_%d", l.Before, l.After), 0, l.Before, 0, l.After)

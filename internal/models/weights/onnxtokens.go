@@ -76,6 +76,7 @@ func (g *graph) gelu(l *model.GELU, v value) string {
 func (g *graph) rotary(l *model.Rotary, v value) string {
 	tokens, heads, half := v.shape.H, 2*l.Heads, v.shape.C/3/l.Heads/2
 	angles := l.Angles(tokens, 2*half)
+	// table returns f of the angle for each token and point. The tokens in front of the patches are not rotated, and get before.
 	table := func(name string, f func(float64) float64, before float32) string {
 		values := make([]float32, tokens*half)
 		for i := range values {
@@ -116,6 +117,8 @@ func (g *graph) attend(name, q, k, v string, size int) string {
 	return g.transpose(name+".tokens", g.node("MatMul", name, []string{weights, v}), 0, 2, 1, 3)
 }
 
+// attention writes self-attention. The channels of v are the queries, the keys and the values. Queries and values are permuted to
+// N x heads x tokens x channels, and keys to N x heads x channels x tokens, which transposes them for the product.
 func (g *graph) attention(l *model.Attention, v value) string {
 	channels := v.shape.C / 3
 	q, k := g.heads(l.Name, ".q", v, 0, 3, l.Heads, 0, 2, 1, 3), g.heads(l.Name, ".k", v, 1, 3, l.Heads, 0, 2, 3, 1)
@@ -123,6 +126,7 @@ func (g *graph) attention(l *model.Attention, v value) string {
 	return g.reshape(l.Name+".joint", y, 0, v.shape.H, channels)
 }
 
+// attentionPool writes pooling by attention with one learned query. The channels of v are the keys and the values.
 func (g *graph) attentionPool(l *model.AttentionPool, v value) string {
 	channels, size := v.shape.C/2, v.shape.C/2/l.Heads
 	q := g.node("MatMul", l.Name+".query", []string{g.param(l.Latent), g.transpose(l.Name+".turn", g.param(l.Q), 1, 0)})
@@ -133,7 +137,7 @@ func (g *graph) attentionPool(l *model.AttentionPool, v value) string {
 }
 
 // poolName returns the node name of the next pooling. The network's own pooling comes first, and may be of another kind than
-// the means of inner blocks that follow.
+// the means of inner blocks that follow. g.paddings counts the poolings so far, since a Pad layer follows each.
 func (g *graph) poolName() string {
 	if g.paddings == 0 {
 		return "pool"

@@ -50,6 +50,7 @@ func unpickle(r byteReader, persistent func(id any) (any, error)) (value any, er
 	m := machine{r: r, left: maxPickle, memo: map[int]any{}, persistent: persistent}
 	for range maxInstructions {
 		code := m.bytes(1)[0]
+		// STOP ends the pickle.
 		if code == '.' {
 			return m.pop(), nil
 		}
@@ -60,45 +61,61 @@ func unpickle(r byteReader, persistent func(id any) (any, error)) (value any, er
 	return nil, fmt.Errorf("the pickle has more than %d instructions", maxInstructions)
 }
 
-// run executes one of the instructions that protocols 2 to 4 use.
+// run executes one of the instructions that protocols 2 to 4 use. The comments have their names in Python's module pickle.
 func (m *machine) run(code byte) (err error) {
 	switch code {
-	case 0x80: // protocol
+	case 0x80: // PROTO
 		m.bytes(1)
-	case 0x95: // length of a frame, for readers that buffer
+	case 0x95: // FRAME, whose length matters only to readers that buffer
 		m.bytes(8)
+	// NONE
 	case 'N':
 		m.push(nil)
+	// BINFLOAT
 	case 'G':
 		m.bytes(8)
 		m.push(nil)
+	// NEWTRUE, NEWFALSE
 	case 0x88, 0x89:
 		m.push(code == 0x88)
+	// BININT1
 	case 'K':
 		m.push(m.number(1))
+	// BININT2
 	case 'M':
 		m.push(m.number(2))
+	// BININT
 	case 'J':
 		m.push(int(int32(m.number(4))))
+	// LONG1
 	case 0x8a:
 		m.push(long(m.bytes(m.number(1))))
+	// SHORT_BINSTRING, SHORT_BINBYTES, SHORT_BINUNICODE
 	case 'U', 'C', 0x8c:
 		m.push(string(m.bytes(m.number(1))))
+	// BINSTRING, BINBYTES, BINUNICODE
 	case 'T', 'B', 'X':
 		m.push(string(m.bytes(m.number(4))))
+	// GLOBAL
 	case 'c':
 		m.push(class(m.line() + "." + m.line()))
+	// STACK_GLOBAL
 	case 0x93:
 		name := m.pop().(string)
 		m.push(class(m.pop().(string) + "." + name))
+	// BINPUT
 	case 'q':
 		m.memo[m.number(1)] = m.top()
+	// LONG_BINPUT
 	case 'r':
 		m.memo[m.number(4)] = m.top()
+	// MEMOIZE
 	case 0x94:
 		m.memo[len(m.memo)] = m.top()
+	// BINGET
 	case 'h':
 		m.push(m.memo[m.number(1)])
+	// LONG_BINGET
 	case 'j':
 		m.push(m.memo[m.number(4)])
 	default:
@@ -110,30 +127,41 @@ func (m *machine) run(code byte) (err error) {
 // build executes an instruction that makes or fills an object.
 func (m *machine) build(code byte) error {
 	switch code {
+	// MARK
 	case '(':
 		m.marks = append(m.marks, len(m.stack))
+	// EMPTY_LIST, EMPTY_TUPLE, EMPTY_SET
 	case ']', ')', 0x8f:
 		m.push(&list{})
+	// TUPLE, FROZENSET
 	case 't', 0x91:
 		m.push(&list{m.marked()})
+	// TUPLE1, TUPLE2, TUPLE3
 	case 0x85, 0x86, 0x87:
 		m.push(&list{m.take(int(code) - 0x84)})
+	// APPEND
 	case 'a':
 		m.add(m.take(1))
+	// APPENDS, ADDITEMS
 	case 'e', 0x90:
 		m.add(m.marked())
+	// EMPTY_DICT
 	case '}':
 		m.push(&dict{})
+	// SETITEM
 	case 's':
 		m.set(m.take(2))
+	// SETITEMS
 	case 'u':
 		m.set(m.marked())
 	case 'b': // BUILD sets an object's state, which no tensor needs
 		m.pop()
+	// BINPERSID
 	case 'Q':
 		value, err := m.persistent(m.pop())
 		m.push(value)
 		return err
+	// REDUCE, NEWOBJ
 	case 'R', 0x81:
 		arguments := m.pop().(*list)
 		value, err := call(m.pop(), arguments.items)

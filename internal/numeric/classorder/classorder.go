@@ -12,6 +12,7 @@ func Of(labels []int32) Order {
 	if adjacent(labels) {
 		return nil
 	}
+	// This is a stable counting sort, in which the key of a row is the first row of its class.
 	firstRows := map[int32]int{}
 	firstOf, starts := make([]int, len(labels)), make([]int, len(labels)+1)
 	for row, label := range labels {

@@ -12,12 +12,16 @@ func AddRounded(acc []int64, x []float32, n int) error { return addBlocks(acc, x
 
 // Short writes to dst the integers that AddRounded would add for the Block numbers x. Each is shifted right by shift zero bits,
 // and takes 2 bytes, little-endian. Short returns a negative shift if the integers do not fit, or if x is out of range.
+// x is one of n summands, which bounds its range (see Max).
 func Short(dst []byte, x []float32, n int) (shift int) {
 	found := largest(x[:Block])
+	// found holds the bits of the largest magnitude. The resolution is 2^(e-14) for its exponent e, which has a bias of 127, and a
+	// unit is 2^-44. A fraction of 0x7fff00 or more could round up to 2^15, which an int16 cannot hold.
 	shift = int(found>>23) - (127 - 44 + 14)
 	if shift < 0 || found > math.Float32bits(float32(Max(n))) || found&0x7fffff >= 0x7fff00 {
 		return -1
 	}
+	// The last argument is 1 over the resolution, built from its exponent bits.
 	short(dst[:2*Block], x[:Block], math.Float32frombits(uint32(2*127-found>>23+14)<<23))
 	return shift
 }

@@ -60,6 +60,8 @@ func largest(x []float32) uint32 {
 	return max(largestAVX2(&x[0], n), largestPlain(x[n:]))
 }
 
+// add adds x to acc in fixed point, after rounding each element by adding and subtracting c; 0 rounds nothing. largest has the
+// float32 bits of the largest magnitude in x, which decides whether AVX2 can be used.
 func add(acc []int64, x []float32, c float32, largest uint32) {
 	n := whole(len(x))
 	if n > 0 && largest < math.Float32bits(narrow) {
@@ -69,7 +71,7 @@ func add(acc []int64, x []float32, c float32, largest uint32) {
 	addPlain(acc, x, c)
 }
 
-// addAndMeasure is addInTwoPasses, in one pass where that is possible.
+// addAndMeasure adds x to acc in fixed point and returns the float32 bits of its largest magnitude, in one pass where that is possible.
 func addAndMeasure(acc []int64, x []float32) (largest uint32) {
 	n := wholeWide(len(x))
 	if n > 0 {
@@ -106,6 +108,7 @@ func short(dst []byte, x []float32, scale float32) {
 	shortAVX2(&dst[0], &x[0], len(x), scale)
 }
 
+// toFloat32 converts the sums of acc to dst, and returns the float32 bits of the largest magnitude.
 func toFloat32(dst []float32, acc []int64) (largest uint32) {
 	if n := wholeWide(len(acc)); n > 0 {
 		largest = float32AVX512(&dst[:n][0], &acc[0], n)

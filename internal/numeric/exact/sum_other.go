@@ -2,6 +2,7 @@
 
 package exact
 
+// largest and the functions below have no assembly here. They are the plain Go loops of sum.go and exact.go.
 func largest(x []float32) uint32 { return largestPlain(x) }
 
 func add(acc []int64, x []float32, c float32, _ uint32) { addPlain(acc, x, c) }

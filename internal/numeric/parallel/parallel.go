@@ -8,6 +8,7 @@ import (
 
 // For calls work(thread, i) for every i in [0, n), on up to threads goroutines, and returns when all calls
 // have returned. The calls begin in the order of i; which goroutine gets which i is not fixed.
+// thread is the number of the calling goroutine, from 0, so work can use it to index scratch memory.
 func For(threads, n int, work func(thread, i int)) {
 	threads = min(threads, n)
 	if threads <= 1 {

@@ -24,11 +24,15 @@ func Compare(a, b Match) int {
 	return 0
 }
 
-// Scores has the fields of retrieval.Result.
+// Scores are the retrieval scores of one query with R matches. They have the fields of retrieval.Result.
 type Scores struct {
-	FirstHit               int32
+	// FirstHit is the rank of the first match, from 1.
+	FirstHit int32
+	// AP is the average precision within the first R ranks (MAP@R), RPrecision the share of matches among them, and FullAP the
+	// average precision over all ranks.
 	AP, RPrecision, FullAP float32
-	Valid                  bool
+	// Valid is false if the query has no match.
+	Valid bool
 }
 
 // Measure scores a query that has the given number of matches. between[i] counts the non-matching rows between match i-1 and match i.

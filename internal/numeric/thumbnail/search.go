@@ -112,6 +112,7 @@ type line struct {
 	sum     int64 // sum is the sum of pattern.
 }
 
+// lineThrough returns the direction from b to a. The pattern of an image is the brightness of its cells less their mean.
 func lineThrough(a, b *measured) (l line) {
 	for cell := range l.pattern {
 		l.pattern[cell] = a.pattern(cell) - b.pattern(cell)
@@ -123,6 +124,7 @@ func lineThrough(a, b *measured) (l line) {
 	return l
 }
 
+// project returns the dot product of the line with the pattern and the chroma of m, both in 1/level of a grey level.
 func (l *line) project(m *measured) int64 {
 	var luma, chroma int64
 	for cell, value := range m.luma() {

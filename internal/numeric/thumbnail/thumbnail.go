@@ -44,6 +44,7 @@ func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 	var chroma [2 * colourCells]int64
 	for cell, rgb := range shrink(img, scale, region) {
 		r, g, b := rgb[0], rgb[1], rgb[2]
+		// These are JPEG's weights for Y, Cb and Cr, times 256. A coarse cell of the chroma sums 2 x 2 cells.
 		luma[cell] = (77*r + 150*g + 29*b + 128) >> 8
 		coarse := cell/(2*side)*(side/2) + cell%side/2
 		chroma[coarse] += 128*b - 43*r - 85*g

@@ -46,6 +46,7 @@ func Project(x []float32, dim int, perplexity float64) []Point {
 		gradient(grad, y, p, attraction)
 		for i := range y {
 			for axis, g := range grad[i] {
+				// Each coordinate has a gain on its learning rate, which grows while the descent keeps its direction, and shrinks otherwise.
 				if g*velocity[i][axis] < 0 {
 					gains[i][axis] += 0.2
 				} else {
@@ -106,6 +107,7 @@ func conditional(dst, distances []float64, perplexity float64) {
 			}
 		}
 		floats.Scale(1/sum, dst)
+		// excess is the entropy of the distribution less the logarithm of the perplexity.
 		switch excess := math.Log(sum/perplexity) + energy/sum; {
 		case math.Abs(excess) < 1e-3:
 			return

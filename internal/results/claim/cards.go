@@ -1,6 +1,7 @@
 package claim
 
-// Cards describes the GPUs of a task or a worker. It exists only if the driver has a UUID for each GPU.
+// Cards describes the GPUs of a task or a worker. It exists only if the driver has a UUID for each GPU. A task is a process that
+// a launcher such as srun has started, and that supervises workers. Tasks read each other's Cards to divide the GPUs of a node.
 type Cards struct {
 	UUIDs []string `json:"uuids"`          // the GPUs that the task sees, in its order
 	Takes []int    `json:"takes"`          // indices in UUIDs of the GPUs that it takes, worker by worker

@@ -4,6 +4,9 @@
 // all others, so of two processes that start at once, at least one sees the other. The processes of one run share the folder. A
 // claim whose process is dead, or that is not renewed for Folder.Expiry, is removed by whoever finds it. A holder whose renewal
 // was late therefore reads the other claims again.
+//
+// A claim is granted once its process has found no claim of another owner, that is of another run. Claims also carry what the
+// tasks of a job, the processes that a launcher starts, tell each other about their workers and GPUs.
 package claim
 
 import (
@@ -208,6 +211,7 @@ func (c *Claim) contend(ctx context.Context) error {
 			if other.Alive && (other.Granted || cmp.Less(other.Owner, c.me.Owner)) {
 				return &Taken{other.Holder}
 			}
+			// It is not known yet whether this rival is alive. The loop can only succeed once its claim is gone, so it is noted now.
 			if other.Granted {
 				c.expired.Store(other.Name, true)
 			}

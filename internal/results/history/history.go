@@ -59,6 +59,7 @@ type Change struct {
 }
 
 // Step adds a step. It first drops the points and scores of that step and of later ones, which the run has lost and is repeating.
+// When the points exceed their bound, neighbours are merged in pairs, and Every doubles.
 func (c *Run) Step(p Point) {
 	c.Every, p.Steps = max(c.Every, 1), 1
 	c.Points = before(c.Points, p.Step, func(q Point) int64 { return q.Step })

@@ -3,6 +3,9 @@
 //
 // Every worker has a Box, but only rank 0 writes. A rank 0 that cannot write may yield: hand its role to a worker that can.
 //
+// A batch is a set of writes that are stored together. Next proposes one, Begin puts it in flight, and Stored, Deferred or Failed
+// ends it. A state is compared once the workers have checked that their copies of it are equal.
+//
 // # Invariants
 //
 //   - A write stays due until it is stored, on every rank. Whoever becomes rank 0 makes up for its predecessor.
@@ -58,7 +61,7 @@ type Box struct {
 // Add makes writes due.
 func (b *Box) Add(w Writes) { b.due |= w }
 
-// Drop withdraws writes, such as those of a state that was given up.
+// Drop withdraws writes, such as those of a state that was given up. Log stays in flight, or failed, if it is.
 func (b *Box) Drop(w Writes) {
 	b.due &^= w
 	b.flying &^= w &^ Log
@@ -154,7 +157,8 @@ func (b *Box) Stored() {
 	}
 }
 
-// Deferred ends the batch in flight without a fault: the output is ahead of this worker. The batch is due again after a pause.
+// Deferred ends the batch in flight without a fault: the output folder has a later checkpoint than this worker's state. The
+// batch is due again after a pause.
 func (b *Box) Deferred(now time.Time) {
 	b.due |= b.flying
 	b.flying = 0
@@ -177,6 +181,7 @@ func (b *Box) Faulted(now time.Time) time.Duration {
 	return b.pause
 }
 
+// fail records that an attempt which started at began has failed, and starts the next pause.
 func (b *Box) fail(began, now time.Time) {
 	if b.failed == 0 {
 		b.since = now

@@ -38,6 +38,7 @@ func (d *document) Cards() (all []card) {
 	return all
 }
 
+// card makes the card of one metric, which pick takes from a score. gain decides the colour of the change, and may be nil.
 func (d *document) card(metric string, c summary.QueryScores, gain *scoring.Comparison, pick func(*summary.Score) (value, standardError float64)) card {
 	out := card{Metric: metric, Of: count(c.Queries, "query", "queries"), Tone: "soft"}
 	if c.Classes != "" {

@@ -110,6 +110,7 @@ func (t *Table) scoreColumn(title string, in form, of func(*delivered) *figure) 
 	return column{title: title, csv: t.images() + " " + title, in: in, isMean: true, of: func(r *tableRow) cell { return of(r.scores()).cell() }}
 }
 
+// scoreColumns returns the columns of the recalls, mAP, MAP@R and the validation score.
 func (t *Table) scoreColumns() []column {
 	beside := everywhere // The paper's gains leave a terminal no room for other scores.
 	if t.hasGains() {
@@ -209,6 +210,7 @@ func (r *tableRow) shownComparison() *scoring.Comparison {
 	return r.Comparison
 }
 
+// differenceColumns returns the columns of each row's difference from its baseline, or else from the first row.
 func (t *Table) differenceColumns() []column {
 	pair := func(metric string, in form, of func(*tableRow) *scoring.Comparison) []column {
 		cells := func(r *tableRow) (difference, standardError cell) {

@@ -18,8 +18,9 @@ type method struct {
 	TestRecall []recallFigure `json:"test_recall,omitempty"` // test recalls of the best models
 }
 
-// addMethods chooses the rows of the comparison: the rows with published scores, and the rows of a named table. A row of the
-// Metrix paper joins them only if it has a Fidelity.
+// addMethods chooses the rows of the comparison, and describes their models. These are the rows with published scores, and
+// the rows of a built-in table that the sweep has named, such as paper/sop. A row of the Metrix paper joins them only if it has
+// a Fidelity, which says how closely it follows its source. If only rows of that paper remain, there is no comparison.
 func (t *Table) addMethods() {
 	var compared []int
 	needed := false

@@ -10,9 +10,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The rules of a recipe resolve each row on its own, and a row that has begun keeps its stored values. So two rows can differ in
-// more than the user has varied, and their difference in score is then not due to the method alone. This file finds such
-// confounds. Tables, verdicts and plans only report them.
+// Some keys of a recipe are decided by rules unless the user states them. These rules resolve each row on its own, and a row that
+// has begun keeps its stored values. So two rows can differ in more than the user has varied, and their difference in score is
+// then not due to the method alone. This file finds such confounds. Tables, verdicts and plans only report them.
 
 // confound is a setting that changes scores, and that a rule may decide differently for two rows.
 type confound struct {
@@ -40,6 +40,8 @@ func batchNorm(r *recipe.Recipe) string {
 	return r.Model.BatchNorm
 }
 
+// spreadClasses says whether the images of a class lie in different shards of the batch. One shard, or one image per class,
+// leaves nothing to spread.
 func spreadClasses(r *recipe.Recipe) string {
 	if r.Batch.Shards == 1 || r.Batch.Images == 1 {
 		return "no"
@@ -47,6 +49,7 @@ func spreadClasses(r *recipe.Recipe) string {
 	return r.Batch.Spread
 }
 
+// groupsOfNegatives returns the number of parts of the batch over which the loss is averaged (loss.group_classes).
 func groupsOfNegatives(r *recipe.Recipe) string {
 	form, _ := r.Loss.NewForm() // a loss that only another program knows has no groups
 	return strconv.Itoa(classorder.GroupCount(r.Batch.Classes, form.GroupClasses))
@@ -73,6 +76,8 @@ type mismatch struct {
 	values []string // for each name, such as "frozen instead of live"
 }
 
+// mismatchOf compares the recipes of two rows. A confound does not count if the user has varied one of the keys that decide it.
+// A kept key, in which a stored run has another value than a new run would get, does not count if the user has varied it.
 func mismatchOf(base, row *Row) mismatch {
 	m := mismatch{base: base}
 	a, b := base.Runs[0].Recipe, row.Runs[0].Recipe

@@ -18,7 +18,8 @@ func pairs(base, row *Row) (all [][2]*Run) {
 	return all
 }
 
-// difference returns by how much a row leads a base row, by their per-query scores. It is nil if a run lacks them.
+// difference returns by how much a row leads a base row, by their per-query scores. It is nil if a run lacks them. scores
+// chooses which evaluation of each run is compared.
 func difference(base, row *Row, scores view) *scoring.Difference {
 	var queries [][2]*scoring.Queries
 	for _, pair := range pairs(base, row) {

@@ -9,7 +9,8 @@ import (
 )
 
 // keptDifferences returns the keys, among those given, in which r differs from base, each with a text such as "no instead of
-// yes". It leaves out keys that neither recipe uses.
+// yes". It leaves out keys that neither recipe uses. Callers pass kept keys (Row.Kept): those in which runs that have begun
+// keep other values than a new run would get.
 func keptDifferences(keys []string, base, r *recipe.Recipe) (names, values []string) {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return base.Ignores(key) && r.Ignores(key) })
 	if len(keys) == 0 {

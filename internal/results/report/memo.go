@@ -9,7 +9,7 @@ type Memo struct {
 	comparisons remembered[contest]
 }
 
-// pairing is two rows, and the name of the view in which they are compared.
+// pairing is two rows, and the name of the view in which they are compared. A view chooses which evaluation of a run counts.
 type pairing struct {
 	base, row *Row
 	view      string
@@ -22,6 +22,7 @@ type outcome[T any] struct {
 	finished int // number of finished runs in both rows when value was computed
 }
 
+// of returns the cached value for p. It calls compute if there is none, or if a run of the two rows has finished since.
 func (r *remembered[T]) of(p pairing, compute func() T) T {
 	finished := p.base.finished() + p.row.finished()
 	known, ok := (*r)[p]

@@ -52,7 +52,8 @@ func FindOtherTable(ctx context.Context, stored *rundir.Mirror, out string, rows
 	return t, nil
 }
 
-// isSpared reports whether Save leaves a file alone. The local copy of such a file in a store must stay, so that Save finds it.
+// isSpared reports whether a file is a user's own table.csv or table.tex, which Save leaves alone. The local copy of such a file
+// in a store must stay, so that Save finds it.
 func isSpared(out, file string) bool {
 	return slices.ContainsFunc(sparedForms, func(ext string) bool { return file == TableFile(out, ext) && isForeign(out, ext) })
 }

@@ -85,6 +85,7 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 		return r, fmt.Errorf("the run in %s %w", out, errNoStep)
 	}
 	if err == nil {
+		// An amendment has the threshold and other settings that the model was given after its checkpoint was written.
 		amendment := rundir.DeliveredAmendment(ctx, stored.Address(out))
 		if stated := r.Recipe.Eval.Threshold; amendment == nil && stated != 0 { // the recipe's threshold also applies to a run without a test
 			amendment = &scoring.Amendment{Threshold: &stated, OfRun: &stated}

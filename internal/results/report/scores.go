@@ -96,6 +96,7 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 func (r Ran) initial() string { return summary.Baseline(r.Recipe, r.result) }
 
 // TestTable is the test scores of the best models of the runs whose evaluations were for validation. It may have no rows.
+// Here and in the other tables, terms has the words for seen and unseen classes, which differ between pages and piped output.
 func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	for _, r := range runs {
 		if test := r.result.TestScores(); test != nil && r.result.Tested.Validated {

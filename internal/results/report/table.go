@@ -97,6 +97,7 @@ func Tabulate(rows []*Row) *Table { return new(Memo).Tabulate(rows) }
 // Tabulate is the function Tabulate, with cached comparisons. The finished runs of the rows must not change between calls.
 func (m *Memo) Tabulate(rows []*Row) *Table {
 	t := &Table{from: rows, DeliveredScoresOf: deliveredImages(rows...)}
+	// scores is the view that chooses which evaluations of a run the figures average, and name is its key in the cache.
 	scores, name := evaluations, "evaluations"
 	evaluated := kinds(rows)
 	mixed := len(evaluated) > 1
@@ -155,6 +156,7 @@ func firstOf(rows []*Row) (first *Row) {
 	return first
 }
 
+// tabulateRow lists the runs of a row, and averages the evaluations that scores chooses from the finished ones.
 func tabulateRow(row *Row, scores view) tableRow {
 	out := tableRow{
 		Name: row.Name, Recipe: row.File, Steps: row.Steps,

@@ -19,7 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// The name of an Amendment's file in the folder of its checkpoint, and the newest format that this version reads.
+// The name of an Amendment's file in the folder of its checkpoint, and the newest format that this version reads. An amendment
+// has the settings that a model was given after its checkpoint was written, such as its threshold for "unknown".
 const (
 	amendmentName   = "amendment.json"
 	amendmentFormat = 1

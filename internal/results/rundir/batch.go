@@ -138,6 +138,7 @@ func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
 	if err := w.saveBest(b.Best); err != nil || b.Checkpoint == nil {
 		return err
 	}
+	// The staging folder keeps only one checkpoint. b.Keep applies to the store.
 	_, err := w.saveCheckpoint(b, 1)
 	return err
 }
@@ -156,7 +157,8 @@ func (w *Writer) saveCheckpoint(b *Batch, keep int) (path string, err error) {
 	return path, w.dropBest(b.supersedes)
 }
 
-// storeModels puts the best model into the output, and then the checkpoint that names it.
+// storeModels puts the best model into the output, and then the checkpoint that names it. In between, keepBest restores that
+// model if it is missing from the output.
 func (w *Writer) storeModels(b *Batch, r *Receipt) (err error) {
 	if err := w.storeBest(b); err != nil {
 		return err

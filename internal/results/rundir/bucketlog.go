@@ -31,6 +31,8 @@ const (
 	shortLogAge = 15 * time.Second
 )
 
+// read implements logFile. It lists and reads the segments before the log, since a compaction deletes them only after it has
+// written the log.
 func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	k := b.store
 	now, err := k.look(logName)
@@ -63,6 +65,8 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	return text, nil
 }
 
+// write implements logFile. The first `stored` lines of all are in the store already. The others become a segment, unless the
+// whole log is replaced.
 func (b *bucketLog) write(all Lines, stored int, whole bool) error {
 	size := b.seen.Size + b.segmentBytes
 	whole = whole || stored == 0 || size <= tinyLog || size <= shortLog && time.Since(b.replaced) >= shortLogAge
@@ -86,6 +90,7 @@ func (b *bucketLog) replace(text []byte) error {
 	k := b.store
 	b.known = false
 	b.replaced = time.Now()
+	// The upload may arrive late, and then overwrite a longer log; see repairLog.
 	k.mayHaveCut.Store(true)
 	err := k.WriteIf(k.storing, logName, text, b.seen.Version)
 	if errors.Is(err, bucket.ErrChanged) {

@@ -124,6 +124,7 @@ func Take(out, name string) (string, error) {
 		if err := Make(out); err != nil {
 			return out, err
 		}
+		// Creating the coordinator's folder is the reservation: only one process succeeds, and the folder is no longer free.
 		if err := os.Mkdir(Coordinator(out), 0o777); !errors.Is(err, fs.ErrExist) {
 			return out, err
 		}

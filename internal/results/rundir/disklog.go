@@ -55,6 +55,7 @@ func (d *diskLog) isSeen(path string) bool {
 	return os.SameFile(now, d.seen) && now.Size() == d.seen.Size()
 }
 
+// read implements logFile. It returns nil if the file is still as this writer last saw it.
 func (d *diskLog) read(bool) (text *logText, err error) {
 	if d.known && d.seen != nil && d.isSeen(d.path) {
 		return nil, nil
@@ -80,6 +81,8 @@ func (d *diskLog) read(bool) (text *logText, err error) {
 	return text, err
 }
 
+// write implements logFile. The first `stored` lines of all are in the file already; 0 for a file that is not empty means that
+// it has to be rewritten. The other lines are appended only if this writer has created the file, and there are no segments.
 func (d *diskLog) write(all Lines, stored int, _ bool) (err error) {
 	inPlace := d.seen != nil && len(d.segments) == 0 && (stored > 0 || d.seen.Size() == 0)
 	switch {

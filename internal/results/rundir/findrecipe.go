@@ -55,6 +55,7 @@ func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 func parseResolved(text []byte) *recipe.Recipe {
 	resolved := false
 	note := func(_ *recipe.Recipe, given func(string) bool) (recipe.Completion, error) {
+		// These three keys stand for all: a run always writes them, and a user's own recipe is unlikely to state every one.
 		resolved = given("optimizer.eps") && given("data.synth.seed") && given("engine.threads")
 		return recipe.Completion{}, nil
 	}

@@ -58,10 +58,12 @@ var errChanged = errors.New("another worker has written it meanwhile")
 // writeTries bounds how often a write is repeated because another writer was faster.
 const writeTries = 5
 
-// journal merges lines into a logFile. One goroutine at a time calls write.
+// journal merges lines into a logFile. One goroutine at a time calls write. A line's position is twice its step, plus one for
+// an evaluation. Its values are its loss and learning rate, or its scores.
 type journal struct {
-	file   logFile
-	name   string
+	file logFile
+	name string
+	// behind reports whether the output has a later checkpoint than a step.
 	behind func(run.Step) (bool, error)
 
 	stored  atomic.Pointer[Lines] // the lines as last read or written; nil before that
@@ -89,16 +91,21 @@ func (j *journal) mergeUntilStored(p Progress, whole bool) (err error) {
 	return nil
 }
 
+// merge is one attempt to merge the lines of p into the stored log, by the rules at the top of this file.
 func (j *journal) merge(p Progress, whole bool) error {
 	stored, err := j.refresh(whole)
 	if err != nil {
 		return err
 	}
+	// unmerged is the writer's lines since its last merge. Of these, news are missing from the stored log or differ there, and
+	// skipped are stored evaluations that the writer has passed without evaluating. all becomes the new log, whose first
+	// `unchanged` lines are stored already.
 	unmerged := p.Lines.since(j.merged)
 	news, conflicts := stored.lacking(unmerged)
 	skipped := stored.skippedBy(unmerged)
 	all, unchanged := stored, len(stored)
 	switch {
+	// The stored log has a lost history, or lines after the run's end.
 	case conflicts || len(skipped) > 0 || p.Final && len(stored.UpTo(p.Step)) < len(stored):
 		behind, err := j.behind(p.Step)
 		if behind || err != nil {
@@ -108,6 +115,7 @@ func (j *journal) merge(p Progress, whole bool) error {
 		all = stored[:stored.from(last+1)].With(news)
 		all = slices.DeleteFunc(all, func(l line) bool { return slices.Contains(skipped, l.position) })
 		unchanged = 0
+	// The new lines belong among the stored ones, so the log is rewritten.
 	case len(news) > 0 && stored.from(news[0].position) < len(stored):
 		all = stored.With(news)
 		unchanged = 0

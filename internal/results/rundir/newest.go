@@ -18,7 +18,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// The files of a checkpoint that a best model lacks.
+// The files of a checkpoint that a best model lacks: the optimiser's state, and the hashes of the run's images.
 const (
 	OptimizerFile = "optimizer"
 	ImagesFile    = "images"

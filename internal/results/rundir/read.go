@@ -79,6 +79,8 @@ func eachRecord(out string, do func(*scoring.StepRecord)) error {
 	if err := cmp.Or(unread, invalid); err != nil {
 		return fmt.Errorf("worker: step log: %w", err)
 	}
+	// passSegments hands on the segments' lines that come before a position, so that all records are in order. It drops a
+	// segment's line at that position, since the log's line wins.
 	passSegments := func(before int64) {
 		for ; len(segments) > 0 && segments[0].position <= before; segments = segments[1:] {
 			if segments[0].position < before {

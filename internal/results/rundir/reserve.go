@@ -29,9 +29,12 @@ func (w *Writer) Reserve(ctx context.Context, step int64) (first bool, release f
 		}
 	}
 	if err := os.Mkdir(path(step), 0o777); err != nil {
+		// After any other error than an existing reservation, this worker tries to write the checkpoint.
 		return !errors.Is(err, fs.ErrExist), func() {}
 	}
-	written, _ := checkpoint.After(Checkpoints(w.out), step-1) // a checkpoint that cannot be read does not count
+	// An earlier holder may have written the checkpoint already, and released its reservation. A checkpoint that cannot be read
+	// does not count.
+	written, _ := checkpoint.After(Checkpoints(w.out), step-1)
 	return written == "", func() { _ = os.Remove(path(step)) }
 }
 

@@ -4,7 +4,13 @@
 //
 // Workers write through a Writer. Commands only read, and download the files with a Mirror if they are in a store.
 //
-// The step log, or journal, has a line of JSON for each training step and each evaluation.
+// The step log, or journal, has a line of JSON for each training step and each evaluation. In an object store, its newest lines
+// may lie in segments, which are small objects beside it.
+//
+// The best model is the network of the best evaluation so far, without the optimiser's state. A batch is what a worker stores of
+// its state at one time. A writer is behind if the folder has a later checkpoint than its state. The twin of a run is the same
+// recipe without mixup, and its refit trains the selected model again with the held-out images; each is a run in a subfolder.
+// A claim is a lease by which a run keeps others out of its folder (package claim).
 //
 // A Writer appends log lines and stores batches in the background, by rules that are safe for any number of writers. Whatever another node
 // writes is read through disk.Fresh, which bypasses the caches of an NFS client. Readers ignore unknown keys, so a new key changes no file's version.

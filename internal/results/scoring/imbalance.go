@@ -18,6 +18,7 @@ func Imbalance(m *retrieval.Metrics, queries string) string {
 	}
 	mean := fmt.Sprintf("the mean over classes of Recall@1 is %.1f", 100*m.MacroRecall)
 	switch {
+	// One class has more than half of the queries, and more than one and a half times an equal share.
 	case m.LargestClass > max(0.5, 1.5/float64(m.Classes)):
 		return fmt.Sprintf("one class has %.0f %% of the %s; %s", 100*m.LargestClass, queries, mean)
 	case len(m.Recall) > 0 && m.Recall[0].K == 1 && math.Abs(m.Recall[0].Value-m.MacroRecall) >= clearDifference:

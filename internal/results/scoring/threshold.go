@@ -62,7 +62,8 @@ const (
 	CalibratedOnTest   = "calibrated_on_test"
 )
 
-// CalibratedThreshold returns the threshold that a run has calibrated for its best model, or nil.
+// CalibratedThreshold returns the threshold that a run has calibrated for its best model, or nil. That is validation's threshold,
+// unless the test has refuted it; then it is the one calibrated on the test images, if there is one.
 func CalibratedThreshold(r *Result) *float64 {
 	refuted := r.Tested != nil && r.Tested.Refuted != nil
 	switch {
@@ -88,7 +89,10 @@ func Amended(r *Result, a *Amendment) *Result {
 	return &amended
 }
 
+// amend replaces the tested threshold by that of an amendment, the settings that the model was given after its checkpoint. a may
+// be nil. The new threshold gets the rates of its calibration, or those that the test has measured for the same value, or none.
 func (t *Tested) amend(a *Amendment) {
+	// Earlier releases recorded no rule, and took the nearest image.
 	tested := cmp.Or(t.Prediction, "nearest")
 	if t.Threshold != nil {
 		t.source = &ThresholdSource{From: FromTraining, Prediction: tested}

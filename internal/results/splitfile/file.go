@@ -1,4 +1,10 @@
 // Package splitfile is the format of split.json, in which a run stores how it has read and divided its dataset.
+//
+// The index of a dataset is its listing of paths, labels and columns. The pool is all its labelled images, those of its training
+// split first. A group is related images, such as the frames of a video, which stay on one side of a split. A fold divides images
+// into training images, queries and a gallery. A split is given if the dataset has it, and drawn if the run makes it. A catalogue
+// is a dataset with few labelled images of each class, and unlabelled ones whose labels the run guesses. A head search fits
+// several heads on cached features. The refit trains the selected model again with the held-out images.
 package splitfile
 
 import (
@@ -25,10 +31,13 @@ type File struct {
 	DrawnBy   string   `json:"drawn_by"`
 	FirstHalf int      `json:"first_half"` // FirstHalf counts the images of dataset.Set.Train.
 	Reading   *Reading `json:"reading,omitempty"`
+	// Grouped describes which related images were grouped, and Ungrouped which could not be.
 	Grouped   []string `json:"grouped,omitempty"`
 	Ungrouped []string `json:"ungrouped,omitempty"`
-	Settled   bool     `json:"settled,omitempty"`
-	Inherited bool     `json:"inherited,omitempty"`
+	// Settled says that near-duplicates no longer change the groups.
+	Settled bool `json:"settled,omitempty"`
+	// Inherited says that the split comes from the run from which this one has started.
+	Inherited bool `json:"inherited,omitempty"`
 	// ByIndex says that the split was decided without reading the files. The images' content hashes were added during the run, if
 	// at all.
 	ByIndex bool `json:"by_index,omitempty"`
@@ -96,7 +105,8 @@ type Image struct {
 	Identity
 	Role  string `json:"split"`
 	Group int32  `json:"group"` // Group is the index of the first image that is related to this one.
-	Sum   uint64 `json:"sum,omitempty"`
+	// Sum is the content hash of the image's file; 0 if it is unknown.
+	Sum uint64 `json:"sum,omitempty"`
 
 	// These fields are copied from dataset.Image.
 	DeclaredGroup int `json:"declared_group,omitempty"`

@@ -2,14 +2,21 @@ package splitfile
 
 // Folds has everything that a run has decided about its split, beyond its images and groups. The fields mirror split.Plan.
 type Folds struct {
-	Protocol      string `json:"protocol"`
-	Given         bool   `json:"given,omitempty"`
-	OwnValidation bool   `json:"own_validation,omitempty"`
-	Folded        bool   `json:"folded,omitempty"`
-	Bare          bool   `json:"bare,omitempty"`
-	IgnoresGroups bool   `json:"ignores_declared_groups,omitempty"`
-	IgnoresCopies bool   `json:"ignores_identical_files,omitempty"`
-	Division      string `json:"division"`
+	// Protocol says whether the queries are of known classes, of new ones, or of both.
+	Protocol string `json:"protocol"`
+	// Given says that Test is a split of the dataset, and OwnValidation that the dataset has a validation split too.
+	Given         bool `json:"given,omitempty"`
+	OwnValidation bool `json:"own_validation,omitempty"`
+	// Folded says that the run validates on its folds, and not on whole classes or the test split.
+	Folded bool `json:"folded,omitempty"`
+	// Bare says that nearly all classes of a catalogue have a single labelled image.
+	Bare bool `json:"bare,omitempty"`
+	// IgnoresGroups says that the dataset declares groups which the run does not use.
+	IgnoresGroups bool `json:"ignores_declared_groups,omitempty"`
+	// IgnoresCopies says that identical files are left out of the scores of the given splits.
+	IgnoresCopies bool `json:"ignores_identical_files,omitempty"`
+	// Division says which images the workers get: the dataset as it is, without some validation classes, or a fold.
+	Division string `json:"division"`
 
 	// GroupsBesideCameras says that the group of an image hides matches even if the image has a camera.
 	GroupsBesideCameras bool `json:"groups_beside_cameras,omitempty"`
@@ -20,22 +27,30 @@ type Folds struct {
 
 	Test       Fold   `json:"test"`
 	Validation []Fold `json:"validation,omitempty"`
-	OpenSet    []Fold `json:"open_set,omitempty"`
-	Final      Places `json:"final"`
-	Featured   Places `json:"featured,omitempty"`
-	Fitted     Places `json:"fitted,omitempty"`
+	// OpenSet has folds with both known and new classes, on which the threshold for "unknown" is calibrated.
+	OpenSet []Fold `json:"open_set,omitempty"`
+	// Final has the images on which the delivered model is trained.
+	Final Places `json:"final"`
+	// Featured has the images whose features a head search computes, and is empty for all. Fitted has those among them on which
+	// the head is fitted.
+	Featured Places `json:"featured,omitempty"`
+	Fitted   Places `json:"fitted,omitempty"`
 }
 
 // Fold is the stored form of a split.Fold.
 type Fold struct {
-	Train        Places `json:"train"`
-	Queries      Places `json:"queries"`
-	Gallery      Places `json:"gallery"`
-	Known        int    `json:"known,omitempty"`
-	Copied       int    `json:"copied,omitempty"`
-	Given        bool   `json:"given,omitempty"`
-	Limited      bool   `json:"limited,omitempty"`
-	WholeGallery int    `json:"whole_gallery,omitempty"`
+	Train   Places `json:"train"`
+	Queries Places `json:"queries"`
+	Gallery Places `json:"gallery"`
+	// Known is the number of queries, at the start, whose classes Train has.
+	Known int `json:"known,omitempty"`
+	// Copied is the number of a given split's queries that are left out, since they have an identical training file.
+	Copied int  `json:"copied,omitempty"`
+	Given  bool `json:"given,omitempty"`
+	// Limited says that eval.held_out has lowered the number of queries.
+	Limited bool `json:"limited,omitempty"`
+	// WholeGallery is the number of images from which Gallery was sampled; 0 if it is no sample.
+	WholeGallery int `json:"whole_gallery,omitempty"`
 }
 
 // Places is a list of indices into File.Images, in run-length encoding. Each run of consecutive indices is two numbers: its

@@ -85,6 +85,8 @@ func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split)
 }
 
 // restrict returns a dataset without the images that were added after the run began, or nil if the rest is not the stored dataset.
+// It does so only for a dataset that has no splits of its own (Halved) and is not packed. The first FirstHalf stored images
+// become its Train, and the others its Test.
 func (f *File) restrict(set *dataset.Set) *dataset.Set {
 	if _, packed := set.Packed(); packed || !set.Halved || f.FirstHalf < 0 || f.FirstHalf >= len(f.Images) {
 		return nil

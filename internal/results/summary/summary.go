@@ -1,6 +1,10 @@
 // Package summary summarises a run: its data, its scores before and after training, and what needs attention. The terminal, the
 // report, the dashboard and --json all show this one summary. It is derived from the run's folder, of any release, and is never
 // stored.
+//
+// The delivered model is the one that other commands take from the run. A head search fits several heads on cached features, and
+// chooses one by validation. The twin of a run is the same recipe without mixup. A refit trains the selected model again with the
+// held-out images. A catalogue is a dataset with few labelled images of each class, and unlabelled ones whose labels are guessed.
 package summary
 
 import (
@@ -116,6 +120,7 @@ func backbone(r *recipe.Recipe) string {
 
 // Baseline names the model of step 0.
 func Baseline(r *recipe.Recipe, result *scoring.Result) string {
+	// Only an initial evaluation that stands for the model of an earlier run has a Margin.
 	switch first := result.Untrained; {
 	case first != nil && first.Margin > 0:
 		return "earlier run"

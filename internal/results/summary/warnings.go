@@ -63,6 +63,7 @@ func (s Source) noGain() Warning {
 	case !s.Result.Selects(s.Recipe):
 		return warn("no_gain", "The last checkpoint is no better than the initial model.",
 			"Try another learning rate, or let validation select the checkpoint: "+scoring.ValidationSetting)
+	// Only an initial evaluation that stands for the model of an earlier run has a Margin.
 	case e.Margin > 0:
 		return warn("no_gain", "No checkpoint clearly beat the earlier run, whose model has not seen any images added since.",
 			"Add those to its index, or train for more steps.")
@@ -105,6 +106,7 @@ func (s Source) testWarnings() (all []Warning) {
 	}
 	all = append(all, s.validationGap()...)
 	all = append(all, t.Advice...)
+	// Earlier releases stored the test's warnings only as clauses, without codes or remedies.
 	if len(t.Advice) == 0 {
 		for _, clause := range t.Warnings {
 			all = append(all, Warning{Text: usertext.Sentence(clause)})

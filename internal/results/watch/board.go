@@ -83,6 +83,7 @@ func (b *Board) Private() (_ http.Handler, path string) {
 func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
+	// The answer to a hidden tab is delayed, since such a tab asks again at once.
 	hold(r)
 	ended, report := b.ending.visit(r)
 	if report != nil {
@@ -145,6 +146,7 @@ func (b *Board) ask(ctx context.Context) map[*api.Client]api.Status {
 	return known
 }
 
+// page builds the dashboard from the board's runs and from known, the status of each group that has answered.
 func (b *Board) page(known map[*api.Client]api.Status) *Page {
 	b.mu.Lock()
 	defer b.mu.Unlock()

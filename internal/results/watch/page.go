@@ -196,7 +196,7 @@ func (r *Run) Step() int64 {
 	return step
 }
 
-// Heads reports whether the worst queries begin at a row.
+// Heads reports whether a row is the first of the sample's worst queries.
 func (s Sample) Heads(row int) bool { return s.Rows[row].Worst && (row == 0 || !s.Rows[row-1].Worst) }
 
 // Picture returns the style that makes a sample's sheet the background of the tiles below an element.

@@ -16,6 +16,8 @@ func (f *Follower) apply(ctx context.Context, manifests string, jobs []*Job) err
 	if !errors.As(err, &said) {
 		return err
 	}
+	// Kubernetes refuses to change the pods of an existing Job. immutable finds the names of the Jobs that it has refused for that reason.
+	// Those may differ only by what Kueue has added, so they are scaled instead. Any other error is final.
 	found := immutable.FindAllStringSubmatch(string(said), -1)
 	if len(found) == 0 || strings.Count(string(said), "Error from server") > len(found) {
 		return fmt.Errorf("the Jobs could not be made: %w", withAutopilotRemedy(err))

@@ -32,6 +32,7 @@ func (o *Order) Folders(ctx context.Context) (folders []string) {
 	return folders
 }
 
+// grid returns the sweep that the order describes. The sweep's stored recipes come from Begun, since their folders may be out of reach.
 func (o *Order) grid(q job.Request) sweep.Grid {
 	grid := sweep.Grid{Request: q, Seeds: max(1, o.Seeds), Values: o.Grid, Devices: max(1, o.Workers) * max(1, o.GPUs)}
 	grid.OutOfJobs = o.Out
@@ -119,6 +120,7 @@ func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
 	o.learn(s.recipesOfJobs(ctx, folders))
 	switch {
 	case s.DryRun: // Only a pod could read a claim.
+	// The output is on this machine, but runs that have not been fetched are still on the claim.
 	case s.fetches:
 		o.learn(o.FindRecipes(ctx, o.unknown(folders)))
 		return s.findOnClaim(ctx, folders)

@@ -103,6 +103,7 @@ func (s *Submission) followBookmark(ctx context.Context) (context.Context, error
 
 // saveBookmark records the objects that the command is about to make.
 func (s *Submission) saveBookmark(ctx context.Context) {
+	// The bookmark also has the objects that do not exist yet.
 	b := bookmark{pinned(ctx), s.Namespace, s.objects(true)}
 	if b.Context == "" || len(b.Objects) == 0 {
 		return

@@ -45,6 +45,7 @@ func (s *Submission) addClaim(ctx context.Context) error {
 		return fmt.Errorf("%s is where pods have the files of this machine; give each --volume another path", ownMount)
 	}
 	s.volumeOf(ownMount).OneNode = s.StorageClass == ""
+	// The claim has no files of other users, so Kubernetes may give it to the pods' group.
 	s.Unused = true
 	if !s.configured {
 		return nil
@@ -132,6 +133,7 @@ func (s *Submission) sizeFor(bytes int64) string {
 			bytes += 2 * r.Needs.Disk
 		}
 	}
+	// The claim gets a quarter more, and a further GiB.
 	return fmt.Sprint(gib(bytes*5/4)+1, "Gi")
 }
 

@@ -45,6 +45,7 @@ func (f *Follower) progress(ctx context.Context, job *Job, started time.Time) jo
 		return jobState{text: "workers run, but no coordinator answers" + f.unready(ctx)}
 	}
 	run := job.Run
+	// If a run with another output folder had the name, the workers have added a hash of their own folder to it.
 	other := runspec.OtherName(run, vfs.Abs(job.Out))
 	if slices.ContainsFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == other }) {
 		run = other
@@ -56,6 +57,8 @@ func (f *Follower) progress(ctx context.Context, job *Job, started time.Time) jo
 
 // stateOfRun finds the state of a run, or of its refit, in the coordinators' list. name is the name of the run's Job.
 func stateOfRun(runs []api.RunStatus, name, run string, started time.Time) jobState {
+	// A refit is the second run that trains the model again with the held-out images. Its name begins with at most 48 characters of its
+	// run's name. Once the run has finished, the state is that of the refit.
 	stage, refit, of := "training", fmt.Sprintf("%.48s-refit-", run), run
 	ours := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, name+"-") }
 	ended := slices.ContainsFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == of && r.Phase == api.Finished })

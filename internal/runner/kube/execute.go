@@ -45,6 +45,7 @@ func (s *Submission) sayRemedy(ctx context.Context, failure string) {
 
 // train copies the inputs unless all Jobs exist already, applies the Jobs, and follows them to their end.
 func (s *Submission) train(ctx context.Context, out io.Writer) error {
+	// renew deletes the Jobs that have ended but must run again. attached says that all Jobs exist, so they only have to be followed.
 	attached, err := s.renew(ctx)
 	if err != nil {
 		return err

@@ -17,11 +17,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// collect fetches the runs that are complete from the command's own claim.
+// collect fetches the runs that are complete from the command's own claim. On success, its temporary pod stays as s.fetcher, with which
+// the claim is emptied later.
 func (s *Submission) collect(ctx context.Context) error {
 	if s.claim == "" {
 		return nil
 	}
+	// Commands on this machine that use the same claim take turns.
 	end, err := s.takeTurn(ctx, s.key())
 	if err != nil {
 		return err
@@ -113,6 +115,8 @@ func stagingOf(to string) string {
 // fetch copies a folder of runs to this machine, where it appears when it is complete, and returns the folders of the runs in it.
 func (t *Temporary) fetch(ctx context.Context, m move) ([]string, error) {
 	staging := stagingOf(m.to)
+	// The files arrive in partial, where an interrupted copy continues. They are then rewritten for this machine's paths, get their
+	// reports as ready, and are renamed to the run's folder in one step.
 	partial, ready := filepath.Join(staging, "partial"), filepath.Join(staging, "ready")
 	if err := rundir.Make(staging); err != nil {
 		return nil, err

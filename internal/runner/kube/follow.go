@@ -25,10 +25,11 @@ type Follower struct {
 	// Live, if not nil, receives the routine states instead of Out. Each text replaces the previous one; the last is empty.
 	Live func(text string)
 
-	last      map[string]string // the last reported state of each Job, by its name
-	figures   map[string]string // the last written training figures of each Job
-	saidAt    map[string]time.Time
-	noted     map[string]bool // the lines that once has already written
+	last    map[string]string // the last reported state of each Job, by its name
+	figures map[string]string // the last written training figures of each Job
+	saidAt  map[string]time.Time
+	noted   map[string]bool // the lines that once has already written
+	// For each self-contained Job, logStates has what its logs have shown, and rolls has which of its pods have joined the run.
 	logStates map[*Job]logState
 	rolls     map[*Job]*roll
 

@@ -36,6 +36,7 @@ func least(first string, others ...string) string {
 	return first
 }
 
+// manifest returns the temporary pod as JSON. It is derived from the pod template of a worker, so it has the same volumes and patch.
 func (t *Temporary) manifest() (string, error) {
 	text, err := t.job.manifest()
 	var job struct{ Spec struct{ Template fields } }
@@ -61,6 +62,7 @@ func (t *Temporary) manifest() (string, error) {
 // idle makes the container sleep, and sets its requests equal to its limits. A patch of the workers' resources can only lower them.
 func (t *Temporary) idle(container fields) {
 	container["command"] = []string{"sleep", "6h"}
+	// A pod that only makes its claim get a volume has nothing to wait for.
 	if t.visit.Binds {
 		container["command"] = []string{"sleep", "0"}
 	}
@@ -71,6 +73,7 @@ func (t *Temporary) idle(container fields) {
 	for name, text := range map[string]string{"cpu": t.job.CPU, "memory": t.job.Memory} {
 		own[name] = least(text, fmt.Sprint(requests[name]), fmt.Sprint(limits[name]))
 	}
+	// The pod takes no GPU. The names of GPUs and other extended resources have a slash, as in nvidia.com/gpu.
 	if t.job.Idle {
 		device := func(name string, _ any) bool { return strings.Contains(name, "/") }
 		maps.DeleteFunc(requests, device)

@@ -50,6 +50,7 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 	if err != nil {
 		return r, err
 	}
+	// Each local input is recorded in s.inputs, to be copied later. A dataset becomes a pack, which stores its images in large files.
 	if s.localData(r) {
 		if r.Unreadable != "" {
 			return r, errors.New(r.Unreadable)

@@ -53,6 +53,7 @@ func (s *Submission) chooseKind(ctx context.Context, local bool) error {
 		s.usePlane(s.reasonForPlane())
 	case obstacle == nil:
 		s.useOwnCoordinator()
+	// The Jobs cannot be self-contained, and the control plane is refused, is missing, or cannot use the files of this machine.
 	case s.ControlPlane == WithoutPlane || local || s.Wait && s.plane == absent:
 		return obstacle
 	default: // the manifests may be for a control plane that is installed later

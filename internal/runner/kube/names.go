@@ -39,6 +39,7 @@ func (j *Job) name(existing []object) {
 	}
 	j.Name = j.Run
 	switch {
+	// Additional Jobs (--more) join the same run, so they need names of their own.
 	case j.More == "":
 	case j.Run == jobName(j.ID):
 		j.Name = jobName(j.ID + "-" + j.More)
@@ -84,6 +85,7 @@ func (s *Submission) compareJobs(ctx context.Context) (attached bool, stale []st
 		case ended && (failure != "" || !same):
 			stale = append(stale, j.Name)
 		case ended:
+			// A complete Job keeps its number of workers, so that applying it again changes nothing.
 			j.Workers = old.Spec.Completions
 		case !same:
 			if why := s.hindrance(old, j); why != "" {

@@ -19,6 +19,7 @@ const (
 	absent
 )
 
+// controlPlane looks for the coordinators' StatefulSet in a namespace. The result is unknown if kubectl fails.
 func controlPlane(ctx context.Context, namespace string) presence {
 	names, err := query(ctx, namespace, "get", "statefulsets", "-l", "app.kubernetes.io/name=metrix,app.kubernetes.io/component=coordinator", "-o", "name")
 	switch {

@@ -18,6 +18,7 @@ import (
 
 // Order is what metrix job is asked to train. It can be sent to a pod as JSON.
 type Order struct {
+	// Paths has the arguments, which name recipes or images. Set and Grid have the values of --set and --grid.
 	Paths, Set, Grid     []string
 	Data, From, Out      string
 	Workers, Seeds, GPUs int

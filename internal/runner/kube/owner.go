@@ -71,6 +71,7 @@ func (p Permissions) allows(u User) bool {
 
 // writeTo decides how pods get to write to the output folder.
 func (p *Pods) writeTo(out Permissions) error {
+	// Unused lets the pods have an fsGroup: it has been applied before, or the volume is empty and root's, and they could not write otherwise.
 	p.Unused = out.Given || out.Empty && out.Owner.UID == 0 && !out.allows(p.User())
 	switch {
 	case !p.choosesUser(), out.allows(p.User()), out.Empty && p.Unused:
@@ -87,6 +88,7 @@ func (p *Pods) writeTo(out Permissions) error {
 
 // readFrom decides as which user a pod reads a folder.
 func (p *Pods) readFrom(folder Permissions) error {
+	// The pod takes the owner's identity only if others may not read and enter the folder.
 	if p.choosesUser() && folder.Owner.UID != 0 && folder.Owner.UID != imageUser && folder.Mode&0o005 != 0o005 {
 		p.Owner = &folder.Owner
 		p.Events.Noticef("the pod runs as user %d and group %d, who own %s.", folder.Owner.UID, folder.Owner.GID, folder.Folder)

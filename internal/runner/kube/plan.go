@@ -23,6 +23,7 @@ import (
 
 // Planned is a run whose recipe has been completed for its data.
 type Planned struct {
+	// Recipe is the text that the pods get.
 	ID, Title, Recipe     string
 	Data, Pretrained, Out string
 	Folder                string // Out, below the folder of all runs
@@ -63,6 +64,7 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 	q = o.request(q)
 	defer q.Datasets.Close()
 	o.learn(o.FindRecipes(ctx, o.unknown(o.Folders(ctx))))
+	// older has each run's recipe as it would be on GPUs without bf16. It shows whether the precision can be left to the pods.
 	older, err := o.withoutBF16(ctx, q)
 	if err != nil {
 		return nil, err
@@ -245,6 +247,7 @@ func packBytes(ctx context.Context, data string) (int64, error) {
 	if !errors.Is(missing, fs.ErrNotExist) {
 		return o.Size, missing
 	}
+	// A pack that was written in parts has no images.pack, and lists the parts' sizes in pack.json.
 	var inParts struct{ Parts []int64 }
 	about, err := f.ReadSmall(ctx, "pack.json")
 	if err != nil || json.Unmarshal(about, &inParts) != nil || inParts.Parts == nil {

@@ -57,6 +57,7 @@ func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState
 		}
 	}
 	text := s.stage
+	// joined counts the pods that take part in the run, and is 0 if that is not known.
 	joined := f.joined(ctx, job, pods)
 	switch {
 	case s.stage == "":

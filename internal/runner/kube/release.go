@@ -29,6 +29,7 @@ func (s *Submission) failed() bool {
 	return slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure != "" })
 }
 
+// releaseClaim deletes this command's ended Jobs on its own claim, and then the claim, unless other Jobs or unfetched runs need it.
 func (s *Submission) releaseClaim(ctx context.Context) error {
 	end, err := s.takeTurn(ctx, s.key())
 	if err != nil {
@@ -64,6 +65,7 @@ func (s *Submission) releaseClaim(ctx context.Context) error {
 	if !s.claimed {
 		return nil
 	}
+	// A stored run needs the claim if it is unfinished, or if this machine has no copy with the same parameter hash.
 	needed := len(others) > 0
 	for name, run := range s.stored {
 		needed = needed || run.Hash == "" || run.Hash != finishedHash(path.Join(s.Order.Out, name))
@@ -79,6 +81,7 @@ func (s *Submission) releaseClaim(ctx context.Context) error {
 	return s.removeClaim(ctx)
 }
 
+// dismissFetcher deletes the temporary pod that has fetched the runs, which would block the deletion of the claim.
 func (s *Submission) dismissFetcher(ctx context.Context) {
 	if s.fetcher != nil {
 		s.fetcher.delete(ctx)

@@ -28,13 +28,15 @@ func amount(text string) float64 {
 	return n * map[string]float64{"": 1, "m": 1e-3, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40}[m[2]]
 }
 
-// withMargin is the memory of a pod whose worker needs an estimated number of bytes.
+// withMargin is the memory of a pod whose worker needs an estimated number of bytes: a quarter and 512 MiB more, and the GPUs' allowance.
 func (j *Job) withMargin(bytes int64) string {
 	return fmt.Sprint(max(leastMemoryGiB, gib(bytes*5/4+1<<29))+gpuRuntimeGiB*j.GPUs, "Gi")
 }
 
 // size decides the resources that no flag gives. They do not depend on the number of workers, since the pods of a Job cannot change.
 func (j *Job) size() error {
+	// The memory of a worker is Alone while it has the whole batch, Share once all workers have joined, and Sized with as many GPUs as
+	// the batch was sized for.
 	needs := j.Needs
 	enough := j.withMargin(needs.Alone)
 	if j.Memory == "" && needs.Sized > 0 && j.withMargin(needs.Sized) != enough { // a worker has the whole batch only until others join
@@ -63,6 +65,7 @@ func (j *Job) size() error {
 		j.Events.Fieldf("precision", "bf16 if the first pod's processor has avx512_bf16 and no AMX, and otherwise f32")
 	}
 
+	// The disk holds the images that are cached from an object store (pack), and what the run writes (rest).
 	pack, rest := gib(j.Pack), gib(needs.Disk)
 	j.DiskGiB = 2
 	if bucket.Is(j.Data) {

@@ -15,6 +15,7 @@ import (
 
 // A pod of a self-contained Job can run without having joined the leader, and its log says nothing of that for ten minutes. So the
 // Follower makes roll calls: it runs metrix status in one pod, which either lists who has joined or says that it cannot reach the leader.
+// A look is one of the Follower's polls of the cluster.
 const (
 	looksPerCall     = 1 // looks between two roll calls while a pod is missing
 	looksPerFullCall = 5 // looks between two roll calls while no pod is missing

@@ -90,6 +90,7 @@ func (s *stderr) show() {
 }
 
 // end returns the standard error of a finished call. It omits kubectl's log if there is other text, since the log only repeats the error.
+// signedIn says that the call has succeeded with the user's credentials.
 func (s *stderr) end(signedIn bool) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

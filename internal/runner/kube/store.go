@@ -26,9 +26,10 @@ func (r Planned) usesSmallStore() bool {
 	return slices.ContainsFunc([]string{r.Data, r.Pretrained, r.Out}, InSmallStore)
 }
 
-// useSmallStore gives the pods the small store, if they need it. The credentials file and the region in the Secret storage are then
-// assumed to be for another store, and the pods get the small store's key instead (SmallKey). The exceptions are that this Secret or this
-// machine also names an endpoint, or that the Secret has the key with which the small store starts.
+// useSmallStore gives the pods the small store, if they need it. The Secret storage is where the user keeps the pods' settings for object
+// stores. Its credentials file and its region are then assumed to be for another store, and the pods get the small store's key instead
+// (SmallKey). The exceptions are that this Secret or this machine also names an endpoint, or that the Secret has the key with which the
+// small store starts.
 func (j *Job) useSmallStore(ctx context.Context, needed bool) {
 	j.Small = needed
 	j.SmallKey = needed && !bucket.HasEndpoint(ctx)

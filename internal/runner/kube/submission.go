@@ -36,14 +36,17 @@ type Submission struct {
 	fetches    bool // the output is a folder of this machine
 	configured bool // kubectl knows a cluster
 	named      bool // the user has chosen the namespace
-	plane      presence
-	existing   []object // the Jobs of the namespace
-	all        []*Job   // Jobs, plus the Jobs of runs that have already finished
-	pods       int      // number of pods of all runs together
+	// plane says whether the namespace has the control plane.
+	plane    presence
+	existing []object // the Jobs of the namespace
+	all      []*Job   // Jobs, plus the Jobs of runs that have already finished
+	pods     int      // number of pods of all runs together
 
-	readsVolumes  bool // a temporary pod reads the volumes before the Jobs are made
-	plannedInPod  bool
-	lent          []hub.Name // the models that the pod could not download
+	readsVolumes bool // a temporary pod reads the volumes before the Jobs are made
+	// plannedInPod says that a temporary pod completes the recipes, since it can read the volumes.
+	plannedInPod bool
+	lent         []hub.Name // the models that the pod could not download
+	// inputs are the datasets and models of this machine that must be copied to the cluster.
 	inputs        []*input
 	stored        map[string]Entry // the runs on the command's own claim, after the Jobs have ended
 	fetcher       *Temporary       // the pod that has fetched the runs; Release empties the claim with it, after the summary
@@ -150,7 +153,7 @@ func (s *Submission) planIn(ctx context.Context, pod *Temporary) error {
 	return err
 }
 
-// own returns the runs without their twins.
+// own returns the runs without their twins. A twin is the same run without mixup, which a recipe can ask for as a comparison.
 func (s *Submission) own() []Planned {
 	return slices.DeleteFunc(slices.Clone(s.Runs), func(r Planned) bool { return r.Twin })
 }
@@ -162,6 +165,7 @@ func (s *Submission) runOf(j *Job) *Planned {
 
 // Prepare makes the Jobs of the runs.
 func (s *Submission) Prepare(ctx context.Context) error {
+	// local says that files of this machine are involved: the output, a dataset or a model.
 	local := s.fetches || len(s.lent) > 0 || s.Wait && slices.ContainsFunc(s.Runs, func(r Planned) bool { return s.localData(r) || s.localModel(r) })
 	if err := s.chooseKind(ctx, local); err != nil {
 		return err
@@ -177,7 +181,8 @@ func (s *Submission) Prepare(ctx context.Context) error {
 		s.Events.Noticef("--storage-class has no effect, because this command makes no claim.")
 	}
 	for i, r := range s.Runs {
-		if s.SelfContained && r.Unchecked { // metrix train may continue the run
+		// The recipe of this finished run could not be compared here, so metrix train may continue the run.
+		if s.SelfContained && r.Unchecked {
 			s.Runs[i].Finished = false
 		}
 	}

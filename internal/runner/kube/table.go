@@ -31,6 +31,7 @@ type Row struct {
 	Kept   []string          `json:",omitempty"`
 }
 
+// rowOf returns the Row of one seed's run. It first removes published scores from row that do not apply to the job's dataset.
 func rowOf(j *job.Job, row *report.Row, seed uint64) *Row {
 	sweep.MatchPublished(row, j)
 	r := &Row{
@@ -79,6 +80,7 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 		if p.AnyPrecision {
 			planned.Engine.Precision = r.Recipe.Engine.Precision
 		}
+		// Kept has the keys in which a stored run keeps other values than a new run would have.
 		row.Keep(p.Row.Kept...)
 		row.Keep(job.DifferingKeys(r.Recipe, planned)...) // Only its pods may have seen the stored run.
 		if p.AnyPrecision && r.State == report.Finished {

@@ -30,7 +30,7 @@ type Visit struct {
 	Binds    bool   // the pod only gets its claim bound where a worker could run, and ends at once; no other temporary pod takes GPUs
 }
 
-// temporaryName is the name of the temporary pod for a key; see turn.go.
+// temporaryName is the name of the temporary pod for a key. A key is a hash that a repeated command computes again; see turn.go.
 func temporaryName(key string) string { return "metrix-temporary-" + key }
 
 // temporary describes the pod of a key.
@@ -73,6 +73,7 @@ func (t *Temporary) cannotStart(err error) error {
 // create makes the pod, in place of one that a killed command has left.
 func (t *Temporary) create(ctx context.Context) error {
 	err := t.submit(ctx)
+	// GKE Autopilot refuses a pod that selects GPU nodes without taking a GPU, so the pod goes to other nodes.
 	if t.job.Idle && breaksGPURule(err) {
 		t.offGPUNodes = true
 		err = t.submit(ctx)

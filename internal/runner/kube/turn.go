@@ -16,9 +16,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// A command can be killed at any moment. Its temporary pod and its packs therefore have names that follow from a key, a hash that the
-// repeated command computes too. Commands with the same key take turns, by a file lock that ends with its process. So the command that
-// holds the lock knows that an existing pod or pack of that name was abandoned.
+// A command can be killed at any moment. Its temporary pod and its packs (local datasets, packed for copying) therefore have names that
+// follow from a key, a hash that the repeated command computes too. Commands with the same key take turns, by a file lock that ends
+// with its process. So the command that holds the lock knows that an existing pod or pack of that name was abandoned.
 
 // A folder of packs in the user's cache is named pack-for-KEY-on-HOST.
 const (

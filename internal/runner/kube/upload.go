@@ -40,7 +40,8 @@ func (s *Submission) copyIn(ctx context.Context) error {
 	if err != nil || len(s.inputs) == 0 && s.StorageClass == "" { // a worker must be the first to mount a claim that is not bound yet
 		return err
 	}
-	if !created || !s.fetches { // a run that has begun there leaves out images that were added
+	// A run may have begun on this volume, and would leave out images that were added since. So the summary names no number of images.
+	if !created || !s.fetches {
 		for i := range s.Runs {
 			s.Runs[i].Outline.All = "all"
 		}
@@ -52,6 +53,7 @@ func (s *Submission) copyIn(ctx context.Context) error {
 	return err
 }
 
+// upload packs and copies each input that the volume lacks, through a temporary pod.
 func (s *Submission) upload(ctx context.Context, pod *Temporary) error {
 	if s.claim != "" {
 		if err := s.checkVolume(ctx, pod); err != nil {

@@ -23,6 +23,7 @@ func (p *Pods) Mount(text string) error {
 		return errors.New("write the name of a PersistentVolumeClaim and an absolute path, like datasets:/data")
 	}
 	v := Volume{Claim: m[1], Path: path.Clean(m[2])}
+	// A volume must not hide the container's system folders, nor overlap another volume.
 	if slices.ContainsFunc([]string{"/tmp", "/etc", "/usr", "/bin", "/lib"}, v.Holds) || v.Path == "/" ||
 		slices.ContainsFunc(p.Volumes, func(o Volume) bool { return o.Claim == v.Claim || o.Holds(v.Path) || v.Holds(o.Path) }) {
 		return errors.New("each claim is mounted once, in a folder of its own, such as /data")

@@ -27,7 +27,7 @@ type Runner struct {
 	launch.Settings
 	NATS      string          // URL of a NATS server; empty for an embedded one
 	Cluster   *launch.Cluster // the cluster of the tasks that this process leads; nil to start one
-	Volatile  bool            // see launch.Options
+	Volatile  bool            // keeps the coordinator's state in memory, and not in the output folder
 	InProcess bool            // one worker trains in this process, which is not the metrix command
 	Board     *watch.Board
 	Notes     *rundir.Notes          // are kept in the output folder; may be nil
@@ -47,6 +47,7 @@ type Screen interface {
 // cli.ErrInterrupted.
 func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job.Job, show Screen) (_ []job.Run, err error) {
 	j := *prepared
+	// A finished run needs no engine, so a machine without the run's engine can still show its result.
 	noEngine := devices.Check(j.Recipe)
 	if noEngine != nil && j.Earlier.Result == nil {
 		return nil, noEngine
@@ -67,6 +68,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		show.Send(event.Event{Topic: "output", Prefix: "output      ", Text: j.Out})
 	}
 	cli.Announce("out", j.Out)
+	// A cluster is the job's coordinator with its NATS server. Guard ends ctx if another process takes the claim on the output folder.
 	if o.Cluster == nil {
 		where := launch.Options{NATS: o.NATS, NATSOptions: o.NATSOptions(), Out: j.Out, Stored: j.Stored, Volatile: o.Volatile || o.InProcess}
 		if o.Cluster, err = launch.Start(ctx, where); err != nil {
@@ -108,6 +110,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, unfollow()) }()
+	// onlyAmends says that the job can only give its finished run a threshold or a prediction rule, for which no worker has to start.
 	onlyAmends := j.OnlyAmends(ctx)
 	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (result *scoring.Result, err error) {
 		t := &launch.Run{Settings: o.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
@@ -126,6 +129,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		}
 		show.Send(begins)
 		heading(t, j.ImageSize(), workers, show)
+		// This process has taken over from a lost leader, whose workers still train the run.
 		if o.Cluster.Inherits(r.ID) {
 			show.Send(resumeEvent("the remaining workers go on from the step that they have reached"))
 		} else if err := sayStart(ctx, t, show); err != nil {

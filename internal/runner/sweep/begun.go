@@ -78,6 +78,7 @@ func (o Grid) resolveSeeds(ctx context.Context, path string, point []report.Sett
 	}
 	for i := range runs {
 		r := &runs[i]
+		// A run that has begun keeps its own recipe if the command can continue it. Any other run copies the reference, if there is one.
 		switch {
 		case r.stored != nil && r.refusal == nil:
 		case reference != nil:

@@ -60,6 +60,7 @@ func (o Grid) prepareRow(ctx context.Context, row *report.Row) (*job.Job, error)
 	at := slices.IndexFunc(row.Runs, func(r *report.Run) bool { return job.HasBegun(r.Out) })
 	o.OnlyChecks = at >= 0
 	j, refusal := o.prepareNew(ctx, row)
+	// The new job serves if no run has begun, or if its split is exact. BeforeGrouping marks one that was made without near-duplicates.
 	if at < 0 || refusal == nil && (j.Split == nil || !j.Split.BeforeGrouping) {
 		return j, refusal
 	}

@@ -62,6 +62,7 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 		plans = append(plans, j.Needs)
 	}
 	e.fit = dryrun.FitOnGPUs(plans...)
+	// models has the GPU model of each slot. A row's width is the number of slots that each of its runs takes.
 	models, wide := o.plannedWidths(rows, slots, e.GPUFit != nil)
 	for i, j := range jobs {
 		needsOn := func(width int) Needs {
@@ -96,6 +97,7 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	for i := range e.Rows {
 		e.Rows[i].Runs = e.Rows[i].planned().Runs
 	}
+	// dealt is the timetable of all runs on H100s.
 	dealt := simulateSchedule(runs, models, wide, func(row *report.Row) float64 { return of(row).H100 })
 	e.Total.Runs = len(runs)
 	e.Total.H100 = dealt.end()

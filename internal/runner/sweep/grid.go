@@ -41,8 +41,8 @@ type Grid struct {
 	OutOfJobs string                    // for job.Submit, the address of those folders; Out is then empty
 
 	defaults        []string // overrides that a built-in table gives its new runs; the user's take precedence
-	mayTakeOneShard bool     // see withOneShard
-	keepsF32        bool     // see hasBegunInF32
+	mayTakeOneShard bool     // the recipe is one of the Metrix paper's, whose rows with live batch norm may take one shard; see withOneShard
+	keepsF32        bool     // new runs take f32, because a row has begun in it; see hasBegunInF32
 
 	// RunEvents takes the events of each run as it is prepared, most of which Check has sent to Events already. It may be nil.
 	RunEvents event.Sink
@@ -106,7 +106,8 @@ func (o Grid) rowsOfFiles(ctx context.Context, paths []string, points [][]report
 	return rows, nil
 }
 
-// rowsOf returns the rows of a recipe file.
+// rowsOf returns the rows of a recipe file. ofTable says that a built-in table has named the file. The grid then adds the defaults that
+// fit the recipe to the user's model, and that prepare and batch the images as the recipe's authors did.
 func (o Grid) rowsOf(ctx context.Context, path string, points [][]report.Setting, ofTable bool, stored *rundir.Mirror) (rows []*report.Row, err error) {
 	var ofModel, ofPixels string // warnings about the model and about the pixels
 	if ofTable {

@@ -48,7 +48,8 @@ type span struct {
 // timetable has the runs of a sweep in the order of their start times.
 type timetable []span
 
-// simulateSchedule starts each run as soon as it has its slots, as a schedule does. models has the GPU model of each slot.
+// simulateSchedule starts each run as soon as it has its slots, as a schedule does. models has the GPU model of each slot, and w the
+// number of slots that each row's runs take.
 func simulateSchedule(runs []pending, models []string, w widths, length measure) (t timetable) {
 	busyUntil := make([]float64, len(models))
 	now := 0.0

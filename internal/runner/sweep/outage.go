@@ -51,7 +51,7 @@ type outageWaiter struct {
 	since time.Time // when the outage began, so that the runs of a queue do not each wait for it; zero if there is none
 }
 
-// newPatience keeps the probes that succeed now, for some runs. The probes repeat what Check has said, unless o.Events is nil.
+// newOutageWaiter keeps the probes that succeed now, for some runs. The probes repeat what Check has said, unless o.Events is nil.
 func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundir.Mirror, limit time.Duration) *outageWaiter {
 	p := &outageWaiter{limit: limit, own: map[*report.Row][]probe{}}
 	if len(runs) == 0 {
@@ -112,7 +112,7 @@ func read(ctx context.Context, place string) error {
 	return err
 }
 
-// away returns the error of the first probe that fails for a row, which may be nil. The error of a shared probe is an errOutage.
+// away returns the error of the first probe that fails for a row. row may be nil. The error of a shared probe is an errOutage.
 func (p *outageWaiter) away(ctx context.Context, row *report.Row) error {
 	for _, try := range p.shared {
 		if err := try(ctx); err != nil {
@@ -145,7 +145,8 @@ func (p *outageWaiter) do(ctx context.Context, row *report.Row, try func() error
 		began := time.Now()
 		err := try()
 		if err == nil {
-			if row != nil || pause > firstPause { // handing out a run says nothing of its data
+			// A success ends the outage only if it is a run's, or has followed a wait. Handing out a run says nothing of its data.
+			if row != nil || pause > firstPause {
 				p.reset()
 			}
 			return nil
@@ -211,6 +212,7 @@ func (p *outageWaiter) lasted(cause error) time.Duration {
 	return time.Since(p.since)
 }
 
+// reset ends the outage, so that the next one has the whole timeout.
 func (p *outageWaiter) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -30,8 +30,9 @@ type queue struct {
 	mu      sync.Mutex // guards the other fields, and the states of the runs
 	waiting []pending
 	taken   map[string]*claim.Observer // observers of the run folders in which another process was found, by folder
-	memo    report.Memo
-	stale   bool // the stored table lacks a run that has ended
+	// memo keeps what the table has computed for earlier versions of it.
+	memo  report.Memo
+	stale bool // the stored table lacks a run that has ended
 
 	leases   *claim.Folder // nil if this process trains alone
 	observer *claim.Observer
@@ -114,6 +115,7 @@ func (q *queue) acquire(ctx context.Context, r pending) (*claim.Claim, error) {
 	if q.leases == nil {
 		return nil, nil
 	}
+	// Holder.Worker names the run's folder. Leases of other runs do not conflict with this one.
 	me := claim.Holder{Owner: q.owner, Command: "metrix sweep", Worker: filepath.Base(r.Out)}
 	lease, err := claim.Acquire(ctx, q.leases, me, func(other claim.Holder) bool { return other.Worker != me.Worker })
 	if err != nil {
@@ -136,6 +138,7 @@ func (q *queue) observe(ctx context.Context) map[string]bool {
 	all, _ := q.observer.All(ctx) // acquire reports the error
 	for _, lease := range all {
 		own := q.acquired[lease.Name]
+		// This task has given up the lease, or has failed to get it, but the file is left.
 		if lease.Owner == q.owner && (own == nil || own.Ended()) {
 			_ = q.leases.Remove(ctx, lease.Holder) // on an error, the next call tries again
 			continue

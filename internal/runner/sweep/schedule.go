@@ -23,8 +23,9 @@ type schedule struct {
 	queue        *queue
 	outageWaiter *outageWaiter
 	gpus         gpus
-	widths       widths
-	train        func(*assignedRun, launch.Settings) (*scoring.Result, error)
+	// widths has the number of slots for the rows whose runs take several.
+	widths widths
+	train  func(*assignedRun, launch.Settings) (*scoring.Result, error)
 
 	slots    []launch.Settings
 	crashes  []int        // number of consecutive crashed runs of each slot
@@ -186,7 +187,7 @@ func (s *schedule) one(ctx, waiting context.Context, r *assignedRun, slots []int
 	return runOutcome{free: slots}
 }
 
-// countCrash notes how the run of a slot has ended.
+// countCrash notes how the run of a slot has ended. A crash is any error but a user's error or a run that has failed by itself.
 func (s *schedule) countCrash(slot int, err error) {
 	if err == nil || errors.Is(err, launch.ErrFailed) || usererror.Is(err) {
 		s.crashes[slot] = 0

@@ -55,6 +55,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 		})
 		return result, err
 	}
+	// A long run may get several slots (its width), but only if all runs train on GPUs.
 	slots := o.slots(machine, q.waiting, s.gpus)
 	if !slices.ContainsFunc(q.waiting, func(r pending) bool { return !devices.OnGPU(r.Recipe) }) {
 		s.widths = o.widen(q.waiting, s.gpus.modelsOf(slots))

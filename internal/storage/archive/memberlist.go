@@ -101,6 +101,7 @@ func (l *memberList) encode(w *record.Writer) {
 }
 
 func decodeMembers(r *record.Reader) *memberList {
+	// A damaged count must not cause a huge allocation, so room for at most this many entries is made in advance.
 	const believed = 1 << 16
 	count := r.UpTo(maxRows)
 	l := &memberList{entries: make([]entry, 0, min(count, believed))}

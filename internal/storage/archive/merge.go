@@ -37,6 +37,7 @@ func (t *Tree) Place(origin, name string) error {
 	if err != nil {
 		return fmt.Errorf("%s cannot be merged with the other archives, in which a file and a folder have one name; unpack and rename them", origin)
 	}
+	// A size of -1 says that only Open knows it.
 	m.members[name].size = -1
 	return nil
 }
@@ -66,6 +67,7 @@ func (m *merged) find(name string) (found *member, inside bool) {
 	return m.members.find(rel), true
 }
 
+// stat is Tree.stat for a merged view. With enter, an archive outside the merged folder counts as a folder.
 func (m *merged) stat(name string, enter bool) (fs.FileInfo, error) {
 	found, inside := m.find(name)
 	switch {

@@ -66,6 +66,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 		return nil, err
 	}
 	read, _ := rest.Seek(0, io.SeekCurrent) // The position is valid.
+	// A page has only one of the headers, and the others are zero, so max picks the one that is there.
 	v1, v2 := h.DataPageHeader.V, h.DataPageHeaderV2.V
 	levels := int64(v2.DefinitionLevelsByteLength)
 	p := &page{
@@ -87,6 +88,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 	switch {
 	case min(p.levels, p.stored, p.size) < 0 || p.at+p.stored > c.file.info.Size():
 		return nil, errors.New("a page does not fit its file")
+	// Each value of a dictionary takes at least the 4 bytes of its length.
 	case p.kind == format.DictionaryPage && int64(p.rows) > p.size/4:
 		return nil, errors.New("a dictionary has more values than fit its page")
 	case p.size > p.limit():
@@ -113,6 +115,7 @@ func (c *chunk) value(row int) (data []byte, err error) {
 	defer explain(&err)
 	p := c.pageOf(row)
 	v, err := p.locate(row - p.first)
+	// An indexed page holds only positions in the dictionary, which has the bytes.
 	if err == nil && !v.isNull() && p.isIndexed() {
 		p = c.dictionary
 		v, err = p.locate(int(v.lo))
@@ -120,6 +123,8 @@ func (c *chunk) value(row int) (data []byte, err error) {
 	if err != nil || v.isNull() || v.lo == v.hi {
 		return nil, err
 	}
+	// If the image lies unchanged in the decompressed page, and the page is not cached, only the image is read. If Snappy cannot
+	// decode it alone, the whole page is decoded below.
 	if p.verbatim && !c.tree.pages.holds(p) {
 		switch p.codec {
 		case format.Uncompressed:

@@ -16,6 +16,7 @@ func IsAuxiliary(name string) bool { return auxiliaryName.MatchString(name) }
 
 // chooseImages finds the column of the images and indexes it. It takes the first that exists of: the column "image", a column
 // that is declared as images, a binary column that begins with an image file, and a declared column that seems auxiliary.
+// A column counts as declared if it is a struct with the field "bytes", or has one of the usual names of an image column.
 func (t *Table) chooseImages() error {
 	var declared, binary []string
 	leaves := map[string]*parquet.Column{}

@@ -15,7 +15,8 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// page is a page of a chunk. A damaged one can make its methods panic; see explain.
+// page is a Parquet page of a chunk, which is the image column of one row group. It holds the values of rows rows, from the
+// file's row first on. A damaged one can make its methods panic; see explain.
 type page struct {
 	chunk            *chunk
 	kind             format.PageType
@@ -24,12 +25,13 @@ type page struct {
 	first, rows      int
 	nulls            int   // nulls counts the null values. Only the header of a version 2 page has this count.
 	at, stored, size int64 // The compressed part begins at the offset at, has stored bytes, and expands to size bytes.
-	levels           int64 // levels is the number of bytes before that part.
+	levels           int64 // levels is the number of bytes before that part: the definition levels of a version 2 page.
 	crc              uint32
 
 	mu       sync.Mutex // mu guards the first decoding, which sets the following fields.
 	spans    []span     // spans has the position of each row's value.
 	verbatim bool       // verbatim says that the spans are also offsets in the decompressed page.
+	// restarts are the points at which a Snappy page can be decoded in pieces.
 	restarts []restart
 }
 
@@ -111,6 +113,8 @@ func (p *page) decode(d *decoded) error {
 	if err != nil {
 		return err
 	}
+	// The definition levels say which values are null. A version 2 page stores them before the compressed part, and a version 1
+	// page at the beginning of that part.
 	levels := d.stored[:p.levels]
 	start := 0
 	if p.kind == format.DataPage && p.chunk.defined > 0 {

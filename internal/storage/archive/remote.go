@@ -25,6 +25,7 @@ func Remote(dir string) *Tree {
 
 // Add adds a file with a slash-separated name to the folder of a remote tree. It must not run concurrently with reads of the tree.
 func (t *Tree) Add(name string, content io.ReaderAt, size int64) error {
+	// A member is read in requests of at most this many bytes.
 	const request = 8 << 20
 	err := t.remote.members.add(name, size, func() (io.ReadCloser, int64, error) {
 		return io.NopCloser(bufio.NewReaderSize(io.NewSectionReader(content, 0, size), int(min(size, request)))), size, nil

@@ -90,6 +90,8 @@ func scanTar(file io.Reader, wanted Wanted, standIn StandIn) (*Listing, error) {
 	return &Listing{members: list}, err
 }
 
+// readMember returns the entry of a tar member, with the text of standIn as its content. A small member is read whole. Of a larger
+// one, wanted sees the beginning, and says how much to read.
 func readMember(in io.Reader, m listed, wanted Wanted, standIn StandIn) (listed, error) {
 	const small = 256 << 10
 	data := make([]byte, min(m.size, small))

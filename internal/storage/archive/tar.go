@@ -42,6 +42,7 @@ func isPlain(h *tar.Header) bool {
 	return h.Typeflag == tar.TypeReg && h.PAXRecords["GNU.sparse.major"]+h.PAXRecords["GNU.sparse.size"] == ""
 }
 
+// openTar indexes an uncompressed tar file by its headers, unless the tree has adopted another process's index of it (Tree.Adopt).
 func openTar(t *Tree, f *mount) (_ contents, err error) {
 	if bytes.HasPrefix(disk.Head(f.path), []byte(gzipMagic)) {
 		return nil, errGzipAsTar
@@ -65,6 +66,7 @@ func openTar(t *Tree, f *mount) (_ contents, err error) {
 // maxExpansion is how many times its size a gzip file may expand to, beyond MaxBytes.
 const maxExpansion = 100
 
+// openGzip decompresses a tar file to a temporary file, which takes the place of f.file, and indexes it on the way.
 func openGzip(_ *Tree, f *mount) (contents, error) {
 	defer f.file.Close()
 	z, err := gzip.NewReader(progress.Reading(f.file, f.info.Name(), f.info.Size()))

@@ -15,6 +15,7 @@ import (
 // member, whose content it may read.
 func listTar(in io.Reader, position func() int64, take func(m listed, content io.Reader) (listed, error)) (*memberList, error) {
 	headers, list := tar.NewReader(in), &memberList{}
+	// places has the index of each name in the list, for hard links. end is the offset at which the last member's content ends.
 	places := map[string]int{}
 	for end := int64(0); ; {
 		h, err := headers.Next()
@@ -86,6 +87,7 @@ type skimming struct {
 	at     int64
 	unread []byte // unread is the part of the buffer from at on.
 	buffer [4 * tarBlock]byte
+	// passed receives the KiB that were read or skipped since its last call, for the display of progress.
 	passed func(kib int)
 }
 

@@ -22,7 +22,8 @@ type S3 interface {
 	Options() s3.Options
 }
 
-// These are the retry limit and the timeouts of a client; see patience.
+// These are the retry limit and the timeouts of a client. Tries is how often a request is made before its error counts. Silence is
+// how long a connection may move no bytes. completion is how long the store may take to complete a multipart upload.
 const (
 	Tries      = 5
 	Silence    = 15 * time.Second

@@ -45,12 +45,12 @@ func (f *Folder) WriteIf(ctx context.Context, name string, content []byte, versi
 
 // writeIf uploads an object if its current version is the given one. If the store refuses although the version matches, writeIf
 // finds out which dialect the store accepts. Each try is a whole upload, since Amazon never completes a multipart upload that
-// it has answered with 409.
+// it has answered with 409. A dialect is the form of the condition: an ETag with quotes, one without, or no condition at all.
 func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err error) {
 	u.replaces = version
 	u.conditional = true
 	d := s.dialectOf(u.kind())
-	passing := false // passing says that the store's refusal may have been a transient fault.
+	passing := false // passing says that the refusal may have been a transient fault, so the new dialect is not kept at once.
 	for try := range s.tries {
 		var unexplained bool
 		unexplained, err = s.tryCondition(ctx, u, d)
@@ -65,6 +65,7 @@ func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err e
 		case statusOf(err) == http.StatusConflict && try == 0: // Another request has interfered.
 		default:
 			passing = transient(statusOf(err))
+			// findDialect tries the dialects on a probe, a tiny object in the same folder that no other process writes.
 			found, failure := s.findDialect(ctx, u)
 			switch {
 			case errors.Is(failure, ErrChanged), errors.Is(failure, fs.ErrNotExist): // A task that tidies the folder has deleted the probe.
@@ -82,6 +83,8 @@ func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err e
 func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexplained bool, err error) {
 	err = s.write(ctx, u, d.condition(u.replaces))
 	status := statusOf(err)
+	// Without a response, from a busy store, or without a condition, the error says nothing about the dialect. Status 500 is not
+	// taken to mean busy, so it is examined like a refusal.
 	busy := transient(status) && status != http.StatusInternalServerError
 	if status < http.StatusMultipleChoices || busy || d == noConditions {
 		return false, err

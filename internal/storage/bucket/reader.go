@@ -119,7 +119,9 @@ func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
 		return nil
 	}
 	read := r.fetch
-	if r.size <= r.limit && r.misses.Add(1) > samples && r.kept != nil && r.budget.Take(0) { // The cache keeps whole blocks, so no byte is fetched twice.
+	// An object that fits the cache is read in whole blocks after many misses, provided that the disk has room (Take(0)). The
+	// cache keeps whole blocks, so no byte is fetched twice.
+	if r.size <= r.limit && r.misses.Add(1) > samples && r.kept != nil && r.budget.Take(0) {
 		read = r.fetchBlocks
 	}
 	if err := read(p, offset); err != nil {

@@ -156,6 +156,8 @@ func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []t
 		o, err := s.head(ctx, u.name)
 		_, noted := o.Metadata[uploadKey] // Not all stores keep user metadata.
 		replaced := o.ETag != nil && *o.ETag != u.replaces
+		// The cases are, in order: the object is this upload's, or has its size in a store without metadata; another writer has
+		// overtaken a conditional upload; another upload has won; the store refuses for good. Otherwise the request is repeated.
 		switch {
 		case u.made(o), failure == nil && !noted && aws.ToInt64(o.ContentLength) == u.size:
 			return nil

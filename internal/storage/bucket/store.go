@@ -25,7 +25,7 @@ type Store interface {
 type Object struct {
 	Size    int64
 	Version string // Version changes when the content does.
-	Owner   string // Owner is the owner that was given to Write.
+	Owner   string // Owner is the label that was given to Write, kept in the object's metadata. It has no effect on access.
 }
 
 // Opener opens the store of an address, which has no path unless that names the bucket.

@@ -50,8 +50,9 @@ type Manifest struct {
 // dataset.Split.ClassDigest.
 const TrainedOn = "classes"
 
-// Engine is the key in Manifest.Extra for the description of the engine xla, if that engine computed the checkpoint. Version 0.1.0
-// did not write the key. OtherEngine is the message for when xla resumes from a checkpoint with another description, or none.
+// Engine is the key in Manifest.Extra for the description of the compute engine xla (its version, hardware and libraries), if that
+// engine computed the checkpoint. Version 0.1.0 did not write the key. OtherEngine is the message for when xla resumes from a
+// checkpoint with another description, or none.
 const (
 	Engine      = "engine"
 	OtherEngine = "the checkpoint is of an earlier version of the engine xla, or of other hardware or libraries; training resumes from it, but rounds differently from here on"

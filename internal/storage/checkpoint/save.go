@@ -22,7 +22,8 @@ import (
 const (
 	temporary = ".tmp-"        // prefix of a folder that is being written, or that a killed save has left
 	retired   = disk.Discarded // prefix of a folder that is being deleted
-	leftover  = time.Minute
+	// leftover is how long a temporary folder must go without a write before it counts as abandoned.
+	leftover = time.Minute
 )
 
 // Save writes a checkpoint to dir/step-%08d, creating dir if needed, and returns that folder. files

@@ -49,6 +49,8 @@ func (s *Scan) Err() error {
 	return s.ctx.Err()
 }
 
+// absolute returns the key of a path in the cache. The system resolves ".." from the real working folder, so such a path is joined
+// to the working folder without its links.
 func (s *Scan) absolute(name string) string {
 	name = filepath.Clean(name)
 	switch {
@@ -137,6 +139,7 @@ func (s *Scan) list(dir string) (*folder, error) {
 		some, err = file.ReadDir(entriesPerCall)
 		all = append(all, some...)
 		err = cmp.Or(err, s.Err())
+		// Adding nothing still shows that the scan is alive.
 		s.phase.Add(0, 0)
 	}
 	if err != io.EOF {

@@ -93,6 +93,7 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	w.first, err = w.look(ctx)
 	switch {
 	case err != nil:
+	// The job is not yet published, or parts of it were removed. Otherwise only the cleanup may be left, which task 0 repeats.
 	case !w.repairs() || w.first.missing > 0:
 		err = w.complete(ctx)
 	case t.Rank == 0:
@@ -104,7 +105,8 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	return w.outcome, err
 }
 
-// choosePlan decides the base, and with it the names of the parts.
+// choosePlan decides the base, and with it the names of the parts. If the folder already has this job's result, the task keeps that
+// plan, unless it must write anew. A result of another job must be the one in Replaces; the plan's hash then covers that base.
 func (w *work) choosePlan(ctx context.Context) (err error) {
 	if w.Published == nil {
 		w.base, err = w.folder.Current(ctx)
@@ -118,7 +120,9 @@ func (w *work) choosePlan(ctx context.Context) (err error) {
 		w.plan = w.base.plan()
 	case !replaces:
 		return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
-	case w.base.Job != "" || w.base.ID == w.plan.hash: // Otherwise this job continues an update of an earlier release, under that release's names.
+	// An earlier release's manifest has no Job, and that release named the parts of an update by the job's hash alone. If such a
+	// base is of another job, the hash stays as it is, so that this job continues an update that the release has begun.
+	case w.base.Job != "" || w.base.ID == w.plan.hash:
 		w.plan.hash = hashOf(w.plan.hash + w.base.ID + w.base.Commit)
 	}
 	m := &Manifest{Format: manifestFormat, ID: w.plan.hash, Job: w.hash()}
@@ -196,7 +200,9 @@ func (w *work) look(ctx context.Context) (*state, error) {
 
 // checkFiles refuses a folder that holds the user's unrelated files.
 func (w *work) checkFiles(s *state) error {
-	begun := w.base != nil || s.missing < w.Parts || len(s.others) > 0 // Before a job has begun, even the files of Beside are somebody else's.
+	// Before a job has begun, even the files of Beside are somebody else's. s.rest are the files of no plan, and s.others counts
+	// the parts of the other plans.
+	begun := w.base != nil || s.missing < w.Parts || len(s.others) > 0
 	for _, name := range s.rest {
 		hidden := strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
 		if !hidden && !(begun && slices.Contains(w.Beside, name)) {

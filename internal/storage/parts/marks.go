@@ -68,6 +68,7 @@ func (w *work) giveUp(ctx context.Context, step int, why error) {
 	if w.turn.Alone() {
 		return
 	}
+	// The mark stays empty for a part, after a cancellation and if the store is away: another task may then try the step.
 	content := ""
 	switch {
 	case step < w.Parts, ctx.Err() != nil, errors.Is(why, bucket.ErrAway):

@@ -113,10 +113,12 @@ func (p plan) stateOf(files []vfs.Entry) *state {
 			s.finish(e.index)
 		case e.plan == p:
 			s.marks = append(s.marks, mark{Entry: file, step: e.index, rank: e.rank})
+		// An intent or a draft of this plan is ignored.
 		case e.hash == p.hash:
 		case e.kind == partFile:
 			s.others[e.hash]++
 		default:
+			// This records that the other plan has files, though none of them may be a part.
 			s.others[e.hash] += 0
 		}
 	}

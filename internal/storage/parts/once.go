@@ -81,8 +81,10 @@ func (o Once) await(ctx context.Context) (own bool, err error) {
 		switch {
 		case owner == o.Owner && marked: // Of the processes that have marked at once, the last goes ahead.
 			return true, nil
+		// A failure that is there at the first look is left from an earlier command, so only a later one counts.
 		case failed && round > 0:
 			return false, fmt.Errorf("%s has failed: %s", owner, why)
+		// The work is free: nobody has marked it, the mark is this process's own from before, or its owner has failed or seems dead.
 		case owner == "" || owner == o.Owner || failed || time.Since(since) > missedBeats*o.Beat:
 			err := o.mark(ctx, o.State())
 			marked = err == nil

@@ -31,6 +31,8 @@ func (w *work) complete(ctx context.Context) error {
 			return err
 		}
 		var err error
+		// The turn chooses the action. To bid is to mark a step and see who else marks it, and to withdraw is to give that bid up.
+		// take and proceed both do the step, but take has yet to mark it. The step after the last part is the finish.
 		switch action, step := w.turn.next(s, time.Now()); {
 		case action == wait:
 			err = clock.Sleep(ctx, w.turn.pause())
@@ -137,6 +139,7 @@ func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 	case w.repairs():
 		m.About = w.base.About
 	case w.Finish != nil:
+		// The guard refuses the files that Finish writes once the job is published or overtaken.
 		guarded := *w.folder
 		guarded.guard = w.checkOpen
 		err = w.Finish(ctx, &guarded, m)

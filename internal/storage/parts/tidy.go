@@ -57,6 +57,9 @@ func (j Job) findGarbage(ctx context.Context, f *Folder, m *Manifest) (garbage, 
 	if err != nil {
 		return nil, nil, err
 	}
+	// If the result is published elsewhere, the job's own parts are garbage too. The cases below are: the parts of the result, which
+	// stay; the other files of its plan, and those of obsolete plans; the remains of interrupted writes and of probes of the store;
+	// the files of earlier releases; and the parts of any other plan.
 	temporary := j.Published != nil
 	for _, name := range names {
 		e, ok := parseEntry(name)

@@ -26,6 +26,7 @@ func (g *Gauge) Observe(began time.Time, bytes int) {
 		return
 	}
 	wait := min(time.Since(began)-cachedRead-cachedByte*time.Duration(bytes), mostWait)
+	// With the cap of 8*mostWait, a long slow spell is soon forgotten once the reads are fast again.
 	g.waited.Store(min(max(g.waited.Load()+int64(wait), 0), int64(8*mostWait)))
 }
 

@@ -38,15 +38,18 @@ type Pool[K comparable, V any] struct {
 	lists   []*list[K, V]
 	wanted  map[K][]*item[K, V] // wanted has an item for each list with the key, the oldest first.
 	running int
-	held    int64
-	usual   int64 // usual is a moving average of the items' bytes. A read reserves that much until it knows its size.
+	// held is the bytes of the items that are being read, or wait to be taken.
+	held  int64
+	usual int64 // usual is a moving average of the items' bytes. A read reserves that much until it knows its size.
 }
 
 // list has the items of one call of Announce.
 type list[K, V any] struct {
-	queue    []*item[K, V] // queue is the tail of items, whose reads may not have begun.
-	items    []*item[K, V]
-	wanted   int
+	queue []*item[K, V] // queue is the tail of items, whose reads may not have begun.
+	items []*item[K, V]
+	// wanted counts the items that were neither taken nor dropped.
+	wanted int
+	// inUse says that a consumer has begun to take the items.
 	inUse    bool
 	released bool
 	fetching sync.WaitGroup
@@ -197,6 +200,7 @@ func (p *Pool[K, V]) begin(it *item[K, V]) {
 func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// The new size has the weight 1/8 in the moving average.
 	p.usual += (min(bytes, waitingBytes) - p.usual) / 8
 	if it.takes == 0 { // Only a consumer that waits for the item still needs it, and would allocate it anyway.
 		return !it.list.released

@@ -151,6 +151,8 @@ type cursor[T any] struct {
 	value T
 }
 
+// merge iterates over the values of several runs in sorted order. Of equal values, that of the earlier run comes first. Its queue
+// has a cursor for each run in descending order, so that the least is taken from the end.
 func (s *Spill[T]) merge(ctx context.Context, runs []run) iter.Seq[T] {
 	descending := func(a, b *cursor[T]) int { return cmp.Or(s.Compare(b.value, a.value), b.run-a.run) }
 	return func(yield func(T) bool) {

@@ -3,6 +3,9 @@
 // Whatever metrix keeps by name in TMPDIR lies in one folder for each user, which only that user can enter. The cache is closed to
 // other users too, unless a team shares it (see isTeams). The cache gives way to results: it leaves a reserve of free space on its
 // disk (Budget), and is emptied when a result does not fit (WithRoom).
+//
+// The cache holds features of images, programs that XLA has compiled, and copies of objects in buckets. Among those objects are
+// packs, which are datasets in one indexed file, and shards, which are the tar or Parquet files of a dataset.
 package scratch
 
 import (

@@ -51,6 +51,7 @@ func (b *Budget) Take(bytes int64) bool {
 		b.granted = max(bytes, mostGrant)
 		if s, known := spaceOf(b.Dir); known {
 			b.ended = s.spare() < bytes
+			// Other processes take from the same spare space, so a grant is at most a sixteenth of it, unless this write needs more.
 			b.granted = max(bytes, min(mostGrant, s.spare()/16))
 		}
 	}

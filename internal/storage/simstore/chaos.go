@@ -25,9 +25,11 @@ func (s *Store) Disturb(trace *Trace, seed uint64, longest time.Duration, odds f
 		if calmed || dice.IntN(odds(r)) > 0 {
 			return 0
 		}
+		// Any kind of fault but Frozen is drawn here, since Frozen is the last kind.
 		fault := Fault(dice.IntN(int(Frozen)))
 		d := time.Duration(dice.Float64() * float64(longest))
 		victim, fail := r.Client, r.from.Fail
+		// Of ten faults, two kill the client, one hits the whole store, two hit only the client, and five freeze the client.
 		switch dice.IntN(10) {
 		case 0, 1:
 			trace.Printf("%s is killed before %s %s", victim, r.Verb, r.Name)
@@ -43,6 +45,7 @@ func (s *Store) Disturb(trace *Trace, seed uint64, longest time.Duration, odds f
 		fail(fault, d)
 		return 0
 	}
+	// calm waits until the faults that have begun are over.
 	return func() {
 		mu.Lock()
 		calmed = true

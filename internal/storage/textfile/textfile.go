@@ -78,6 +78,7 @@ func (lineEnds) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err erro
 			return nDst, nSrc, transform.ErrShortDst
 		case !found:
 			return nDst, nSrc, nil
+		// The next bytes decide which line end this CR begins, and they have not arrived yet.
 		case len(rest) < len(doubled) && !atEOF:
 			return nDst, nSrc, transform.ErrShortSrc
 		case bytes.HasPrefix(rest, []byte(doubled)):

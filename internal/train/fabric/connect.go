@@ -27,9 +27,10 @@ const (
 
 // report is the status that a worker sends to the others. Its texts are padded with zeros.
 type report struct {
-	ID                gpulink.ID
-	Bandwidth         float64
-	Devices           int32
+	ID        gpulink.ID
+	Bandwidth float64
+	Devices   int32
+	// Measures asks for a measurement of the bandwidth. Pending says that the worker's link is still connecting.
 	Measures, Pending bool
 	Library, Network  [33]byte
 	Problem           [400]byte
@@ -81,6 +82,7 @@ func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accele
 	return err
 }
 
+// open makes this worker's link, unless obstacle gives a reason against it, and exchanges the outcome.
 func (m *handshake) open(ctx context.Context, devices []engine.Accelerator, obstacle string) error {
 	if obstacle != "" {
 		return m.exchange(ctx, errors.New(obstacle))
@@ -138,6 +140,7 @@ func (m *handshake) member() gpulink.Member {
 	for d := range int(m.own.Devices) {
 		x := make([]int64, checkedValues)
 		for i := range x {
+			// Multiples of gpulink.Odd have no pattern. The divisions keep the sum over all devices from overflowing.
 			x[i] = int64(uint64((member.First+d)*checkedValues+i+1)*gpulink.Odd) / 4 / int64(member.Devices)
 		}
 		member.Summands = append(member.Summands, x)
@@ -208,6 +211,7 @@ func (m *handshake) sumOverRing(ctx context.Context, summands [][]int64) ([]int6
 		}
 	}
 	copies := slices.Repeat(own, m.cfg.World)
+	// Every rank's piece of the reduce-scatter is a whole copy, so each receives the whole sum.
 	err := m.ReduceScatterInt64(ctx, m.at, "check of the fabric", copies, slices.Repeat([]int{checkedValues}, m.cfg.World))
 	return copies[int(m.cfg.Rank)*checkedValues:][:checkedValues], err
 }

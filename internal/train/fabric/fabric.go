@@ -4,6 +4,8 @@
 //
 // A [gpulink.Link] is one worker's part, which an engine provides. [Ring] adds it to the ring of the hosts, over which the workers agree on it
 // (connect.go), look for a sum that hangs (watch.go), and commit each step. A [History] decides when they give the fabric up.
+// A sum is one all-reduce. The trial is the sums with known results by which the workers check a fabric while they connect. A status
+// round is an all-gather over the ring, in which the workers tell each other during a step how far their sums are.
 //
 // A worker that aborts its link can leave arbitrary numbers in the sums of others, which see no error. So no worker trusts a step's
 // results, or that they are out of range, until all have said that their sums are complete. Only then do they update the weights.
@@ -40,8 +42,8 @@ type Config struct {
 	Obstacle string
 	// Measures asks for a measurement of the bandwidth, which is made only if all workers ask for it.
 	Measures bool
-	// Connected is called with the trial of each rank, without its sums. Declined is called with the reason, as a clause, why a step
-	// uses the ring.
+	// Connected is called once the fabric works, with what each rank has found in the trial (its library, network and bandwidth), by rank.
+	// Declined is called with the reason, as a clause, why a step uses the ring.
 	Connected func([]gpulink.Trial)
 	Declined  func(reason string)
 
@@ -58,6 +60,7 @@ type Ring struct {
 	cfg   Config
 	peers peers
 
+	// the workers have tried to connect, which they do once in a generation
 	decided bool
 	link    gpulink.Link // nil unless all workers have a link
 	unwatch func() bool  // stops aborting the link when the step's context ends
@@ -101,12 +104,13 @@ func (r *Ring) Begin(ctx context.Context, at run.Step, devices []engine.Accelera
 	return true, nil
 }
 
-// Start is gpulink.Link.Start.
+// Start queues the sums of the gradients of all weights from the index from on. Their backward passes must have been launched.
 func (r *Ring) Start(from int) error { return r.link.Start(from) }
 
 // Lend lets a step use the ring between Begin and Commit, by pausing the status rounds. All workers call it at the same point, and
-// use must not wait for a device.
+// use must not wait for a device: while the rounds are paused, none of them can detect a sum that hangs.
 func (r *Ring) Lend(ctx context.Context, at run.Step, use func() error) error {
+	// Wait for the last status round. false says that this worker reports no divergence, which is left to Commit.
 	if _, err := r.join(false); err != nil {
 		return err
 	}
@@ -117,7 +121,7 @@ func (r *Ring) Lend(ctx context.Context, at run.Step, use func() error) error {
 	return nil
 }
 
-// Total returns the link's Total, or zero without a link.
+// Total returns the counts, bytes and times of the link's sums, including all of the last successful step. It is zero without a link.
 func (r *Ring) Total() gpulink.Tally {
 	if r.link == nil {
 		return gpulink.Tally{}
@@ -126,7 +130,8 @@ func (r *Ring) Total() gpulink.Tally {
 }
 
 // Commit waits for the sums of a step, and until all workers have confirmed theirs. finite says whether this worker's loss
-// is finite. The error is exact.ErrRange on all workers if anything was out of range on one.
+// is finite. computed is called when the devices have finished the backward pass, which may be before the sums end. The error is
+// exact.ErrRange on all workers if anything was out of range on one.
 func (r *Ring) Commit(finite bool, computed func()) error {
 	err := r.link.Wait(computed)
 	if err != nil && !errors.Is(err, exact.ErrRange) {
@@ -143,6 +148,7 @@ func (r *Ring) Commit(finite bool, computed func()) error {
 // step's own error may be a mere consequence.
 func (r *Ring) End(err error) error {
 	r.unwatch()
+	// This ends the status rounds of a step that has failed. After a Commit that succeeded there are none, and it does nothing.
 	defer r.abandon()
 	if err == nil {
 		return nil

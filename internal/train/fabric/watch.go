@@ -30,7 +30,8 @@ func UsualChecks() *Checks {
 // askEvery returns the time between two rounds of a step. It is well below the silence after which a worker assumes that frames are lost.
 func (c *Checks) askEvery() time.Duration { return min(time.Second/2, c.HangLimit/4) }
 
-// marks say how far the sums of a rank are. The fields are as in gpulink.Tally.
+// marks say how far the sums of a rank are. Offered counts the sums whose summands all of its devices have computed, and Ended those
+// that have ended on all of them. All ranks run their sums in the same order.
 type marks struct{ Offered, Ended int64 }
 
 func marksOf(t gpulink.Tally) marks { return marks{t.Offered, t.Ended} }
@@ -90,7 +91,8 @@ func (r *Ring) Watched() (watched, waits bool) {
 	return true, t.Offered > t.Ended || a.done && t.Ended == t.Queued
 }
 
-// roundStatus is what a rank sends in a status round.
+// roundStatus is what a rank sends in a status round. A rank is Pending until it calls join. Diverged says that its loss or its
+// summands were out of range.
 type roundStatus struct {
 	marks
 	Pending, Diverged bool

@@ -44,6 +44,7 @@ func MeanProxy(dst, embeddings []float32, seed uint64, i, n int) {
 	for k := range dst {
 		dst[k] += float32(deviation * noise.Norm())
 	}
+	// The length falls with the square root of the number of proxies, see mostShorteningProxies.
 	setLength(dst, math.Sqrt(2*float64(dim)/float64(min(n, mostShorteningProxies))))
 }
 

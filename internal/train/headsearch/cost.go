@@ -12,6 +12,7 @@ func affordable(all []split.Fold, dim int) (folds []split.Fold) {
 	const usual = 768 // a typical number of features
 	queries := 0
 	for _, f := range all {
+		// A fold is taken to cost dim squared, and the budget is two folds with the usual number of features.
 		if len(folds) > 0 && (queries >= enoughQueries || len(folds)*dim*dim >= 2*usual*usual) {
 			break
 		}
@@ -32,6 +33,7 @@ func affordable(all []split.Fold, dim int) (folds []split.Fold) {
 // times that a trained head is scored.
 func MostPairs(plan *split.Plan, r *recipe.Recipe, stops int) (pairs int64) {
 	dim := FullSize(r).Model.Dim
+	// scores counts the heads that are not trained: the pretrained model, the whitenings, and the chosen head at each size.
 	scores := 1 + len(shrinkages) + len(sizesOf(r.Model.Dim, dim))
 	heads := 3 // heads trained on the features, and on their whitening with and without Metrix
 	if r.Model.InnerBlocks != "no" {

@@ -6,9 +6,12 @@ import (
 )
 
 const (
+	// the shrinkage that is used where no validation chooses one
 	fixedShrinkage = 0.5
-	sampleImages   = 4096
-	leastPerClass  = 4
+	// the size of a sample of the training images
+	sampleImages = 4096
+	// images that a sample takes of each of its classes, if the class has as many
+	leastPerClass = 4
 )
 
 // WhiteningSample chooses the images for Whiten, given the images of each class. It takes at most 4096, evenly spaced among the

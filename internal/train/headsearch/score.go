@@ -76,7 +76,9 @@ func tally(all []scoring.Candidate, sums []float32) {
 	}
 }
 
-// best returns the index of the candidate with the highest merit. A tie goes to the first, which is the simplest.
+// best returns the index of the candidate with the highest merit. A tie goes to the first, which is the simplest. The merit is the sum
+// of Recall@1 and MAP@R, less a standard error for a trained head. A candidate that is clearly worse than base, the pretrained model,
+// ranks below all that are not.
 func (s *Search) best(all []scoring.Candidate, base scoring.Candidate) (at int) {
 	merit := func(c scoring.Candidate) float64 {
 		if c.InnerBlocks && c.Steps > 0 {

@@ -4,6 +4,11 @@
 // with Metrix. Each is an affine map of the features, so the one that is chosen becomes the residual head of the network, which
 // every engine and export format has. If whitening does better with the features of inner blocks, heads are trained on that too.
 //
+// Metrix is mixup for metric learning. Inner blocks are layers inside the backbone, whose means are appended to the pooled features.
+// The shrinkage of a whitening is the weight of the identity in its covariance matrix. A fold (split.Fold) lists training images,
+// queries and a gallery by their index in the plan's pool of images. Its first Known queries are of classes that it trains on, and the
+// others are of new classes. An impostor, or stranger, is a query whose class is not in the gallery.
+//
 // The work is a fixed list of fits. A fit makes or scores heads for one fold. Each is a function of the features and the seed, and
 // runs on one worker, so the result has the same bits for any number of workers.
 //
@@ -81,6 +86,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	if s.Plan.Bare || s.Plan.Guessed > 0 && len(folds) == 0 {
 		return s.searchCatalogue(ctx, folds)
 	}
+	// closed has the candidates with a closed form: the pretrained model, which is the baseline, and then the whitenings.
 	closed, err := s.validateWhitening(ctx, folds)
 	if err != nil {
 		return nil, err
@@ -94,6 +100,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 			return nil, err
 		}
 		r.Candidates = append(r.Candidates, inner)
+		// Heads are trained on inner blocks only if their whitening is chosen over the plain one.
 		if s.choose(r.Candidates[1:], base) > 0 {
 			whitenings = append(whitenings, inner)
 		}
@@ -260,6 +267,7 @@ func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []sp
 	if !slices.ContainsFunc(validation, hasNewClasses) {
 		open = s.affordable(slices.DeleteFunc(s.Plan.OpenSet(), func(f split.Fold) bool { return !hasNewClasses(f) }))
 	}
+	// heads has the fold of each fit, in this order: the test, the final fit if there is one, validation, and the further folds.
 	heads, width := slices.Concat(folds, validation, open), s.Dim*s.Dim+s.Dim
 	if c.InnerBlocks {
 		width = s.Dim*s.width() + s.Dim

@@ -24,7 +24,7 @@ type Trainer struct {
 	Configure func(*recipe.Recipe, *dataset.Split, *sampler.Sampler) (step.Config, error)
 }
 
-// Attach makes the search use the trainer, with Metrix too if the loss can mix.
+// Attach makes the search use the trainer. If the recipe has no mixup but its loss can mix, heads are tried with and without Metrix.
 func (t *Trainer) Attach() {
 	s := t.Search
 	s.Train, s.Mixing = t.train, []bool{t.Recipe.Mix.Level != "none"}
@@ -33,7 +33,8 @@ func (t *Trainer) Attach() {
 	}
 }
 
-// recipe returns the recipe of one candidate. Its batch is a single shard, with no more classes than train has.
+// recipe returns the recipe of one candidate. Its batch is a single shard, with no more classes than train has. mixed turns Metrix on.
+// train is nil in a call that only asks whether the recipe is valid.
 func (t *Trainer) recipe(mixed bool, train *dataset.Split) (*recipe.Recipe, error) {
 	r := t.Recipe
 	set := []string{"model.search=none", "model.inner_blocks=no", "workers=1", "batch.shards=1", "batch.micro=0", "batch.gradient_cache=off", fmt.Sprint("model.dim=", t.Search.Dim)}
@@ -75,6 +76,7 @@ func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bo
 		return err
 	}
 	defer func() { err = errors.Join(err, trainer.Close()) }()
+	// The only worker has the only shard, so it loads all rows [0, c.Rows) of every batch from step 0 on.
 	l := loader.Start(ctx, &loader.Source{Sampler: batches, Features: x, Width: t.Search.Dim}, 0, c.Rows, c.Rows, 0, run.Step(steps))
 	defer l.Close()
 	place := step.NewPlace(ring, 0, []run.Shards{{Count: 1}}, c.Rows)

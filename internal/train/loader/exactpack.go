@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// ExactPack describes a raw pack that holds exactly the pixels which a run decodes from its files, so that using it does not change
-// the run's result.
+// ExactPack describes a raw pack, whose images are stored decoded, that holds exactly the pixels which a run decodes from its files.
+// So using it does not change the run's result.
 type ExactPack struct {
 	Reading  dataset.Reading
 	Delivery dataset.Delivery

@@ -1,4 +1,7 @@
 // Package loader prepares the images of training batches ahead of the step.
+//
+// A row is one image of the global batch. The batch is cut into shards of equal size, and a worker loads the rows of its own shards.
+// A generation is a period with a fixed set of workers. A pack is a dataset that metrix data pack has converted for fast reading.
 package loader
 
 import (
@@ -221,7 +224,8 @@ type Loader struct {
 	releases []func()
 }
 
-// Start begins to load rows [lo, hi) of the batches first, first+1, … end-1. Close must be called.
+// Start begins to load rows [lo, hi) of the batches first, first+1, … end-1. shardRows is the number of rows of one shard. Close must
+// be called.
 func Start(ctx context.Context, src *Source, lo, hi, shardRows int, first, end run.Step) *Loader {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Loader{

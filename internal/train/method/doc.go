@@ -6,6 +6,10 @@
 // A Method takes a Training from one step to the next. It does so together with the same method in other processes, which are a Group.
 // Its caller (package worker) counts the steps, selects the best model, and writes checkpoints.
 //
+// Cached features are the outputs of a frozen backbone, computed once, on which only a head is trained. Inner blocks are layers inside
+// the backbone, whose means can be appended to these features. A catalogue is a dataset with few labelled images of each class, and
+// further images without a label. A refit trains the selected model again, on images that were held out as well.
+//
 //	Start ──> Evaluate ──> Advance, Advance … ──> Evaluate ──> … ──> Test
 //
 // # Invariants

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// AddGeometry adds the geometry of the embeddings to their evaluation, if the recipe asks for it.
+// AddGeometry adds the alignment, uniformity and utilisation of the embeddings to their evaluation, if the recipe asks for them.
 func (t *Training) AddGeometry(ctx context.Context, g *Group, e *scoring.Evaluation, test Embedded) error {
 	if t.Recipe.Eval.Geometry != "yes" {
 		return nil
@@ -54,6 +54,7 @@ func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Repli
 	dim := network.Dim
 	rows := evaluate.RowsOf(split, dim)
 	distinct := evaluate.Every(split)
+	// Where an image has the same embedding in any batch, an image that the split lists several times is embedded once.
 	if t.backbone == nil && engine.Has(t.Engine.Name(), engine.BatchInvariant) {
 		distinct = evaluate.DistinctOf(split)
 	}

@@ -20,7 +20,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
-// computeAll divides the blocks of a split among the workers, and gathers their features.
+// computeAll divides the blocks of a split among the workers, and gathers their features in k. A block is a fixed group of images that
+// go through the backbone together, and whose features are cached together.
 func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *dataset.Split, k *featureRows) (err error) {
 	ctx = t.cfg.Monitor.WithProgress(ctx)
 	progress.Enter(ctx, progress.FeatureExtraction)
@@ -103,6 +104,7 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 			if err := e.EmbedImages(ctx, rows, split, images); err != nil {
 				return err
 			}
+			// If an image has changed, the blocks are dropped, so that the next attempt hashes the images again.
 			if err := unchanged(ctx, split, images, hashes); err != nil {
 				k.blocks = nil
 				return err
@@ -137,6 +139,7 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 		r := x.recipe
 		e := evaluate.Embedder{Replica: replica, Network: x.network, Transform: r.Data.Transform(), Threads: max(1, t.cfg.Threads/len(devices)), Features: true}
 		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, x.network, x.blocks, t.cfg.Engine)
+		// A device begins with the call of its own index, and then takes the next call that no device has taken.
 		for call := device; call < len(calls); call = len(devices) + int(next.Add(1)) - 1 {
 			images := k.imagesOf(calls[call])
 			rows := make([]float32, len(images)*e.Width())

@@ -29,6 +29,7 @@ type frozenBackbone struct {
 type featureRows struct {
 	rows   []float32
 	hashes []string // content hash of each image
+	// the images in groups whose features are computed together; nil until the images have been hashed
 	blocks [][]int
 	done   []bool              // for each block, whether this worker has its features
 	whole  bool                // this worker has the features of all images
@@ -113,7 +114,7 @@ func (t *Training) Extractor() *model.Network { return t.backbone.extractorNetwo
 // PoolFeatures returns the cached features of the pool, by Plan.FeatureRow, after GatherFeatures.
 func (t *Training) PoolFeatures() []float32 { return t.backbone.images[t.backbone.pool].rows }
 
-// prepare gives all workers the features of a split.
+// prepare gives all workers the features of a split, which are copied from those of the pool. training says that it is the training split.
 func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split, training bool) error {
 	from := t.pool
 	if !training { // the test split is prepared first, and that gathers the pool

@@ -18,7 +18,7 @@ type innerOption struct {
 	recipe  *recipe.Recipe
 	network *model.Network
 	head    []float32      // zeros unless the search has chosen this network
-	blocks  *engine.Blocks // see fill
+	blocks  *engine.Blocks // the weights of network; nil until fill has been called
 }
 
 // newInnerOption returns nil for a recipe that leaves nothing to choose.

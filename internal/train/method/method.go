@@ -54,7 +54,8 @@ type Monitor interface {
 	WithLiveness(ctx context.Context) context.Context
 	// TimeStep calls load and then compute, and times them.
 	TimeStep(ctx context.Context, load func() error, compute func(context.Context) error) error
-	// EndPhase and BeginPhase are step.Config.Phase and step.Config.Begin.
+	// EndPhase is called at the end of each timed part of a step, with its name. BeginPhase is not its counterpart: it is called before long
+	// work outside a step, of total units, and returns the function that counts the units that are done.
 	EndPhase(name string)
 	BeginPhase(what string, total int) (add func(n int))
 }

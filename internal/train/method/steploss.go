@@ -28,6 +28,7 @@ func setLoss(c *step.Config, r *recipe.Recipe, train *dataset.Split) error {
 
 // fitted returns a loss form that is adapted to the sizes of the training classes, if the loss depends on them.
 func fitted(f metrix.Form, train *dataset.Split) metrix.Form {
+	// Float32 lets arcface and cosface compute their softmax in single precision, which is faster.
 	f.Float32 = true
 	if f.Fit != nil {
 		var images []int // number of images of each class

@@ -44,11 +44,14 @@ type Config struct {
 
 // FeatureCache says where cached features are stored, and what decides their bits beside the model, the images and the engine.
 type FeatureCache struct {
-	Folder      string // folder of the cache; empty for none
-	InOutput    string // the folder of featurecache.Saved; empty for none
+	Folder   string // folder of the cache; empty for none
+	InOutput string // the folder of featurecache.Saved; empty for none
+	// Corrections names the fixes to the dataset's reader and to the engine that have changed these features.
 	Corrections func() []string
-	Arithmetic  string
-	Numerics    int
+	// a fingerprint of how this program's floating-point functions round on this processor
+	Arithmetic string
+	// the version of the program's numerics
+	Numerics int
 }
 
 // Training is the model that a method trains, with its optimizer and its batches.
@@ -173,6 +176,7 @@ func (t *Training) Blocks(now step.State) [][]float32 {
 }
 
 // IsEvaluated reports whether a recipe asks for an evaluation after a step: before the first, after the last, and at its interval.
+// epoch and total are the numbers of steps of an epoch and of the run.
 func IsEvaluated(train recipe.Train, at, epoch, total run.Step) bool {
 	every := func(n run.Step) bool { return n > 0 && at%n == 0 }
 	if at == 0 && total > 0 {

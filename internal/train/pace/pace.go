@@ -59,6 +59,7 @@ func (p Probe) Measure() (pace Pace, err error) {
 		return pace, err
 	}
 	few := max(2, p.Rows/8) // live batch norm needs two rows
+	// The times for few rows and for all rows give a line: its slope is the time of an image, and the rest is a shard's overhead.
 	small, large := seconds(func() error { return x.train(few) }), 0.0
 	if p.Rows > few {
 		large = seconds(func() error { return x.train(p.Rows) })

@@ -14,7 +14,7 @@ import (
 // Feature mixup with all negatives has a mix for each ordered pair of images of different classes. Their feature maps are never
 // materialised: the host pools them (package mixpool), and the replica runs the rest of the head on a chunk of mixes at a time.
 // The backward pass recomputes each chunk. Workers gather packed feature maps and sum their gradients exactly, as they do
-// with embeddings.
+// with embeddings. In a packed map the linear part of the pooling is already computed, and positions are kept only for max pooling.
 
 // chunkMixes is the most mixes in a forward pass. It is part of the numerics: the head's gradient is rounded after each chunk.
 const chunkMixes = 1024

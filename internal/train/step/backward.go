@@ -32,6 +32,7 @@ func (s *step) backward(ctx context.Context, w hostWork) error {
 	} else if s.headOnly {
 		return nil
 	}
+	// A turn is the shards that are computed at the same time, one on each device. The first s.early shards are finished already.
 	turns := s.turns()[s.early/engine.Devices(s.replica):]
 	if s.cache && !s.recomputes(s.place.Own.Count-1) { // start with the shards whose activations were kept, which frees room for the others
 		slices.Reverse(turns)

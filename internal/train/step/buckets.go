@@ -14,7 +14,8 @@ const bucketFloats = 2 << 20
 // lastFloats is the size of the last bucket, which has the first layers' gradients. It is small, because no computation overlaps its sum.
 const lastFloats = 1 << 19
 
-// earlyBuckets are the parts of Blocks.Sums that are summed during the backward pass, in the order in which it completes them.
+// earlyBuckets are the parts of Blocks.Sums that are summed during the backward pass, in the order in which it completes them. Each
+// bucket is one all-reduce. There are none if a small network is summed at once after the pass, or if a fabric does the sums.
 func (r *reduction) earlyBuckets() (buckets []engine.Part) {
 	if r.sumsAtOnce() || r.fabric != nil {
 		return nil
@@ -32,7 +33,8 @@ func (r *reduction) earlyBuckets() (buckets []engine.Part) {
 	return backbone
 }
 
-// sumsAllEarly reports whether the buckets leave nothing to sum after the backward pass.
+// sumsAllEarly reports whether the buckets leave nothing to sum after the backward pass. That needs a replica which lets several
+// buckets be under way at a time (engine.NestsReduce).
 func (r *reduction) sumsAllEarly() bool {
 	return r.throughHosts() && !r.headOnly && !r.sumsAtOnce() && engine.ReplicaHas(r.replica, engine.NestsReduce)
 }

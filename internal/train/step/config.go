@@ -41,7 +41,7 @@ type Config struct {
 	// SampledClasses, if it is below Classes and not 0, is how many classes have their proxies in a step (Partial FC): the classes of
 	// the batch, and others at random.
 	SampledClasses int
-	LossShards     int // see engine.Training
+	LossShards     int // number of ranges of anchors in which the loss is evaluated; 0 for Shards
 	Mix            Mix
 	Memory         Memory
 	Semi           *Semi // nil unless batches have images without a label

@@ -12,6 +12,8 @@ import (
 
 // On accelerators, images and feature maps are mixed in device memory, and the gradients of mixed feature maps are propagated to their
 // sources there too. Both are weighted sums of rows of a pool, with the order and the rounding of the host (mixing.go, backward.go).
+// The pool holds the rows of each device's own shards, and copies of the other rows that the device needs. A row's id is its index
+// in the batch, or for a gradient the index of its mix. A trade is an all-to-all exchange of rows between the workers.
 
 // shareRows gives each device the images or feature maps that its shards are mixed with.
 func (m *mixing) shareRows(ctx context.Context) error {
@@ -78,7 +80,8 @@ func (m *mixing) incomingRows(received []int32) func(ids []int32) (engine.Input,
 	}
 }
 
-// combine computes weighted sums of rows of the pool on the device of own shard i.
+// combine computes weighted sums of rows of the pool on the device of own shard i. terms has the terms of each result, with rows by
+// their ids. The sums are added to base, unless that is nil.
 func (m *mixing) combine(i int, base engine.DeviceRows, terms [][]engine.Term) (engine.Input, error) {
 	d := i % len(m.pool.rows)
 	for _, row := range terms {

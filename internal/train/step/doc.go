@@ -13,6 +13,13 @@
 //
 // A row is one image of the batch, or its feature map or embedding. Own shards, rows and images are this worker's. Clean rows are
 // unmixed, and a mix is a row that mixup makes of two partners. The figures of a step are what it sums beside gradients, such as the loss.
+// Each row of the batch has k mixes (mixing.k). Mix v is lambda[v] times row first[v] plus 1 - lambda[v] times row second[v], and
+// first[v] is v / k. So the mixes of rows [lo, hi) are [lo k, hi k). A shard's index i counts own shards only, from 0.
+//
+// A tape is the activations of a forward pass, which its backward pass needs. With the gradient cache, tapes are released, and the
+// forward pass is repeated for the backward pass. Exact sums are sums of fixed-point integers (package exact), which do not depend on
+// their order. A step is head-only if its backbone is frozen, and fused if accelerators compute its head, mixup and loss without the
+// host. A fabric is a direct connection among the GPUs of all workers (NCCL).
 //
 // # The step
 //
@@ -73,7 +80,7 @@
 // The engine announces each finished range of gradients to the goroutine of an overlap. buckets.go fixes the buckets and their order, so all
 // ranks run the same collectives. Afterwards, reduceRest sums whatever the buckets have left out.
 //
-// While GPUs run the backward pass, the host reads the loss and uploads the next batch. gradient passes that work to backward as a meanwhile.
+// While GPUs run the backward pass, the host reads the loss and uploads the next batch. gradient passes that work to backward as a hostWork.
 // With NCCL, gradientOverFabric does that work itself. The loss and the batch statistics are still summed through the hosts.
 //
 // # Compressed gradients

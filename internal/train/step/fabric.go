@@ -45,6 +45,7 @@ func (s *step) whyNoWorkerJoins() string {
 		return "the engine is not xla"
 	case s.settings.Short:
 		return "train.wire is not exact"
+	// The forward pass stops after the backbone only in a fused step.
 	case s.path.stages == engine.BackboneOnly:
 		return ""
 	case s.mixed != nil:
@@ -88,6 +89,7 @@ func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) 
 	if err := r.fabric.Start(host.Active(s.blocks, s.headOnly).Lo); err != nil {
 		return out, err
 	}
+	// counted is the error of reading the loss. A divergence is not returned here, but through Commit, so that all workers learn of it.
 	counted := finish()
 	if counted != nil && !errors.Is(diverged(counted), ErrDiverged) {
 		return out, within("loss", counted)

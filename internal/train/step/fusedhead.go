@@ -95,7 +95,7 @@ func (s *step) lossIsFusable() bool {
 	return ok && d.FusesLoss(s.comparison(context.Background()))
 }
 
-// fuseMixup is path.loss of a fused step with all negatives.
+// fuseMixup is path.loss of a fused step with all negatives. finish adds the loss to the step's figures, once the devices have it.
 func (s *step) fuseMixup(ctx context.Context) (finish func() error, err error) {
 	k, _ := s.batch.classes()
 	return s.fuse(ctx, mixpool.Step{
@@ -146,7 +146,8 @@ func (s *step) fuseLoss(ctx context.Context) (finish func() error, err error) {
 	}, err
 }
 
-// gatherRows is mixpool.Step.Gather.
+// gatherRows returns the function with which a fused step completes its own rows in x by those of the other workers, over the ring.
+// It returns nil for a single worker, and with a fabric.
 func (s *step) gatherRows(ctx context.Context) func(what string, x []float32, width int) error {
 	if !s.reduction.throughHosts() {
 		return nil
@@ -156,7 +157,8 @@ func (s *step) gatherRows(ctx context.Context) func(what string, x []float32, wi
 	}
 }
 
-// scatterSums is mixpool.Step.Scatter.
+// scatterSums returns the function with which a fused step adds the other workers' sums to those of its own rows in x, over the ring.
+// It returns nil for a single worker, and with a fabric.
 func (s *step) scatterSums(ctx context.Context) func(what string, x []int64, width int) error {
 	if !s.reduction.throughHosts() {
 		return nil

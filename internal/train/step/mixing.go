@@ -128,7 +128,7 @@ func (m *mixing) pairHardest(ctx context.Context) error {
 	return nil
 }
 
-// forward mixes and embeds the mixed rows of own shard i.
+// forward mixes and embeds the mixed rows of own shard i. repeat says that the gradient cache repeats an earlier pass.
 func (m *mixing) forward(i int, repeat bool) (engine.Tape, error) {
 	x, err := m.path.input(i)
 	if err != nil {

@@ -95,6 +95,7 @@ func (p *pool) complete(needs [][]int32, foreign func(ids []int32) (engine.Input
 		parts := make([]engine.DeviceRows, 0, devices)
 		defer func() { release(parts) }()
 		p.copies[d] = map[int32]int32{}
+		// end is the number of rows that device d has so far. note records where n further rows, which begin with ids, will lie.
 		end := (p.step.place.Own.Count - d + devices - 1) / devices * p.shard
 		note := func(ids []int32, n int) int {
 			for i, id := range ids {

@@ -64,7 +64,8 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 	return run, limit
 }
 
-// fit finds the residence on accelerators.
+// fit finds the residence on accelerators. It estimates the memory of the run, and takes the fastest variant that fits (placed). A limit
+// of 0 says that the devices report none.
 func (t *Trainer) fit(place *Place, b *Batch) residence {
 	run, limit := t.memoryOf(place, b)
 	placed, fits := run, true
@@ -79,11 +80,13 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 	if !fits {
 		refusal = t.refuse(run)
 	}
+	// reserve allocates the activations of some shards on every device, and reports whether all have memory to spare.
 	reserve := func(shards int) bool {
 		return !slices.ContainsFunc(t.devices, func(d engine.Accelerator) bool {
 			return !d.Reserve(shards*(1+run.MixedImages), run.Rows, run.BatchBytes())
 		})
 	}
+	// cached is a residence with the gradient cache, in which as many further shards keep their tapes as there is room for.
 	cached := func(onDevice bool) residence {
 		r := residence{cache: true, onDevice: onDevice}
 		finishesEarly := t.hasIndependentShards() && t.cfg.Mix.Level != metrix.LevelFeature

@@ -86,10 +86,10 @@ type step struct {
 	batch      *Batch
 	mix        metrix.Mix
 	headOnly   bool           // the backbone is frozen in this step, and has no backward pass
-	early      int            // see earlyShards
+	early      int            // number of own shards, the first ones, whose loss and backward pass follow their forward pass at once
 	clean      []engine.Tape  // tapes of the clean rows, by own shard; already released if they are recomputed
 	mixed      *mixing        // nil unless images or feature maps are mixed
-	similarity float64        // see Outcome
+	similarity float64        // mean cosine similarity between the embeddings of different classes
 	loading    sync.Mutex     // guards the loading of images and the storing of rows
 	background sync.WaitGroup // work beside the step, which ends before it does
 }
@@ -224,6 +224,7 @@ func allFinite(threads int, x []float32) bool {
 	var broken atomic.Bool
 	inBlocks(threads, x, func(block []float32) {
 		for _, v := range block {
+			// The difference is NaN for NaN and for infinities, and otherwise 0.
 			if v-v != 0 {
 				broken.Store(true)
 				return

@@ -42,7 +42,7 @@ type Trainer struct {
 	drawn      *drawnMix            // mixup of the next step
 
 	settings    *engine.Training // how the replica trains
-	interleaves bool             // see multidevice.Interleaves
+	interleaves bool             // the replica takes its shards in any order, and can evaluate the loss of some between their forward and backward passes
 
 	// Each step reuses the following buffers, because allocating them would cost more than the work that is done with them.
 	rows      []float32 // embeddings of the global batch

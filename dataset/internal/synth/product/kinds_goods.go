@@ -2,6 +2,9 @@ package product
 
 import "math"
 
+// bag lays out the parts of a random bag, from back to front, as the other functions of this file do for their kinds. A call
+// d.add(z, thickness, surface, outline...) adds a part, with y pointing down. A surface names its inks (body, accent, trim or dark),
+// and how round its shading is, from 0 to 1. The order of the random draws determines the images of a seed.
 func bag(d *design) {
 	top, bottom, high := d.Range(0.4, 0.8), d.Range(0.5, 0.9), d.Range(0.4, 0.8)
 	w := d.Range(0.06, 0.13)

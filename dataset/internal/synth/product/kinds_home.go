@@ -2,6 +2,9 @@ package product
 
 import "math"
 
+// vase lays out the parts of a random vase, from back to front, as the other functions of this file do for their kinds. A call
+// d.add(z, thickness, surface, outline...) adds a part, with y pointing down. A surface names its inks (body, accent, trim or dark),
+// and how round its shading is, from 0 to 1. The order of the random draws determines the images of a seed.
 func vase(d *design) {
 	neck, belly, foot := d.Range(0.12, 0.4), d.Range(0.4, 0.8), d.Range(0.2, 0.5)
 	lip, at := d.Range(0.15, 0.55), d.Range(-0.1, 0.5)

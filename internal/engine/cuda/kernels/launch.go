@@ -6,6 +6,7 @@ type Geometry struct{ Grid, Block [3]int }
 // Slices is how many slices Columns cuts the pixels of an image into.
 func (g Geometry) Slices() int { return g.Grid[1] }
 
+// A block has 256 threads, which are 8 warps of 32. mostBlocks bounds the grid of Each, and mostSlices the slices of Columns.
 const (
 	threads    = 256
 	mostBlocks = 4096

@@ -16,6 +16,7 @@ type Search struct {
 // Searches returns a search of each kind that a device ranks. They have more than a block of queries, and all have the same shape.
 func Searches() []Search {
 	const n, dim = 400, 24
+	// The last two arguments of Rows are the spread within a class and the length of a direction that all rows share.
 	plain := Rows(n, dim, 1.2, 0)
 	changed := func(change func(r retrieval.Rows, i int)) retrieval.Rows {
 		r := retrieval.Rows{X: slices.Clone(plain.X), Dim: dim, Labels: slices.Clone(plain.Labels), IDs: slices.Clone(plain.IDs)}
@@ -34,6 +35,7 @@ func Searches() []Search {
 		others.IDs[i] += n
 		others.Labels[i] *= 2
 	}
+	// Each class has three cameras. The images of one class and camera share an ID, which is negative, as in package evaluate.
 	cameras := changed(func(r retrieval.Rows, i int) { r.IDs[i] = -(int64(r.Labels[i])<<32 | int64(i%3)) })
 	both := cameras
 	for i := range n {
@@ -60,6 +62,7 @@ func Searches() []Search {
 				clear(r.X[i*dim:][:dim])
 			}
 		})),
+		// A long common direction makes all similarities nearly equal.
 		whole("near ties", Rows(n, dim, 1.2, 12)),
 		whole("long rows", changed(func(r retrieval.Rows, i int) {
 			for k := range dim {

@@ -1,5 +1,9 @@
 // Package finetune is the method of training steps: it draws a batch, and updates the model with the gradient of the loss. It trains from
 // scratch, fine-tunes a pretrained model, or trains a head on cached features. Whatever else a run does is a Hook.
+//
+// A residual head maps features x to x + W x + b, and is untrained while W and b are zeros. It can be fitted in closed form, as a
+// within-class whitening. A short head (headsearch.IsShort) has fewer outputs than features, and is a PCA projection. A run can begin
+// with the model of an earlier run, its parent. If the parent was refitted on its test images, its head from before that is stored too.
 package finetune
 
 import (
@@ -134,8 +138,11 @@ func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.
 
 func (*fineTuning) Heads(run.Step) []checkpoint.Tensor { return nil }
 
+// Fitted implements method.Method. The model is fitted on the training images, whose hashes come first.
 func (f *fineTuning) Fitted(sums []uint64) []uint64 { return sums[:len(f.Data.Train.Images)] }
 
+// Used implements method.Method. A training image is used if a batch, the initial head or the initial proxies have read it. All other
+// images count as used.
 func (f *fineTuning) Used(images []int, steps run.Step) []int {
 	seen := make([]bool, len(f.Data.Train.Images))
 	whitens, _ := f.Recipe.Whitening()

@@ -32,7 +32,8 @@ func newOtherModel(r *recipe.Recipe) (*otherModel, error) {
 	return m, nil
 }
 
-// load gives the model the initial weights of the run. head names one of the earlier heads that are stored with these weights.
+// load gives the model the initial weights of the run. head names one of the earlier heads that are stored with these weights, or is
+// empty for their own head.
 func (m *otherModel) load(start recipe.Model, head string) error {
 	_, err := trained.BeginRun(m.recipe, start, m.network, m.blocks.Weights, m.blocks.Buffers, head)
 	return err

@@ -79,6 +79,7 @@ func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group,
 		return do()
 	}
 	zeros := slices.Clone(head)
+	// Step 0 stands for the initial model, so its head is projected without whitening.
 	projection, err := f.fitProjection(ctx, g, true, false)
 	if err != nil {
 		return fmt.Errorf("fitting the projection to model.dim: %w", err)

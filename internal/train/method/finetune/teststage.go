@@ -50,6 +50,7 @@ func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Sel
 // withBest calls do while all ranks have the weights of the best model, and then restores their current weights. If no rank can
 // load the best model, it stores the reason in missing, and does not call do.
 func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring.Selection, missing *error, do func() error) error {
+	// The current model is the one to test if no evaluation has selected any (Best is -1), or if it is the best.
 	if best.Best < 0 || best.BestAt == g.Step {
 		return f.Steps.Averaged(g.Step, do)
 	}
@@ -93,6 +94,7 @@ func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring
 func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network, params, buffers []float32) error {
 	if f.inherits() && at == 0 {
 		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has the model
+			// true says that this run holds images out. The head that Start returns is not used, since the test needs the one from before the refit.
 			m, _ := split.Start(f.Recipe, f.Plan, true)
 			_, err := trained.BeginRun(f.Recipe, m, n, params, buffers, split.HeadBeforeRefit)
 			return err

@@ -76,6 +76,7 @@ func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, up
 // whitenBackbone is fitWhitening of the backbone's features. It leaves the head as it was.
 func (f *fineTuning) whitenBackbone(ctx context.Context, g *method.Group) ([]float32, error) {
 	if headsearch.IsShort(f.Recipe) {
+		// The projection is fitted anew for the trained backbone: not from the initial model's head, and with whitening.
 		return f.fitProjection(ctx, g, false, true)
 	}
 	head, err := f.headParameters()
@@ -83,6 +84,7 @@ func (f *fineTuning) whitenBackbone(ctx context.Context, g *method.Group) ([]flo
 		return nil, err
 	}
 	trained := slices.Clone(head)
+	// A residual head of zeros is the identity, so the embeddings are then the backbone's features.
 	if err := f.setHead(make([]float32, len(head))); err != nil {
 		return nil, err
 	}

@@ -31,7 +31,8 @@ import (
 // linearProbe implements method.Method, and method.Stepper for its one step.
 type linearProbe struct {
 	*method.Training
-	search  headsearch.Search
+	search headsearch.Search
+	// the near-duplicates among the images
 	related evaluate.Related
 	found   *headsearch.Result
 }
@@ -174,7 +175,8 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 	return e, p.addGeometry(ctx, g, e, test)
 }
 
-// addGeometry is AddGeometry, also for a head that the steps' network cannot hold, for a sample and for a catalogue.
+// addGeometry is AddGeometry, also where the steps' network cannot embed the training images: for a head on inner blocks, for a search
+// on a sample of the images (Plan.Featured), and for a catalogue, which has unlabelled images (Plan.Guessed).
 func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scoring.Evaluation, test method.Embedded) error {
 	if p.Plan.Bare { // classes of one image have no spread
 		return nil
@@ -204,6 +206,8 @@ func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selec
 	return f, err
 }
 
+// Heads implements method.Method. It returns the versions of the chosen head that have not seen the test images, and not the validation
+// images either. A later run that continues this one begins with them.
 func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
 	add := func(name string, h headsearch.Head) {
 		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{h.Inputs(p.search.Dim) + 1, p.search.Size}, Data: h.Parameters(p.search.Size, p.search.Dim)})
@@ -220,6 +224,8 @@ func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
 	return all
 }
 
+// Fitted implements method.Method. A refitted head has seen all images. Any other has seen the training images of the test fold, and
+// a catalogue's unlabelled images.
 func (p *linearProbe) Fitted(sums []uint64) (own []uint64) {
 	if p.search.Refits || p.Plan.Unscored() {
 		return sums
