@@ -70,6 +70,24 @@ func TestAFlagWithoutEffectGetsANote(t *testing.T) {
 	assert.NotContains(t, notesOf(t, dataset.Reading{Layout: dataset.LayoutFolder}.Open, filepath.Join(dir, "pack")), "not used")
 }
 
+func TestAFileThatANoteNamesIsNotListedAsUnused(t *testing.T) {
+	const images = "<a,b>/<1,2>.ppm"
+	for name, files := range map[string][]string{
+		"a table that is used":     {images, "labels.csv: path,label", "labels.csv: <a,b>/<1,2>.ppm,$1$2"},
+		"a table that is not used": {images, "labels.csv: path,label", "labels.csv: <a,b>/<1,2>.ppm,$1"},
+		"label files":              {images, "<a,b>/<1,2>.cls: $2"},
+		"a broken JSON file":       {images, "<a,b>/<1,2>.cls: $2", "a/1.json: {"},
+		"a broken label file":      {images, "a/1.json: {"},
+		"class names":              {"<0,1>.tar/$1<0,1>.ppm", "<0,1>.tar/$1<0,1>.cls: $2", "classnames.txt: <boot,shoe>"},
+		"tables of splits with different names": {
+			"<train,test>/<a,b>.ppm", "train/labels.csv: path,label", "train/labels.csv: <a,b>.ppm,$1", "test/metadata.csv: path,label", "test/metadata.csv: <a,b>.ppm,$1",
+		},
+	} {
+		dir := write(t, append(files, "other.xml: text")...)
+		assert.Contains(t, notesOf(t, dataset.Reading{}.Open, dir), "any labels in other.xml are not used", name)
+	}
+}
+
 func TestAnIndexSaysHowItDiffersFromARun(t *testing.T) {
 	dir := write(t, "t.csv: path,label,split", "t.csv: <train,test>-<a,b>.ppm,$2,$1", "t.csv: <1,2>.ppm,unknown,")
 	notes := notesOf(t, dataset.Reading{}.OpenImages, filepath.Join(dir, "t.csv"))

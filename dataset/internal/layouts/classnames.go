@@ -51,6 +51,7 @@ func (r Reader) classNames(s *Survey, dir string, highest int) (map[string]strin
 		names[strconv.Itoa(number)] = strings.TrimSpace(fmt.Sprintf("%d %s", number, strings.TrimSpace(line)))
 	}
 	s.Notes.Add("the names of the classes are those of %s", listing.Absolute(file))
+	s.mention(file)
 	return names, nil
 }
 

@@ -47,6 +47,9 @@ func (s *Survey) applyTableBesidePattern(r Reader, root string) {
 	listed, table, err := s.readOwnTables(r, root)
 	s.checkUnreadable(r, err)
 	s.applyListing(r, listed, table)
+	if s.tookAnnotations {
+		s.mention(table)
+	}
 }
 
 // annotations says what a listing adds to some paths.

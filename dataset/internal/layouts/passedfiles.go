@@ -41,14 +41,22 @@ func accompanies(t listing.FS, file string, extensions ...string) bool {
 	return slices.ContainsFunc(extensions, func(extension string) bool { return stem+extension != file && t.IsFile(stem+extension) })
 }
 
+// mention records that a note names a file, so that notePassed leaves out all files of that name. A name such as *.json stands for all
+// files with its extension. An empty name is ignored.
+func (s *Survey) mention(file string) {
+	if file != "" {
+		s.mentioned = append(s.mentioned, filepath.Base(file))
+	}
+}
+
 // notePassed adds a note on the unused files below root that may hold labels, unless another note mentions them. These are the
 // files that were passed over when the images were listed; Pass records them in Passed.
 func (s *Survey) notePassed(root string) {
-	said := strings.Join(s.Remarks().Texts(), " ")
+	mentioned := slices.Concat(s.labelFiles, s.mentioned)
 	var names []string
 	root = listing.Absolute(root)
 	for _, file := range s.Passed {
-		if !strings.Contains(said, "*"+filepath.Ext(file)) && !strings.Contains(said, string(filepath.Separator)+filepath.Base(file)) {
+		if !slices.Contains(mentioned, "*"+filepath.Ext(file)) && !slices.Contains(mentioned, filepath.Base(file)) {
 			names = append(names, strings.TrimPrefix(listing.Absolute(file), root+string(filepath.Separator)))
 		}
 	}

@@ -77,6 +77,7 @@ func (d *Survey) noteSamples(sums []*Summary) {
 		extension = d.labelKey
 	}
 	d.ambiguity = fmt.Sprintf("the classes are those of the *%s files beside the images", extension)
+	d.labelFiles = []string{"*" + extension}
 	var given []string
 	for _, column := range [][2]string{{columns.Split, "splits"}, {columns.Camera, "cameras"}, {columns.Group, "groups"}, {columns.Super, "super classes"}} {
 		if slices.ContainsFunc(sums, func(s *Summary) bool { return s.Has(column[0]) }) {
@@ -85,6 +86,7 @@ func (d *Survey) noteSamples(sums []*Summary) {
 	}
 	if len(given) > 0 {
 		d.Notes.Add("the *.json files give the %s", strings.Join(given, ", "))
+		d.mention("*.json")
 	}
 }
 
@@ -94,7 +96,7 @@ func (r Reader) readLabelFiles(root string) (*Survey, error) {
 	folder := []choice.Shard{{Path: "."}}
 	lists, sums, err := r.readFiles(d, folder, schema.Schema{Naming: r.Naming}, Reader.readFile)
 	if err == nil && !sums[0].hasLabels() && sums[0].Fault != "" {
-		err = errprefix.Dataset.Errorf("in %s, the label file %s; correct or remove it", root, sums[0].Fault)
+		err = sums[0].faultError(root)
 	}
 	if err != nil || !sums[0].hasLabels() {
 		return nil, err
@@ -104,6 +106,7 @@ func (r Reader) readLabelFiles(root string) (*Survey, error) {
 	d.sorts = true
 	d.Ordered = false
 	d.noteSamples(sums)
+	d.mention(sums[0].FaultFile)
 	return d, cmp.Or(r.nameClasses(d, root), d.checkClasses())
 }
 
@@ -158,6 +161,7 @@ func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 		return nil, err
 	case err != nil:
 		s.Notes.Add("the classes are those of the paths, because the label files cannot be used: %v", err)
+		s.mention(formats.FaultyFile(err))
 	case set == nil:
 	case failed != nil || r.Label != "":
 		return set, nil
