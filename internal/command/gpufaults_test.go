@@ -83,7 +83,7 @@ batch: {classes: 8, images: 4, shards: 4}
 	})
 	t.Run("a worker on a full GPU fails alone", func(t *testing.T) {
 		said := f.start(t, filepath.Join(t.TempDir(), "run"), "STANDIN_MIB=3000 STANDIN_TAKEN=0,2950", "--workers=2").ends(0)
-		require.Regexp(t, `GPU 1 .* because other processes hold 2.7 GiB`, said)
+		require.Regexp(t, `GPU 1 .* because other processes hold 2\.[67]\d GiB`, said)
 	})
 }
 

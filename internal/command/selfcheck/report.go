@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -51,7 +52,7 @@ func (r *Report) describe(found *devices.Report) {
 	r.Machine, r.CUDA, r.CuDNN, r.CuBLAS = found.Machine, m.CUDA, m.CuDNN.Version, m.CuBLAS.Version
 	r.GPUs = nil
 	for _, d := range m.Devices {
-		r.GPUs = append(r.GPUs, fmt.Sprintf("%s, %d MiB, compute capability %s", d.Name, d.MemoryBytes>>20, d.Capability))
+		r.GPUs = append(r.GPUs, fmt.Sprintf("%s, %s, compute capability %s", d.Name, usertext.Bytes(int64(d.MemoryBytes)), d.Capability))
 	}
 	for _, e := range found.Engines {
 		// The precision is cut from the description, since the engine was examined in f32 unless another precision was asked for.

@@ -216,7 +216,7 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
 	own, ok := t.(*tape)
 	if !ok {
-		return nil, errors.New("several: the tape belongs to another replica")
+		return nil, errors.New("multidevice: the tape belongs to another replica")
 	}
 	var failed error
 	ready := opt.Ready

@@ -84,11 +84,11 @@ func TestOutOfMemoryIsTriedAgainOnlyBelowTheLimit(t *testing.T) {
 
 	err = advise(&Error{"Failed to allocate request for 306.25MiB"}, figure, 0)
 	require.False(t, usererror.Is(err), "the other workers continue")
-	require.ErrorContains(t, err, "stop other processes")
+	require.ErrorContains(t, err, "holds only 15.0 GiB; stop other processes")
 
 	err = advise(&Error{"Out of memory while trying to allocate 1.25GiB."}, figure, 6<<30)
 	require.False(t, usererror.Is(err), "an empty GPU would have had the room")
-	require.ErrorContains(t, err, "other processes hold 6.0 GiB")
+	require.ErrorContains(t, err, "other processes hold 6.00 GiB")
 	require.True(t, usererror.Is(advise(&Error{"Out of memory while trying to allocate 8GiB."}, figure, 6<<30)))
 	require.EqualError(t, advise(&Error{"CUDA_ERROR_ILLEGAL_ADDRESS"}, figure, 0), "CUDA_ERROR_ILLEGAL_ADDRESS")
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
 // failedAllocation matches the errors of XLA's allocator, and the size that they name, such as 306.25MiB.
@@ -40,12 +41,12 @@ func advise(err error, figure func(int) int64, lowered int64) error {
 	}
 	held := max(figure(poolBytes), figure(peakBytes))
 	if float64(held)+bytes < float64(figure(limitBytes)) {
-		return fmt.Errorf("the driver is out of memory, although this process holds only %.1f GiB; stop other processes that nvidia-smi shows on this GPU (%w)",
-			float64(held)/(1<<30), err)
+		return fmt.Errorf("the driver is out of memory, although this process holds only %s; stop other processes that nvidia-smi shows on this GPU (%w)",
+			usertext.Bytes(held), err)
 	}
 	if float64(held)+bytes < float64(figure(limitBytes)+lowered) {
-		return fmt.Errorf("the GPU is out of memory, because other processes hold %.1f GiB of it; stop other processes that nvidia-smi shows on this GPU, or use another (%w)",
-			float64(lowered)/(1<<30), err)
+		return fmt.Errorf("the GPU is out of memory, because other processes hold %s of it; stop other processes that nvidia-smi shows on this GPU, or use another (%w)",
+			usertext.Bytes(lowered), err)
 	}
 	return usererror.Mark(fmt.Errorf("the GPU is out of memory; train with a smaller batch.micro (%w)", err))
 }
