@@ -65,7 +65,7 @@ func Execute(cmd *cobra.Command) error {
 func printError(cmd *cobra.Command, e event.Event) {
 	screen := console.Open(cmd.ErrOrStderr())
 	if screen == nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", cmd.Name(), e.Tagged())
+		fmt.Fprintln(cmd.ErrOrStderr(), errorPrefix(cmd.Name())+e.Tagged())
 		return
 	}
 	screen.Blank()

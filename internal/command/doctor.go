@@ -151,7 +151,7 @@ func logTrial(ctx context.Context, precision string, device int, log io.Writer) 
 	case ctx.Err() != nil:
 		return fmt.Errorf("xla: one convolution did not end in %v; %w", patience, errHangs)
 	default:
-		return errors.New(strings.TrimPrefix(strings.TrimSuffix(cmp.Or(cause.String(), err.Error()), "."), "metrix: "))
+		return errors.New(cli.ErrorText("metrix", strings.TrimSuffix(cmp.Or(cause.String(), err.Error()), ".")))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -164,6 +165,16 @@ func FuzzEventsInALog(f *testing.F) {
 		}
 		require.Equal(t, want, w.failure)
 	})
+}
+
+// metrix doctor --train reads the code there.
+func TestTheLogKeepsTheCodeOfAHungSum(t *testing.T) {
+	var log strings.Builder
+	w := &tailWriter{to: &log}
+	hung := event.Event{Code: event.SumHung, Text: "it has hung"}
+	fmt.Fprintln(w, hung.Tagged())
+	require.Equal(t, hung, event.Parse(log.String()))
+	require.Equal(t, hung.Text, w.last())
 }
 
 // Restarts have no part in that.

@@ -61,7 +61,11 @@ func (t *tailWriter) flush() {
 			t.failure = e
 		}
 		_, _ = io.WriteString(&t.cause, e.Text+"\n")
-		_, _ = io.WriteString(t.to, e.Text+"\n") // a full disk must not end the process, which a broken pipe would
+		line := e.Text
+		if e.Code == event.SumHung { // metrix doctor --train looks for this code in the log.
+			line = e.Tagged()
+		}
+		_, _ = io.WriteString(t.to, line+"\n") // a full disk must not end the process, which a broken pipe would
 	}
 }
 

@@ -89,7 +89,7 @@ type Process struct {
 
 // Work takes part in the run until that is over, or a signal comes.
 func (p *Process) Work(ctx context.Context) error {
-	p.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	p.log = cli.NewLogger(os.Stderr)
 	if cli.Supervised() {
 		p.log = slog.New(event.Forward(p.log.Handler(), os.Stderr))
 		event.ForwardDefault(os.Stderr)

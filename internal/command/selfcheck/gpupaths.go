@@ -43,6 +43,7 @@ func (c *checker) copies(ctx context.Context) (string, error) {
 func (c *checker) checkTransfers(name string) error {
 	logs, err := c.readLogs(name)
 	if wrong := cmp.Or(logged(logs, event.WrongSum), logged(logs, event.WrongPeerCopy)); wrong != "" {
+		c.evidence.peerFault = true
 		return errors.New(wrong)
 	}
 	return err

@@ -74,6 +74,7 @@ type evidence struct {
 	xla         excerpt
 	processes   []*processLog
 	driverError string // the first error of NVIDIA's driver in any log
+	peerFault   bool   // a sum or a copy among a worker's GPUs has hung, or was wrong
 }
 
 // processLog is a writer for the log of one process. XLA's lines go to the excerpt that all processes share.
@@ -107,6 +108,9 @@ func (p *processLog) flush() {
 	line := strings.TrimSpace(string(p.partial))
 	p.partial = p.partial[:0]
 	p.of.driverError = cmp.Or(p.of.driverError, driverErrorName.FindString(line))
+	if event.Parse(line).Code == event.SumHung {
+		p.of.peerFault = true
+	}
 	switch {
 	case line == "":
 	case xlaLogLine.MatchString(line):

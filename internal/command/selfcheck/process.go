@@ -10,10 +10,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/engine/nccl"
 	"github.com/metrixml/metrix/internal/machine/crash"
 )
@@ -53,7 +53,7 @@ func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) 
 				c.peakBytes = int64(state.SysUsage().(*syscall.Rusage).Maxrss) << 10
 			}
 			if err != nil {
-				err = fmt.Errorf("%s (%w)", cmp.Or(strings.TrimPrefix(cause.String(), "metrix: "), "the process ended without a message"), err)
+				err = fmt.Errorf("%s (%w)", cmp.Or(cli.ErrorText("metrix", cause.String()), "the process ended without a message"), err)
 			}
 			return out.Bytes(), err
 		}

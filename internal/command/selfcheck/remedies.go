@@ -24,9 +24,9 @@ func (r remedy) setting() string {
 	return fmt.Sprintf("%s='%s'", r.variable, strings.ReplaceAll(r.value, "'", `'\''`))
 }
 
-// remediesFor returns the remedies that the user has not set already, in the order in which they are tried. detail is the message
-// of the failure.
-func (c *checker) remediesFor(detail string) (all []remedy) {
+// remediesFor returns the remedies that the user has not set already, in the order in which they are tried. peerFault says that the
+// failure was one of a transfer between GPUs.
+func (c *checker) remediesFor(peerFault bool) (all []remedy) {
 	if own, err := xlaflags.Read(); err == nil { // Unreadable flags would be the reason why the checks have failed.
 		for _, r := range []remedy{
 			{"without CUDA graphs", xlaflags.Env, "--xla_gpu_enable_command_buffer="},
@@ -42,7 +42,7 @@ func (c *checker) remediesFor(detail string) (all []remedy) {
 		return all
 	}
 	withoutP2P := remedy{"without peer-to-peer transfers", nccl.EnvP2P, "1"}
-	if strings.Contains(detail, nccl.EnvP2P) { // This remedy goes first, since every other try may wait for a sum that hangs.
+	if peerFault { // This remedy goes first, since every other try may wait for a sum that hangs.
 		return slices.Insert(all, 0, withoutP2P)
 	}
 	return append(all, withoutP2P)
@@ -60,8 +60,8 @@ func (c *checker) canRemedy() bool {
 }
 
 // tryRemedies repeats a failed check with each remedy, until it passes. It returns the setting that made it pass, or "".
-func (c *checker) tryRemedies(ctx context.Context, failed check, detail string) (setting string, err error) {
-	for i, r := range c.remediesFor(detail) {
+func (c *checker) tryRemedies(ctx context.Context, failed check, peerFault bool) (setting string, err error) {
+	for i, r := range c.remediesFor(peerFault) {
 		setting = r.setting()
 		// Other options amount to another engine, so the repetition reuses no run of the first try.
 		again := &checker{Options: c.Options, reference: c.reference, hashes: map[int64]string{}, env: []string{r.variable + "=" + r.value}}

@@ -68,8 +68,8 @@ func TestTheFirstFailureIsRepeatedWithEachRemedy(t *testing.T) {
 // A script in the place of metrix hangs or sums wrongly on several devices, unless peer-to-peer transfers are off.
 func TestTheDoctorKnowsTheRemedyForSumsAmongGPUs(t *testing.T) {
 	for _, fault := range []string{
-		`echo "metrix: the first sum has hung: set NCCL_P2P_DISABLE=1" >&2; exit 1`,
-		`echo "2027/01/04 19:11:56 WARN a sum is wrong: set NCCL_P2P_DISABLE=1 event=wrong_sum" >worker-0.log`,
+		`echo "metrix: the first sum has hung [metrix:sum_hung]" >worker-0.log; exit 1`,
+		`echo "2027/01/04 19:11:56 WARN a sum is wrong event=wrong_sum" >worker-0.log`,
 	} {
 		c := onGPU(t)
 		c.report.GPUs = []string{"H100", "H100"}
@@ -84,9 +84,8 @@ cd %[1]s && : >worker-0.log
 case "$NCCL_P2P_DISABLE $*" in 0*--devices*) %[3]s ;; esac
 `, rundir.Logs("."), rundir.ResultFile("."), fault), 0o700))
 		devices := check{name: "devices", run: (*checker).devices}
-		result := c.run(t.Context(), devices)
-		require.Equal(t, "failed", result.Verdict)
-		setting, err := c.tryRemedies(t.Context(), devices, result.Detail)
+		require.Equal(t, "failed", c.run(t.Context(), devices).Verdict)
+		setting, err := c.tryRemedies(t.Context(), devices, c.evidence.peerFault)
 		require.NoError(t, err)
 		require.Equal(t, "NCCL_P2P_DISABLE=1", setting)
 		require.Len(t, c.report.Remedies, 1, "it is tried first")

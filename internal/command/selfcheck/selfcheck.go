@@ -95,7 +95,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 func (c *checker) runAll(ctx context.Context, all []check) error {
 	var failed []string
 	var first check
-	var detail string // message of the first failure
+	var peerFault bool // whether the first failure was one of a transfer between GPUs
 	for i, one := range all {
 		if err := c.report.write(c.File); err != nil {
 			return err
@@ -112,7 +112,7 @@ func (c *checker) runAll(ctx context.Context, all []check) error {
 		}
 		if failed == nil {
 			first = one
-			detail = result.Detail
+			peerFault = c.evidence.peerFault
 		}
 		failed = append(failed, one.name)
 		if i == 0 {
@@ -125,7 +125,7 @@ func (c *checker) runAll(ctx context.Context, all []check) error {
 	}
 	text := "these checks failed: " + strings.Join(failed, ", ")
 	if c.canRemedy() {
-		setting, err := c.tryRemedies(ctx, first, detail)
+		setting, err := c.tryRemedies(ctx, first, peerFault)
 		if err != nil {
 			return err
 		}

@@ -269,7 +269,7 @@ func (f *Follower) failureMessage(ctx context.Context, name string, objects []ob
 func errorLine(log string) string {
 	log = strings.TrimSpace(log)
 	last := event.Parse(log[strings.LastIndexByte(log, '\n')+1:])
-	if last.Code == event.Progress || strings.Contains(last.Text, " level=INFO ") {
+	if last.Code == event.Progress || cli.IsInfoRecord(last.Text) {
 		return ""
 	}
 	return last.Text

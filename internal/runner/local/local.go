@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/metrixml/metrix/internal/cli"
@@ -253,7 +252,7 @@ func trainHere(ctx context.Context, stop <-chan struct{}, t *launch.Run, out str
 		NATS: cluster.NATS, Group: cluster.Group, WaitForGroup: time.Minute, Timeout: t.Timeout, CheckpointEvery: t.CheckpointEvery,
 		Run: string(t.ID), Recipe: t.Recipe, MinWorkers: 1, Data: t.Data, Out: t.Stored.Address(t.Out), Cache: bucket.CacheBytes >> 30, Device: devices.RankDevice, Weight: 1,
 	}
-	if err := errors.Join(p.WorkInside(ctx, stop, slog.New(slog.NewTextHandler(log, nil))), t.Stored.Pull(ctx)); err != nil {
+	if err := errors.Join(p.WorkInside(ctx, stop, cli.NewLogger(log)), t.Stored.Pull(ctx)); err != nil {
 		return nil, err
 	}
 	return rundir.ReadResult(t.Out)
