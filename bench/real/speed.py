@@ -1,6 +1,6 @@
 """Times `metrix train finetune` with its defaults beside PyTorch's fastest mode, in alternating rounds.
 
-    python bench/real/speed.py GROCERY [--rounds 2] [--threads 2] [--only resnet18-64] [--eager] [--set KEY=VALUE]
+    python bench/real/speed.py GROCERY [--rounds 2] [--threads 2] [--only resnet18-64] [--eager] [--autocast] [--set KEY=VALUE]
 
 GROCERY is a clone of github.com/marcusklasson/GroceryStoreDataset. Run it in the checkout, after `make build`, on Linux. Its Python needs
 torch, timm and pytorch-metric-learning, and PyTorch gets tcmalloc (apt-get install libtcmalloc-minimal4).
@@ -143,6 +143,7 @@ def main() -> None:
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--only", nargs="+", choices=WORKS, default=list(WORKS))
     parser.add_argument("--eager", action="store_true", help="leave out torch.compile")
+    parser.add_argument("--autocast", action="store_true", help="give PyTorch autocast without trying f32")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="change a key of metrix's recipe")
     options = parser.parse_args()
     print("| work | PyTorch's mode | metrix, images/s | PyTorch | ratio | metrix, images per CPU s | PyTorch | ratio | metrix, MiB | PyTorch |")
@@ -151,7 +152,7 @@ def main() -> None:
         write_table(options.grocery, table)
         for name in options.only:
             work = WORKS[name]
-            eager = fastest_flags(work, options.threads)
+            eager = ["--autocast"] if options.autocast else fastest_flags(work, options.threads)
             modes = [eager] if options.eager else [eager, [*eager, "--compile"]]
             mine: list[Speed] = []
             theirs: list[list[Speed]] = [[] for _ in modes]
