@@ -18,7 +18,7 @@ func useAllToAll(cfg Config) bool { return cfg.Apart && cfg.World <= smallWorld 
 // allToAllReduceScatter sends every segment to the rank that owns it, and sums the other ranks' summands of this rank's segment.
 // Segment i belongs to rank i. The summands are the integers of c.sum (see Integers).
 func allToAllReduceScatter(ctx context.Context, l *peerLinks, c *call) error {
-	// All ranks send to each rank at once, so each pair gets only a share of the window.
+	// All ranks send to each rank at once, so each pair gets only a share of the flow-control window: l.share chunks.
 	c.window = l.share
 	tasks := newTasks(ctx)
 	tasks.start(func(ctx context.Context) error { return sendSummands(ctx, l, c, nil) })
@@ -49,6 +49,7 @@ func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, s
 		x, _ := c.nth(int(l.cfg.Rank), k)
 		messages := make([]message, l.cfg.World-1)
 		err := parallel(ctx, len(messages), func(ctx context.Context, i int) (err error) {
+			// l.at(k) is the peer k ranks after this one, so i covers all other ranks.
 			from := l.at(i + 1)
 			messages[i], err = receiveNth(ctx, l, from, c, x, k)
 			if err != nil {
@@ -81,7 +82,8 @@ func allToAllGather(ctx context.Context, l *peerLinks, c *call) error {
 	c.window = l.share
 	own := c.segments[l.cfg.Rank]
 	c.wire.round(c.x[own.lo:own.hi])
-	c.round = false // the segment is read by several goroutines
+	c.round = false // The segment is rounded already. Rounding while sending would write to it while several goroutines read it.
+	// Every peer gets the same chunks, so their checksums are cached.
 	c.checksums = new(sync.Map)
 	return both(ctx, func(ctx context.Context) error {
 		return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error {
@@ -122,6 +124,7 @@ func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	if err := l.handshake(ctx, to); err != nil {
 		return err
 	}
+	// floats is not nil if the elements can be sent as they are stored. Otherwise integers for a TCP link have to be packed.
 	floats, _ := c.inPlace(c.segments[segment])
 	if c.sum != nil && floats == nil && l.shared.linked(to.rank) {
 		return packAndSend(ctx, l, to, c, segment, sent)

@@ -60,6 +60,7 @@ func both(ctx context.Context, send, receive func(ctx context.Context) error) er
 }
 
 // sendHops sends p all of this rank's chunks of the collective c, in order: its own, and the forwarded ones from queue.
+// Its own chunks are those of the segment c.first, which is negative if this rank only receives or forwards.
 func sendHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue <-chan []byte) error {
 	if err := l.handshake(ctx, p); err != nil {
 		return err
@@ -97,11 +98,12 @@ func (c *call) forwards(g int) int {
 	return n
 }
 
-// receiveHops receives every segment of c.hops from p.
+// receiveHops receives every segment of c.hops from p. A hop names an incoming segment, and says whether it is forwarded.
 func receiveHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue chan<- []byte) error {
 	if err := l.handshake(ctx, p); err != nil {
 		return err
 	}
+	// With c.prompt, the wait for the first chunk counts in Stats.Late. The waits for later chunks never do.
 	prompt := c.prompt
 	for g := range c.groups() {
 		for _, h := range c.hops {
@@ -123,6 +125,8 @@ func receiveHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue chan
 // consumeChunk stores or sums the elements x received from p and, with forward, queues the result for the successor.
 func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m message, forward bool, queue chan<- []byte) error {
 	frame, err := m.frame, error(nil)
+	// A collective without summands (c.sum) copies floats into c.x. One with summands adds this rank's integers if the segment
+	// travels on, and otherwise hands the sums to c.sum.Finish, because the segment ends at this rank.
 	switch {
 	case c.sum == nil:
 		c.wire.unpack(c.x[x.lo:x.hi], m.frame[headerBytes:])
@@ -131,6 +135,8 @@ func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m
 	default:
 		err = c.each(x, c.sum.Finish, m)
 	}
+	// Dispose of the received frame. It is freed if nothing is forwarded, sent on itself if it has floats, and recycled if
+	// addOwn has written the sums to a new frame.
 	switch {
 	case err != nil:
 		return err

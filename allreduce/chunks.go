@@ -41,7 +41,8 @@ func (l *peerLinks) sendBody(ctx context.Context, p *peer, c *call, x span, body
 	return l.sendData(ctx, p, c, make([]byte, headerBytes), body, h)
 }
 
-// sendChunk waits for credit, completes the frame and sends it to p.
+// sendChunk waits for credit, completes the frame and sends it to p. f has the flags that describe the payload's encoding.
+// The payload gets a checksum unless it lies in shared memory or goes through an encrypted link.
 func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame []byte, f form) error {
 	if err := l.awaitCredit(ctx, p, c); err != nil {
 		return err
@@ -70,7 +71,8 @@ func (l *peerLinks) sendData(ctx context.Context, p *peer, c *call, frame, body 
 	return nil
 }
 
-// awaitCredit waits until the window has room for one more chunk to p.
+// awaitCredit waits until the window has room for one more chunk to p. A free call is exempt from flow control and never waits.
+// s.charged counts the chunks sent under flow control, and s.acked those of them that p has reported as consumed.
 func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
 	s := p.stream(c.stream)
 	for !c.free && s.charged-s.acked >= uint64(c.window) {
@@ -92,6 +94,7 @@ func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
 func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, prompt bool) (message, error) {
 	s := p.stream(c.stream)
 	// While this is the first chunk of c on the stream, s.awaited tells Ring.Awaits which rank the collective is waiting for.
+	// In recursive doubling (c.free) only the peer of the first round is reported. The mark stays set if the wait fails.
 	start, first := time.Now(), s.lastCall != c && (prompt || !c.free)
 	if first {
 		s.awaited.Store(true)
@@ -116,6 +119,7 @@ func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, p
 	case !c.fits(m, n):
 		return message{}, fmt.Errorf("got a chunk of %d bytes, expected %d elements", len(m.frame)-headerBytes, n)
 	}
+	// s.got is the next sequence number. s.used counts only the chunks under flow control, and is what grantCredit reports.
 	s.got++
 	if !c.free {
 		s.used++

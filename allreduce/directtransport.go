@@ -189,7 +189,8 @@ func (t *directTransport) Send(ctx context.Context, to run.Rank, frame []byte) e
 	return t.sendParts(ctx, to, frame, nil)
 }
 
-// sendParts sends frame followed by body as one frame. The caller keeps body.
+// sendParts sends frame followed by body as one frame. The caller keeps body. The frame goes through the link if that is up.
+// Otherwise it goes below, as a note if it lies in the lane.
 func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, body []byte) error {
 	if err := checkPeer(to, t.cfg.Rank, t.cfg.World); err != nil {
 		return err
@@ -202,6 +203,7 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 	p.sending.Lock()
 	defer p.sending.Unlock()
 	l := p.link.Load()
+	// A hello is a frame of the ring's handshake. It brings an offer along until there is a lane or a link to the peer.
 	if isHello(frame) && !p.accepted.Load() && l == nil {
 		if err := t.offer(ctx, to); err != nil {
 			return err
@@ -219,6 +221,7 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 		}
 	}
 	frame = append(frame, body...)
+	// A frame that was prepared for an encrypted link has no checksum, but needs one below.
 	if l != nil {
 		addChecksum(frame)
 	}
@@ -227,6 +230,7 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 
 // sendLink sends a frame through the link, unless that has broken.
 func (t *directTransport) sendLink(ctx context.Context, to run.Rank, l *link, frame, body []byte) (sent bool, err error) {
+	// Before the first frame on the link, a note below tells the peer to read from the link from now on.
 	if p := &t.peers[to]; !p.moved {
 		if err := t.Transport.Send(ctx, to, note{Kind: noteFollow}.encode()); err != nil {
 			return false, err
@@ -240,6 +244,7 @@ func (t *directTransport) sendLink(ctx context.Context, to run.Rank, l *link, fr
 	return true, nil
 }
 
+// Receive returns the next frame of a peer, from the link or from below. On the way it handles the notes that set up the direct paths.
 func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, error) {
 	if err := checkPeer(from, t.cfg.Rank, t.cfg.World); err != nil {
 		return nil, err
@@ -299,6 +304,8 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 			_, _ = rand.Read(p.token[:]) // never fails
 		}
 	}
+	// The fields of a note are reused. In an offer, Port is the number of connections that this rank would open, Slot is the
+	// number of slots of the lane, and Bytes is the size of a slot.
 	n := note{Kind: noteOffer, Token: p.token, Host: t.links.host(), Port: uint32(t.links.connections(t.cfg.World))}
 	if l := p.out; l != nil {
 		n.Place, n.Slot, n.Bytes = l.place, uint64(l.slots), uint64(l.slotBytes)

@@ -67,9 +67,8 @@
 // Ranks that are all on separate machines (Config.Apart) do not use the ring, unless there are more than 64. Each rank sends the
 // others what they need directly (alltoall.go), and an all-reduce is pipelined over chunks and buckets (pipeline.go).
 //
-// Segments travel in chunks of about 1 MiB: receive, add, send on, so all hops are at work at once,
-// and a chunk that comes in is summed and sent on in the buffer it came in. Broadcast is a chain
-// along the same ring.
+// Segments travel in chunks of about 1 MiB: receive, add, send on, so all hops are at work at once.
+// Broadcast is a chain along the same ring.
 //
 // Between ranks of one machine a chunk is written once, in the memory that both share, and read there.
 // Its payload has no checksum, since it crosses no network. With ReduceScatterIntegers the caller

@@ -47,6 +47,7 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 		c.whole(len(x))
 		return c
 	}
+	// This call carries no data. It only names the exchange in errors and reports wrong arguments.
 	c := r.call(opExchange, step, phase, wire.size())
 	if len(send) != world || len(recv) != world || len(send[own]) != len(recv[own]) {
 		c.invalid = fmt.Errorf("%d vectors to send and %d to receive do not fit %d ranks, or those of rank %d differ", len(send), len(recv), world, own)
@@ -61,6 +62,7 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 			for o := 1; o < world; o++ {
 				to := l.at(o)
 				out := leg(send[to.rank])
+				// A leg has one segment, number 0. It is sent or stored but never forwarded, so the queue of forwarded frames is nil.
 				out.first = 0
 				if err := sendHops(ctx, l, to, out, nil); err != nil {
 					return err
@@ -71,6 +73,7 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 			for o := 1; o < world; o++ {
 				from := l.at(-o)
 				in := leg(recv[from.rank])
+				// Only the peer of the first round sends as soon as it enters the exchange, so only that wait counts in Stats.Late (prompt).
 				in.hops, in.prompt = []hop{{segment: 0}}, o == 1
 				if err := receiveHops(ctx, l, from, in, nil); err != nil {
 					return err

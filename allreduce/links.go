@@ -50,6 +50,7 @@ func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
 	if l.chunk < 4 {
 		return nil, fmt.Errorf("ring: the transport takes frames of %d bytes, but a header and 16 bytes need %d: raise max_payload of the NATS server", t.MaxFrame(), headerBytes+16)
 	}
+	// When all ranks send to one, they divide exchangeWindows full windows among them.
 	l.share = max(1, min(cfg.Window, exchangeWindows*cfg.Window/(cfg.World-1)))
 	l.grantEvery = uint64(max(1, min(cfg.Window/4, l.share/2)))
 	l.pool = &pool{most: 2 * cfg.Window, size: headerBytes + 4*l.chunk}
@@ -126,8 +127,10 @@ func (l *peerLinks) abort(ctx context.Context, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 	defer cancel()
+	// If err is an abort from another rank, errors.As replaces cause by it, which keeps its origin and its reason.
 	cause := &abortError{origin: l.cfg.Rank, via: l.cfg.Rank, reason: err.Error()}
 	errors.As(err, &cause)
+	// Register the first ranks after this one as peers, so that they are notified too.
 	for o := 1; o < min(l.cfg.World, smallWorld); o++ {
 		l.at(o)
 	}

@@ -95,7 +95,8 @@ type abortError struct {
 
 func (e *abortError) Error() string { return fmt.Sprintf("rank %d gave up: %s", e.origin, e.reason) }
 
-// receive returns the next frame in one of the queues of p.
+// receive returns the next frame in one of the queues of p. While the queue is empty, it competes for the reading token and
+// reads frames from the transport, which may belong to the queues of other goroutines.
 func (l *peerLinks) receive(ctx context.Context, p *peer, queue chan message) (message, error) {
 	for {
 		select {
@@ -148,6 +149,7 @@ func (l *peerLinks) read(ctx context.Context, p *peer) error {
 // validate decodes a frame from p and checks that it belongs to this ring. A frame of an older generation is stale; an
 // abort and any other foreign frame are errors.
 func (l *peerLinks) validate(p *peer, frame []byte) (m message, stale bool, err error) {
+	// Payloads are later viewed in place as numbers, so a frame that is not aligned to 8 bytes is copied.
 	if len(frame) > headerBytes && !aligned(frame) {
 		frame = append(make([]byte, 0, len(frame)), frame...)
 	}

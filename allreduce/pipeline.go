@@ -47,6 +47,7 @@ func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string
 			return err
 		})
 	}
+	// This call only wraps the buckets, each of which has calls of its own. 8 is the size of an integer.
 	c := r.call(opAllReduce, step, phase, 8)
 	c.pipelined = true
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
@@ -56,6 +57,7 @@ func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string
 	})
 }
 
+// pipelines reports whether buckets overlap, which they do with the all-to-all algorithms.
 func (r *Ring) pipelines() bool { return r.cfg.World > 1 && useAllToAll(r.cfg) }
 
 // eachBucket calls do for the buckets of a channel, until that is closed.
@@ -88,7 +90,8 @@ type pipeline struct {
 	landing []chan struct{}       // a channel for each bucket, closed when the bucket is through all stages
 }
 
-// add starts the stages of a bucket, each of which first waits for that of the bucket before. It has summed called after the last stage.
+// add starts the stages of a bucket, each of which first waits for that of the bucket before. It calls summed after the last
+// stage, on another goroutine. It blocks while mostFlights buckets are in the pipeline.
 func (p *pipeline) add(f *flight, summed func()) error {
 	if f.summands.invalid != nil {
 		return f.summands.invalid
@@ -98,7 +101,9 @@ func (p *pipeline) add(f *flight, summed func()) error {
 			return err
 		}
 	}
-	f.summands.prompt = f.begin() // behind another bucket, a wait says nothing about the peer
+	// begin counts the bucket as in progress and reports whether it is the only one. Only then does the wait for its first chunk
+	// count in Stats.Late (prompt): behind another bucket, a wait says nothing about the peer.
+	f.summands.prompt = f.begin()
 	before := p.last
 	for i := range p.last {
 		p.last[i] = make(chan struct{})
@@ -155,6 +160,7 @@ func (r *Ring) newFlight(step run.Step, phase string, b Bucket) *flight {
 	c := r.call(opAllReduce, step, phase, 8, b.Wire, b.Parts, r.cfg.Apart)
 	c.window = r.links.share
 	c.cut(b.Parts, r.cfg.World, len(b.Sums))
+	// The call for the returning sums is a copy, taken before the summands are set, so it has the same chunks but carries floats.
 	back := *c
 	back.x, back.wire, back.size = b.Sums, b.Wire, b.Wire.size()
 	back.stream, back.checksums = formReturned, new(sync.Map)
@@ -210,6 +216,7 @@ func (f *flight) sendSums(ctx context.Context, to *peer) error {
 
 // sendPacked sends the sums x to a peer. packed has their encoding, or is nil if they are sent as float32.
 func (f *flight) sendPacked(ctx context.Context, to *peer, x span, packed []byte) error {
+	// Only a TCP link can send the shared encoding without a copy. On other paths sendOwn encodes the sums itself.
 	if packed == nil || !f.shared.linked(to.rank) {
 		return f.sendOwn(ctx, to, f.sums, x)
 	}

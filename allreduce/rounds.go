@@ -74,7 +74,8 @@ func (d *doubling) begin(ctx context.Context, l *peerLinks, c *call) error {
 	return err
 }
 
-// sendRound sends a payload of n elements, which write writes, to the rank at an offset.
+// sendRound sends a payload of n elements to the rank at an offset. write fills the payload and returns its length in bytes.
+// The frame has room for one more block head, because integers in two pieces may be packed into one more block.
 func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write func(payload []byte) int) error {
 	p, size := l.at(offset), headerBytes+c.payloadBytes(n)+blockHead
 	frame := l.shared.lend(p.rank, size)
@@ -158,6 +159,8 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 	if err := d.begin(ctx, l, c); err != nil {
 		return err
 	}
+	// sums starts with this rank's summands of the other segments. Its own segment starts at zero, because Finish expects the
+	// sums over the other ranks only.
 	sums, own := d.vectors(c)[0], c.segments[l.cfg.Rank]
 	clear(sums[own.lo:own.hi])
 	for _, others := range []span{{0, own.lo}, {own.hi, len(sums)}} {
@@ -168,6 +171,7 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 		}
 	}
 	for i, s := range slices.Backward(d.rounds) {
+		// more and skip are as in allGather, with the segments sent and received swapped.
 		more, skip := s.after-s.known, s.known-s.distance
 		send, n := segmentsUpTo(l.cfg, c, -s.known, more)
 		err := sendRound(ctx, l, c, -s.distance, n, func(payload []byte) (at int) {
@@ -204,6 +208,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 	copy(sums, own)
 	for i, s := range d.rounds {
 		send := sums
+		// In this round the sender leaves out its own data, which the receiver has already.
 		if s.distance < s.known {
 			subtract(others, sums, own)
 			send = others
@@ -217,6 +222,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 			return err
 		}
 	}
+	// Finish expects the sums over the other ranks only.
 	subtract(others, sums, own)
 	return c.sum.Finish(others, 0)
 }

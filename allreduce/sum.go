@@ -85,10 +85,12 @@ func reportOn(summands [][]float32, n int) (report [reportFields]float32) {
 			report[wrongLength] = float32(i + 1)
 		}
 		for _, v := range x {
+			// v-v is not 0 exactly for NaN and the infinities.
 			if v-v != 0 {
 				report[notFinite] = float32(i + 1)
 			} else if v != 0 {
 				_, shift := decompose(v)
+				// The mantissa occupies the bits from shift to shift+23.
 				lowest, highest = min(lowest, shift/digitBits), max(highest, (shift+23)/digitBits)
 			}
 		}

@@ -16,6 +16,9 @@ import (
 // a run or have to wait before they join. These decisions depend on clocks and beats, which followers do not have. So
 // they are not part of State.Apply, their state is not replicated, and they result in commands that coordinators of every
 // version apply alike.
+//
+// A backoff is the time for which the workers of a host may not join a run again. paces counts the generations of each run that
+// broke before their first step, and which workers waited for which.
 type admission struct {
 	log      hclog.Logger
 	fsm      *fsm
@@ -71,6 +74,7 @@ func (a *admission) evictIdleRun(id run.ID) {
 // checkCommandVersion rejects a command that is too new for one of the coordinators, which would stop on reading it.
 func (a *admission) checkCommandVersion(cmd Command) error {
 	answers, err := a.discover()
+	// A coordinator that sends no version in its answer knows version 1.
 	for _, hello := range answers {
 		if err == nil && max(1, hello.Version) < cmd.Op.Version() {
 			err = fmt.Errorf("coordinator %s is of an earlier version, which cannot %s runs: replace it first", hello.ID, cmd.Op)
@@ -83,16 +87,19 @@ func (a *admission) checkCommandVersion(cmd Command) error {
 // if the run is not running.
 func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
 	a.fsm.look(cmd.Run, func(r *record) {
+		// The basis is what determines a worker's results besides the recipe. Old releases send none, so they cannot be compared with the run's.
 		if cmd.Member.Basis == nil && r.Basis != nil {
 			reply, final = refuse(api.Errorf(api.CodeUnfit,
 				"worker %s cannot take part: it is of an earlier version, which does not say what it computes with; run one version of the program everywhere", cmd.Member.Worker)), true
 			return
 		}
+		// Frames are the messages that the members of a ring exchange. All members must use the same version of them.
 		if err := a.checkFrameVersion(r, cmd.Member); err != nil {
 			reply, final = refuse(err), true
 			return
 		}
 		wait := a.backoffs.wait(runHostOf(cmd.Run, *cmd.Member), time.Now())
+		// A worker that is already a member only repeats its join, and is not delayed.
 		if wait > 0 && r.Phase == api.Running && r.index(cmd.Member.Worker) < 0 {
 			// CodeNotLeader makes the client retry. With Wait, it asks this same node again, at a slower pace.
 			reply = refuse(api.Errorf(api.CodeNotLeader, "worker %s may join run %s in %v; 'metrix status' says why", cmd.Member.Worker, cmd.Run, wait.Round(time.Second)))
@@ -128,10 +135,12 @@ func (a *admission) reviewRegroup(cmd Command) {
 			}
 		}
 	})
+	// The ring is empty if the request is stale or not from a member. A ring of one has no other worker to train on.
 	if len(ring) < 2 {
 		return
 	}
 	// A host is on trial from its exclusion until its backoff is forgiven. trials lists the workers of such hosts.
+	// failed counts the consecutive broken generations, and is 0 if another member has already reported this one.
 	failed, enough := a.paces.breaks(cmd.Run, cmd.Generation, waits, now)
 	var all, trials []string
 	for _, m := range ring {
@@ -141,8 +150,10 @@ func (a *admission) reviewRegroup(cmd Command) {
 		}
 	}
 	switch {
+	// One failure is enough to exclude a worker on trial, unless all are on trial, which singles out none.
 	case failed > 0 && len(trials) > 0 && len(trials) < len(ring):
 		a.exclude(cmd.Run, a.paces.worst(cmd.Run, trials), ring, "the ring broke again with it", now)
+	// Generations have failed often and long enough, so the most blamed of all workers is excluded.
 	case enough:
 		a.exclude(cmd.Run, a.paces.worst(cmd.Run, all), ring, fmt.Sprintf("%d generations in a row broke before a step, and others waited for it most, or it for them", failed), now)
 	}

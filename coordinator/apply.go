@@ -16,9 +16,11 @@ import (
 // reopen a run that is over.
 func (r *record) recreate(cmd Command, count uint64) *api.Error {
 	spec := cmd.Spec
+	// The recipe is replaced only if the command names the present one (Replaces), and no worker is training it.
 	if spec.Resume && spec.Replaces == r.Spec.Hash && spec.Shards == r.Spec.Shards && (len(r.Members) == 0 || r.Phase.Over()) {
 		r.Spec.Recipe, r.Spec.Hash = spec.Recipe, spec.Hash
 	}
+	// A run that is not over is accepted as it is, or with a lower MinWorkers. Only a resume of a run that is over passes the switch.
 	switch {
 	case spec.Hash != r.Spec.Hash:
 		return api.Errorf(api.CodeConflict, "run %s exists with recipe hash %.12s, not %.12s: give another run id or the same recipe",
@@ -43,6 +45,7 @@ func (r *record) recreate(cmd Command, count uint64) *api.Error {
 	return nil
 }
 
+// join adds a worker as the last member. If the worker is a member already, join only updates its host and weight.
 func (r *record) join(cmd Command, count uint64) *api.Error {
 	if r.Phase.Over() {
 		return r.over("create it again with resume before joining")
@@ -143,7 +146,8 @@ func (r *record) commit(cmd Command) *api.Error {
 	return nil
 }
 
-// score keeps the last evaluation and the best one. Of two with equal scores, the earlier stays the best.
+// score keeps the last evaluation and the best one. Of two with equal scores, the earlier stays the best. A score with Replaces
+// always becomes the best, because its run delivers the latest model whatever that scores.
 func (r *record) score(cmd Command) {
 	r.Last = cmd.Score
 	if r.Best == nil || r.Last.Replaces || r.Last.RecallAt1 > r.Best.RecallAt1 {

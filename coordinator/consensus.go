@@ -43,6 +43,8 @@ func (c *consensus) start(admitted *atomic.Bool) error {
 		return err
 	}
 	config := c.raftConfig()
+	// In a rescue (most nodes have lost their data), or when only snapshots are left of a damaged log, the stored state becomes that
+	// of a group of this node alone.
 	if c.cfg.Rescue || c.store.lostLog {
 		if err := c.recoverCluster(config, transport); err != nil {
 			return err
@@ -51,6 +53,7 @@ func (c *consensus) start(admitted *atomic.Bool) error {
 	if c.raft, err = raft.NewRaft(config, c.fsm, c.store.logs, c.store.stable, c.store.snapshots, transport); err != nil {
 		return fmt.Errorf("coordinator %s: start raft: %w", c.cfg.ID, err)
 	}
+	// Raft needed the transport in order to start, so the transport learns of raft only now.
 	if c.stream != nil {
 		c.stream.raft.Store(c.raft)
 		c.transport.own.Store(c)
@@ -106,7 +109,7 @@ func (c *consensus) campaign() error {
 	return errors.Join(c.raft.ReloadConfig(longer), c.raft.ReloadConfig(usual))
 }
 
-// leading reports whether this node is the leader and serves requests.
+// leading reports whether this node is the leader and serves requests. A leader whose disk has stalled does not serve.
 func (c *consensus) leading() bool {
 	return c.serving.Load() && c.raft.State() == raft.Leader && !c.stalled()
 }
@@ -150,6 +153,7 @@ func (c *consensus) transferLeadership() {
 
 // shutdown stops raft, which fails all pending calls to it.
 func (c *consensus) shutdown() error {
+	// A write of the term is retried until it succeeds or ending is set, and raft would wait for it.
 	if c.store != nil && c.store.disk != nil {
 		c.store.disk.ending.Store(true)
 	}

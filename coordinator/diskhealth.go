@@ -35,6 +35,8 @@ const (
 func (c *consensus) diskFault() (diskState, string) {
 	health := c.writes.Health()
 	timeout := c.cfg.electionTimeout()
+	// The cases go from the worst to the mildest. Pending is how long the current write has taken so far, and Typical is the median of
+	// the last writes. A disk whose writes are always slow has stalled only if this one takes far longer than usual.
 	switch {
 	case health.Failure != nil:
 		return diskFailing, "it cannot write its log: " + health.Failure.Error()
@@ -85,6 +87,7 @@ func (c *consensus) probeDisk() {
 	for clock.Sleep(c.life.ctx, probeInterval) == nil {
 		health := c.writes.Health()
 		electing := c.raft.State() == raft.Candidate // A probe would delay the votes.
+		// A node without others needs no votes, so it probes only to learn that a failure is over.
 		if health.Idle >= idleProbe && (c.hasOthers() && !electing || health.Failure != nil) {
 			_ = c.store.stable.SetUint64([]byte(diskProbe), 0) // diskFault reports the error
 		}

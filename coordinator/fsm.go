@@ -107,6 +107,7 @@ func (f *fsm) idle(newcomer run.ID) (id run.ID) {
 		switch {
 		case r.Phase.Over():
 			return ""
+		// Began is the number of the command that began the run's phase, so the lowest has been waiting longest.
 		case len(r.Members) == 0 && (longest == nil || r.Began < longest.Began):
 			longest, id = r, r.Spec.Run
 		}

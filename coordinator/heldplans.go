@@ -9,7 +9,7 @@ import (
 )
 
 // A plan that only adds members is held back until no worker has joined for joinQuiet, but at most for joinPatience. So workers
-// that join in a burst cause only one new ring. The old ring trains on meanwhile, and until its next step boundary.
+// that join in a burst cause only one new ring. The old ring keeps training meanwhile, and changes at its next step boundary.
 const (
 	joinQuiet    = 150 * time.Millisecond
 	joinPatience = time.Second

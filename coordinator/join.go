@@ -40,6 +40,7 @@ func (m *membership) join() {
 			return
 		}
 	}
+	// The membership is committed. From now on, a leader that does not list this node has removed it (see monitor).
 	m.accepted.Store(true)
 	for !m.caughtUp(last) {
 		if clock.Sleep(m.life.ctx, joinPause) != nil {
@@ -85,7 +86,8 @@ func (m *membership) tryJoin() (last uint64, err error) {
 	return 0, m.bootstrap()
 }
 
-// mayBootstrap says why this node must not create the group, or nil.
+// mayBootstrap says why this node must not create the group, or nil. Only the first peer by id creates it, and only once all peers
+// have answered that they have no log, so that no second group arises beside an existing one. answers is keyed by node id.
 func (m *membership) mayBootstrap(answers map[string]api.Hello) error {
 	var missing, holding []string
 	ids := slices.Sorted(maps.Keys(m.cfg.Peers))

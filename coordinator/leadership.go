@@ -58,14 +58,18 @@ func (l *leadership) run() {
 // tick does the leader's periodic work, and logs changes of the leader.
 func (l *leadership) tick(now time.Time) {
 	switch {
+	// A follower has no periodic work.
 	case l.consensus.raft.State() != raft.Leader:
+	// Raft has elected this node, but it does not serve yet, as when an earlier becomeLeader has failed.
 	case !l.consensus.serving.Load():
 		l.becomeLeader()
+	// NATS has been silent for a lease, and this node has led, or waited since its last transfer, for at least as long.
 	case l.service.echoLost(now) && now.Sub(l.since) > l.cfg.Lease:
 		l.log.Warn("messages to itself do not return from NATS; handing leadership over", "silent for", now.Sub(*l.service.lastEcho.Load()))
 		l.since = now // the next attempt is a lease away
 		l.consensus.transferLeadership()
 	default:
+		// Leases are judged at the time of the last echo (see run). Plans that were held back to merge joins or leaves go out when due.
 		l.admission.expireLeases(*l.service.lastEcho.Load())
 		for _, id := range l.proposer.held.due(now) {
 			l.proposer.publish(id)

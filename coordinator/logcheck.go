@@ -63,7 +63,8 @@ func checkContents(path string, snapshot uint64) error {
 	term, err := bolt.GetUint64([]byte(currentTerm))
 	joining, _ := bolt.Get([]byte(joiningAs)) // The key is missing unless the node has joined.
 	begun := last > 0 || snapshot > 0
-	// Only a joining node has a term above 1 before its first entry. Any other such log has lost its entries.
+	// A log that has begun must have a term. Only a joining node has a term above 1 before its first entry; any other such log has
+	// lost its entries. The first entry must follow the snapshot without a gap.
 	switch {
 	case begun && err != nil:
 		return fmt.Errorf("%s: %w", currentTerm, err)

@@ -134,18 +134,23 @@ func (p pages) checkLeafElement(element []byte, depth int) error {
 	}
 	value := element[offset+keySize:][:valueSize]
 	switch {
+	// An ordinary value links to no page.
 	case flags == 0:
 		return nil
+	// Any other element must be a bucket, whose value begins with the bucket's header.
 	case flags != bucketFlag || len(value) < headerSize:
 		return errPage
+	// The bucket has pages of its own, below this root.
 	case uint64At(value, 0) != 0:
 		return p.checkTree(uint64At(value, 0), depth)
+	// The root is 0, so the bucket is inline: its only page follows the header, and must be a leaf.
 	case len(value) < 2*headerSize || uint16At(value, headerSize+8) != leafPage:
 		return errPage
 	}
 	return p.checkNode(value[headerSize:], max(depth, deepestTree)) // An inline bucket has nothing below it.
 }
 
+// checkFreeList checks the list of free pages. It must follow checkTree, so that it can reject a free page that is in use.
 func (p pages) checkFreeList(id uint64) error {
 	page, err := p.visit(id)
 	if err != nil {

@@ -24,17 +24,20 @@ func mend(dir string, others bool, log hclog.Logger) (lostLog bool, err error) {
 		return false, err
 	}
 	damage := inspect(filepath.Join(dir, logFile), snapshot)
+	// names are the files to set aside, and next tells the user how the node continues.
 	names := []string{logFile, snapshotsFolder}
 	var next string
 	switch {
 	case errors.Is(damage, bolterrors.ErrTimeout):
 		return false, inUse(dir)
+	// The log was inspected without a snapshot and is intact, so it begins with the first entry and needs none.
 	case damage == nil && allBroken:
 		damage = errors.New("none of its snapshots can be read")
 		names = []string{snapshotsFolder}
 		next = "it continues from its entries, which are complete"
 	case !errors.Is(damage, errDamaged):
 		return false, nil // raft's store reports any other error
+	// In this and the remaining cases, the log is damaged.
 	case others:
 		next = "the others of its group give it their state"
 	case snapshot == 0:

@@ -46,6 +46,8 @@ func (m *membership) start() error {
 	if err != nil {
 		return err
 	}
+	// stored lists the nodes of the group in this node's log. joining says that an earlier start was interrupted while the leader
+	// was adding this node, whose log then need not list it yet.
 	joining := len(m.cfg.Peers) > 1 && m.wasJoining()
 	switch {
 	case len(stored) > 0 && !slices.Contains(stored, m.cfg.ID) && !joining:
@@ -55,6 +57,7 @@ func (m *membership) start() error {
 		return fmt.Errorf("coordinator %s: the data directory %s belongs to a group of %s: give --peers",
 			m.cfg.ID, m.cfg.DataDir, strings.Join(stored, ", "))
 	}
+	// A node that runs alone makes sure that no other group on this NATS server has its group's name.
 	if len(m.cfg.Peers) < 2 && len(stored) < 2 {
 		if err := m.checkNameFree(); err != nil {
 			return err
@@ -62,14 +65,18 @@ func (m *membership) start() error {
 	}
 	m.admitted.Store(joining || len(stored) > 0)
 	switch {
+	// The node has peers, and is new or has not finished joining.
 	case joining, len(stored) == 0 && len(m.cfg.Peers) > 1:
 		m.life.running.Go(m.join)
+	// The node is new and alone, so it creates the group.
 	case len(stored) == 0:
 		err = m.bootstrap()
+	// The node is the only one of its stored group, and need not wait for an election timeout.
 	case len(stored) == 1:
 		m.accepted.Store(true)
 		err = m.consensus.campaign()
 	default:
+		// The node returns to a group of several, and raft finds the leader.
 		m.accepted.Store(true)
 	}
 	if len(m.cfg.Peers) > 0 {
@@ -80,6 +87,8 @@ func (m *membership) start() error {
 
 // monitor checks, whenever there is no leader, whether this node has been removed or has to recover the group, and fails the node if so.
 func (m *membership) monitor() {
+	// quorumLost counts the consecutive probes in which at least half of the nodes said that they have no data, and this node had
+	// the longest log (mustRescue).
 	for quorumLost := 0; ; {
 		if clock.Sleep(m.life.ctx, probeInterval) != nil {
 			return
@@ -102,6 +111,7 @@ func (m *membership) monitor() {
 			return
 		}
 		for _, hello := range answers {
+			// A leader that does not list this node, although its membership was once committed, has removed it.
 			if accepted && hello.Leading && len(hello.Nodes) > 0 && !slices.Contains(hello.Nodes, m.cfg.ID) {
 				m.life.fail(fmt.Errorf("coordinator %s was removed from the group %s: if it shall return, empty its data directory and run 'metrix coordinators add'", m.cfg.ID, m.cfg.Group))
 				return

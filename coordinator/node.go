@@ -56,6 +56,7 @@ func newNode(ctx context.Context, cfg Config, metrics instruments) *Node {
 	c := &consensus{cfg: cfg, log: log, life: life, fsm: &fsm{applied: cfg.applied, refused: life.fail}, writes: diskwatch.New(ctx)}
 	m := &membership{cfg: cfg, log: log, life: life, consensus: c, instance: rand.Text(), invited: map[string]string{}}
 	p := &proposer{cfg: cfg, log: log, consensus: c, metrics: metrics}
+	// Admission control asks the other coordinators for their versions through membership.
 	a := &admission{log: log, fsm: c.fsm, proposer: p, discover: m.discoverAll, leases: newLeases(cfg.Lease)}
 	s := &service{
 		cfg: cfg, log: log, life: life, consensus: c, membership: m, proposer: p, admission: a,

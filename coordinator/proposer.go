@@ -43,6 +43,7 @@ func (p *proposer) propose(cmd Command) (Result, error) {
 	}
 	p.metrics.committed(cmd, result, time.Since(start))
 	for _, id := range result.Changed {
+		// Joined says that the plan only adds a member. A plan after a leave waits only if the run's last plan is very recent.
 		if result.Joined {
 			p.held.hold(id, start)
 		} else if cmd.Op != api.OpLeave || !p.held.holdLeave(id, time.Now()) {

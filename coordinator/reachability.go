@@ -16,6 +16,7 @@ import (
 // probe runs until the node ends. A leader that reaches only a minority through NATS transfers leadership, with exponential
 // backoff, because the others may be no better connected.
 func (m *membership) probe() {
+	// since is when this leader first found itself in a minority, or zero. patience is how long it may stay so before it hands over.
 	patience, since := m.cfg.Lease, time.Time{}
 	for {
 		if clock.Sleep(m.life.ctx, probeInterval) != nil {
@@ -99,6 +100,7 @@ func (m *membership) checkNameConflict(answers []api.Hello) error {
 		if !hello.Leading || !other && !twin {
 			continue
 		}
+		// The random instance id breaks a tie, so that exactly one of the two leaders stops.
 		if own := m.consensus.raft.AppliedIndex(); hello.Index > own || hello.Index == own && hello.Instance > m.instance {
 			return nameConflict(m.cfg, hello)
 		}
@@ -120,6 +122,7 @@ func (m *membership) checkNameFree() error {
 	if _, err := m.cfg.NATS.RequestWithContext(ctx, api.SubjectFind(m.cfg.Group), nil); err != nil { // fails at once if no node is subscribed
 		return nil
 	}
+	// Each try lasts discoveryTimeout. Only a leader that still answers the last try counts.
 	for tries := 0; ; tries++ {
 		answers, err := m.discoverAll()
 		i := slices.IndexFunc(answers, func(hello api.Hello) bool { return hello.Leading })

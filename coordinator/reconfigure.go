@@ -26,10 +26,13 @@ func (m *membership) change(data []byte) api.Reply {
 	}
 	ids, err := m.consensus.memberIDs()
 	id, member := raft.ServerID(a.Node), slices.Contains(ids, a.Node)
+	// The node's address is the one with which it was invited, or else the one in the peers or in raft's configuration.
 	address := m.invited[a.Node]
 	if known, unknown := m.consensus.stream.ServerAddr(id); address == "" && unknown == nil {
 		address = string(known)
 	}
+	// The requests of operators come first. From the case of the leader's own id on, the request is a node's own. A node's request
+	// that matches no case needs no change, and succeeds.
 	switch {
 	case err != nil:
 	case a.Address != "":
@@ -47,6 +50,7 @@ func (m *membership) change(data []byte) api.Reply {
 		err = fmt.Errorf("%.80q is not among the leader's peers: run 'metrix coordinators add'", a.Node)
 	case member && !a.Open:
 		m.log.Warn("a coordinator has lost its data and joins the group again", "id", id)
+		// The removal drops the node's address from raft's configuration, so it is kept for the second request.
 		m.invited[a.Node] = address
 		err = m.consensus.raft.RemoveServer(id, 0, enqueuePatience).Error()
 	case !member && a.Open:

@@ -81,7 +81,8 @@ func (r *record) enter(phase api.Phase, cmd Command, count uint64) {
 }
 
 // settle makes the plan that follows from the members: the phase, the ranks and the shards. The generation rises unless the ring
-// is the same as before, as when a spare comes or goes. If again is true, the generation rises in any case.
+// is the same as before, as when a spare comes or goes. If again is true or the run is waiting, the generation rises in any case.
+// count is the sequence number of cmd, the command that is being applied.
 //
 //	members in order of joining   a  b  c  d  e        with 3 shards
 //	rank                          0  1  2  -  -        d and e are spares
@@ -129,6 +130,7 @@ func (r *record) assign() error {
 	if active == 0 {
 		return nil
 	}
+	// Each member gets a number of shards in proportion to its weight, which is its relative speed.
 	shards, err := sampler.Assign(r.Spec.Shards, weights)
 	if err != nil {
 		return fmt.Errorf("run %s: assign %d shards to %d workers: %w", r.Spec.Run, r.Spec.Shards, active, err)

@@ -97,6 +97,8 @@ func (s *service) serveInbox() {
 	}
 }
 
+// serveWork answers each command or query on a goroutine of its own. It takes a slot before it takes a message, so that at most
+// maxWorking are in progress and the others stay in the channel.
 func (s *service) serveWork() {
 	slots := make(chan struct{}, maxWorking)
 	for {

@@ -25,7 +25,8 @@ type Command = api.Command
 type State struct {
 	count uint64    // commands applied; numbers the memberships
 	runs  []*record // sorted by id
-	seen  seen
+	// seen has the answers to the latest commands by id, so that a repeated command is answered as the first time.
+	seen seen
 }
 
 // Result is the outcome of a command.
@@ -88,6 +89,7 @@ func (s *State) apply(cmd Command) Result {
 	result := Result{Err: err}
 	if r.Revision != before {
 		result.Changed = []run.ID{r.Spec.Run}
+		// Began equals this command's number if the join has changed the run's phase, that is, started it.
 		result.Joined = cmd.Op == api.OpJoin && r.Began != s.count
 	}
 	return result

@@ -14,6 +14,8 @@ const roomForMetrics = api.MaxMessage / 4
 // Status returns what this node knows. Progress, unreachable nodes and the others' faults are known to the leader only.
 func (n *Node) Status() api.Status { return n.service.status() }
 
+// status combines the replicated state with what this node keeps in memory: the members' last beats, and the hosts that have to
+// wait before they join again (Absent).
 func (s *service) status() api.Status {
 	_, leader := s.consensus.raft.LeaderWithID()
 	status := api.Status{

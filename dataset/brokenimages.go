@@ -31,6 +31,7 @@ func brokenFile(err error) *FileError {
 
 // replace returns a substitute for image i, whose file is broken: the first intact image of its class, in a random order that
 // depends only on the seed and i. So every worker chooses the same image, whatever it has loaded before.
+// A test split (standIns.blank) gets a single white pixel instead. why is recorded only if a substitute is delivered.
 func (s *Split) replace(i int, why *FileError) (*image.RGBA, error) {
 	if s.standIn.blank {
 		s.standIn.broken.Store(i, why)

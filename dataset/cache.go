@@ -73,6 +73,7 @@ func (c *Cache) use(i int, t *Transform, r *random.Rand, do func(raster.Pixels))
 	if _, decoded := c.split.origin.(pixelSource); decoded { // The system's page cache already holds a raw pack.
 		return c.split.view(i, do)
 	}
+	// Once the cache is full, an image that it lacks will not be kept, and needs no memory of its own.
 	if c.full.Load() && i >= 0 && i < len(c.images) && c.images[i].Load() == nil {
 		return c.useOnce(i, t, *r, do)
 	}
@@ -90,8 +91,9 @@ var scratches = sync.Pool{New: func() any { return new(codec.Scratch) }}
 func (c *Cache) useOnce(i int, t *Transform, r random.Rand, do func(raster.Pixels)) error {
 	s := scratches.Get().(*codec.Scratch)
 	defer scratches.Put(s)
-	// Decoding can stop below the crop, but damage then goes unnoticed. So it stops early only for a file that has been decoded
-	// whole before.
+	// s.Rows tells the decoder how many rows of a w x h image are needed, and nil means all. Decoding can stop below the crop,
+	// but damage then goes unnoticed. So it stops early only for a file that has been decoded whole before. s.Intact passes that
+	// fact in, and afterwards says whether this decoding was free of warnings.
 	if s.Rows, s.Intact = nil, c.intact[i].Load(); s.Intact {
 		s.Rows = func(w, h int) int { return t.trainingView(w, h, new(r)).area.Max.Y }
 	}

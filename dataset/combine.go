@@ -13,6 +13,7 @@ import (
 // This file combines several datasets into one set, in which they share no class, path, camera, group or super class. Class names
 // and paths get the name of their dataset as a prefix, and the numbers of cameras, groups and super classes continue from one
 // dataset to the next. Each dataset is an episode, so a query is compared only with the gallery of its own dataset.
+// In this file, a part is always the role of a row, such as train or query, and never a file of a pack.
 
 // Dataset returns the name of the dataset that image i came from, in a pack of several datasets (Reading.Pack).
 // It returns "" for other sets.
@@ -57,10 +58,14 @@ func combine(names []string, sets []*Set, note func(format string, args ...any))
 	}
 	for k, s := range sets {
 		switch {
+		// A benchmark must be tested on unseen classes, so one with a class in both splits is refused.
 		case s.IsBenchmark() && len(s.ClassesInBoth()) > 0:
 			return nil, fmt.Errorf("%s: %s", names[k], s.leak())
+		// This dataset has no given splits, but another has. partsOf then puts all its images into the training split.
 		case s.Halved && !c.set.Halved:
 			note("%s has no test split, so all its images are trained on", names[k])
+		// Another dataset has a gallery, so partsOf would compare these test images only with each other. But their classes are
+		// training classes, so they are meant to be compared with the training images.
 		case c.queries && s.Test.QueryImages == 0 && s.testsKnownClasses():
 			return nil, fmt.Errorf("the test images of %s are searched among its training images, and another dataset has a gallery of its own; give %[1]s a query and a gallery split too", names[k])
 		}
@@ -93,9 +98,11 @@ func (s *Set) testsKnownClasses() bool {
 
 // add adds the rows of dataset k.
 func (c *combination) add(k int, name string, s *Set) {
+	// first has the offsets from which this dataset continues the numbering of cameras, groups, super classes, episodes and lines.
 	first := c.last
 	// after continues a numbering from offset. 0 means none, and is not offset.
 	after := func(offset, n int) int { return min(n, 1) * (offset + n) }
+	// folders has the folder that goes between the dataset's name and the paths of each split.
 	folders := map[*Split]string{}
 	for i, folder := range s.folders() {
 		folders[s.splits()[i]] = cmp.Or(folder, []string{rows.PartTrain, rows.PartTest, ""}[i]) // The splits of an older pack can have the same paths.
@@ -131,7 +138,8 @@ func (c *combination) add(k int, name string, s *Set) {
 			Episode: max(c.last.Episode, it.Episode), Line: max(c.last.Line, it.Line),
 		}
 	}
-	// Set.Corrections looks for WebP images itself, and would otherwise name that correction twice.
+	// s.corrected names what is read differently from the first release (see Set.Corrections). That method looks for WebP images
+	// itself, and would otherwise name that correction twice.
 	c.set.corrected = append(c.set.corrected, slices.DeleteFunc(slices.Clone(s.corrected), func(name string) bool { return name == "WebP" })...)
 }
 

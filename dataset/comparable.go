@@ -29,7 +29,8 @@ func (s *Set) noteDifferences() {
 		s.noteNotComparable("%s", strings.Join(differences, ", and "))
 	}
 
-	// In-Shop and Market-1501 are published in one size, and a raw pack does not record the sizes of the original files.
+	// The check for resizing follows. It cannot judge In-Shop and Market-1501, which are published in one size, nor a raw pack
+	// with resized images (Store > 0), which does not record the sizes of the original files.
 	packed, _ := s.Packed()
 	if layout == LayoutInShop || layout == LayoutMarket || packed.Store > 0 {
 		return
@@ -45,6 +46,8 @@ func (s *Set) noteDifferences() {
 func (s *Set) noteOtherLayout(asked string) {
 	published, err := PublishedCounts(asked)
 	found := cmp.Or(s.packedAs, s.Layout)
+	// No warning is due if asked is no benchmark, if the set has that layout, if it is only to be embedded, or if it has given
+	// splits with the published counts.
 	if err != nil || found == asked || s.forEmbedding || !s.Halved && len(published.Differences(s)) == 0 {
 		return
 	}
@@ -58,6 +61,7 @@ func (s *Set) onlyBorrows(layout string) bool {
 	if layout == LayoutMarket {
 		return !strings.Contains(strings.ToLower(s.Name), "market")
 	}
+	// Synth leaves a manifest in the sets that it generates, which says what kind of images they show.
 	var generated manifest
 	text, err := s.tree.ReadFile(filepath.Join(s.Root, synthManifest), rows.MaxTableLine)
 	return err == nil && json.Unmarshal(text, &generated) == nil && generated.Config.Kind == SynthCharacters

@@ -118,11 +118,13 @@ type Set struct {
 	notes     phrase.Notes // remarks for the user; see Notes
 	warnings  []string     // the notes that a pack of the set stores
 
-	aside      *Split // aside has the rows that a run neither trains on with a label nor scores, or is nil.
+	aside *Split // rows that a run neither trains on with a label nor scores; may be nil
+	// unlabelled counts the rows without a label.
 	unlabelled unlabelledRows
 	// refusal is the error with which Open refuses the set. It is nil if the set can be trained on.
-	refusal      error
-	undrawable   error // undrawable is what CheckDraw returns.
+	refusal    error
+	undrawable error // undrawable is what CheckDraw returns.
+	// census counts the images that were found when the set was opened, for the note on those left out.
 	census       census
 	forEmbedding bool // whether OpenImages has returned the set
 	oneTable     bool // whether a single table lists all rows
@@ -188,6 +190,7 @@ func (s *Split) File(i int) string {
 // Digest returns a hash of the set's index: the images of both splits, in their order, and their classes. These determine the
 // batches. It reads no image. Files and their pack have the same digest.
 func (s *Set) Digest() string {
+	// The paths of a divided set are relative to the pool of its original set, so the digest includes that of the original.
 	pool := ""
 	if s.pooled {
 		pool = s.from.Digest()
@@ -209,8 +212,10 @@ func (s *Split) ClassDigest() string {
 // if the set has no parts.
 func (s *Set) Part(split *Split, i int) string {
 	switch {
+	// A split of rows that were set aside records the part of each. For other splits, the part follows from the image's position.
 	case split.parts != nil:
 		return split.parts[i]
+	// The last images of the split may be rows to which their table gives no split.
 	case i >= len(split.Images)-split.partless:
 		return ""
 	case split == s.Train && split.validates(split.Images[i].Class):
@@ -221,6 +226,7 @@ func (s *Set) Part(split *Split, i int) string {
 		return rows.PartQuery
 	case split.QueryImages > 0:
 		return rows.PartGallery
+	// A set without training images has all its images in Test (see OpenImages), and then they are not test images.
 	case split == s.Test && len(s.Train.Images) > 0:
 		return rows.PartTest
 	}

@@ -80,13 +80,14 @@ func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data
 	if err != nil {
 		return nil, nil, err
 	}
+	// mark is the metadata of the file at this read. check fails if the file differs from the one that the run began with.
 	if err = s.files.check(i, data, mark); err != nil {
 		return nil, nil, &FileError{File: s.File(i), Err: err}
 	}
 	d := s.decoder
 	d.scratch = scratch
 	if img, err = d.decodeBox(data, s.Images[i].Box); err != nil {
-		if tree, ok := s.origin.(fileTree); ok { // the disk may have failed only this time
+		if tree, ok := s.origin.(fileTree); ok { // Any cached copy is dropped, since the disk may have failed only this time.
 			tree.forget(s.File(i))
 		}
 		changed := s.files.checkBroken(i, data) // A file that has changed may be intact on other machines.
@@ -102,6 +103,7 @@ type decoder struct {
 	scratch  *codec.Scratch // reusable buffers, set only in a copy that decodes a single image; may be nil
 }
 
+// decode decodes a whole file, resizes it as Delivery.Store says, and rotates it by its EXIF orientation if that is on.
 func (d *decoder) decode(data []byte) (img *image.RGBA, err error) {
 	orientation := d.orientation(data)
 	if d.scratch != nil && (orientation != 1 || d.delivery.Store > 0) { // Rotating or resizing needs all rows of the file.
@@ -149,6 +151,8 @@ func (d *decoder) decodePart(data []byte, box image.Rectangle) (img *image.RGBA,
 		}
 		return codec.ToRGBA(img.SubImage(box))
 	}
+	// A transparent image is laid over white, or over black if it would otherwise be blank. That depends on the cropped region,
+	// so codec.DecodePart gets the crop as a function. It also serves all files if Go's decoder is used.
 	if d.turbo == nil || codec.MayBeTransparent(data) {
 		img, onBlack, err = codec.DecodePart(data, crop)
 	} else if img, err = d.turbo.Decode(data, nil); err == nil {

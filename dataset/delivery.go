@@ -135,6 +135,7 @@ func (d Delivery) Picture(img image.Image) *image.RGBA { return fit(codec.ToRGBA
 
 // mayHaveJPEG reports whether any image may be a JPEG file, judging by the file names.
 func (s *Set) mayHaveJPEG() bool {
+	// A name whose extension is unknown may belong to a JPEG file too.
 	return slices.ContainsFunc(s.Pool().Images, func(img Image) bool {
 		format := codec.Named(img.Path)
 		return format == nil || format.Name == "JPEG"

@@ -132,6 +132,7 @@ func Describe(ctx context.Context, set *Set) (*Info, error) {
 		return nil, errNoSet
 	}
 	info := &Info{Name: set.Name, Root: set.Root, Layout: set.Layout, Halved: set.Halved, Unread: append([]string{}, set.Unread...), Notes: set.remarks()}
+	// Faint samples a few images for 16-bit files that come out nearly black.
 	if text := set.Faint(); text != "" {
 		info.Notes = append(info.Notes, text)
 	}
@@ -156,6 +157,7 @@ func countSupers(splits ...*Split) int {
 }
 
 // measure returns the file size of each image, and the width and height of at most packfile.MaxSampled images of each split.
+// It sets only the fields bytes, which is -1 for a missing file, and size, which is zero for an image that is not sampled.
 func measure(ctx context.Context, images pass) ([]check, error) {
 	files := make([]check, len(images))
 	measured := progress.Begin(ctx, "files measured", len(files))
@@ -202,7 +204,8 @@ func histogram(counts []int) []Bin {
 	return bins
 }
 
-// fileSize returns -1 for a file that is not there.
+// fileSize returns the length of a file, or -1 if it is not there. If the archive that holds the file reports a negative length,
+// which means unknown, the file is read to measure it.
 func (t fileTree) fileSize(file string) int64 {
 	info, err := t.Stat(file)
 	if err != nil {

@@ -58,6 +58,7 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 	c := &Files{parts: [2]*splitFiles{{split: &train}, {split: &test}}}
 	for _, p := range c.parts {
 		p.split.files = p
+		// Plain files and archives can change during a run, and are watched. A pack has checksums of its own.
 		tree, mutable := p.split.source().(fileTree)
 		// If ctx has a table of known file hashes, the files are looked up in it, so that they need not be read again.
 		if hashes := filehash.From(ctx); mutable && hashes != nil {
@@ -116,10 +117,11 @@ func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
 	for range c.Len() - len(unknown) {
 		read()
 	}
+	// true asks only for the hashes, so files that the table of known hashes has are not prefetched.
 	err := unknown.readEach(ctx, hashers, true, func(k int) error {
 		defer read()
 		p, i := unknown[k].split.files, unknown[k].index
-		_ = Persistently(ctx, func() error { // The hash stays 0 if the file cannot be read.
+		_ = Persistently(ctx, func() error { // Persistently retries a failed read. The hash stays 0 if the file cannot be read in the end.
 			sum, err := p.sum(i)
 			p.sums[i].CompareAndSwap(0, sum)
 			return err
@@ -192,6 +194,7 @@ var errChanged = errors.New("it has changed since training began; restore it, or
 // check returns errChanged if image i has changed since Refresh. data and mark are the contents and metadata that were just read.
 // Touching a file or making a link to it does not change the image.
 func (p *splitFiles) check(i int, data []byte, mark listing.Mark) error {
+	// Nothing is compared if the split is not watched, if it is a pack, or if the file's metadata are known and unchanged.
 	if p == nil || p.marks == nil || mark == p.marks[i] && mark != (listing.Mark{}) {
 		return nil
 	}
@@ -235,6 +238,7 @@ func (e *FileError) Mended() bool {
 // Files and their pack give the same text. It begins with the SHA-256 of the file, in hexadecimal.
 func (s *Split) Sum(i int) (string, error) {
 	sum, err := s.Stamp(i)
+	// Raw packs of earlier releases laid all transparent images over white. A file is now laid over black if it would be blank on white.
 	if p, raw := s.origin.(*rawPack); raw && p.allOnWhite && err == nil {
 		sum += " on white" // Any of its images may have other pixels than its file.
 	}
@@ -252,6 +256,8 @@ func (s *Split) Stamp(i int) (string, error) {
 	if box := s.Images[i].Box; !box.Empty() {
 		file += box.String()
 	}
+	// Version 0 of the pack format decoded lossy WebP files with too little contrast. The suffixes keep features that were cached
+	// for those pixels apart from the features of correctly decoded images.
 	switch p, raw := s.origin.(*rawPack); {
 	case raw && p.first:
 		file += " pack 0" // A pack of version 0 has other pixels for WebP files, whatever their names.

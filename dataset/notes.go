@@ -19,7 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// remarks returns the set's notes, except those on unread images and denied folders.
+// remarks returns the set's notes, except those on unread images and denied folders. They are the notes recorded when it was
+// opened, then those on placeholder labels, on unlabelled rows and on why no test split can be drawn, and last the total left out.
 func (s *Set) remarks() []string {
 	notes := slices.Concat(s.notes.Texts(), s.placeholderLabels(), []string{s.unlabelled.note(s.isCatalogue()), s.noteUndrawable(), s.account()})
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
@@ -64,6 +65,7 @@ func (s *Set) checkLabels() error {
 		return nil
 	}
 	labels := slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Train.Classes, s.Test.Classes))))
+	// spellings groups the labels by their canonical form. undecoded has those that are not UTF-8, as disk.Text escapes them.
 	spellings := map[string][]string{}
 	var undecoded []string
 	for _, label := range labels {
@@ -78,7 +80,8 @@ func (s *Set) checkLabels() error {
 		}
 		undecoded = append(undecoded, text)
 	}
-	if s.Test.partless == 0 { // Rows without a split keep their spelling.
+	// partless counts the rows without a split. Their labels keep their spelling, so no merging is reported for such a set.
+	if s.Test.partless == 0 {
 		rows.NoteAlike(spellings, &s.notes)
 	}
 	if len(undecoded) > 0 {
@@ -114,9 +117,11 @@ func (s *Set) placeholderLabels() []string {
 func (s *Set) noteUnusedFlags(r Reading) {
 	flag := ""
 	switch {
+	// The set is no pack, or the pack does not record the layout of its files (packedAs).
 	case s.Layout != LayoutPack || s.packedAs == "":
 	case r.Pattern != "" && s.packedAs != LayoutNames:
 		flag = "--pattern"
+	// The pack took its labels from folder or file names, so no column or label file is read.
 	case r.Label != "" && layouts.LabelsInPaths(s.packedAs):
 		flag = "--label"
 	case layouts.LabelsInPaths(r.Layout) && r.Layout != s.packedAs:
@@ -144,16 +149,19 @@ func (s *Set) noteSimilarLabels() {
 	}
 	if note := SimilarLabels(labels); note != "" {
 		s.note("%s", note)
+		// A pack stores the warnings, and repeats them when it is opened.
 		s.warnings = append(slices.Clip(s.warnings), note)
 	}
 }
 
 // noteSlowReads adds a note if the images are stored in a way that makes random access slow.
 func (s *Set) noteSlowReads(t listing.FS) {
+	// SlowCodec names the compression of the set's Parquet files if it makes reading single images slow.
 	codec := t.SlowCodec()
 	if codec != "" {
 		s.note("the Parquet files use %s with large pages, and training decompresses a page for each image; `metrix data pack` makes that unnecessary", codec)
 	}
+	// Holder splits a path into the archive that holds the file and the path inside it, which is empty for a plain file.
 	if file, inside, _, _ := archive.Holder(s.anyFile()); inside != "" && archive.IsGzip(file) {
 		s.note("gzip has no random access, so every process decompresses %s to a temporary file; `metrix data pack` makes that unnecessary", filepath.Base(file))
 	}

@@ -43,13 +43,16 @@ func isPack(tree listing.FS, dir string) bool {
 }
 
 // pack is the source of an encoded pack, which stores the original image files. Package packfile describes the format.
+// pack is the source of an encoded pack, which stores the original image files. Package packfile describes the format.
+// The embedded packFile has the bytes of all images. A part is here one of the files in which a large pack stores them.
 type pack struct {
 	packFile
 	images   []packfile.Stored // where each image is stored, training images first
 	combined bool              // whether the pack combines several datasets
 	parts    []int64           // bytes of the images of each part; see packfile.Header.Parts
-	gauge    prefetch.Gauge
-	ahead    *prefetcher
+	// gauge measures how long reads take, from which ahead decides whether prefetching is worth while.
+	gauge prefetch.Gauge
+	ahead *prefetcher
 }
 
 func newPack(file packFile) *pack {
@@ -162,12 +165,14 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 			set.undrawable = layouts.WithTestRows(set.undrawable)
 		}
 	}
+	// Columns is the hash of the file with the table's other columns. That file is read only on demand.
 	if x.Columns != "" {
 		set.readCells = packedCells{path, x.Columns}.read
 	}
 	for _, text := range x.Warnings {
 		set.notes.AddWith(storedtext.CodeOf(text), "when it was packed: %s", text)
 	}
+	// Copies is the note on identical images, which was worked out when the pack was written.
 	set.note("%s", x.Copies)
 	for _, folder := range x.Folders {
 		if folder != "" && !filepath.IsLocal(folder) {
@@ -205,6 +210,8 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		splits[k] = s
 	}
 	set.Train, set.Test = splits[0], splits[1]
+	// The images must end where the file ends, unless the pack is in parts, which also hold thumbnails. The digest of the rows
+	// must be the one that was recorded.
 	if end != size && x.Parts == nil || set.Digest() != x.Digest {
 		return nil, errors.New("it is damaged")
 	}
@@ -217,6 +224,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	if x.Version == 0 {
 		set.completeVersion0(x.Layout)
 	}
+	// Earlier releases laid all transparent images over white, which made white drawings blank.
 	if raw, ok := origin.(*rawPack); ok && raw.allOnWhite {
 		set.noteBlankImages(raw)
 	}
@@ -264,6 +272,7 @@ func (s *Set) takeRest(rest *Split) {
 			s.unlabelled.count++
 		}
 	}
+	// The remaining rows have a label. They were left out because they have no split, or because their table marks them so.
 	if n := len(rest.Images) - s.unlabelled.count; n > 0 {
 		reason := "without a split"
 		if slices.ContainsFunc(s.warnings, storedtext.NamesLeftOutColumn) {
@@ -279,6 +288,7 @@ func (s *Set) completeVersion0(layout string) {
 	train := s.Train.Images
 	folder := func(i int) string { return strings.Split(train[i].Path, "/")[0] }
 	if last := len(train) - 1; layout == LayoutFolder && folder(0) == rows.PartTrain && folder(last) == rows.PartVal {
+		// The classes from that of the first image in val onwards are the validation classes.
 		s.Train.validation = len(s.Train.Classes) - train[slices.IndexFunc(train, func(im Image) bool { return strings.HasPrefix(im.Path, rows.PartVal+"/") })].Class
 	}
 	washed := 0
@@ -320,6 +330,7 @@ var errDamaged = errors.New("its pixels are damaged; copy the pack again, or pac
 func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 	defer p.gauge.Observe(time.Now(), len(dst))
 	im := p.images[s.numbers[i]]
+	// The reader of a pack in a bucket caches what it downloads, and is given the checksum test to apply itself.
 	if remote := s.remote(); remote != nil {
 		err = remote.Read(dst, im.Offset, im.Matches)
 	} else if _, err = p.ReadAt(dst, im.Offset); err == nil && !im.Matches(dst) {

@@ -23,7 +23,8 @@ type packContents struct {
 	images      []packfile.Stored // stored image of each row; zero for an unusable row
 	corrections []string          // see Set.Corrections
 
-	parts  []int64 // parts and source become the fields of packfile.Header with these names.
+	parts []int64 // bytes of the images in each file of a pack in parts; nil for other packs
+	// source identifies the data and the options of a pack in parts, so that a repeated command recognises its own pack.
 	source string
 }
 
@@ -35,6 +36,7 @@ func (s *Set) exceedsSplits() bool {
 // mayOmit reports whether the pack may leave out an unusable image of s. By default, it may not leave out an image that a run
 // would use, because a run on the pack would then differ from a run on the files.
 func (c packContents) mayOmit(s *Split) bool {
+	// Rows of neither split may always be left out, and so may any row of a set that training refuses anyway.
 	return s == c.set.Rest || c.set.refusal != nil || c.SkipBroken
 }
 
@@ -80,6 +82,7 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 	if err != nil {
 		return err
 	}
+	// The index holds valid UTF-8 only, so other bytes in names are escaped, in a copy of the set.
 	set := *c.set
 	set.Train, set.Test, set.Rest = set.Train.inText(), set.Test.inText(), set.Rest.inText()
 	c.set = &set
@@ -97,6 +100,8 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 		return err
 	}
 	c.tell(x.Copies)
+	// The folders of the splits, the line numbers and the other columns are stored only if the set has more than its two splits,
+	// or if the format is that of the records.
 	if set.exceedsSplits() || x.Version == packfile.RecordsVersion {
 		for k, folder := range set.folders() {
 			x.Folders[k] = disk.Text(folder)
@@ -115,6 +120,7 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 			return errors.Join(c.list(z, x), z.Close())
 		})
 	}
+	// An encoded pack of many rows gets the records beside its JSON list, so that tasks can read it in pieces.
 	if err == nil && (x.Version == packfile.RecordsVersion || len(c.images) >= leastRecordRows) {
 		err = x.WriteRecords(put, c.splitRows(), summary, c.byOffset(x.Prefixes()))
 	}
@@ -124,7 +130,8 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 	return x.WriteAbout(put)
 }
 
-// header returns the index without the images.
+// header returns the index without the images. It starts from the version of an encoded pack, lowers it for a raw pack, and raises
+// it to RecordsVersion for contents that the older formats cannot describe.
 func (c packContents) header() packfile.Header {
 	set := c.set
 	x := packfile.Header{
@@ -136,6 +143,8 @@ func (c packContents) header() packfile.Header {
 	if !c.Encoded {
 		d := c.of(x.Layout)
 		x.Version, x.Store, x.Decoder, x.ExifRotation, x.DecoderVersion = 1, d.Store, d.Decoder, d.ExifRotation, set.Train.decoderVersion()
+		// BlackGrounds says that a transparent image was laid over black if it would be blank on white. That does not hold for pixels
+		// that come from a raw pack of an earlier release, which used white for all.
 		from, repacked := set.Train.origin.(*rawPack)
 		x.BlackGrounds = !repacked || !from.allOnWhite
 		if slices.ContainsFunc(set.Train.Images, Image.annotated) || slices.ContainsFunc(set.Test.Images, Image.annotated) {
@@ -162,6 +171,7 @@ func (c packContents) list(out io.Writer, x packfile.Header) error {
 			if c.Encoded {
 				entry.Offset, entry.Bytes = im.Offset, im.Length
 			}
+			// Every entry but the first follows a comma.
 			index.write(","[:min(i, 1)], entry, false)
 		}
 		index.write("]}", nil, false)

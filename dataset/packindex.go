@@ -61,8 +61,10 @@ func readPackIndex(dir string) (*packIndex, error) {
 	err := x.read(dir, packfile.AboutFile)
 	switch {
 	case err != nil:
+	// The images are listed in binary records. A large pack of EncodedVersion has these too, and its header then has Pieces.
 	case x.Version == packfile.RecordsVersion || x.Pieces != nil:
 		err = readRecords(dir, packfile.RecordsFile, "", x.decodeRecords)
+	// The images are listed in compressed JSON. Older versions list them in AboutFile, which has been read already.
 	case x.Version == packfile.EncodedVersion:
 		err = x.read(dir, packfile.ListFile)
 	}
@@ -94,6 +96,7 @@ func (x *packIndex) read(dir, name string) error {
 	if _, end := d.Token(); err == nil && end != io.EOF { // Reading to the end also verifies the gzip checksum.
 		err = cmp.Or(end, errors.New("there is more after its end"))
 	}
+	// The order matters. A failed read and a newer format both make the decoding fail, and must not be reported as damage.
 	switch {
 	case in.err != nil:
 		return in.err

@@ -30,7 +30,9 @@ type PackPieces struct {
 
 // openPieces opens the pack as a *PackPieces. It returns nil for a pack without packfile.PiecesFile, which must be opened as a whole.
 func (x *packIndex) openPieces(dir string) (Pieces, error) {
-	if len(x.Pieces) < 2 || x.Datasets != nil && x.Rules == 0 { // Older combined packs list an image with two roles twice.
+	// Pieces has fewer than two offsets if the pack has no pieces. Rules is 0 in packs of older releases. Those that combine datasets
+	// list an image twice if it is both a query and in the gallery, so they are opened as a whole too.
+	if len(x.Pieces) < 2 || x.Datasets != nil && x.Rules == 0 {
 		return nil, nil
 	}
 	images, imageBytes, err := x.openImages(dir)
@@ -45,6 +47,7 @@ func (x *packIndex) openPieces(dir string) (Pieces, error) {
 		return nil, errors.Join(errprefix.Dataset.Errorf("open pack %s: %w", dir, err), images.Close())
 	}
 	p := &PackPieces{packIndex: x, dir: dir, pieces: pieces, images: images, imageBytes: imageBytes}
+	// The error stands unless the offsets of the header fit the file. The summary lies before the first piece.
 	err = p.damaged(errors.New("it is not that of " + packfile.AboutFile))
 	if x.Pieces[0] > 0 && slices.IsSorted(x.Pieces) && x.Pieces[p.Len()] == size {
 		err = p.decode(0, x.Pieces[0], p.decodeSummary)
@@ -91,6 +94,8 @@ func (p *PackPieces) Read(piece int) (set *Set, places []int, err error) {
 	return set, places, err
 }
 
+// decodePiece reads the records of one piece, and returns the results of Read. A fault in the records is recorded in r.
+// Each row has a class of its own, named by its label, because the piece does not know the classes of the whole pack.
 func (p *PackPieces) decodePiece(r *record.Reader) (*Set, []int) {
 	images := newPack(p.images)
 	empty := Split{Root: p.dir, origin: p.source(images), decoder: decoder{delivery: p.delivery()}}

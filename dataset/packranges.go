@@ -18,6 +18,7 @@ import (
 // writeInRanges writes a pack whose parts are ranges of its rows. Every task has opened the set. A part is here one file of the
 // pack, and a task one of the processes that write them. trainable is false for a pack that can only be embedded.
 func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable bool, err error) {
+	// order has the indices of all rows as they are stored: in storageOrder, unless their source is read faster in another order.
 	all, byClass := c.set.rows(), c.storageOrder()
 	order := pick(byClass, slices.Concat(pass(pick(all, byClass)).batches()...)) // Parquet files keep their own order.
 	ranges := slices.Collect(slices.Chunk(order, packfile.RowsPerPart(len(order))))
@@ -49,6 +50,7 @@ func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable 
 			}
 		}
 		c.corrections = c.set.Corrections()
+		// A finished part records only that an image is unusable, and not why. Had this command met the image, it would have failed then.
 		return c, c.checkUsable(func(int) error { return errors.New("an earlier command has skipped it") })
 	}
 	finish := func(ctx context.Context, finished packfile.FinishedParts) error {
@@ -82,11 +84,13 @@ func (c packContents) identify(ctx context.Context, rows pass) (id string, prese
 
 // version returns a text that changes when the contents of the row's file change. It is empty if the file is missing.
 func (r imageRef) version() string {
+	// A row of a combined set refers to an image of one of the original sets.
 	r = r.original()
 	if _, isFile := r.split.source().(fileTree); !isFile {
 		sum, _ := r.split.source().sum(r.split, r.index) // Reading the image meets the error, too.
 		return string(sum[:])
 	}
+	// For a file in an archive, info is that of the archive.
 	_, _, info, err := archive.Holder(r.split.File(r.index))
 	if err != nil {
 		return ""
@@ -98,13 +102,14 @@ func (r imageRef) version() string {
 func (c packContents) describeRows() string {
 	h := sha256.New()
 	fmt.Fprintln(h, c.set.Halved, c.set.refusal != nil)
+	// The records are hashed with empty entries for the stored images, which are not known yet. c is a copy.
 	c.images = make([]packfile.Stored, c.set.countRows())
 	_ = packfile.EncodeRecords(h, c.splitRows()) // Writing to a hash cannot fail.
 	_ = packfile.EncodeColumns(h, c.set.rows().packRows())
 	return string(h.Sum(nil))
 }
 
-// checkUsable fails if a row has no image and may not be left out. why returns the reason for a row.
+// checkUsable fails if a row has no image, shown by a width of 0, and may not be left out. why returns the reason for a row.
 func (c packContents) checkUsable(why func(row int) error) error {
 	var faulty []int
 	rows := c.set.rows()

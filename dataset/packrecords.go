@@ -40,6 +40,7 @@ func readRecords(dir, name, sum string, decode func(*record.Reader)) error {
 	if err == nil && sum != "" && sum != hex.EncodeToString(hash.Sum(nil)) {
 		err = errors.New("it belongs to another pack")
 	}
+	// in.err is an error of the disk or the network. It takes precedence, because it makes an intact file look damaged.
 	if in.err == nil && err != nil {
 		return fmt.Errorf("%s is damaged: %w; copy it again, or pack the files again", name, err)
 	}
@@ -53,6 +54,7 @@ func (x *packIndex) decodeRecords(r *record.Reader) {
 	const room = 1 << 12
 	for _, s := range []*packSplit{&x.Train, &x.Test, &x.rest} {
 		*s = packSplit{Classes: r.Texts(), Count: r.UpTo(packfile.MaxImages)}
+		// UpTo reads a number, and fails r if it exceeds the limit. See Split for the meaning of these counts.
 		s.Validation = r.UpTo(len(s.Classes))
 		s.QueryImages = r.UpTo(s.Count)
 		s.partless = r.UpTo(s.Count)
@@ -63,6 +65,7 @@ func (x *packIndex) decodeRecords(r *record.Reader) {
 				s.images, s.stored = slices.Grow(s.images, more), slices.Grow(s.stored, more)
 			}
 			im := Image(packfile.DecodeImage(r))
+			// Only the rows of neither split store their part, such as train or test.
 			if s == &x.rest {
 				s.parts = append(s.parts, r.Text())
 			}
@@ -116,6 +119,7 @@ func (s *Set) RestDigest() (string, error) {
 	}
 	h := sha256.New()
 	rest := pass(everyImage(set.Rest).inOrder())
+	// The window prefetches ahead of the position that Reach reports. true asks for the hashes alone.
 	ahead := rest.window(span(len(rest)), true)
 	defer ahead.Close()
 	for k, row := range rest {

@@ -54,6 +54,8 @@ func (c packContents) splitRows() (all [3]packfile.SplitRows) {
 // byOffset returns the rows as packfile.PiecesFile has them: sorted by the offsets of their images, and with the folder of their
 // split as a prefix of their paths.
 func (c packContents) byOffset(folders [3]string) iter.Seq[packfile.Row] {
+	// byLine has the indices of the rows in the order of their table's lines, and a row's place is its position in that order.
+	// twins has the parts of the test images of a combined set, where an image that is both query and gallery has the part test.
 	rows, splits := c.set.rows(), c.set.splits()
 	byLine := c.set.byLine()
 	twins := c.set.twinParts()

@@ -63,6 +63,7 @@ func (s *Set) LimitCache(bytes int64) {
 
 // packToStore writes a pack to a folder of an object store, which must be empty. A store must know the size of an object
 // first, so the images are read again for the upload, and only the index and any spool are written to this machine.
+// A spool is a temporary file of the stored images, for a source that is slow to read in the order of the pack.
 func packToStore(ctx context.Context, address string, w *packWriter) (err error) {
 	to, err := bucket.Open(ctx, address)
 	if err != nil {
@@ -86,6 +87,7 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	temp := folder.Path
 	defer folder.Remove()                   //nolint:errcheck // it is in nobody's way
 	defer func() { _ = w.spool.remove() }() // The spool's folder is removed in any case.
+	// This first pass discards the images. It gives their offsets and total size, and writes the index to temp.
 	if err := w.write(ctx, io.Discard, temp); err != nil {
 		return err
 	}
@@ -112,6 +114,7 @@ func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 		if at >= w.size {
 			return n, io.EOF
 		}
+		// w.order lists the images by ascending offset, so this finds the one that holds the byte at.
 		place := sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].Offset > at }) - 1
 		image := w.order[place]
 		if at == w.images[image].Offset {
@@ -128,7 +131,9 @@ func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 
 // prefetchAfter prefetches the next images for an upload stream that has reached the given index of w.order.
 func (w *packWriter) prefetchAfter(place int) {
-	const images, mostLists = 32, 16 // A stream leaves its last list unfinished.
+	// At every 32nd image, the next 32 are prefetched. An upload has several streams, and each leaves its last list unfinished,
+	// so only the newest mostLists lists are kept.
+	const images, mostLists = 32, 16
 	if place%images != 0 || w.spool != nil {
 		return
 	}
@@ -155,6 +160,7 @@ func (w *packWriter) reload(image int) (data []byte, err error) {
 		}
 	}
 	s, i := w.rows[image].split, w.rows[image].index
+	// The bytes come from the spool if there is one, from the file for an encoded pack, and by decoding again for a raw pack.
 	switch {
 	case w.spool != nil:
 		data, err = w.fetch(image)

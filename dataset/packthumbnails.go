@@ -24,11 +24,14 @@ func appendThumbnails(x *packfile.PartIndex, out io.Writer, all []packfile.Thumb
 // A thumbnail is a tiny copy of an image, which serves to find near-duplicates. A pack in parts has them at the end of each part,
 // and any other pack in packfile.ThumbnailsFile.
 func (p *pack) readThumbnails(ctx context.Context, images pass, found []thumbnail.Thumbnail, done func()) error {
+	// The parts are read as one joined file, and ends has the offset at which each ends.
 	ends := slices.Clone(p.parts)
 	for k := 1; k < len(ends); k++ {
 		ends[k] += ends[k-1]
 	}
-	wanted := make([]map[packfile.ThumbnailKey][]int, len(ends)+1) // The extra map gets all images of a pack without parts.
+	// wanted maps, for each part, the key of a thumbnail to the indices of the images that need it. The extra map gets all images
+	// of a pack without parts.
+	wanted := make([]map[packfile.ThumbnailKey][]int, len(ends)+1)
 	for k, im := range images {
 		stored := p.images[im.split.numbers[im.index]]
 		part, _ := slices.BinarySearch(ends, stored.Offset+1)

@@ -131,6 +131,8 @@ func (c packContents) writeWhole(ctx context.Context, dir string) error {
 }
 
 // packWriter stores the images of some rows. It identifies an image by its index in rows, which is also its index in images.
+// If the source is slow to read in the order of the pack, the images are first copied to a spool, which is a temporary file.
+// For a bucket, the writer first only lays the images out, and the upload then reads them through ReadAt (packsource.go).
 type packWriter struct {
 	packContents
 	rows       pass
@@ -168,6 +170,7 @@ func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
 	if errors.Is(err, fs.ErrNotExist) && element(w.present, image) {
 		return nil, packfile.Stored{}, fmt.Errorf("%s has vanished since the command began; check that this machine still has the data, and repeat it", s.File(i))
 	}
+	// A missing or broken image is left out if no run would use it, or if SkipBroken is set.
 	if Unusable(err) && w.mayOmit(s) {
 		return nil, packfile.Stored{}, nil
 	}
@@ -179,6 +182,7 @@ func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
 		*t = packfile.Thumbnail{Key: packfile.KeyOf(im.SHA256, box), Pixels: s.decoder.thumbnailWith(img, data, box)}
 	}
 	if !w.Encoded {
+		// A raw pack stores the pixels. A Length of 0 says that their size follows from the width and height.
 		data, im.Length = packedPixels(img), 0
 	}
 	im.CRC = packfile.Checksum(data)
@@ -216,6 +220,7 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 	if err != nil {
 		return err
 	}
+	// The index records which of these images are read differently from the first release.
 	w.corrections = w.set.Corrections()
 	put := func(name string, write func(io.Writer) error) error {
 		w.indexFiles = append(w.indexFiles, name)
@@ -253,6 +258,7 @@ func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) erro
 	data := make([][]byte, 8*threads)      // A chunk is small enough for the memory, and keeps all threads busy.
 	boxed := map[[sha256.Size]byte]int64{} // offset of each stored file that has boxes, by its hash
 	chunks := slices.Collect(slices.Chunk(order, len(data)))
+	// The window prefetches ahead of the position that Reach reports. false asks for the bytes, and not only the hashes.
 	ahead := w.rows.window(order, false)
 	defer ahead.Close()
 	for n, part := range chunks {
@@ -269,6 +275,7 @@ func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) erro
 			if im.Width == 0 {
 				continue
 			}
+			// Several boxes of one file share its bytes in an encoded pack, so the file is written only for the first.
 			if im.Offset, shared = boxed[im.SHA256]; !shared {
 				im.Offset, w.size, w.order = w.size, w.size+im.Bytes(), append(w.order, part[k])
 				_, err = out.Write(data[k])

@@ -33,8 +33,11 @@ func (s *Set) Pool() *Split {
 			}
 			classes[c] = n
 		}
-		below, _ := filepath.Rel(pool.Root, split.Root) // Both paths are absolute, or both are relative.
-		if split.numbers != nil {                       // the splits of a pack can have the same paths
+		// below is the split's folder relative to the pool's root, which prefixes its paths. Rel cannot fail: both paths are absolute,
+		// or both are relative.
+		below, _ := filepath.Rel(pool.Root, split.Root)
+		// Only splits that address their images by number, as those of a pack do, can have the same paths. They get train or test instead.
+		if split.numbers != nil {
 			below = map[bool]string{true: rows.PartTrain, false: rows.PartTest}[split == s.Train]
 		}
 		for _, im := range split.Images {
@@ -94,7 +97,7 @@ func (s *Set) Place(split *Split, i int) int {
 }
 
 // Divide returns a set with other splits, which were selected from the pool of s. The result shares the files of s, and its Close
-// closes them.
+// closes them. If s replaces broken images, so does the result: Divide copies train for that, but changes test in place.
 func (s *Set) Divide(train, test *Split) *Set {
 	out, own := *s, *train
 	out.from, out.Train, out.Test, out.Halved, out.pooled = s, &own, test, false, true

@@ -18,6 +18,7 @@ type wanted struct {
 }
 
 // fetched is the result of reading an image from storage. For a pack, only data is set.
+// The table of file hashes remembers the hash of each file that was read, so that an unchanged file need not be read for it again.
 type fetched struct {
 	data []byte
 	// mark is the metadata of the file after the read. A member of an archive has a mark only if it is watched or hashed.
@@ -66,10 +67,12 @@ func (p pass) prefetch(onlySums bool) (release func()) {
 	spans := map[*bucket.Reader][]bucket.Span{}
 	images := map[*prefetcher][]wanted{}
 	for _, row := range p {
+		// A row of a combined set refers to an image of one of the original sets.
 		row = row.original()
 		packed, remote := row.split.pack(), row.split.remote()
 		tree, _ := row.split.origin.(fileTree)
 		switch {
+		// Plain files and archives have a prefetcher in their tree. The cases below concern packs.
 		case tree.ahead != nil:
 			images[tree.ahead] = append(images[tree.ahead], wanted{row, onlySums})
 		case onlySums: // The index of a pack has the hashes.

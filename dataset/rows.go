@@ -18,6 +18,8 @@ func (s *Set) whole() (*Set, error) {
 	out, train, test := *s, *s.Train, *s.Test
 	out.Train = &train
 	out.Test = &test
+	// The rows of neither split are in Rest after OpenImages, and in aside after Open. s.from is set if s was derived from another
+	// set. The stored cells then do not fit its splits, and are not loaded.
 	rest := s.Rest
 	if s.from == nil {
 		rest = cmp.Or(rest, s.aside)
@@ -72,6 +74,7 @@ func element[T any](list []T, i int) (value T) {
 // Order returns, for each row of the table or shards that OpenImages opened, the index of its image in Pool followed by Rest.
 // It is nil for other sets.
 func (s *Set) Order() []int {
+	// The lines are unknown for a derived set, for one whose cells have not been loaded yet, and for one without a table or shards.
 	if s.from != nil || s.readCells != nil || !slices.ContainsFunc(s.splits(), func(split *Split) bool { return split.lines != nil }) {
 		return nil
 	}
@@ -115,6 +118,7 @@ func (s *Split) only(kept []int) *Split {
 	out := s.Select(kept)
 	out.places = nil
 	out.cells, out.lines, out.parts = pick(s.cells, kept), pick(s.lines, kept), pick(s.parts, kept)
+	// below counts the kept images whose old index is less than end.
 	below := func(end int) int {
 		n, _ := slices.BinarySearch(kept, end)
 		return n
@@ -122,6 +126,7 @@ func (s *Split) only(kept []int) *Split {
 	out.QueryImages = below(s.QueryImages)
 	out.trainable = below(s.trainable)
 	out.partless = len(kept) - below(len(s.Images)-s.partless)
+	// The validation classes are the last ones, so their number follows from the lowest that is left.
 	for k, i := range kept {
 		if s.validates(s.Images[i].Class) {
 			out.validation = max(out.validation, len(out.Classes)-out.Images[k].Class)
@@ -148,6 +153,7 @@ func (s *Set) folders() (below [3]string) {
 	for _, split := range s.splits() {
 		items = append(items, rows.Row{Path: filepath.Join(listing.Absolute(split.Root), "x")})
 	}
+	// This rewrites the paths in items to be relative to their common folder.
 	s.tree.CommonFolder(items, "/")
 	for k, it := range items[1:] {
 		below[k] = filepath.ToSlash(filepath.Dir(it.Path))

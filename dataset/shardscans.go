@@ -26,6 +26,7 @@ import (
 // ShardPieces are tar or Parquet files. Their labels and splits follow only from all of them. So each is scanned first, and then one task
 // opens the dataset from the scans. To scan a shard is to read it once and pass its images to a ScanVisitor, which may embed them,
 // for example. The scan is the resulting file. It has the form of a part of a pack, with the visitor's bytes in place of the images.
+// A task is one of the processes that share the work, and a fault is the reason why an image is unusable.
 type ShardPieces struct {
 	*packfile.ShardFolder
 	reading Reading
@@ -66,6 +67,7 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 			parallel.For(runtime.GOMAXPROCS(0), len(files), func(_, i int) { held.sums[i] = sha256.Sum256(files[i]) })
 			images := &Split{Root: s.Address, Classes: []string{""}, origin: held}
 			for i, name := range names {
+				// An image without a name is called by its number in the shard.
 				images.Images = append(images.Images, Image{Path: s.Shards[shard].Name + "/" + cmp.Or(name, strconv.Itoa(len(x.Images)+i))})
 			}
 			faults, err := visit(&Set{Root: s.Address, Layout: LayoutTable, Train: &Split{Root: s.Address, origin: held}, Test: images}, out)
@@ -80,6 +82,7 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 		if err != nil {
 			return nil, err
 		}
+		// The visitor has seen whole images. If the shard's table asks for other pixels, such as those of a box, its work is of no use.
 		if table := x.Listing.Table(); table != nil && s.Reader.DecidesPixels(table) {
 			return nil, ErrWhole
 		}
@@ -97,10 +100,12 @@ func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *par
 	if err != nil {
 		return out, s.Explain(err)
 	}
+	// Entangled gives the reason why the rows of one shard depend on other shards. All rows are then held in memory.
 	if m.Entangled != "" {
 		out.Set, out.Written, err = s.openWhole(ctx, finished)
 		return out, err
 	}
+	// Otherwise, the rows of the scans are merged into lines, which can be read a range at a time.
 	lines, err := m.Lines(ctx)
 	if err != nil {
 		return out, s.Explain(err)

@@ -91,6 +91,8 @@ func (t fileTree) load(w wanted) (file fetched, err error) {
 	if !found {
 		file, err = t.fetch(w, alwaysFits)
 	}
+	// fetch sets the key only for a file that it has read from the disk while there is a table. The table gets its hash, and may
+	// keep its contents.
 	if file.key != (filehash.Key{}) {
 		file.entry = new(entryOf(file.data))
 		t.hashes.Load().Put(file.key, *file.entry)
@@ -106,6 +108,7 @@ func (t fileTree) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) 
 	table, key, mark := t.tableOf(name)
 	if table != nil {
 		entry, known := table.Get(key)
+		// The table can answer in two ways: with the hash alone, or with contents that it has kept.
 		if known && w.onlySum && fits(0) {
 			return fetched{entry: &entry, mark: mark}, nil
 		}
@@ -118,6 +121,7 @@ func (t fileTree) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) 
 	if err != nil {
 		return fetched{}, &FileError{File: name, Broken: errors.Is(err, archive.ErrDamaged), Err: err}
 	}
+	// A member of an archive has no info of its own. Its mark costs a further request, made only if Files watches the split.
 	if info != nil {
 		mark = listing.MarkOf(info)
 	} else if w.split.files != nil {
@@ -133,6 +137,7 @@ func (t fileTree) forget(file string) {
 	}
 }
 
+// entryOf returns what the table of hashes records of a file: its hash, and whether it is a WebP image.
 func entryOf(data []byte) filehash.Entry {
 	kind, err := codec.Readable(data[:min(len(data), codec.SniffBytes)])
 	return filehash.Entry{Hash: sha256.Sum256(data), WebP: err == nil && kind.Name == "WebP"}

@@ -27,6 +27,7 @@ func (r Reading) Table(ctx context.Context, path string) (table []byte, notes []
 	split := newSplit("", all.Rows)
 	images := everyImage(split)
 	header := newTableHeader(images)
+	// all.LeftOut says for each row whether a run would leave it out. The column for that is added only if some row needs it.
 	marks := slices.Contains(all.LeftOut, true)
 	place := slices.IndexFunc(header.names, isLeftOutColumn) // A table that this method has written has the column already.
 	if marks && place < 0 {
@@ -34,6 +35,7 @@ func (r Reading) Table(ctx context.Context, path string) (table []byte, notes []
 		place = header.own[columns.LeftOut]
 	}
 	lines, leftOut := [][]string{header.names}, 0
+	// needed is what the user must give a row so that it is used. It includes a split if the other rows have one.
 	needed := "a label"
 	for k, row := range images {
 		own := header.lines(row, disk.Text(row.image().Path), all.Rows[k].Part)
@@ -58,6 +60,7 @@ func (r Reading) Table(ctx context.Context, path string) (table []byte, notes []
 	return table, notes, err
 }
 
+// listAll lists every image at path, with the rows that a run would leave out. It refuses a bucket and a pack.
 func (r Reading) listAll(ctx context.Context, path string) (all *layouts.AllRows, err error) {
 	o := r.onDisk(true)
 	end := o.BeginScan(ctx)
@@ -65,6 +68,7 @@ func (r Reading) listAll(ctx context.Context, path string) (all *layouts.AllRows
 	switch {
 	case bucket.Is(path):
 		return nil, errprefix.Dataset.Errorf("a table cannot name the images in %s; copy them to a disk first", path)
+	// A table file is listed as it is. Any other path must first pass the checks of a folder.
 	case o.IsTable(path):
 	case isPack(o.FS, path):
 		return nil, errPackHasNoFiles(path)

@@ -28,7 +28,8 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 	}
 	bad := map[*Split]map[string]bool{set.Train: r.Train.faulty(), set.Test: r.Test.faulty(), set.Rest: r.Rest.faulty()}
 	rows = slices.DeleteFunc(rows, func(row imageRef) bool {
-		// Only the images of neither split have parts of their own.
+		// A row is dropped if its file is faulty, or if it lies in neither split (only those have parts of their own), has a label
+		// and is not marked in the column left_out.
 		return bad[row.split][row.image().Path] || row.split.parts != nil && row.label() != "" && !row.isLeftOut()
 	})
 	header := newTableHeader(rows)
@@ -88,6 +89,7 @@ func newTableHeader(rows pass) *tableHeader {
 	if some(func(im Image) bool { return im.Group > 0 }) {
 		h.addOwn(columns.Group)
 	}
+	// If one of the other columns will be read as the super class, the table needs no such column of its own.
 	if some(func(im Image) bool { return im.Super > 0 }) && !read.Has(columns.Super) {
 		h.addOwn(columns.Super)
 	}
@@ -133,6 +135,7 @@ func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 		return
 	}
 	written := name
+	// The suffix is repeated until the name is no own column, no other column and no column of a box.
 	for mistaken := taken || isBox; mistaken; {
 		written += "_1"
 		_, taken = h.own[columns.Key(written)]
@@ -146,6 +149,7 @@ func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
 	im := row.image()
 	line := make([]string, len(h.names))
+	// The first three columns are always the path, the label and the split.
 	copy(line, []string{file, disk.Text(row.label()), part})
 	for name, number := range map[string]int{columns.Camera: im.Camera, columns.Group: im.Group, columns.Super: im.Super} {
 		if place, has := h.own[name]; has && number > 0 {

@@ -20,6 +20,7 @@ const leastReduced = 256
 // thumbnailOf returns the upright thumbnail of a file, or of a box in it. The thumbnail is zero if the file cannot be decoded.
 func thumbnailOf(data []byte, box image.Rectangle) thumbnail.Thumbnail {
 	if blocks, region := reduce(data, box); blocks != nil {
+		// Each pixel of blocks stands for BlockSide x BlockSide pixels of the image. Below, 1 says that img has its full size.
 		return thumbnail.Of(blocks, codec.BlockSide, region)
 	}
 	plain := decoder{delivery: Delivery{ExifRotation: RotationOn}}
@@ -41,6 +42,7 @@ func reduce(data []byte, box image.Rectangle) (blocks *image.RGBA, region image.
 		return nil, region
 	}
 	orientation := codec.Orientation(data)
+	// The blocks also cover the padding of the image to whole blocks, which a rotation can move to the top or the left.
 	region = codec.UprightPart(size, blocks.Rect.Size().Mul(codec.BlockSide), orientation)
 	if !box.Empty() {
 		region = box.Add(region.Min).Intersect(region)
@@ -54,6 +56,7 @@ func reduce(data []byte, box image.Rectangle) (blocks *image.RGBA, region image.
 // thumbnailWith is thumbnailOf for a caller that has already decoded the file to img with d. It reuses img if that has the pixels
 // that thumbnailOf would decode.
 func (d *decoder) thumbnailWith(img *image.RGBA, data []byte, box image.Rectangle) thumbnail.Thumbnail {
+	// thumbnailOf decodes at full size, with Go's decoder, and rotates. img is of no use if it may differ in any of these.
 	resized := d.delivery.Store > 0 && min(img.Rect.Dx(), img.Rect.Dy()) >= d.delivery.Store
 	byTurbo := d.turbo != nil && codec.Sniff(data).Name == "JPEG"
 	if resized || byTurbo || d.delivery.ExifRotation != RotationOn && codec.Orientation(data) != 1 {
@@ -77,9 +80,11 @@ func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]th
 		}
 	}
 	missing := slices.DeleteFunc(span(len(all)), func(k int) bool { return found[k] != thumbnail.Thumbnail{} })
+	// false prefetches the bytes of the images, and not only their hashes.
 	err := pass(pick(all, missing)).readEach(ctx, runtime.GOMAXPROCS(0), false, func(n int) error {
 		defer done()
 		k := missing[n]
+		// Persistently retries a failed read. Unusable then says that the file is missing or broken.
 		err := Persistently(ctx, func() (err error) {
 			found[k], err = s.thumbnail(all[k].index)
 			return err

@@ -79,6 +79,8 @@ func (t *Transform) Train(dst []float32, img *image.RGBA, r *random.Rand) {
 // Eval writes the centre crop of img to dst, which has 3*Size*Width floats.
 func (t *Transform) Eval(dst []float32, img *image.RGBA) { t.eval(dst, raster.Of(img)) }
 
+// train is Train for pixels from any source. The order in which it draws from r is part of the result. A tint is the random
+// scaling of brightness, contrast and saturation; PlainTint changes nothing.
 func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
 	v := t.trainingView(src.W, src.H, r)
 	v.flip = r.Float64() < t.Flip
@@ -148,6 +150,7 @@ func (t *Transform) levels(colours augment.Tint) (l levels) {
 // resize writes a view of src to the planes of dst.
 func (t *Transform) resize(dst []float32, src raster.Pixels, v view, l *levels) {
 	n, plane := t.Bounds().X, t.area()
+	// With FixedCrop, the window may cover only some of the result, or none. The remainder is black padding.
 	if t.isPadded(v) {
 		l.blacken(dst, plane)
 	}
@@ -166,7 +169,7 @@ func (t *Transform) resize(dst []float32, src raster.Pixels, v view, l *levels) 
 	}
 }
 
-// lookUp writes the levels of a resized row to one row of each plane.
+// lookUp writes the levels of a resized row to one row of each plane. line has 4 bytes for each pixel, of which the last is unused.
 func (l *levels) lookUp(r, g, b []float32, line []byte, flip bool) {
 	g, b = g[:len(r)], b[:len(r)]
 	at, step := 0, 4
@@ -270,9 +273,11 @@ func fit(img *image.RGBA, side int) *image.RGBA {
 	out := image.NewRGBA(image.Rectangle{Max: full})
 	rs := raster.Resamplers.Get().(*raster.Resampler)
 	defer rs.Release()
+	// nil selects the default bilinear filter.
 	rs.Start(nil, src, image.Rect(0, 0, src.W, src.H), full, out.Rect)
 	for y := range full.Y {
 		row := out.Pix[y*out.Stride:][:4*full.X]
+		// The resampler leaves the fourth byte of each pixel at 0, so the alpha of the copied row is set to opaque.
 		for alpha := copy(row, rs.At(y)) - 1; alpha > 0; alpha -= 4 {
 			row[alpha] = 255
 		}

@@ -17,12 +17,14 @@ const noClass = -1
 type unlabelledRows struct {
 	count       int
 	forTraining int // number of these rows that are not in a validation or test split
-	inFolder    bool
-	used        bool // whether Set.WithUnlabelled has added the rows to Train
+	// inFolder says that they are the images of that folder, and not rows of a table.
+	inFolder bool
+	used     bool // whether Set.WithUnlabelled has added the rows to Train
 }
 
 // note returns a note that counts the unlabelled rows, or "" if there are none. semi.unlabelled is the key of a recipe that makes a
-// run train on them. A catalogue, a set of mostly small classes, also uses them when the run searches for the best head.
+// run train on them. For a catalogue, a set of mostly small classes, a run also uses them if it tries out several heads, which are
+// the last layers that map a backbone's features to the embedding.
 func (u unlabelledRows) note(isCatalogue bool) string {
 	if u.count == 0 {
 		return ""
@@ -50,6 +52,7 @@ func (u unlabelledRows) note(isCatalogue bool) string {
 // the folder "unlabelled". Their Class is -1, and they are not in Pool. Rows of a validation or test split are not added.
 // The result shares the files of s.
 func (s *Set) WithUnlabelled() *Set {
+	// aside has the rows of neither split. Its first rest.trainable rows are the unlabelled ones that may be trained on.
 	rest := s.aside
 	if rest == nil || rest.trainable == 0 {
 		return s
@@ -66,6 +69,7 @@ func (s *Set) WithUnlabelled() *Set {
 			test.places[i] = s.Place(s.Test, i)
 		}
 	}
+	// The added images need paths relative to the root of Train. packedFolders has the original folders of Train, Test and Rest.
 	trainRoot, restRoot := listing.Absolute(train.Root), rest.Root
 	if s.Layout == LayoutPack { // A pack uses the paths of its files, so that both have the same digest.
 		trainRoot, restRoot = "/"+s.packedFolders[0], "/"+s.packedFolders[2]

@@ -105,6 +105,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	var sums []string // content hashes, in the order of their first file
 	twins := set.twinParts()
 	bySum := map[string][]FileRef{}
+	// all has the outcomes for Train, Test and Rest, in this order. The loop below consumes the first two, and leaves those of Rest.
 	all, err := checkImages(ctx, set.rows())
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("verify %s: %w", set.Root, err)
@@ -143,7 +144,9 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 		r.Notes = slices.Concat(r.Notes, faintNotes(set.Rest, restName, all), boxNotes(set.Rest, restName, all))
 	}
 	r.Notes = append([]string{}, r.Notes...) // never null in JSON
-	if set.Layout != LayoutPack {            // No run reads the other rows of Rest. Only in a pack do their faults show damage.
+	// Of the rows of Rest, a run can read only the first trainable ones, which are its unlabelled images. Faults of the others do
+	// not count, except in a pack, where they show damage.
+	if set.Layout != LayoutPack {
 		all = all[:set.Rest.trainable]
 	}
 	faulty := slices.ContainsFunc(all, func(c check) bool { return c.reason != "" })
@@ -181,6 +184,7 @@ func checkImages(ctx context.Context, images pass) ([]check, error) {
 	return checks, err
 }
 
+// check reads image i and decodes it. The pixels of a raw pack need no decoding, and reading them verifies their checksum.
 func (s *Split) check(i int) check {
 	data, err := s.source().read(s, i)
 	if err != nil {

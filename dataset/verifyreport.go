@@ -17,6 +17,7 @@ const maxNamed = 20
 func (r *Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s (%s layout, %s)\n", r.Name, r.Layout, r.Root)
+	// Both splits are shown together if no image has a label, or if they are merely halves of the classes (see noSplits).
 	all := r.Train.plus(r.Test)
 	if r.unlabelled {
 		all.Single = nil
@@ -134,7 +135,8 @@ func (r *Report) describeDuplicates(b *strings.Builder) {
 	list(b, lines, "group"+across, "groups"+across)
 }
 
-// nameCopies names a few of some files with equal content, among them one of each split.
+// nameCopies names a few of some files with equal content, among them one of each split. A set without given splits shows
+// only the paths.
 func (r *Report) nameCopies(files []FileRef) string {
 	const few = 5
 	var names []string

@@ -50,6 +50,7 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The note about the chosen devices, such as why GPUs are not used, joins those about the network.
 	if note := at.Note(); note != "" {
 		said.Note(note)
 	}
@@ -128,6 +129,8 @@ func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]
 		return nil, ctx.Err()
 	}
 	defer func() { e.free <- struct{}{} }()
+	// The delivery says how a decoded image is stored before the transform, such as shrunk to a fixed shorter side. Its seed only
+	// chooses replacements for broken training images, so 0 will do.
 	dim, delivery := e.Dim(), e.network.Recipe.Data.Delivery(0)
 	x, vectors := make([]float32, len(images)*dim), make([][]float32, len(images))
 	err := e.encoder.Embed(ctx, x, len(images), func(_ context.Context, pixels []float32, i int) error {

@@ -39,6 +39,7 @@ func (c LevelConfig) checkLambda() error {
 }
 
 // check refuses settings that have no meaning at a level, whatever the form. With the weight 0, the other settings are not used.
+// A LevelConfig has the settings of mixup at one level (input, feature or embed), and MixConfig.At returns those of a level.
 func (c LevelConfig) check(level string) error {
 	switch {
 	case c.Weight == 0:
@@ -56,6 +57,7 @@ func (c MixConfig) check() error {
 	if c.Level == "" { // Evaluate takes it for LevelEmbed.
 		return c.At(c.Level).check(LevelEmbed)
 	}
+	// c.levels is nil for the level none and for an unknown level. An unknown level is an error only if something would be mixed.
 	mixes := c.Weight != 0 || c.Input != nil || c.Feature != nil || c.Embed != nil
 	if mixes && c.Level != LevelNone && c.levels() == nil {
 		return errprefix.Metrix.Errorf("mix level is %q; it must be none, input, feature, embed or random", c.Level)
@@ -76,6 +78,8 @@ func (m Mix) check(f *Form, b Batch) error {
 	if err := errors.Join(checkWeight(m.Weight), m.checkLevel(), m.checkPairs(f)); err != nil {
 		return err
 	}
+	// The lambdas come from the first of these that is set: the mixed Rows; PerPair, which draws them for each pair and is not
+	// checked; Draws, which has one for each row; or the single Lambda.
 	if m.Rows != nil {
 		return m.Rows.check(b)
 	}
@@ -112,6 +116,7 @@ func (m Mix) checkPairs(f *Form) error {
 	switch {
 	case m.Pairs < PositiveNegative || m.Pairs > SameClass:
 		return errprefix.Metrix.Errorf("the mix has an unknown type of pairs. If DrawMix has made it, MixConfig.Pairs must be positive_negative, anchor_negative, both or same_class")
+	// A Virtual form mixes only examples of one class, at the level of embeddings, so the type of pairs does not matter to it.
 	case f.Virtual && m.Rows != nil:
 		return errprefix.Metrix.Errorf("loss form %s mixes similarities of the same class only; set mix level to embed, and give no Rows", f.Name)
 	case f.Virtual:

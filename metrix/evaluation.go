@@ -40,7 +40,8 @@ type evaluation struct {
 	share                 float64 // 1 / anchors of the global batch
 	cleanBy, mixedBy      factors
 	cleanTerms, rowsTerms []float64 // each anchor's share of the clean and of the mixed loss, by index in layout.anchors
-	network               network
+	// network is the state for mixed rows that went through the network (Mix.Rows).
+	network network
 
 	gStore, dgStore, hStore, dhStore     []float32
 	firstStore, secondStore, lambdaStore []float32
@@ -81,7 +82,9 @@ type scratch struct {
 
 // view is what one anchor sees: its row of similarities, P(a) and N(a) as runs of its columns.
 type view struct {
-	h, dh                []float32
+	// h and dh are the anchor's rows of similarities and of their gradient. dh is nil if only the value is computed.
+	h, dh []float32
+	// self is the anchor's own column, where anchors are candidates.
 	self                 int
 	class                int32
 	positives, negatives []span
@@ -89,6 +92,7 @@ type view struct {
 }
 
 // viewOf returns the view of anchors[i], which belongs to g. The view uses scratch, and is valid until the next call.
+// The class g has the columns [g.lo, g.hi), the anchors [g.a0, g.a1), and the runs of memory rows e.runs[g.m0:g.m1].
 func (e *worker) viewOf(g group, i int) view {
 	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index], group: g}
 	if e.sampled != nil {
@@ -150,6 +154,7 @@ func total(s []span) (n int) {
 func (e *worker) evaluateGroup(g group) {
 	for i := g.a0; i < g.a1; i++ {
 		e.cleanTerms[i], e.rowsTerms[i] = 0, 0
+		// Skip anchors that are in the layout only for the reduction. An anchor's rank is its number in the order that ranges divide.
 		if at := e.anchors[i].rank; at < e.lo || at >= e.hi {
 			continue
 		}
@@ -189,10 +194,12 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	// changing its label in y to one without weight.
 	kept := e.mine(p, n, y)
 	others, yOthers := n, y[len(p):]
+	// As in a softmax, the positives are then summed in the negative part too.
 	if f.AllInDenominator {
 		others, yOthers = e.s[:len(p)+len(n)], y
 		kept[1].join(kept[0])
 	}
+	// The last weight argument says how a label weighs a term: byLabel weighs it by y.
 	pos := e.positive.clean(&f.Positive, p, y, byLabel, kept[0])
 	neg := e.negative.clean(&f.Negative, others, yOthers, f.negativeWeight(), kept[1])
 	value, cPos, cNeg := e.combine(e.cleanBy, pos, neg)
@@ -219,6 +226,7 @@ func (t *terms) clean(p *Part, s []float64, y []float32, w weight, kept extent) 
 	if kept.empty() {
 		return Sum{}
 	}
+	// The terms are computed relative to a reference exponent, which the Sum carries, so that exponentials cannot overflow.
 	ref := p.reference(kept)
 	return Sum{t.of(p, s, ref).sum(y, w), ref}
 }

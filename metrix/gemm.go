@@ -13,8 +13,9 @@ const (
 	packedLimit = 1 << 16   // floats of packed panels that fit into the L2 cache
 )
 
-// multiply adds a b to dst. a is dst.rows x b.rows.
-// A task is a block of dst. The blocks are made narrower until every thread has one.
+// multiply adds a b to dst. a is dst.rows x b.rows. A task is a block of dst. The blocks are made narrower until every thread
+// has one. A team is a set of threads, each with its own buffers. A strided is a view of a matrix that may be transposed, and a
+// selection is rows of the matrix b.of in some order (matrix.go).
 func (t *team) multiply(dst matrix, a strided, b selection) {
 	if dst.rows == 0 || b.rows == 0 {
 		return
@@ -52,6 +53,7 @@ type packed struct {
 	rows   int
 }
 
+// pack replaces the contents of p by the panels of b.
 func (p *packed) pack(b matrix) {
 	p.rows = b.rows
 	p.blocks = resize(p.blocks, (b.rows+blockInner-1)/blockInner)
@@ -99,6 +101,7 @@ func padded(n int) int { return (n + lanes - 1) / lanes * lanes }
 // addTiles adds the product of a with the panels to dst, which has at most tileRows rows. Partial tiles go through a buffer.
 func (w *buffers) addTiles(dst matrix, a strided, panels []float32, inner int) {
 	var rows [tileRows][]float32
+	// The kernel always takes tileRows rows. Missing ones repeat the last row, and their results are not used.
 	for i := range rows {
 		rows[i] = a.data[min(i, dst.rows-1)*a.rowStride:]
 	}
@@ -150,12 +153,14 @@ func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
 			width := min(groupLanes, padded(a.rows-i))
 			block := claim(&t.buffers[thread].tile, blockRows, width)
 			panelProducts(block, b, lo, hi, t.panels[i*dim:][:width*dim])
+			// block has a row for each row of b and a column for each row of a, so it is transposed into dst.
 			for l := range min(width, rows-i) {
 				to, from := dst.row(i + l)[lo:hi], block.data[l:]
 				for j := range to {
 					to[j] = from[j*width]
 				}
 			}
+			// The mirror image: the same products are also the elements of the rows [lo, hi) in the columns before lo.
 			for j := lo; symmetric && i < lo && j < min(hi, a.rows); j++ {
 				copy(dst.row(j)[i:min(i+width, lo)], block.row(j-lo))
 			}
@@ -163,7 +168,8 @@ func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
 	})
 }
 
-// packTransposed makes the rows of a the lanes of the team's panels. The panels of a group alternate in blocks of blockInner.
+// packTransposed makes the rows of a the lanes of the team's panels. Each group of groupLanes rows is stored in blocks of
+// blockInner coordinates, and a block has the group's panels one after the other.
 func (t *team) packTransposed(a selection) {
 	dim := a.of.cols
 	t.panels = resize(t.panels, padded(a.rows)*dim)

@@ -32,6 +32,7 @@ func fusedTilePlain(dst []float32, stride int, a *[tileRows][]float32, step int,
 func fma32(x, y, z float32) float32 {
 	product, addend := float64(x)*float64(y), float64(z)
 	sum := product + addend
+	// A sum halfway between two float32 has zeros in its lowest 28 bits. Any other sum is safe to round again.
 	if math.Float64bits(sum)&(1<<28-1) != 0 {
 		return float32(sum)
 	}

@@ -54,6 +54,7 @@ func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, same boo
 	}
 	clear(l.number)
 	l.groups, l.counts = l.groups[:0], l.counts[:0]
+	// Classes are numbered as they are first seen, so those of the range's anchors get the numbers below touchedGroups.
 	classify := func(class int32) {
 		if _, ok := l.number[class]; !ok {
 			l.number[class] = len(l.counts)
@@ -157,6 +158,7 @@ func (l *layout) sortMemory(memory []int32) {
 
 // sortAnchors lists the range's anchors by group.
 func (l *layout) sortAnchors(anchors []int32, lo, hi int, same bool) {
+	// A counting sort: a1 first counts the anchors of a group, and then advances from a0 as they are placed.
 	for rank := lo; rank < hi; rank++ {
 		l.groups[l.number[anchors[l.ranks.Row(rank)]]].a1++
 	}

@@ -5,6 +5,7 @@ package metrix
 // into one slice for the loss. Its gradient is then unpacked into the same columns.
 func (e *worker) cleanList(v view) float64 {
 	n := e.neighbors(v)
+	// e.share is 1 over the number of anchors, and the factor turns that mean into the form's reduction.
 	scale := e.share * e.cleanBy.positive
 	if e.differentiate {
 		n.DS = e.c[:len(n.S)]
@@ -15,6 +16,7 @@ func (e *worker) cleanList(v view) float64 {
 			n.dSelf = &e.dSelf
 		}
 		if e.form.Listwise.Between {
+			// The loss reports its gradient with respect to the similarities of positive p with the negatives. That goes to p's row of dG.
 			n.AddBetween = func(p int, ds []float64) {
 				for i := range ds {
 					ds[i] *= scale
@@ -69,8 +71,8 @@ func column(s []span, i int) int {
 	return -1
 }
 
-// mixedList is mixedTerm for a Listwise. It keeps the similarities of all pairs of one anchor,
-// O(P N), as every positive of such a loss is weighed against all negatives.
+// mixedList returns the anchor's unweighted share of the mixed loss of a Listwise, and adds w times its gradient. It keeps the
+// similarities of all pairs of one anchor, O(P N), as every positive of such a loss is weighed against all negatives.
 func (e *worker) mixedList(v view) float64 {
 	m := e.pairsOf(v)
 	s, y := e.collect(m)
@@ -78,6 +80,7 @@ func (e *worker) mixedList(v view) float64 {
 	if slope == nil {
 		return value
 	}
+	// e.each visits the mixes in the same order as in collect: those of one first row p with one run n of negatives at a time.
 	at := 0
 	e.each(m, func(p int, n span, s []float64, _ []float32) {
 		e.backward(m, p, n, slope[at:at+len(s)], s)

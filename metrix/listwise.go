@@ -50,7 +50,8 @@ func softplus(x float64) (y, dy float64) {
 	return math.Log1p(e), e / (1 + e)
 }
 
-// logSum returns log SUM_k w(y_k) e^{s_k / t}, minus infinity for a sum without weight.
+// logSum returns log SUM_k w(y_k) e^{s_k / t}, minus infinity for a sum without weight. The weight of a label y is 1-y with
+// byComplement, and 1 with everyone.
 func logSum(s []float64, y []float32, w weight, t float64) float64 {
 	top := math.Inf(-1)
 	for k, x := range s {
@@ -99,6 +100,7 @@ func softmaxOfPositives(t float64, own Scalar) *Listwise {
 		if math.IsInf(level, -1) {
 			return 0, 0
 		}
+		// all sums the derivatives with respect to level. The last loop distributes it over the negatives by their softmax.
 		var all float64
 		for j, s := range n.S {
 			y := float64(n.Y[j])

@@ -81,6 +81,7 @@ func (l *Loss) Prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradien
 
 // prepare is Prepare without its checks.
 func (l *Loss) prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradient, lo, hi int) (Value, error), error) {
+	// The fast float32 softmax takes only batches without mixup and memory.
 	if l.softmax == nil || !takesSoftmax32(b, mix) {
 		return l.prepareGeneral(ctx, b, mix)
 	}
@@ -104,6 +105,7 @@ func (l *Loss) prepareGeneral(ctx context.Context, b Batch, mix Mix) (func(grad 
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	// A scale is 1 over the norm of a proxy. If one is not positive, checkProxies finds that proxy and returns the error.
 	if slices.ContainsFunc(l.rows.scales, func(s float64) bool { return !(s > 0) }) {
 		return nil, b.checkProxies()
 	}
@@ -172,7 +174,8 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	return e.value()
 }
 
-// compare computes the similarities and, for embedding mixup, the coefficients of every mixed pair.
+// compare computes the similarities and, for embedding mixup, the coefficients of every mixed pair. The type evaluation
+// describes the matrices: g compares candidates with each other, h anchors with candidates, and dg and dh are their gradients.
 func (l *Loss) compare() {
 	e, r := &l.e, &l.rows
 	mixing := e.mix.Weight > 0 && e.mix.Rows == nil
@@ -182,6 +185,8 @@ func (l *Loss) compare() {
 		e.mixed = columns
 	}
 	e.g, e.dg = matrix{}, matrix{}
+	// g is needed if the anchors are themselves candidates (e.own), and for the lengths of mixes. It has rows only for the
+	// e.touched candidates in the classes of the range's anchors.
 	if e.own || mixing {
 		e.g = claim(&e.gStore, e.touched, columns)
 		l.team.gram(e.g, r.candidates)

@@ -18,6 +18,7 @@ func table() []Row {
 func laterRows() []Row { return []Row{supAP()} }
 
 // positive declares a constant that is a slope or a temperature. Below 1e-6, a float32 similarity carries no information.
+// A Constant literal is the name, the default, and the least and greatest value.
 func positive(name string, value float64) Constant { return Constant{name, value, 1e-6, 1e6} }
 
 // shift declares a constant that is a margin or an offset of similarities, and flag one that is 0 (the default) or 1.
@@ -151,7 +152,8 @@ func proxyNCA() Row {
 }
 
 // triplet is the margin loss over all triplets of an anchor, its hardest one or its semi-hard ones, on Euclidean distance
-// or, with cosine = 1, on minus the similarity.
+// or, with cosine = 1, on minus the similarity. smooth replaces the hinge by softplus. swap measures a negative's distance from
+// the positive instead of the anchor where that is smaller.
 func triplet() Row {
 	return Row{
 		Name:       "triplet",
@@ -197,7 +199,8 @@ func supCon() Row {
 	}
 }
 
-// recallAtK is one minus the smoothed recall at k, for several k.
+// recallAtK is one minus the smoothed recall at k, for several k. temperature smooths the ranks, and rank_temperature the test
+// whether a rank is within k; by_k multiplies the latter by k. count_query counts the anchor itself in the ranks.
 func recallAtK() Row {
 	return Row{
 		Name:      "recall_at_k",

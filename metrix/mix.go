@@ -107,6 +107,7 @@ func DrawMix(cfg MixConfig, seed uint64, step run.Step) Mix {
 	case "both":
 		m.Pairs = PairType(random.Of(seed, random.PairType, uint64(step)).IntN(2))
 	}
+	// DrawMix returns no error. Wrong settings give an unknown pair type or a lambda of NaN, which Evaluate refuses.
 	if c.Weight != 0 && !c.knowsPairs() {
 		m.Pairs = unknownPairs
 	}
@@ -182,6 +183,7 @@ func CheckMix(f Form, c MixConfig, images int) error {
 // checkPairs refuses a type of pairs, or a level, at which the form cannot be mixed.
 func (f Form) checkPairs(level string, c LevelConfig) error {
 	switch {
+	// A Virtual form adds mixes within a class to the batch as rows. It has one valid setting, and the later cases do not apply to it.
 	case f.Virtual && (level != LevelEmbed || c.Pairs != "same_class" || c.Weight != 1):
 		return errprefix.Metrix.Errorf("loss form %s mixes similarities of the same class only, and the mixes count as any row; "+
 			"set mix level to embed, pairs to same_class and weight to 1", f.Name)

@@ -68,7 +68,8 @@ func (w *network) arrange(l *Loss, grad Gradient, b Batch) {
 	}
 }
 
-// sort is a counting sort of the mixed rows by the group of First, stable.
+// sort is a counting sort of the mixed rows by the group of First, stable. The groups are the classes of the range's anchors,
+// which have the lowest class numbers in e.number. Each gets its rows as w.order[r0:r1]. sort also counts w.used, over all classes.
 func (w *network) sort(e *evaluation, labels []int32) {
 	groupOf := func(v int) int { // the group of mixed row v, or -1 if the range does not use the row
 		class := labels[w.rows.First[v]]
@@ -79,7 +80,9 @@ func (w *network) sort(e *evaluation, labels []int32) {
 		if !ok {
 			return -1
 		}
-		uses := e.classes[n] // anchors that use the row
+		// uses counts the anchors that use the row: only First if the class mixes its anchors, or else all anchors of the class
+		// except First itself.
+		uses := e.classes[n]
 		if e.mixesAnchor(n) {
 			uses = 1
 		} else if w.index {
@@ -184,6 +187,7 @@ func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float
 	if f.Listwise != nil {
 		return e.listOf(s, y)
 	}
+	// The terms are taken relative to the greatest exponent of each part, so that exponentials cannot overflow.
 	x := emptyExtent()
 	x.add(s)
 	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)

@@ -20,10 +20,13 @@ func (l *Loss) prepareMixes(sc *scratch, g group) {
 	e := &l.e
 	partners := e.partnersOf(sc, g)
 	for p := g.lo; p < g.hi; p++ {
+		// With one lambda for the whole step, e.lambda has a single row, which is filled already.
 		lambda := e.lambda.row(min(p, e.lambda.rows-1))
 		switch {
 		case e.mix.PerPair != nil:
 			drawn := sc.y[:len(lambda)]
+			// PerPair numbers the rows as the batch does, so its lambdas are permuted into the order of the columns (e.order). The
+			// memory rows follow in their own order.
 			e.mix.PerPair(drawn, e.order[p])
 			for j, i := range e.order {
 				lambda[j] = drawn[i]
@@ -86,6 +89,7 @@ type mixes struct {
 
 // pairsOf returns M(a) for the pair type of the anchor's class: P(a) x N(a) or {a} x N(a).
 func (e *worker) pairsOf(v view) mixes {
+	// The columns from len(e.order) on are memory rows, whose positives are never mixed.
 	m := mixes{view: v, first: before(v.positives, len(e.order)), second: e.mixedNegatives(v)}
 	if e.mixesAnchor(v.group.class) {
 		m.anchor = true

@@ -51,6 +51,7 @@ func ChooseNegatives(b Batch, c PairChoice, first, end int) ([]int32, error) {
 	size, blocks := b.Size(), max(c.Blocks, 1)
 	chosen := make([]int32, (end-first)*c.Hardest)
 	x := dense(b.Embeddings, size, b.Dim)
+	// A task takes up to this many rows of one of the Blocks, and compares them with all rows of that part, which begins at from.
 	const rows = 48
 	part := size / blocks
 	perBlock := (part + rows - 1) / rows
@@ -93,6 +94,7 @@ func chooseRow(dst []int32, sc *scratch, b Batch, i, from int, s []float32) {
 	sc.hardest = sc.hardest[:0]
 	for j, x := range s {
 		if b.Labels[from+j] != b.Labels[i] {
+			// keep maintains in sc.hardest the len(dst) most similar negatives so far, the least similar last.
 			sc.keep(hit{x, j, from + j}, len(dst))
 		}
 	}

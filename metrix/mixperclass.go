@@ -23,6 +23,7 @@ type Draw struct {
 func DrawBatchMix(cfg MixConfig, seed uint64, step run.Step, labels []int32) Mix {
 	m := DrawMix(cfg, seed, step)
 	c := cfg.At(m.Level)
+	// A lambda of NaN marks wrong settings, and is left for Evaluate to refuse.
 	if m.Level == LevelNone || c.Per != "class" || m.Pairs == SameClass || math.IsNaN(m.Lambda) {
 		return m
 	}
@@ -109,8 +110,8 @@ type classMix struct {
 	block span // the rows that the class is mixed with, in the order evaluation.byClass; empty means all rows
 }
 
-// arrangeMixes finds the classMix of every class of the layout. A class without rows in the batch mixes nothing, and keeps the
-// step's lambda and pair type.
+// arrangeMixes finds the classMix of every class of the layout, which numbers the labels in e.number. A class without rows in
+// the batch mixes nothing, and keeps the step's lambda and pair type.
 func (e *evaluation) arrangeMixes(labels []int32) {
 	e.classMixes = resize(e.classMixes, len(e.counts))
 	for class := range e.classMixes {
@@ -139,8 +140,9 @@ func (e *evaluation) mixesAnchor(class int) bool {
 	return e.own && e.classMixes[class].Pairs == AnchorNegative
 }
 
-// partnersOf returns the columns with which the rows of a group can be mixed: all mixable columns, or the negatives in the group's
-// block and the mixable rows of the memory. The result uses sc, and is valid until the next call.
+// partnersOf returns the columns with which the rows of the class g can be mixed: all mixable columns, or the negatives in the
+// class's block and the mixable rows of the memory. The mixable columns are the first e.mixed: the len(e.order) candidates, and
+// then the memory if it is mixed. The result uses sc, and is valid until the next call.
 func (e *evaluation) partnersOf(sc *scratch, g group) []span {
 	block := e.classMixes[g.class].block
 	sc.partners = sc.partners[:0]
@@ -151,6 +153,7 @@ func (e *evaluation) partnersOf(sc *scratch, g group) []span {
 	for rank := block.lo; rank < block.hi; rank++ {
 		at := e.place[e.byClass.Row(rank)]
 		last := len(sc.partners) - 1
+		// at is the row's column. Skip the class's own columns, extend the last run if at follows it, or else begin a run.
 		switch {
 		case at >= g.lo && at < g.hi:
 		case last >= 0 && sc.partners[last].hi == at:

@@ -38,6 +38,7 @@ func (v *virtual) build(b Batch, mix Mix) {
 		i := order.Row(rank)
 		class := b.Labels[i]
 		v.starts[rank] = len(v.labels)
+		// j = 0 pairs row i with itself. That pair gets the lambda 1 below, and so is the row itself.
 		for j, other := range b.Labels[i:] {
 			if other == class {
 				v.firsts, v.seconds = append(v.firsts, int32(i)), append(v.seconds, int32(i+j))

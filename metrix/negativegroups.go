@@ -55,6 +55,7 @@ func (e *evaluation) groupNegatives(labels []int32) {
 
 // groupedTerm is the mean of cleanTerm over the groups, each with all of the anchor's positives.
 func (e *worker) groupedTerm(v view) (value float64) {
+	// v.group is the anchor's class, not a group of negatives. Its columns [own.lo, own.hi) are cut out of each group's runs.
 	own := v.group
 	for _, columns := range e.groupColumns {
 		negatives := e.seenInGroup[:0]

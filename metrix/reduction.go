@@ -8,6 +8,7 @@ func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
 		return [4]float64{1, 1, 1, 1}
 	}
 	e := &l.e
+	// The range of anchors is empty, so the batch is only sorted and counted, and no similarity is computed.
 	e.form, e.mix, e.lo, e.hi, e.differentiate = &l.form, mix, 0, 0, false
 	l.sort(b)
 	e.network.arrange(l, Gradient{}, b)
@@ -76,12 +77,14 @@ func (e *evaluation) mixing() (n int) {
 }
 
 // pairCount returns |M(a)| of the anchors of a class, computed from the labels. At the input and feature levels every row
-// of the batch is the first partner of some mix, if it has a negative (ChoosePairs).
+// of the batch is the first partner of some mix, if it has a negative (ChoosePairs). e.size counts the candidates of a class,
+// len(e.order) all candidates, and e.remembered the memory rows of a class.
 func (e *evaluation) pairCount(class int) int {
 	firsts, negatives := e.size(class), len(e.order)-e.size(class)
 	if block := e.classMixes[class].block; block.lo < block.hi {
 		negatives = block.hi - block.lo - e.size(class)
 	}
+	// The first partners are the anchor alone, or else the candidates of its class, without the anchor if it is one of them (e.own).
 	switch {
 	case e.mixesAnchor(class):
 		firsts = 1
@@ -97,7 +100,8 @@ func (e *evaluation) pairCount(class int) int {
 	return firsts * negatives
 }
 
-// countTerms counts the terms of all anchors of the batch by their labels.
+// countTerms counts the terms of all anchors of the batch by their labels, in the order of Factors. e.classes has the number of
+// anchors of each class. With mixed rows from the network, e.network.used counts the pairs of an anchor and a row that it uses.
 func (e *evaluation) countTerms() (n [4]int) {
 	terms := func(positives, negatives int) (int, int) {
 		if e.form.Listwise != nil {
@@ -138,6 +142,7 @@ func (e *worker) countGroup(g group) {
 			n := pack(e.s[len(p):], v.h, v.negatives)
 			e.snapDuplicates(e.s[:len(p)+len(n)], v)
 			y := e.labels(len(p), len(n))
+			// The miner drops a pair by giving it a label in y that has no weight.
 			e.mine(p, n, y)
 			e.counts[0] += f.Positive.countPositive(p, y, byLabel)
 			e.counts[1] += f.Negative.countPositive(n, y[len(p):], f.negativeWeight())

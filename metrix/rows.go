@@ -29,7 +29,7 @@ func (l *Loss) normalizeProxies(b Batch) {
 	})
 }
 
-// sort sorts the batch by class for the range's anchors.
+// sort sorts the batch by class for the range's anchors. It builds the layout from the labels, and reads no embedding.
 func (l *Loss) sort(b Batch) {
 	e, r := &l.e, &l.rows
 	e.own = !l.form.UsesProxies()
@@ -50,6 +50,7 @@ func (l *Loss) sort(b Batch) {
 		lo, hi = 0, len(anchors)
 	}
 	e.orderByClass(b)
+	// Ranges count the anchors class by class (Batch.ByClass) only in forms without proxies. nil is the anchors' own order.
 	e.ranks = nil
 	if e.own {
 		e.ranks = e.byClass
@@ -127,6 +128,8 @@ func (l *Loss) backward(grad Gradient, b Batch) {
 	deliver := func(d matrix) {
 		l.team.blocks(d.rows, blockRows, func(_, lo, hi int) { to(d.rowRange(lo, hi), r.anchorIndex[lo:hi]) })
 	}
+	// byMixes is the anchors' gradient from mixed rows that went through the network, and may be empty. Where the anchors are
+	// candidates (e.own), backwardCandidates has added the rest of their gradient already.
 	byMixes := e.network.gradient()
 	if !e.own {
 		da := l.backwardRows(e.dh)
@@ -157,6 +160,7 @@ func (l *Loss) backwardCandidates(to destination) {
 	touched := e.dg.rows
 	l.team.symmetrize(e.dg, touched)
 	top := l.backwardRows(e.dg)
+	// finish adds dH^T A, where anchors are not candidates, to the rows of dX from position lo on, and delivers them.
 	finish := func(w *buffers, dx matrix, lo int) {
 		if !e.own && e.dh.rows > 0 {
 			w.multiply(dx, e.dh.transposed().from(lo, 0), r.anchors)

@@ -108,6 +108,7 @@ func (s *softmax32) forward() {
 		}
 		s.eachOwn(lo, hi, func(anchor, class int) {
 			s.own[anchor] = float64(s.terms.row(class)[anchor] * s.inverse[class])
+			// A logit of minus infinity keeps the anchor's own class out of the block's maximum, and makes its term negligible.
 			s.terms.row(class)[anchor] = float32(math.Inf(-1))
 		})
 		s.exponentiate(lo, hi)
@@ -178,6 +179,7 @@ func (s *softmax32) combine() (value float64) {
 		for b, factor := range factors {
 			sum += factor * float64(s.weights.row(b)[i])
 		}
+		// s.margin.own is rho: it applies the margin of arcface or cosface, and returns its derivative too.
 		lowered, slope := s.margin.own(s.own[i])
 		l, dl := softplus(top + math.Log(sum) - s.margin.scale*lowered)
 		value += share * l

@@ -25,6 +25,7 @@ func subCenterArcFace() Row {
 				}
 				return margins[class]
 			}
+			// widened returns arcface's function of a similarity, which adds the margin to the angle.
 			f.Listwise = nearestCenters(c["scale"], f.Centers, func(class int32) Scalar { return widened(f.Margin(class)) })
 		},
 	}
@@ -60,6 +61,7 @@ func nearestCenters(scale float64, centers int, own func(class int32) Scalar) *L
 		return best
 	}
 	return &Listwise{Loss: func(n Neighbors) (value float64, nonzero int) {
+		// The first centers similarities are those of the anchor's class. There is no loss without them, or without another class.
 		if n.Positives != centers || len(n.S) == centers {
 			return 0, 0
 		}

@@ -61,6 +61,7 @@ func boundedPrecision(step Scalar) *Listwise {
 			for i, slope := range slopes {
 				d := float64(byRank * slope)
 				n.DS[n.Positives+i] += d
+				// positives[0] is the anchor itself, whose similarity is a constant. So positives[p] is n.S[p-1].
 				if p > 0 {
 					n.DS[p-1] -= d
 				}

@@ -11,7 +11,9 @@ import (
 // maxFloats bounds one row and the whole parameter block: 2^31 floats are 8 GiB.
 const maxFloats = 1 << 31
 
-// builder lays parameters out while the layers are walked in canonical order.
+// builder lays parameters out while the layers are walked in canonical order. Parameters lie one after the other in one block
+// of floats, and buffers in another. Each layer's assemble method checks its input shape, appends its parameters, and keeps
+// their indices in the lists (Refs).
 type builder struct {
 	stage           Stage
 	params, buffers []Param
@@ -190,6 +192,7 @@ func (r *Residual) assemble(b *builder, in Shape) error {
 	if r.Drop < 0 || r.Drop >= 1 {
 		return fmt.Errorf("layer %s: a branch cannot be left out with probability %v", r.Name, r.Drop)
 	}
+	// Drop is the probability of stochastic depth. DropAt is the layer's index in the network's list of these probabilities.
 	if r.Drop > 0 {
 		r.DropAt = len(b.drops)
 		b.drops = append(b.drops, r.Drop)
@@ -213,6 +216,7 @@ func (*GlobalMaxPool) assemble(*builder, Shape) error { return nil }
 
 func (l *Linear) assemble(b *builder, in Shape) error {
 	takes, start := in.Size(), Kaiming
+	// With Each the layer maps the channels of every position separately; otherwise it takes the whole input as one vector.
 	if l.Each {
 		takes, start = in.C, Small
 	}

@@ -132,6 +132,8 @@ func (s Spec) Validate() error {
 			return errprefix.Model.Errorf("%s takes images whose side is a multiple of %d pixels, not %d", s.Arch, a.Patch, side)
 		}
 	}
+	// Vision transformers are the architectures with a Patch, and they and ConvNeXt those with a layer norm. s.before counts the
+	// tokens before the patches, and s.innerMeans is nil for an architecture that has no inner blocks to pool.
 	switch {
 	case (a.Norm == "layer") != (s.Norm == "layer"):
 		return errprefix.Model.Errorf("%s has no %s norm: use %s", s.Arch, s.Norm, a.Norm)
@@ -169,6 +171,7 @@ func (s Spec) Cuts() []string {
 			continue
 		}
 		var stages []string // the stages of this block, which are listed after their last block
+		// A block's stage is the part of its name before a separator, such as "layer3" of "layer3.0".
 		for _, separator := range []string{".blocks.", "."} {
 			if stage, _, ok := strings.Cut(name, separator); ok {
 				stages = append(stages, stage)
@@ -184,6 +187,7 @@ func (s Spec) Cuts() []string {
 func (s Spec) End(cut string) (int, error) {
 	if s.InnerBlocks && cut != AfterPooling { // up to any other cut, the parameters are the same as in the plain backbone
 		s.InnerBlocks = false
+		// The head may need the width that inner blocks add. A linear head is valid with any Dim.
 		s.Head = "linear"
 	}
 	s.Cut = cut
@@ -219,6 +223,7 @@ func cut(layers []Layer, name string) (backbone, rest []Layer) {
 	end := len(layers)
 	for i, l := range layers {
 		if is := label(l); is == name || strings.HasPrefix(is, name+".") {
+			// Move end on to the next layer that starts a block. A later layer of the same stage moves it again.
 			for end = i + 1; end < len(layers) && !startsBlock(layers[end]); end++ {
 			}
 		}
@@ -361,6 +366,7 @@ func (s Spec) head() []Layer {
 	}
 	head := append(s.pool(), EmbeddingHead(pooled, s.Dim)[1:]...)
 	if s.Head == "norm_linear" {
+		// The norm goes before the last two layers, which are the linear layer and the L2 norm.
 		head = slices.Insert(head, len(head)-2, Layer(&LayerNorm{Name: "embedding_norm", Channels: pooled}))
 	}
 	return head

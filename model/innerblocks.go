@@ -84,6 +84,9 @@ func (s Spec) innerWidth() (width int) {
 func (s Spec) innerBackbone() []Layer {
 	a, _ := Find(s.Arch)
 	layers, _ := s.layers()
+	// The output is the pooled features followed by the means. Each branch is padded with zeros to that whole length, so that
+	// adding the branches concatenates them. The Residuals are nested from the last mean to the first, and after counts the values
+	// of the later means.
 	backbone := slices.Concat(layers, s.pool(), []Layer{&Pad{After: s.innerWidth()}})
 	after := 0
 	for place, mean := range slices.Backward(s.innerMeans()) {
@@ -92,6 +95,7 @@ func (s Spec) innerBackbone() []Layer {
 		if a.Patch > 0 {
 			pool.Skip = s.before()
 		}
+		// The last mean of a transformer follows its final norm. The earlier ones get a norm of their own.
 		if a.Patch > 0 && mean.layers < len(layers) {
 			final := layers[len(layers)-1].(*LayerNorm)
 			shortcut = slices.Insert(shortcut, 0, Layer(&LayerNorm{Name: fmt.Sprint("inner_norm.", place), Channels: mean.channels, Eps: final.Eps}))

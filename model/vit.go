@@ -58,6 +58,7 @@ func (v vit) layers(s Spec) (backbone []Layer, channels int) {
 	for i := range v.blocks {
 		drop := s.DropPath * float64(i) / float64(v.blocks-1)
 		name := fmt.Sprintf("blocks.%d", i)
+		// branch is a residual branch of the block: its norm number n, then the layers, then the layer scale if there is one.
 		branch := func(n int, layers ...Layer) []Layer {
 			layers = append([]Layer{norm(fmt.Sprintf("%s.norm%d", name, n))}, layers...)
 			if v.scale {

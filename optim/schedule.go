@@ -50,7 +50,7 @@ func (s Schedule) Decays(stepsPerEpoch int) (steps []int64) {
 	return steps
 }
 
-// Warmup is the number of steps of the warm-up.
+// Warmup is the number of steps of the warm-up: WarmupEpochs, but at least WarmupSteps. The two limits lower only that floor.
 func (s Schedule) Warmup(stepsPerEpoch int) int64 {
 	floor := s.WarmupSteps
 	if s.WarmupLimitEpochs > 0 {
@@ -95,6 +95,7 @@ func (s Schedule) nextDrop(step int64, stepsPerEpoch int) (drop int64, drops boo
 // and the rate drops after drop updates.
 func (s Schedule) DropInWarmup(stepsPerEpoch int) (start, drop int64, found bool) {
 	warmup, last := s.Warmup(stepsPerEpoch), s.lastWarmupStart(stepsPerEpoch)
+	// There may be two warm-ups: the one after the head-only epochs, and the one at the start, which ends where the other begins.
 	for _, start := range []int64{last, 0} {
 		end := min(start+warmup, s.Total(stepsPerEpoch))
 		if start < last {

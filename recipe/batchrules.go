@@ -18,7 +18,7 @@ const cachedShards = 4
 // that the smaller batch has by default, those shards are taken to be meant for the smaller batch.
 func (s *resolution) fittedBase() Batch { return s.fitToData(s.baseBatch()) }
 
-// fitToData returns b with at most as many classes as the data has; see fittedBase.
+// fitToData returns b with at most as many classes as the data has. b stays as it is if the number of classes is unknown (0).
 func (s *resolution) fitToData(b Batch) Batch {
 	classes := s.trainingClasses()
 	if classes == 0 || classes >= b.Classes {
@@ -27,6 +27,8 @@ func (s *resolution) fitToData(b Batch) Batch {
 	if b.Shards == 0 {
 		return s.fitBatch(b, classes)
 	}
+	// If b states exactly the shards that the smaller batch would get by default, they are kept. Other stated shards are lowered
+	// with the classes.
 	usual := b
 	usual.Shards = 0
 	usual = s.fitBatch(usual, classes)
@@ -77,7 +79,8 @@ func smallerBatch(b Batch, available int) Batch {
 	return b
 }
 
-// baseRows is the number of rows of the base batch before batch.gpus enlarges it (unsizedBatch), after it is fitted to the data.
+// baseRows is the number of rows for which the learning rate was chosen: those of the base batch, before batch.gpus enlarges it
+// and after it is fitted to the data.
 func (s *resolution) baseRows() int {
 	b := s.fitToData(s.unsizedBatch())
 	return b.Classes*b.Images + s.base.Semi.Unlabelled
@@ -107,6 +110,7 @@ func (s *resolution) tooFewClasses(string) bool {
 	return s.trainingClasses() > 0 && s.trainingClasses() < s.Batch.Classes
 }
 
+// takeAllClasses sets batch.classes to all training classes, rounded down to a multiple of batch.super_classes.
 func (s *resolution) takeAllClasses(string) {
 	classes, supers := s.trainingClasses(), s.Batch.SuperClasses
 	if supers > 0 && classes >= supers {
@@ -188,6 +192,7 @@ func (s *resolution) limitWorkers(key string) {
 // moreShards says what to set so that each of the given number of workers has a shard.
 func (s *resolution) moreShards(workers int) string {
 	switch {
+	// Begun is the recipe of the run that is being resumed.
 	case s.facts.Begun != nil:
 		return "A run that has begun keeps its shards"
 	case s.onGPUs():
@@ -256,10 +261,13 @@ func (s *resolution) usualShards() (shards int, why string) {
 // shardsForHardware returns the shards that memory, batch norm or GPUs ask for. If none of them does, the reason is empty.
 func (s *resolution) shardsForHardware() (shards int, why string) {
 	b := s.Batch
+	// The first case that holds decides. A micro-batch that divides the batch fixes the shards. Live batch norm needs large ones.
+	// The gradient cache is there to save memory, so it gets the smallest. GPUs need shards that keep them busy.
 	switch {
 	case b.Micro > 0 && s.rows()%b.Micro == 0:
 		return s.rows() / b.Micro, "the batch size divided by batch.micro"
 	case s.live():
+		// From one shard for each class, the number is lowered until each has enough, which is 8 classes and 32 images.
 		trial := *s.Recipe
 		trial.Batch.Shards = b.Classes
 		for trial.normalisesLess(enough) {

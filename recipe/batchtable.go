@@ -1,6 +1,10 @@
 package recipe
 
 // This file has the rows of the table of rules (rules.go) that concern the batch and the length of the run.
+//
+// A row calls set for its key if applies holds; value and when say the same in words, for the reference. A row changes only
+// open keys, unless replaces also allows a value of the base recipe (baseValue) or any stated value (anyValue). change and
+// because then tell the user what has happened, and source names where a default comes from. Rows are applied in order.
 
 // batchSizeRules choose the sampler and the size of the batch. The last row records the size for which the learning rate was chosen.
 // Later rules scale their keys by the ratio of the two sizes, which their texts call the growth.

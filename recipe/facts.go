@@ -89,6 +89,6 @@ type ImageFacts struct {
 	Readable bool // Readable says that this machine can read the dataset.
 	JPEG     bool // JPEG says that the dataset may have JPEG files.
 
-	// Pack has the settings with which a raw pack was made, by recipe key. It is nil for other datasets.
+	// Pack has the settings with which a raw pack, a file of decoded images, was made, by recipe key. It is nil for other datasets.
 	Pack map[string]string
 }

@@ -81,6 +81,7 @@ func (q batchRequest) shardRows() int {
 	if b.Shards > 0 {
 		rows = max(rows, b.Classes*b.Images/b.Shards)
 	}
+	// enough is the default minimum of a shard with live batch norm.
 	if q.live {
 		rows = max(rows, enough.classes*b.Images)
 	}
@@ -97,6 +98,7 @@ func (q batchRequest) wantedClasses(gpus int) int {
 	if q.cached || q.lowered {
 		return q.Classes
 	}
+	// If batch.images is stated and below that of the base, a shard needs more classes to have the same rows.
 	images := q.base.Images
 	if !q.open.images {
 		images = min(images, q.Images)
@@ -110,6 +112,8 @@ func (q batchRequest) roundClasses(classes int, data batchData, gpus int) int {
 	if !q.open.shards {
 		stated = lcm(stated, q.Shards)
 	}
+	// The number must be a multiple of unit. The first unit includes the GPUs; the second, tried if the data cannot fill the first,
+	// does not.
 	for _, unit := range []int{lcm(stated, gpus), stated} {
 		rounded := roundUp(max(2, classes), unit)
 		if data.classes > 0 {
@@ -159,6 +163,8 @@ func (q batchRequest) shardsFor(gpus int) int {
 	if r.microFits() {
 		return r.rows() / q.Micro
 	}
+	// most is the largest number of shards that are still large enough. The loop looks for a multiple of gpus, up to most, that
+	// divides the batch. Failing that, the result is the largest number up to gpus that does.
 	most := min(q.Classes, r.rows()/q.shardRows())
 	if q.live {
 		most = min(most, q.Classes/enough.classes)

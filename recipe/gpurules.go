@@ -53,6 +53,8 @@ func (s *resolution) hasLoweredClasses() bool {
 func (s *resolution) sizedBatch(open batchKeys) Batch {
 	q := s.batchRequest(open)
 	q.lowered = s.hasLoweredClasses()
+	// Plain arithmetic serves if there is no search, and for a resumed run whose micro-batch has been lowered. Any other resumed run
+	// keeps its batch. A new run searches once, and s.sizing keeps the result.
 	switch begun := s.facts.Begun; {
 	case !s.searchesBatch(), begun != nil && open.micro && s.Batch.Micro < begun.Batch.Micro:
 		return sizeBatch(q, s.batchData(), s.Batch.GPUs)
@@ -75,6 +77,7 @@ func (s *resolution) searchBatch(q batchRequest) {
 	}
 	found := batchSearch{q, s.batchData(), s.Batch.GPUs, s.limits()}.find()
 	s.sizing = &found
+	// An empty limit means that all GPUs get equally many shards. Otherwise the shards may still suit fewer GPUs (found.gpus).
 	switch {
 	case found.limit == "":
 	case found.Shards%found.gpus == 0:
@@ -108,6 +111,8 @@ func (s *resolution) sizeImages(string) {
 	s.Batch.Images = s.sizedBatch(batchKeys{images: true}).Images
 }
 
+// sizeMicro sets batch.micro. An earlier rule's remark about lowering it is updated to the new value, or dropped if the search has
+// started again from the base's micro-batch.
 func (s *resolution) sizeMicro(key string) {
 	s.Batch.Micro = s.sizedBatch(batchKeys{micro: true}).Micro
 	if s.searchesBatch() && s.isForOtherGPUs(key) {
@@ -132,7 +137,8 @@ func (s *resolution) classesForGPUs(classes int) int {
 // lacksDataset reports whether the run has no images to count: it generates them, or it is a dry run without data.
 func (s *resolution) lacksDataset() bool { return s.trainingClasses() == 0 && s.images().Path == "" }
 
-// expectedData returns the counts of classes and images with which a run without a dataset is planned.
+// expectedData returns the counts of classes and images with which a run without a dataset is planned. They are those of the
+// generated images. If none are generated and the batch is searched for, they are those of the benchmark that data.layout names.
 func (s *resolution) expectedData() dataset.Count {
 	synth := s.Data.Synth
 	published, err := dataset.PublishedCounts(s.Data.Layout)

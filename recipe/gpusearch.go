@@ -16,7 +16,8 @@ import (
 //	withFewestStated   searches as if some stated keys were open, and keeps a result that has their stated values
 //	search             tries the candidates for one set of open keys
 
-// batchSearch looks for the batch of batch.gpus.
+// batchSearch looks for the batch of batch.gpus. Its batchRequest has the batch so far, the keys that are open, and the base batch,
+// whose shard size each GPU is to get.
 type batchSearch struct {
 	batchRequest
 	data batchData
@@ -40,9 +41,11 @@ const fewerClassesTries = 8
 // would get by stating the corrected value.
 func (z batchSearch) find() sizing {
 	found := z.withFewestStated()
+	// lowered says that the stated classes were more than the data has, so they too have been replaced.
 	if !z.lowered && z.agrees(found.Batch) {
 		return found
 	}
+	// The second search takes the values that were found as the stated ones.
 	z.Classes, z.Shards = found.Classes, found.Shards
 	if !z.open.micro {
 		z.Micro = found.Micro
@@ -58,6 +61,7 @@ func (z batchSearch) find() sizing {
 // withFewestStated tries the subsets of the stated keys, beginning with the empty one, and opens the other keys. It returns the first
 // result in which those opened keys have their stated values anyway.
 func (z batchSearch) withFewestStated() sizing {
+	// A set bit stands for a key that stays stated. A subset is skipped if it would close an open key, or opens no further key.
 	const keys = 4
 	for bits := range 1 << keys {
 		open := batchKeys{classes: bits&1 == 0, images: bits&2 == 0, micro: bits&4 == 0, shards: bits&8 == 0}
@@ -101,6 +105,7 @@ func (q batchRequest) agrees(b Batch) bool { return q.replaced(b) == batchKeys{}
 // search returns the batch without a flaw that keeps the most GPUs busy. If the stated values allow none, it returns the batch
 // of sizeBatch.
 func (z batchSearch) search() sizing {
+	// first is the batch of plain arithmetic for as many GPUs as the data has classes for.
 	most := z.data.usableGPUs(z.gpus)
 	first := z.cut(sizeBatch(z.batchRequest, z.data, most), most)
 	// busy is the number of GPUs that best keeps busy in effect, if its shards do not divide equally. Fewer GPUs are not tried.
@@ -136,6 +141,7 @@ func (z batchSearch) flaw(b Batch, gpus int) string {
 func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 	return func(yield func(Batch) bool) {
 		q := z.batchRequest
+		// For each number of classes, the images of a class are lowered one by one, but not below those of the base batch.
 		q.open.classes = false
 		for _, q.Classes = range z.classCounts(gpus) {
 			for b := sizeBatch(q, z.data, gpus); ; b.Images-- {
@@ -155,6 +161,7 @@ func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 // classCounts returns the number of classes that sizeBatch chooses, and some lower numbers, down to half, that divide equally too.
 func (z batchSearch) classCounts(gpus int) []int {
 	counts := []int{sizeBatch(z.batchRequest, z.data, gpus).Classes}
+	// The next lower number is found by rounding as if the data had one class fewer than the last number.
 	for fewer := z.data; z.open.classes && len(counts) <= fewerClassesTries; {
 		fewer.classes = counts[len(counts)-1] - 1
 		next := z.roundClasses(fewer.classes, fewer, gpus)
@@ -189,6 +196,8 @@ func (z batchSearch) explain(b Batch, gpus int) sizing {
 	most := z.data.usableGPUs(z.gpus)
 	first := z.cut(sizeBatch(z.batchRequest, z.data, most), most)
 	found := sizing{Batch: b, gpus: gpus}
+	// If the arithmetic batch, first, suits all usable GPUs, the limit is the data's classes, or the flaw for which it was given up.
+	// Otherwise the limit is the first value that those GPUs cannot share equally.
 	switch {
 	case first.Shards%most == 0 && b == first:
 		found.limit = fmt.Sprintf("there are only %d classes to train on", most)

@@ -9,6 +9,12 @@ import (
 )
 
 // This file has the rows of the table of rules (rules.go) that concern the model and the images.
+//
+// A row calls set for each of its keys if applies holds; value and when say the same in words, for the reference. A row changes
+// only open keys, unless replaces also allows stated values (anyValue). change and because then tell the user what has happened,
+// and source names where a default comes from. Of several rows for one key, the last that applies wins.
+//
+// A raw pack is a dataset in one file whose images are already decoded.
 
 // initialModelRules find the model from which the run starts. Most later rules ask about it.
 func (s *resolution) initialModelRules() []rule {
@@ -191,6 +197,7 @@ func inheritedKeys(name string) string {
 	var keys []string
 	r := new(Recipe)
 	eachKey(fieldAt(r, name).value.(section), name, func(key string, _ field) {
+		// A key with RoleRun belongs to one run, as data.path does, and says nothing about the model.
 		if RoleOf(key) != RoleRun && !slices.Contains(own, key) {
 			keys = append(keys, key)
 		}

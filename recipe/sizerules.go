@@ -2,7 +2,7 @@ package recipe
 
 import "slices"
 
-// The rules that follow the size of the dataset. docs/guides/finetune.md has their reasons.
+// The rules that follow the size of the dataset. docs/guides/finetune.md has their reasons. A Job is a Kubernetes Job.
 
 // classSizes returns the number of images of each training class. It is nil if the sizes are unknown, or there are fewer than 2
 // classes.
@@ -27,6 +27,7 @@ func (s *resolution) trainingClasses() int { return s.Batch.drawnClasses(s.class
 // drawnClasses counts the classes that the sampler does not drop, given the size of each class. If too few are left for any
 // batch, it counts all classes, and leaves the error to the sampler.
 func (b *Batch) drawnClasses(sizes []int) int {
+	// With batch.by_size drop, the sampler leaves out every class with fewer than batch.images images.
 	if b.BySize != "drop" {
 		return len(sizes)
 	}

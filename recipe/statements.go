@@ -40,12 +40,15 @@ type statedParams struct {
 
 // apply decodes a layer into the recipe, and records the keys that it sets.
 func (s *resolution) apply(l layer, from layerKind) error {
+	// The decoder sets the values, and lists the keys of this layer in s.touched.
 	s.layer, s.touched = l, nil
 	if err := s.section(s.Recipe, "", l.root); err != nil {
 		return err
 	}
 	s.layers++
-	if from != fromPin || l.whole != "" { // Pins skip this pass, since they are many and remove no statement.
+	// A layer can take back a statement, by the value auto or by replacing a whole section (l.whole). Other pins skip this pass,
+	// since they are many and remove no statement.
+	if from != fromPin || l.whole != "" {
 		maps.DeleteFunc(s.statements, func(key string, _ statement) bool { return !s.stated(key) })
 	}
 	for _, key := range s.touched {
@@ -63,6 +66,7 @@ func (s *resolution) apply(l layer, from layerKind) error {
 
 // withLayer adds the hyperparameters that the current layer has for the loss in a section to those of the earlier layers.
 func (s *resolution) withLayer(earlier []statedParams, path string, loss Term, from layerKind) []statedParams {
+	// whole is the section that an override replaces entirely. The earlier hyperparameters go with it.
 	if s.whole == "loss" || s.whole == path {
 		earlier = nil
 	}
@@ -180,6 +184,7 @@ func (s *resolution) pin(setting, where string) error {
 func (s *resolution) isComplete(except ...string) bool {
 	complete := true
 	for key, f := range s.byKey {
+		// A field with a value before was added in a later release, so a recipe may lack it.
 		complete = complete && (f.before != "" || s.stated(key) || slices.Contains(except, key))
 	}
 	return complete

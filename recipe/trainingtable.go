@@ -1,6 +1,12 @@
 package recipe
 
 // This file has the rows of the table of rules (rules.go) that concern the loss, mixup and the optimizer.
+//
+// A row calls set for each of its keys if applies holds; value and when say the same in words, for the reference. A row changes
+// only open keys, unless replaces also allows a value of the base recipe (baseValue) or any stated value (anyValue). change and
+// because then tell the user what has happened. Of several rows for one key, the last that applies wins.
+//
+// The growth is the batch size as a multiple of the size for which a key's value was chosen.
 
 // lossRules choose the loss, the schedule and the head search. The search depends on the head and on batch norm.
 func (s *resolution) lossRules() []rule {

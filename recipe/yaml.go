@@ -29,6 +29,7 @@ func parseYAML(file string, src []byte) (*yaml.Node, error) {
 	if errors.Is(err, io.EOF) {
 		return &yaml.Node{Kind: yaml.MappingNode}, nil
 	}
+	// A recipe is one document, so the decoding of a second one must end in io.EOF.
 	if err == nil {
 		err = d.Decode(&second)
 	}

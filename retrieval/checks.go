@@ -55,6 +55,7 @@ func checkLabelled(queries, gallery Rows, lo, hi int) error {
 	if err := checkSearch(queries, gallery, lo, hi); err != nil {
 		return err
 	}
+	// There are fewer labels than queries here, so checkLabels always returns an error.
 	if len(queries.Labels) < hi {
 		return queries.checkLabels("query")
 	}

@@ -71,6 +71,7 @@ func cluster(ctx context.Context, rows Rows, k int, seed uint64, opt Options) ([
 	}
 	c := clusterer{rows: rows, opt: opt.fill(rows.Len()), k: k, of: make([]int32, rows.Len())}
 	err := c.seed(ctx, seed)
+	// An error of seed skips the iterations, and is returned after them.
 	c.longer = Rows{Dim: rows.Dim + 1, X: make([]float32, 0, len(rows.X)+rows.Len())}
 	for x := range slices.Chunk(rows.X, rows.Dim) {
 		c.longer.X = append(append(c.longer.X, x...), 1)
@@ -103,11 +104,13 @@ type clusterer struct {
 func (c *clusterer) seed(ctx context.Context, seed uint64) error {
 	n, dim := c.rows.Len(), c.rows.Dim
 	r := random.Of(seed, random.Cluster)
+	// nearest keeps, in squared, each row's squared distance to the nearest centroid so far.
 	nearest := newDistances(c.rows, c.opt)
 	chosen := r.IntN(n)
 	for {
 		c.centroids = append(c.centroids, c.rows.row(chosen)...)
 		drawn := len(c.centroids) / dim
+		// Drawing all centroids counts as one pass over the n rows.
 		c.opt.Progress(n*drawn/c.k - n*(drawn-1)/c.k)
 		if len(c.centroids) == c.k*dim {
 			return ctx.Err()

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/ranks"
 )
 
-// Result is what the search found for one query.
+// Result is what the search found for one query. A match is a gallery row of the query's class, and R is the number of matches.
 type Result struct {
 	// FirstHit is the exact rank of the first match, from 1; 0 if Valid is false.
 	FirstHit int32
@@ -112,6 +112,7 @@ func groups[T cmp.Ordered](labels []T) iter.Seq2[T, []int32] {
 }
 
 // track follows the ranks of one query's matches, the gallery rows of its class, while the gallery streams by.
+// The gallery is never sorted: only the matches are, and every other row is counted in the gap between two of them.
 type track struct {
 	matches []ranks.Match // nearest first
 	ahead   []int32       // ahead[i]: other rows between match i-1 and match i

@@ -104,6 +104,7 @@ func alignment(rows Rows, mixed Mixed) (float64, error) {
 		for _, v := range mixes[class] {
 			lambda, mix := float64(mixed.Lambda[v]), mixed.Rows.row(v)
 			own := exactDistance(rows.row(int(mixed.First[v])), mix)
+			// The squared distances from the mix to all rows of the class sum to spread + n |centre - mix|^2. own is that to its first partner.
 			sum += lambda * (spread + n*distanceTo(centre, mix) - own)
 			weight += lambda * (n - 1)
 		}

@@ -43,6 +43,7 @@ func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*rer
 	all, rowOf := union(queries, gallery)
 	n, opposite, report := all.Len(), all, opt.Progress
 	var searched atomic.Int64
+	// The searches run on the whole set, so their block size is chosen anew (0), and their progress is scaled to the queries.
 	opt.queryBlock, opt.Progress = 0, func(rows int) {
 		done := int(searched.Add(int64(rows)))
 		report(done*queries.Len()/n - (done-rows)*queries.Len()/n)
@@ -61,6 +62,7 @@ func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*rer
 		return nil, err
 	}
 	r := &reranking{gallery: gallery.Len(), rowOf: rowOf, farthest: make([]float32, n), v: make([][]entry, n), inverted: make([][]entry, n)}
+	// own has each V_i before averaging. The second loop averages over the k2 nearest rows, and indexes the gallery's vectors.
 	own := make([][]entry, n)
 	for i := range n {
 		r.farthest[i] = max(2+2*farthest[i][0].Score, 1e-12)
@@ -96,6 +98,7 @@ func union(queries, gallery Rows) (all Rows, rowOf []int32) {
 		if queries.IDs != nil {
 			same = byID[queries.IDs[q]]
 		}
+		// A query is in the gallery only if a row has both its ID and its values, since different images may share an ID.
 		if i := slices.IndexFunc(same, func(g int32) bool { return slices.Equal(gallery.row(int(g)), queries.row(q)) }); i >= 0 {
 			rowOf = append(rowOf, same[i])
 			continue

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// scorer computes the inner products of a block of queries with rows of the gallery. It belongs to one
-// goroutine.
+// scorer computes the inner products of a block of queries with rows of the gallery. It belongs to one goroutine.
+// The queries are stored in panels. A panel has as many queries as the constant lanes says, interleaved coordinate by coordinate,
+// so that the kernel multiplies a gallery row with all of them at once.
 type scorer struct {
 	opt    Options
 	dim    int

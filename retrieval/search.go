@@ -41,8 +41,8 @@ type subset struct {
 	rows []int32 // nil for all
 }
 
-// sweep runs scorer.sweep on one part of the subset, out of parts. If most rows belong to the subset, it is faster to score all rows
-// in place, so visit may also get rows outside the subset.
+// sweep passes the scores of one part of the subset to visit. The subset is divided into parts ranges of about equal length. If
+// at least half of the rows belong to it, it is faster to score all rows in place, so visit may also get rows outside the subset.
 func (g subset) sweep(ctx context.Context, s *scorer, part, parts int, visit func(row int, scores []float32)) {
 	if g.rows != nil && 2*len(g.rows) < g.Len() {
 		from, to := run.Part(len(g.rows), run.Rank(part), parts)
@@ -58,6 +58,8 @@ func (g subset) has(row int32) bool {
 	return found || g.rows == nil
 }
 
+// search is Search within a subset. Each task compares one block of queries with one part of the gallery, and the parts'
+// neighbours are merged at the end.
 func search(ctx context.Context, queries Rows, gallery subset, lo, hi, k int, opt Options) ([][]Neighbor, error) {
 	if err := checkSearch(queries, gallery.Rows, lo, hi); err != nil {
 		return nil, err

@@ -42,6 +42,7 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 	n, none := queries.Len(), float32(math.Inf(-1))
 	opt = opt.fill(n)
 	v := &Verification{same: make([]int64, bins), other: make([]int64, bins), Impostor: slices.Repeat([]float32{none}, n)}
+	// own has, for each query, the similarity of its nearest row of the same class.
 	own := slices.Clone(v.Impostor)
 	var adding sync.Mutex
 	err := opt.blocks(ctx, n, opt.queryBlock, func(lo, hi int) {
@@ -113,6 +114,7 @@ func (v *Verification) SearchesAt(far float64) OperatingPoint {
 	if allowed >= len(sorted) {
 		return v.Searches(-1)
 	}
+	// The threshold lies just above the highest impostor that must be rejected.
 	return v.Searches(max(-1, float64(math.Nextafter32(sorted[allowed], 2))))
 }
 

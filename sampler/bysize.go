@@ -8,8 +8,9 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
-// With Config.BySize, a class of n images is cut into floor(n/K) or ceil(n/K) groups, and a pass draws each group once. The groups stand
-// in a queue, and a batch takes the first P groups of different classes. The pass ends when fewer than P classes have a group left.
+// With Config.BySize, a class of n images is cut into floor(n/K) or ceil(n/K) groups, and a pass draws each group once. A batch has
+// P classes of K images each. The groups stand in a queue, and a batch takes the first P groups of different classes. The pass ends
+// when fewer than P classes have a group left.
 //
 // The order of the queue decides which groups are left over, which matters if P is large:
 //   - "drop" shuffles the classes, keeps the groups of each together, and then shuffles the batches, as RS@k's authors do.
@@ -123,6 +124,7 @@ func (s *Sampler) walkBySize(plan []pick, epoch int, cursors []cursor) {
 	}
 	for i, batch := range batches[:s.StepsPerEpoch()] {
 		for slot, class := range shuffled(batch, r) {
+			// The plan has s.labelled() = P*K rows for each step. The class's cursor fills its K rows with its next images.
 			cursors[class].visit(plan[i*s.labelled()+slot*s.cfg.Images:][:s.cfg.Images])
 		}
 	}

@@ -38,6 +38,7 @@ func (s *Sampler) newPlan(epoch int) []pick {
 		s.walkSupers(plan, epoch, cursors)
 		return plan
 	}
+	// deal divides the classes among the shards, by their sizes. A hand is the classes of one shard.
 	hands := deal(s.cfg.Seed, epoch, sizes, s.cfg.Shards)
 	for pass := range s.passes {
 		for shard, hand := range hands {

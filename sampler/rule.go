@@ -62,6 +62,7 @@ func (s *Sampler) Use(name string, labels []string) error {
 		return fmt.Errorf("the sampler %q is not registered with a Build function; call sampler.Register in main", name)
 	}
 	classes := make([]Class, len(s.classes))
+	// s.classes leaves out the classes without images. s.numbers has the index that each remaining class had in the argument of New.
 	for i, number := range s.numbers {
 		if number >= len(labels) {
 			return fmt.Errorf("the sampler %q needs the name of class %d, but there are %d labels", name, number, len(labels))

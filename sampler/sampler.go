@@ -104,6 +104,7 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 	visits := len(s.classes)
 	s.steps = ceilDiv(ceilDiv(len(s.classes), cfg.Shards), cfg.Classes/cfg.Shards)
 	if cfg.SuperClasses > 0 {
+		// balance, and sizeEpoch below, replace s.steps by the length of a pass of their own kind.
 		if err := s.balance(len(classes)); err != nil {
 			return nil, err
 		}
@@ -118,6 +119,7 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 	if cfg.EpochByImages {
 		s.setEpoch(max(1, images/s.labelled()))
 	}
+	// An epoch of BySize is one pass over the groups, and is lengthened only if EpochByImages has replaced that length.
 	lengthens := cfg.FullEpochs && (cfg.BySize == "" || cfg.EpochByImages)
 	if lengthens && 10*s.StepsPerEpoch()*s.labelled() < 9*images {
 		s.setEpoch(ceilDiv(images, s.labelled()))
@@ -171,6 +173,7 @@ func (s *Sampler) withoutLabel(step run.Step) []Item {
 	if len(items) == 0 {
 		return nil
 	}
+	// A round is one shuffled pass over the unlabelled images. Its last step is filled up from the start of the same order.
 	steps := run.Step(ceilDiv(len(s.unlabelled), len(items)))
 	round := int(step / steps)
 	order := s.rounds.get(round, func(round int) []int {

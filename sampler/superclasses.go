@@ -56,7 +56,8 @@ func (s *Sampler) balance(given int) error {
 	return nil
 }
 
-// walkSupers fills the rows of an epoch.
+// walkSupers fills the rows of an epoch. In each pass, every super class goes through its classes in a shuffled order, which
+// wraps around, and gives the next c of them to each step that it is dealt to. A class's cursor fills in its next images.
 func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
 	each := s.cfg.Classes / s.cfg.SuperClasses
 	for pass := range s.passes {
@@ -84,6 +85,7 @@ func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
 func (s *Sampler) dealSupers(epoch, pass int) [][]int {
 	r := random.Of(s.cfg.Seed, random.SuperClass, uint64(epoch), uint64(pass))
 	order, steps := r.Perm(len(s.supers)), r.Perm(s.steps)
+	// times is how often each super class takes part: first what it needs to show all its classes, then a share of the places left.
 	times := make([]int, len(s.supers))
 	left := s.steps * s.cfg.SuperClasses
 	for i, classes := range s.supers {

@@ -22,6 +22,7 @@ func (c *Config) basis() *api.Basis {
 	parts := append([]string{fmt.Sprint("numerics ", numerics)}, c.revisions()...)
 	return &api.Basis{
 		Data: c.Data.Digest(), Engine: shorten(c.Engine.Description()), Arithmetic: arithmetic(),
+		// releasedFrames is a constant that runs of version 0.1.0 have at the end of their build. Frames is the ring's present protocol.
 		Build: shorten(strings.Join(append(parts, releasedFrames), ", ")), Frames: allreduce.Version,
 	}
 }
@@ -33,6 +34,7 @@ func (c *Config) basisOfRun(own api.Basis, err error) *api.Basis {
 	if !errors.As(err, &refusal) {
 		return nil
 	}
+	// A refusal names the part of the basis that differs, and Want is the run's value for it.
 	isRuns := func(description string) bool { return shorten(description) == refusal.Want }
 	switch {
 	case refusal.Part == "engine" && slices.ContainsFunc(engine.Descriptions(c.Engine), isRuns):

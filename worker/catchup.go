@@ -67,6 +67,7 @@ func (s *state) loadAfter(ctx context.Context, step run.Step) error {
 // catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. all has each rank's greeting: its
 // step, which is noStep for an empty state, and a checksum of its state. catchUp returns the new greetings.
 func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([]greeting, error) {
+	// A rank knows of a checkpoint from the plan (committed), or because one of its writes found a later one in the folder (takeAhead).
 	known, err := g.allGatherUint64(ctx, "newest checkpoint", uint64(max(g.committed, t.out.takeAhead())))
 	if err != nil {
 		return nil, err
@@ -77,6 +78,7 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([
 	}
 	t.newest = newest
 	var failure error
+	// Rank 0 tries to load in the first round, and the other ranks in the second, if no rank has reached the checkpoint by then.
 	for _, loads := range []bool{g.Rank == 0, g.Rank != 0} {
 		reached := all[mostAdvanced(all)].Step
 		if reached >= newest {
@@ -98,9 +100,11 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([
 	if errors.Is(failure, checkpoint.ErrNone) {
 		failure = nil
 	}
+	// A failure to load ends this worker if no rank has a trained state, or if the checkpoint is of another recipe.
 	if failure != nil && reached <= 0 || errors.Is(failure, ErrOtherRecipe) {
 		return nil, failure
 	}
+	// No rank has a state, yet this one has not failed. It waits for the generation without the ranks that have.
 	if reached == noStep {
 		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave") // the workers that failed to load never enter this barrier
 	}
@@ -126,6 +130,7 @@ func (t *trainer) loadPatiently(ctx context.Context, reached run.Step) (err erro
 			err = t.loadAfter(ctx, reached)
 		}
 		if err == nil {
+			// The writes that were due belong to the state that has just been replaced.
 			t.out.box.Drop(outbox.Scores | outbox.Checkpoint)
 		}
 		if reached > 0 || !errors.Is(err, bucket.ErrAway) || time.Now().After(end) {

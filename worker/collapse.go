@@ -23,7 +23,8 @@ type collapse struct {
 	warning string  // message for the user; empty unless the embeddings have collapsed
 }
 
-// observe takes the spread of a step, and reports whether the embeddings are collapsed.
+// observe takes the spread of a step, and reports whether the embeddings are collapsed. settled says that the warm-up and settlingSteps
+// are over. Once a collapse has been reported, it lasts until the spread exceeds recoveredSpread.
 func (c *collapse) observe(spread float64, settled bool) bool {
 	c.widest = max(c.widest, spread)
 	switch {

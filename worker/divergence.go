@@ -45,6 +45,7 @@ func (t *trainer) compare(ctx context.Context, g *generation) error {
 // checkAlike compares the states of the ranks that have done as many steps as the rank as. If they differ, it discards this state, so
 // that the next generation loads the last checkpoint, and returns the error that ends this generation.
 func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generation, as int) error {
+	// alike counts the ranks by their checksum. total is the number of ranks at that step, and largest is the size of the largest group.
 	step, total, largest := greetings[as].Step, 0, 0
 	alike := map[stateChecksum]int{}
 	for _, other := range greetings {
@@ -69,6 +70,7 @@ func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generat
 	if s.faults++; s.faults == mostFaults {
 		return fmt.Errorf("the weights of this worker differed %d times from those of others: test the memory, the processor and the GPU of this machine", s.faults)
 	}
+	// If a majority agrees, this worker is the faulty one. Without a majority nobody is named, but each worker has counted a fault.
 	if 2*largest > total {
 		s.doubt = errOdd.Error()
 		return errOdd

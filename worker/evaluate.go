@@ -31,6 +31,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *scoring.Evalu
 			sample = t.sample(ctx, test.Split, test.Rows, results)
 		}
 		queries = rundir.NewQueries(t.step, test.Split, test.Rows, results)
+		// isAnalysed picks the evaluation whose embeddings rank 0 keeps for the report's error analysis.
 		if g.Rank == 0 && e.Images != scoring.OnTraining && t.isAnalysed(e) {
 			t.keepScored(t.step, e.Images, test, results)
 		}
@@ -72,6 +73,7 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 	}
 	tested := rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results)
 	if t.training.Evaluated == scoring.OnTest && !t.training.EvaluatesPlan {
+		// The run's evaluations were of the same images, whose paths may begin at another folder there. Alias is their digest in those.
 		tested.Alias = rundir.SearchDigest(t.cfg.Data.Test)
 	}
 	err = t.addQueries(rundir.TestedQueries, tested)
@@ -99,6 +101,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 		if err != nil {
 			return nil, nil, err
 		}
+		// chosen is in ascending order, so the queries of known classes still come first.
 		knownChosen, _ := slices.BinarySearch(chosen, int32(known))
 		sampled = scoring.NewEvaluation(t.step, some, sample, knownChosen, r.Eval.Recall)
 		sampled.Metrics.SampledFrom = all
@@ -120,6 +123,7 @@ func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.
 
 // endsWith reports whether an evaluation is the run's last: it follows the last step, or it triggers early stopping.
 func (t *trainer) endsWith(e *scoring.Evaluation) bool {
+	// The evaluation is offered to a copy of the state, which leaves the real selection of the best model unchanged.
 	after := t.state
 	after.best.Offer(t.cfg.Recipe, e)
 	after.evaluated = true

@@ -21,6 +21,7 @@ import (
 // if no coordinator is left to be told.
 func (t *trainer) finish(ctx context.Context, g *generation) error {
 	t.enter(phase.Writing)
+	// Delivery is rank 0's check that the best model can be loaded.
 	if err := t.settle(ctx, g, outbox.Delivery); err != nil {
 		return err
 	}
@@ -43,6 +44,8 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	if t.cfg.OnResult != nil {
 		t.cfg.OnResult()
 	}
+	// What remains is rank 0's alone: the last update of the dashboard, removing the features that were saved for a resume, and
+	// sending the queued notes before the coordinator is told that the run is over.
 	t.recallCourse()
 	t.shown.publish()
 	t.training.DeleteSavedFeatures(ctx)
@@ -52,6 +55,7 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	err := t.cfg.Coordinator.Finish(patient, t.cfg.Run, t.step)
 	var refusal *api.Error
 	switch {
+	// No coordinator has answered in time. That is only a warning, whereas a refusal or the end of ctx is an error.
 	case err != nil && ctx.Err() == nil && !errors.As(err, &refusal):
 		t.log.Warn("the result is written, but no coordinator answers: they list the run as active until a worker joins it again", "error", err)
 	case err != nil:
@@ -100,7 +104,8 @@ func (t *trainer) awaitResult(ctx context.Context, g *generation) error {
 			}
 		}
 	})
-	err := g.ring.Barrier(waiting, t.step, "the end of the run") // rank 0 never enters this barrier
+	// Rank 0 never enters this barrier, so it lasts until the generation ends, the ring breaks, or the result is found.
+	err := g.ring.Barrier(waiting, t.step, "the end of the run")
 	found := waiting.Err() != nil && ctx.Err() == nil
 	stop()
 	looking.Wait()

@@ -20,7 +20,8 @@ import (
 
 // flight is a batch of writes (rundir.Batch) on its way to the output folder. It outlives its generation, and training goes on meanwhile.
 type flight struct {
-	step    run.Step
+	step run.Step
+	// best is the best model that the batch stores, or nil.
 	best    *snapshot
 	saves   bool         // the batch includes a checkpoint
 	size    int          // MiB of the checkpoint
@@ -45,6 +46,7 @@ func (o *output) launch(writes outbox.Writes) error {
 	s := o.state
 	b := rundir.Batch{Progress: s.reached(), BestAt: -1, Keep: s.cfg.Recipe.Train.Keep, Delivers: writes.Has(outbox.Delivery), WholeLog: o.wholeLog}
 	f := &flight{step: s.step, saves: writes.Has(outbox.Checkpoint), staged: make(chan struct{}), done: make(chan struct{})}
+	// Best is -1 until an evaluation has selected a model.
 	if s.best.Best >= 0 {
 		b.BestAt = int64(s.best.BestAt)
 		b.DefersBest = s.defersBest()
@@ -52,6 +54,7 @@ func (o *output) launch(writes outbox.Writes) error {
 	if writes.Has(outbox.Scores) {
 		b.Files = s.files
 	}
+	// The best model goes with any batch that has more than the step log, until this worker has stored it.
 	if n := s.bestNetwork; writes.Urgent() && s.holdsBest(s.best.BestAt) && !n.stored {
 		if n.record == nil {
 			n.record = s.recordAt(n.manifest.Step)
@@ -62,6 +65,7 @@ func (o *output) launch(writes outbox.Writes) error {
 	if writes.Has(outbox.Result) {
 		b.Result = o.viewer.result()
 	}
+	// Step 0 gets no checkpoint. Any other is taken with the moving averages in place of the weights, if the run keeps them.
 	if !writes.Has(outbox.Checkpoint) || s.step == 0 {
 		o.fly(f, writes, b, nil)
 		return nil
@@ -80,6 +84,7 @@ func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batc
 	if err != nil {
 		return err
 	}
+	// Only the sampled proxies of Partial FC and their moments can make the state too large to copy.
 	var sampledBytes int64
 	for _, tensor := range sampledTensors(now) {
 		sampledBytes += 4 * int64(len(tensor))
@@ -119,6 +124,7 @@ func (o *output) fly(f *flight, writes outbox.Writes, b rundir.Batch, hashed []c
 			sum.Write(dtype.Bytes(t.Data))
 		}
 	})
+	// Once staged is closed, the tensors may be overwritten, so their hash must be complete by then.
 	b.Staged = sync.OnceFunc(func() {
 		hashing.Wait()
 		close(f.staged)

@@ -38,12 +38,14 @@ func (t *trainer) handIn(ctx context.Context) error {
 	deadline := time.Now().Add(limit)
 	reserving, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+	// Reserve elects one of the workers that were stopped together. Rank 0 writes even if it is not the one.
 	first, release := t.cfg.folder.Reserve(reserving, int64(t.step))
 	defer release()
 	if !first && t.standing != writer {
 		return nil
 	}
 	o.box.Add(outbox.Scores | outbox.Checkpoint)
+	// Hurry ends any pause between retries.
 	o.box.Hurry()
 	err := o.flush(ctx, deadline)
 	o.owesLog = err == nil
@@ -55,6 +57,7 @@ func (t *trainer) handIn(ctx context.Context) error {
 // fails after the deadline is not retried.
 func (o *output) flush(ctx context.Context, deadline time.Time) error {
 	for idle := time.Until(deadline); idle > 0; {
+		// It is done once only the step log is unstored, or if the folder has a later checkpoint than this state.
 		if err := o.deliver(true); err != nil || o.isBehind() || !o.box.Unstored().Urgent() {
 			return err
 		}
@@ -97,6 +100,7 @@ func (o *output) completeLog() error {
 		return nil
 	}
 	o.wholeLog = true
+	// land waits for the batch in flight. One more batch then merges the segments of the step log.
 	if err := errors.Join(o.append(), o.land()); err != nil {
 		return err
 	}
@@ -126,6 +130,7 @@ func (m *member) last(ctx context.Context) bool {
 			return true
 		}
 		r := s.Runs[i]
+		// A member continues the run if it has sent a heartbeat since this worker left, and is at most one step behind it.
 		continues := func(other api.MemberStatus) bool {
 			return other.Silence < since && other.Progress.Step >= m.trainer.step-1
 		}

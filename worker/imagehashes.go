@@ -104,6 +104,7 @@ func (s *state) checkImages(ctx context.Context) error {
 	if len(own) != len(stored.hashes) {
 		return s.unfit(fmt.Sprintf("it has %d images, and the run had %d at step %d", own.count(), stored.hashes.count(), stored.step))
 	}
+	// An image that could not be read at the checkpoint has no hash there, and does not count as changed.
 	wasUnreadable := func(image int) bool { return stored.hashes.at(image) == noHash }
 	changed := slices.DeleteFunc(differences(own, stored.hashes), wasUnreadable)
 	changedAndUsed := s.usedBefore(changed, stored.step)

@@ -41,10 +41,12 @@ type reading struct {
 	err    error
 }
 
+// openImages sets c.images, and replaces c.Data by a set that delivers its images as the recipe says and tracks their files.
 func (c *Config) openImages(ctx context.Context) (err error) {
 	ctx, cancel := untilStopped(ctx, c.Stop)
 	c.images = &imageFiles{ctx: ctx, cancel: cancel, show: phase.Log(c.Logger)}
 	if c.Plan != nil {
+		// The plan of a head search has the files' hashes already, and the context passes them on.
 		ctx = filehash.With(ctx, c.Plan.Hashes)
 	}
 	if c.Data, err = c.Data.With(c.Recipe.Data.Delivery(c.Recipe.Seed)); err == nil {

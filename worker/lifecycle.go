@@ -43,6 +43,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	}
 	t.show(g, rec, sample)
 	t.evaluated = true
+	// A run that delivers its last model keeps no copy of the earlier ones (defersBest).
 	if best && !t.defersBest() {
 		if err := t.holdBest(e); err != nil {
 			return err
@@ -60,6 +61,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	if err != nil {
 		return err
 	}
+	// If evaluations do not select the model, the latest score also takes the place of the best.
 	score := api.Score{Step: t.step, RecallAt1: recall, Metrics: metrics, Replaces: !e.Selects(t.cfg.Recipe)}
 	t.out.notes.add("score", func(ctx context.Context) error { return t.cfg.Coordinator.Score(ctx, t.cfg.Run, score) })
 	return nil
@@ -106,6 +108,7 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	}
 	t.show(g, t.last, nil)
 	t.out.box.Stepped(time.Now(), t.cfg.CheckpointEvery)
+	// Besides the timer, the program and the recipe can each ask for a checkpoint.
 	asked := t.cfg.Checkpoint != nil && t.cfg.Checkpoint()
 	if asked || t.times.saves(t.step) {
 		t.out.box.Add(outbox.Checkpoint)
@@ -146,11 +149,13 @@ func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation
 		loss := t.lastLoss // a copy, because the next step overwrites lastLoss
 		rec.Loss, rec.Replaced = &loss, out.Replaced
 		rec.LearningRate = t.schedule.LR(int64(t.step-1), t.sampler.StepsPerEpoch())
+		// The rate is measured on this worker's rows, and is scaled to the global batch.
 		rec.ImagesPerSecond = round3(t.rate.perSecond() * float64(t.sampler.Rows()) / float64(max(g.rows(), 1)))
 		rec.Lambda = round3(out.Mix.Lambda)
 		if out.Mix.Weight > 0 {
 			rec.MixLevel, rec.MixPairs = out.Mix.Level, out.Mix.PairsOf(t.form).String()
 		}
+		// With draws for each row, the record names the recipe's setting of the pairs.
 		if out.Mix.Draws != nil && !t.form.UsesProxies() {
 			rec.MixPairs = t.cfg.Recipe.Mix.Config().At(out.Mix.Level).Pairs
 		}

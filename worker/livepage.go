@@ -31,6 +31,7 @@ type shown struct {
 }
 
 func newShown(t *trainer) shown {
+	// This result exists only to ask whether such evaluations select the model on the test images.
 	evaluated := scoring.Result{Final: &scoring.Evaluation{Images: t.training.Evaluated}}
 	return shown{
 		cfg: t.cfg, total: t.times.total, best: &t.best,
@@ -76,6 +77,7 @@ func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Ne
 func (s *shown) publish() {
 	c := &s.course
 	c.Run, c.Folder, c.Total = string(s.cfg.Run), s.cfg.folder.Address(s.cfg.Out), int64(s.total)
+	// Kept is the model that the run has selected so far, if any.
 	c.Kept = nil
 	if at := s.best.BestAt; s.best.Best >= 0 {
 		c.Kept = &history.Kept{Step: int64(at), SelectedOnTest: s.selectsOnTest, Refit: s.refits && at > 0}

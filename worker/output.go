@@ -52,6 +52,7 @@ func (o *output) deliver(compared bool) error {
 	if compared && o.box.Due().Has(outbox.Checkpoint) {
 		o.makeRoom()
 	}
+	// After a failure, the outbox pauses before the next attempt.
 	if err := o.collect(); err != nil || o.box.Pauses(time.Now()) {
 		return err
 	}
@@ -59,6 +60,7 @@ func (o *output) deliver(compared bool) error {
 		o.alarm(errors.New("the disk does not answer"), o.box.Faulted(time.Now()))
 		return nil
 	}
+	// Appends to the step log have failed. A batch is made due at once, to find out why.
 	if o.state.cfg.folder.AppendFails() {
 		o.box.Check()
 	}
@@ -78,7 +80,9 @@ func (o *output) deliver(compared bool) error {
 func (o *output) makeRoom() {
 	s, f := o.state, o.flight
 	switch {
+	// Nothing is in flight, or the output is an object store.
 	case f == nil || isClosed(f.done) || s.cfg.Kept != nil:
+	// A checkpoint is in flight, and the due one follows an evaluation or is asked for by the recipe, so training waits for the disk.
 	case f.saves && (s.evaluated || s.times.saves(s.step)):
 		o.awaitStaged()
 	case !f.saves && !o.box.Failing():
@@ -112,12 +116,14 @@ func (o *output) collect() error {
 		o.state.log.Warn("lines of the step log are damaged: their records are lost, and nothing else", "lines", n, "log", rundir.JournalFile(o.state.cfg.Out))
 	}
 	switch {
+	// The best model is lost, which ends the run. Any other failure is a fault, and the batch is retried.
 	case errors.Is(f.err, rundir.ErrBestLost):
 		o.box.Failed(time.Now())
 		return f.err
 	case f.err != nil:
 		o.alarm(f.err, o.box.Failed(time.Now()))
 		return nil
+	// The folder has a later checkpoint, so the rest of the batch was skipped. It is due again after a pause.
 	case f.receipt.Ahead > 0:
 		o.box.Deferred(time.Now())
 	default:

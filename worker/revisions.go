@@ -22,6 +22,7 @@ var recipeRevisions = []struct {
 	name    string
 	affects func(r *recipe.Recipe, engineName string) bool
 }{
+	// Each entry is a name, and the test for the runs whose results the change altered.
 	{"clip_norm of what is trained", func(r *recipe.Recipe, _ string) bool { return freezes(r) && r.Optimizer.ClipNorm > 0 }},
 	{"frozen batch norm", func(r *recipe.Recipe, _ string) bool {
 		return (freezes(r) || r.Schedule.HeadOnlyEpochs > 0) && r.Model.Norm == "batch" && r.Model.BatchNorm == "live"

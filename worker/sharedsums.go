@@ -24,6 +24,7 @@ type sharedHashes struct {
 	name   string
 }
 
+// mark returns the name of the file by which a worker shows that it is hashing.
 func (s *sharedHashes) mark() string { return s.name + "-begun" }
 
 // share returns when the images have their hashes, or when no other worker will provide them.
@@ -38,6 +39,8 @@ func (im *imageFiles) share(c *Config) {
 	}
 	s := &sharedHashes{folder, fmt.Sprintf(".shared-sums-%x-%s", identity, c.Data.Digest())}
 	im.shared = s
+	// Once elects one worker through the mark's file. The others wait while its state, the number of files hashed, keeps changing,
+	// and adopt its hashes when they appear.
 	once := parts.Once{
 		Folder: folder, Mark: s.mark(), Owner: c.Name, Beat: 2 * time.Second,
 		Done:  func(ctx context.Context) bool { return s.adopt(ctx, im.Files) },

@@ -55,6 +55,7 @@ type traffic struct {
 
 // observe takes the totals after a step, and reports whether a comparison is due.
 func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
+	// The phases of communication also contain computation, so the waiting is limited to the time in which the ring was busy.
 	all, waited := p.sum(), p.total["gather"]+p.total["scatter"]+p.total["reduce"]
 	busy := ring.Busy - t.ring.Busy
 	t.recent = append(t.recent[max(0, len(t.recent)+1-timedSteps):], stepTraffic{
@@ -73,6 +74,7 @@ func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
 func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
 	before := t.sums
 	t.sums = now
+	// The step has not used NCCL, so the ring's figures stand.
 	if now.Queued == before.Queued {
 		return
 	}
@@ -88,6 +90,7 @@ func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
 // to communicate on any network. NCCL is exempt, since its threads poll while it waits. Only the steps of the next comparison are
 // measured.
 func (t *traffic) discountWork(now func() idletime.Clock) {
+	// toGo is the number of steps until the next comparison. The clock is first read one step before the timed ones.
 	toGo := (firstComparison - t.steps%comparisonEvery + comparisonEvery) % comparisonEvery
 	if toGo > timedSteps {
 		return
@@ -187,6 +190,7 @@ func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepT
 	}
 	var steps []stepTraffic
 	for s := range slices.Chunk(all, trafficFloats) {
+		// The flag nccl is not sent, because it is the same on all ranks.
 		steps = append(steps, stepTraffic{s[0], s[1], s[2], s[3], g.traffic.recent[len(steps)%timedSteps].nccl})
 	}
 	return slices.Collect(slices.Chunk(steps, timedSteps)), nil
@@ -199,6 +203,7 @@ func networkRemedy(cfg *Config, classes int, scales bool, s stepTraffic) string 
 	scales = scales && (r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw")
 	mixup := lighterMixup(r, classes, s)
 	switch {
+	// The first remedy that applies is taken. cfg.Ring is set with --transport nats.
 	case cfg.Ring:
 		return "Without --transport nats, they connect to each other directly"
 	case mixup != "":
@@ -225,6 +230,8 @@ func lighterMixup(r *recipe.Recipe, classes int, s stepTraffic) string {
 	}
 	within := *r
 	within.Mix.Partners = "shard"
+	// If only the size of the batch keeps mixup off the GPUs, the setting that removes that obstacle is named. Otherwise the partners
+	// can be taken from the same shard, if the recipe is valid that way.
 	switch p := mixpool.Place(setup); {
 	case p.TooLarge && p.Setting != "":
 		return setup.Flags(p.Setting)

@@ -65,6 +65,7 @@ func (s *state) holdBest(e *scoring.Evaluation) error {
 	// A stand-in is a model that the method has set aside, to be saved for step 0 in place of the current state.
 	n := s.standIn
 	if n != nil && s.step == 0 {
+		// The stand-in keeps its own record of the classes that it was trained on.
 		trained.ClassesOf(n.manifest).Write(&m, nil)
 	} else {
 		n = &snapshot{tensors: cloned(append(s.modelTensors(now), s.method.Heads(s.step)...))}

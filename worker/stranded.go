@@ -24,6 +24,7 @@ type stranding struct {
 func (m *member) strand(ctx context.Context, cause error) time.Duration {
 	t := m.trainer
 	reached := m.stepOfRun(ctx)
+	// A new period begins if the run has made steps since the last one. Each period saves at most one checkpoint.
 	if m.stranded.since.IsZero() || m.stranded.step != reached {
 		m.stranded = stranding{since: time.Now(), step: reached}
 	}
@@ -34,6 +35,7 @@ func (m *member) strand(ctx context.Context, cause error) time.Duration {
 		}
 		m.stranded.saved = err == nil
 	}
+	// patience.alone is the short wait for another worker. Only images that may come back get the rest of Config.ImageTimeout.
 	if !m.cfg.images.mayComeBack(cause) {
 		return m.cfg.patience.alone
 	}
@@ -65,6 +67,8 @@ func (m *member) overdue(cause error) error {
 // mayComeBack reports whether waiting for the image of an error can help. It cannot if the file has other contents, or if it was
 // never readable although most others are.
 func (im *imageFiles) mayComeBack(cause error) bool {
+	// Errors of the system or of the object store may pass. A missing or forbidden file may come back if it was read before, or if
+	// so many are unreadable that the whole disk seems to be gone.
 	if !errors.Is(cause, fs.ErrNotExist) && !errors.Is(cause, fs.ErrPermission) {
 		return errors.As(cause, new(syscall.Errno)) || errors.Is(cause, bucket.ErrAway) || errors.Is(cause, bucket.ErrRefused)
 	}

@@ -59,6 +59,7 @@ func (n *notes) add(what string, tell func(context.Context) error) {
 		return
 	}
 	n.pending.Add(1)
+	// If the queue is full, the oldest note is dropped and the send is tried again. The goroutine may have taken a note meanwhile.
 	for {
 		select {
 		case n.queue <- note{what, tell}:

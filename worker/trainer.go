@@ -69,6 +69,7 @@ func newTrainer(ctx context.Context, cfg *Config) (t *trainer, err error) {
 	return t, t.start(ctx)
 }
 
+// close completes the step log of a run that has not finished, waits for writes to a disk, and closes the replica.
 func (t *trainer) close() error {
 	t.closeDownloads()
 	t.out.owesLog = t.out.owesLog && !t.finished
@@ -76,6 +77,7 @@ func (t *trainer) close() error {
 		t.log.Warn("steps.jsonl may lack its last lines until the run is resumed", "error", err)
 	}
 	t.out.close()
+	// A probe of the output folder may still be under way. The folder is closed first, so that it does not wait for an object store.
 	if t.probe.running() {
 		t.cfg.folder.Close()
 		t.probe.await()

@@ -84,6 +84,8 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 	looks := time.NewTicker(pause)
 	defer looks.Stop()
 	var nobody <-chan time.Time // fires when the run has had no members for too long
+	// The worker follows the plans, and checks its images at every tick. If the run has no members left, it also starts the timer nobody,
+	// after which the run fails unless the images are back.
 	for {
 		select {
 		case plan, ok := <-plans:
@@ -110,6 +112,7 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 		}
 		if m.readableAgain(cause) {
 			m.log.Info("the images can be read again; joining the run")
+			// look has the unreadable files hashed again. A worker that has not trained yet hashes all files again.
 			return false, m.cfg.images.look(ctx, m.hasTrained())
 		}
 	}

@@ -119,6 +119,7 @@ func (w *watch) discountQuestions(now time.Time, silence time.Duration, waits bo
 // the worker also leaves the run. stuck says that the generation has still not ended after patience.stuck.
 func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan api.Plan, rank run.Rank, end context.CancelCauseFunc) (stuck bool) {
 	silence, waits := w.look(now)
+	// The heartbeats tell the coordinator for how long this worker has waited, and for whom, if a rank has sent nothing yet.
 	m.mu.Lock()
 	m.progress.Waiting, m.progress.Awaits = 0, ""
 	if waits {
@@ -128,6 +129,7 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 		}
 	}
 	m.mu.Unlock()
+	// unanswered is the time for which this worker has waited without any frame. Unlike silence below, it counts the polls about NCCL.
 	unanswered := silence
 	if !waits {
 		unanswered = 0
@@ -140,16 +142,19 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 		limit.hangs <<= min(w.progress.hung, 10)
 	}
 	switch {
+	// The worker has left already, and only waits for the generation to end.
 	case w.left:
 	case ctx.Err() != nil: // the worker was asked to stop, and its heartbeats have ended
 		w.left = true
 		w.leftAt = now
+	// It neither makes progress nor waits for others, so it hangs itself.
 	case !waits && silence >= limit.hangs:
 		w.left, w.leftAt = true, now
 		w.progress.hung++
 		m.log.Error("this worker makes no progress: its GPU, a disk or a network share may hang; it leaves the run and joins again when it continues", "for", silence)
 		m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
 		end(errHangs)
+	// Only rank 0 asks the coordinator whether all ranks wait, and then ends the generation.
 	case plan.World() > 1 && rank == 0 && unanswered >= limit.lost && m.allWait(ctx, plan, limit.lost):
 		end(errLost)
 	}

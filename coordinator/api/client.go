@@ -92,6 +92,7 @@ func (c *Client) Remove(ctx context.Context, id run.ID, reason string) error {
 		if errors.Is(err, ErrInvalid) { // the command passed this client's validation, so a coordinator does not know it
 			return fmt.Errorf("run %s has ended, but is not forgotten, as a coordinator is of an earlier version: replace it first (%w)", id, err)
 		}
+		// errMembers says that the run's workers have not all left yet, so the command is repeated.
 		if !errors.Is(err, errMembers) {
 			return err
 		}
@@ -110,6 +111,8 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 // AddNode makes the group admit a running node that asks to join, and returns when that node is a member. The other nodes reach it
 // at address, host:port. With TLS, AddNode and RemoveNode need a coordinator's certificate.
 func (c *Client) AddNode(ctx context.Context, id, address string) error {
+	// The request only invites the node, which then has to ask for admission itself. Only the leader's memory has the invitation, so it
+	// is repeated until the node is a member.
 	for {
 		if _, err := c.ask(ctx, "add coordinator "+id, "admit", Admission{Node: id, Address: address}); err != nil {
 			return err
@@ -130,7 +133,8 @@ func (c *Client) RemoveNode(ctx context.Context, id string) error {
 	return err
 }
 
-// Publish sends v to the current subscribers of one kind of a run's news, such as NewsCourse. It does not wait for delivery.
+// Publish sends v to the current subscribers of one kind of a run's news. News are what rank 0 publishes for those who watch, such
+// as the run's progress (NewsCourse). Publish does not wait for delivery.
 func (c *Client) Publish(id run.ID, news string, v any) error {
 	b, err := Encode(v)
 	if err != nil {

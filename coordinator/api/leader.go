@@ -40,6 +40,7 @@ func (c *Client) ask(ctx context.Context, what string, kind string, v any) (Repl
 		return Reply{}, err
 	}
 	q := &question{client: c, kind: kind, payload: payload, decided: make(chan outcome, 1)}
+	// Deferred calls run in reverse, so the attempts that are still running are cancelled before this waits for them.
 	defer q.attempts.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -91,6 +92,7 @@ func (q *question) try(ctx context.Context) (Reply, error) {
 	if err != nil {
 		return Reply{}, err
 	}
+	// A success or a refusal decides the whole question, even if it comes late. Any other failure concerns only this attempt.
 	failed := make(chan outcome, 1)
 	q.attempts.Go(func() {
 		reply, err := q.client.request(ctx, node, q.kind, q.payload, lateAnswer)
@@ -108,6 +110,7 @@ func (q *question) try(ctx context.Context) (Reply, error) {
 	case o = <-q.decided:
 	case o = <-failed:
 	case <-time.After(attempt):
+		// The node is slow or gone. Forgetting it as the leader makes the next attempt look for the leader again.
 		q.client.follow(node, "")
 		o.err = errRetry(node, context.DeadlineExceeded)
 	}
@@ -150,6 +153,7 @@ func (c *Client) request(ctx context.Context, node, kind string, payload []byte,
 	if reply.Error == nil {
 		return reply, nil
 	}
+	// With Wait the node does lead, and only asks the worker to come again later, so it stays cached.
 	if reply.Error.Code == CodeNotLeader {
 		if !reply.Wait {
 			c.follow(node, reply.Leader)

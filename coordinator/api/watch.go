@@ -77,8 +77,10 @@ func (c *Client) beat(ctx context.Context, box *mailbox, b Beat) {
 	defer cancel()
 	reply, err := c.try(patient, "beat", payload)
 	switch {
+	// The coordinators have lost or removed the run. A plan without members makes the worker notice.
 	case errors.Is(err, ErrUnknownRun):
 		box.lose(Plan{Run: b.Run, Phase: Waiting, Reason: err.Error()})
+	// An expiry would have raised the revision. A worker that was a member, and is none in a plan that is no newer, sees another run.
 	case errors.Is(err, ErrNotMember) && reply.Plan != nil && reply.Plan.Revision <= b.Revision && box.lists(b.Worker):
 		box.lose(*reply.Plan) // the coordinators have lost the run, and another worker has created it again
 	case reply.Plan != nil:

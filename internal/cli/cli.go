@@ -45,6 +45,7 @@ func Main(cmd *cobra.Command) int {
 	scratch.Tidy()
 	err := Execute(cmd)
 	code := ExitCode(err)
+	// Announce reports whether it has passed the error to the Python package. If not, the error is printed.
 	if code != ExitOK && code != ExitInterrupted && !Announce("error", usererror.Sentence(err)) {
 		printError(cmd, event.OfError(err))
 	}
@@ -86,6 +87,7 @@ func Prepare(cmd *cobra.Command) {
 	explainArgs(cmd)
 	requireFlags(cmd)
 	wrapHelp(cmd)
+	// Warn when a repeated input flag, such as --data, replaces its earlier value.
 	watchInputs(cmd)
 }
 

@@ -66,6 +66,7 @@ func AwaitNATS(ctx context.Context, say func(string, ...any), urls, name string,
 			n.nc.Store(nc)
 			return nc, nil
 		}
+		// Waiting does not cure wrong credentials or a usage error.
 		if errors.Is(err, nats.ErrAuthorization) || ExitCode(err) == ExitUsage {
 			return nil, err
 		}

@@ -37,6 +37,7 @@ func (r *stopRequests) insists(s os.Signal, now time.Time) bool {
 		r.asked = now
 		return false
 	}
+	// After the first request, Ctrl-C always insists. SIGTERM insists only if it cannot be a repetition of that request.
 	return s == os.Interrupt || !r.relayed && now.Sub(r.asked) >= duplicateWindow
 }
 
@@ -49,6 +50,7 @@ func listen(stop func(), abort func(syscall.Signal)) (release func()) {
 	}
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, append(hangUp, os.Interrupt, syscall.SIGTERM)...)
+	// Supervised and driven say that another process of metrix, or the Python package, has started this one.
 	requests := stopRequests{relayed: os.Getenv("SLURM_JOB_ID") != "" || Supervised() || driven()}
 	quit := make(chan struct{})
 	done := make(chan struct{})
@@ -99,6 +101,7 @@ func Interruptible(run func(cmd *cobra.Command, args []string) error) func(*cobr
 	return func(cmd *cobra.Command, args []string) error {
 		ctx, cancel := context.WithCancel(cmd.Context())
 		defer cancel()
+		// listen has restored the signal's default effect before it calls abort, so sending the signal again ends the process.
 		release := listen(cancel, func(s syscall.Signal) { _ = syscall.Kill(os.Getpid(), s) })
 		defer release()
 		cmd.SetContext(dircache.With(ctx, new(dircache.Cache)))

@@ -59,6 +59,7 @@ func typedValue(args []string, name string) string {
 // has no value. settings has the form key=example, and is returned as it is if the value does not suit the first key.
 func withValue(settings []string, value string) []string {
 	key, example, _ := strings.Cut(settings[0], "=")
+	// Each of these three errors is used as a flag: it is not nil if its name is true.
 	number, notWhole := strconv.Atoi(value)
 	_, notNumber := strconv.ParseFloat(value, 64)
 	_, exampleIsText := strconv.ParseFloat(example, 64)
@@ -93,6 +94,8 @@ func meantFlag(c *cobra.Command, name, value string) string {
 
 // oneRecipe checks that train has one argument. It explains the usual mistakes: images after the recipe, or a value after --resume.
 func oneRecipe(c *cobra.Command, args []string) error {
+	// --resume takes a value only after "=", so a word that follows it arrives here as a second argument. That word is "auto", or
+	// else is taken for a path if it belongs to a run, or if --data has already named the images.
 	if len(args) == 2 && c.Flags().Changed("resume") && slices.Contains(args, resumeAuto) {
 		return errors.New("write --resume=auto with the equals sign")
 	}
@@ -130,6 +133,7 @@ func runOf(path string) string {
 
 // networkFirst checks the order of the arguments: the model comes first, then the images. Its error shows the corrected command.
 func networkFirst(c *cobra.Command, args []string) error {
+	// wrong returns the error. right has the arguments of the corrected command, and rest (below) has its flags.
 	wrong := func(problem string, right ...string) error {
 		for i, word := range right {
 			right[i] = quote(word)
@@ -144,6 +148,8 @@ func networkFirst(c *cobra.Command, args []string) error {
 	if out != nil && out.Value.String() != "" {
 		rest = []string{"--out", out.Value.String()}
 	}
+	// The three mistakes are an index in place of the model, images without a model, and the images before the model. One argument
+	// of images is not judged for a command with --index, such as serve, which takes no images.
 	switch extension := filepath.Ext(vectors.Clean(args[0])); {
 	case extension == ".npy" || extension == ".parquet":
 		network := job.ExampleNetwork

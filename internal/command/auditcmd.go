@@ -52,6 +52,7 @@ images get their predicted class instead of being dropped.`,
 					return cli.Usage(err)
 				}
 			}
+			// The last argument is the dataset. An argument before it is the model, which --checkpoint may name instead.
 			if err := takeArgs(cmd, args[:len(args)-1], "checkpoint"); err != nil {
 				return cli.Usage(err)
 			}
@@ -92,6 +93,7 @@ func (o *auditOptions) checkOut() error {
 // audit embeds the dataset into the output folder, examines the embeddings, and writes the cleaned table and the page.
 func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	ctx := cmd.Context()
+	// If --out is in an object store, OpenMirror replaces o.out by a local folder, which Close uploads. Address gives a file's URL there.
 	out, err := rundir.OpenMirror(ctx, &o.out)
 	if err != nil {
 		return cli.Usage(err)
@@ -115,14 +117,17 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return err
 	}
 	defer e.Close()
+	// Deliver returns a view of the set that decodes its images as the model's training did.
 	if set, err = e.Deliver(set); err != nil {
 		return cli.Usage(err)
 	}
 	inform(cmd, set.LeftOut())
+	// source is the whole dataset as a CSV table, from which clean.csv is derived.
 	source, err := set.Table(&dataset.Report{})
 	if err != nil {
 		return cli.Usage(err)
 	}
+	// sayCrop warns if the model's centre crop discards much of the images. addSqueeze is the remedy that the warning names.
 	sayCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
 	// A halved set has no splits of its own: only the order of the class names divides it into Train and Test.
 	halved := set.Halved

@@ -48,6 +48,7 @@ in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
 				_, err := credentials.Load(filepath.Join(args[0], string(credentials.Worker)), credentials.Worker)
 				made = err == nil
 			}
+			// Existing certificates are kept only for --kubernetes, which then prints them.
 			switch {
 			case cmd.Flags().Changed("renew") && renew < time.Minute:
 				err = fmt.Errorf("--renew is %v; give a lifetime that lets programs reload certificates before they expire, such as 2160h", renew)

@@ -97,10 +97,13 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 		}
 	}
 	numbers := map[int]int{} // number of each dataset, by the index of the first run that has it
+	// reference is the first run that has an inventory. In the loop, first is the first run that has the same data as run i.
 	reference := slices.IndexFunc(inventories, func(v *split.Inventory) bool { return v != nil })
 	for i, first := range split.Distinguish(inventories) {
 		r, inventory := &runs[i], inventories[i]
+		// A run validates if its inventory has validation images, or its recipe asks for them.
 		r.Validates = inventory.Validates() || r.Recipe.Data.Validation > 0 && r.Recipe.Data.Protocol != recipe.ProtocolTrain
+		// Of the warnings about the run's test, only those are shown that say its scores cannot be compared with others.
 		r.Warnings = storedtext.With(event.NotComparable, r.TestWarnings())
 		if gap := inventory.Unchecked(); gap != "" && len(runs) > 1 {
 			r.Warnings = append(r.Warnings, "a run "+gap)

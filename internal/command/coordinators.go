@@ -18,7 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/credentials"
 )
 
-// admissionTime is how long a coordinator that has been started may take to join its group.
+// admissionTime is how long add and remove wait for the group to change its members.
 const admissionTime = 15 * time.Second
 
 func newCoordinators() *cobra.Command {
@@ -39,7 +39,8 @@ coordinator's certificate.`,
 	var g group
 	g.flags(cmd.PersistentFlags())
 
-	// with returns a command's body, which calls do on the group and then lists the group's nodes.
+	// with returns a command's body, which calls do on the group, unless do is nil, and then lists the group's nodes. roles are the
+	// roles whose TLS certificates the command accepts.
 	with := func(do func(context.Context, *api.Client, api.Status) error, roles ...credentials.Role) func(*cobra.Command) error {
 		return func(cmd *cobra.Command) error {
 			s, err := g.with(cmd, do, roles...)

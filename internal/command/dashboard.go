@@ -19,7 +19,9 @@ const pageAddress = "127.0.0.1:8484"
 // openPage serves the dashboard for all runs of this process until the returned function is called, and prints its address.
 // If the dashboard cannot start, the runs go on without it.
 func openPage(board *watch.Board, view *printer) (close func()) {
+	// The dashboard is told that its runs end with this process, and which command continues them if the process is killed.
 	board.ContinueWith(repeatCommand())
+	// The page is served only below a secret path, which keeps out the machine's other users.
 	page, path := board.Private()
 	server, err := telemetry.Listen(pageAddress, page)
 	if err != nil {
@@ -49,6 +51,8 @@ func (p *printer) intoLaunchersLog() bool {
 	if p.console != nil {
 		return inPod && onContainersTerminal()
 	}
+	// The lines count as a launcher's log if they are tagged for metrix job, in any pod, under a launcher, and in a job that may be
+	// requeued. So do they if a launcher's variables are invalid, or those of MPI are set for a single task.
 	tasks, err := rendezvous.Detect(os.Getenv, 0)
 	oneMPITask := os.Getenv("OMPI_COMM_WORLD_SIZE") != "" || os.Getenv("PMI_SIZE") != ""
 	return p.tagged || inPod || err != nil || tasks.Launcher != "" || tasks.Requeues || oneMPITask

@@ -163,6 +163,8 @@ func openEvenUnlabelled(ctx context.Context, reading dataset.Reading, path strin
 		reading.Layout = dataset.LayoutPack
 	}
 	set, err = reading.OpenImagesContext(ctx, path)
+	// If the images open now, a pack is accepted as it is, and files without any label come with the refusal. In all other cases the
+	// first error, refusal, is returned as err.
 	switch {
 	case err != nil:
 		return nil, nil, refusal

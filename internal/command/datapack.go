@@ -68,6 +68,7 @@ func runDataPack(cmd *cobra.Command, from []string, to string, reading dataset.R
 	trainable, err := reading.Pack(watching(cmd), to, from, opt)
 	if err != nil {
 		switch {
+		// Only an error about missing or corrupt images gets advice.
 		case !dataset.Unusable(err):
 		case len(from) == 1 && bucket.Is(from[0]):
 			err = fmt.Errorf("%w; repeat the command with --skip-broken to leave such images out, which reads no shard again", err)

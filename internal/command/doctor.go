@@ -51,6 +51,8 @@ of --train fails; 64 for wrong usage.`,
 			if err := checkEngineFlags(e); err != nil {
 				return cli.Usage(err)
 			}
+			// The hidden flags --driver and --trial are for child processes, so that a crash or a hang in a library does not end the parent.
+			// doctor --train starts the first, and logTrial the second.
 			if driver {
 				return printJSON(cmd.OutOrStdout(), gpudriver.Ask())
 			}

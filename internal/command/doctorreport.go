@@ -83,7 +83,8 @@ func libraryLine(name string, l probe.Library) output.Line {
 	return output.Aligned(name, "%s", text).For(output.Detail)
 }
 
-// engineLines describe the engines, the fastest first. A terminal shows the one in use, and why a faster one for this hardware is not.
+// engineLines describe the engines, the fastest first. A terminal shows only the engine in use, and each faster engine that suits
+// this hardware but cannot be used.
 func engineLines(r *devices.Report) (lines output.Report) {
 	// slower is set after the engine in use, since all further engines are slower than it.
 	slower := false

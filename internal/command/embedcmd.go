@@ -142,6 +142,7 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	}
 	defer e.Close()
 	choseBF16 := o.choseBF16(e, followed)
+	// An unfinished index of this model in f32 is continued in f32, instead of being begun again.
 	if choseBF16 && vectors.CanResume(target.Address, e.Maker, e.Dim, "f32") {
 		return errBegunOtherwise
 	}
@@ -152,6 +153,7 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	view := newPrinter(cmd, false)
 	progress := &counter{view: view}
 	if pieces != nil {
+		// Sample gets some of the images, for the warning about cropping. Whole is the fallback that opens all images at once.
 		pieces.SkipBroken = o.skipBroken
 		pieces.Sample = func(set *dataset.Set) { sayCrop(cmd, e.Network, rebuildSqueeze, set.Test) }
 		pieces.Whole = func() (indexer.Source, error) {
@@ -167,6 +169,7 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 		source.SkipBroken = o.skipBroken
 		err = indexer.Write(progress.watch(ctx), e, progress, source, target, update)
 	}
+	// ErrOther says that the unfinished parts of the index were written with other settings, perhaps in f32.
 	if choseBF16 && errors.Is(err, parts.ErrOther) {
 		return errBegunOtherwise
 	}
@@ -187,6 +190,9 @@ func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vec
 		if mismatch != nil && !o.force {
 			return nil, fmt.Errorf("%w: --force does it", mismatch)
 		}
+		// Replaces embeds all images anew, and then the old index serves only to refuse the removal of many images. Force allows any number
+		// of relabelled images, and Removes any number of removed ones. ToRemove is the advice in that refusal. Rereads says that flags have
+		// chosen how the labels are read, so they may differ from the old ones.
 		update := &indexer.Update{
 			Old: old, Force: o.force, Rereads: readingIsAsked(cmd), Replaces: mismatch != nil || !o.update,
 			Removes: o.update && o.force, ToRemove: "give --update --force",
@@ -196,6 +202,7 @@ func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vec
 			update.ToRemove = "pass remove=True"
 		}
 		return update, nil
+	// There is no readable index. --force also allows deleting the unfinished parts of another one.
 	case o.force:
 		return &indexer.Update{Force: true, Replaces: true}, nil
 	}
@@ -236,10 +243,12 @@ func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vector
 	if !o.update && !o.force && (err != nil || old.Plan == "") { // An index with a Plan may be the work of this job's other tasks.
 		return nil, o.exists()
 	}
+	// --force replaces a file that cannot be read as an index, so only an interruption is an error.
 	if err != nil && !o.update {
 		return nil, ctx.Err()
 	}
 	if err == nil && o.update {
+		// An index that does not record how its labels were read gets that record, if they are evidently the names of folders.
 		indexer.InferReading(old)
 	}
 	return old, err
@@ -258,6 +267,7 @@ func (o *embedOptions) shareNode(cmd *cobra.Command) error {
 	if !cmd.Flags().Changed("threads") {
 		o.threads = job.Cores(o.threads)
 	}
+	// The task keeps its GPUs if --devices has chosen them, if there is at most one, or if its share has several.
 	if visible := devices.Visible(); o.devices != 0 || visible < 2 || job.Devices(visible) > 1 {
 		return nil
 	}
@@ -279,6 +289,7 @@ func (o *embedOptions) labels(cmd *cobra.Command, model, images string, old *vec
 func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old *vectors.Table) (indexer.Source, error) {
 	source, err := o.readSource(cmd, model, images, old)
 	if err == nil && old != nil && o.update {
+		// A folder named "unlabelled" remains a class if it is one in the old index.
 		source.KeepLabels(old)
 	}
 	return source, err

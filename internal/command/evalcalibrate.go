@@ -26,6 +26,8 @@ func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibrat
 		c.Errors = *searches.Effect(*o.threshold)
 		return c, nil
 	}
+	// The calibrated threshold rejects at most the share MostLost (a tenth) of the queries that get their right class. It is useless if it
+	// accepts more than the share MostAccepted (two thirds) of the impostors.
 	threshold, enough := searches.Threshold()
 	if !enough {
 		return c, fmt.Errorf("only %d queries get their class, too few to calibrate a threshold; give at least %.0f such queries, and better 50",
@@ -61,6 +63,7 @@ func (o *evalOptions) store(ctx context.Context, cmd *cobra.Command, r *indexRep
 // thresholdOf returns the threshold that a command uses, and its source: --threshold, or else the model. n may be nil.
 func (o *encoding) thresholdOf(n *trained.Network) (*float64, *scoring.ThresholdSource) {
 	switch {
+	// Prediction is the rule that turns a query's neighbours into a class. Without a model, the nearest image decides.
 	case o.threshold != nil && n == nil:
 		return o.threshold, &scoring.ThresholdSource{From: scoring.FromFlag, Prediction: evaluate.Nearest}
 	case o.threshold != nil:

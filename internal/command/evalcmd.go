@@ -166,9 +166,11 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	// The choice may replace a refitted model by the one from before the refit, which has not seen the held-out images.
 	n = choice.Network
 	r := n.Recipe
+	// These notes name the images that the dataset leaves out, and those that are very faint.
 	inform(cmd, set.LeftOut())
 	inform(cmd, set.Faint())
 	sayCrop(cmd, n, addSqueeze, choice.Split)
+	// all has an open engine for each device, and at describes where they compute.
 	all, at, err := devices.OpenCount(r, o.engine, o.devices)
 	if err != nil {
 		return err
@@ -217,6 +219,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		return printJSON(cmd.OutOrStdout(), report)
 	}
 	next := []string{"embed", o.checkpoint, o.data, "--out", job.RunName(o.data) + ".npy"}
+	// A model of step 0 has not been trained here, so the suggestion is to train it.
 	if report.Step == 0 {
 		next = []string{"train", o.data}
 	}
@@ -258,6 +261,7 @@ type embeddingsReport struct {
 
 // measureEmbeddings evaluates stored embeddings, which any program may have written.
 func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command) error {
+	// notes has what was found out about the files. Its Network is the model that has made the embeddings, or nil if that is unknown.
 	queries, gallery, notes, err := evalset.Read(ctx, o.embeddings, o.gallery, o.split, o.threads)
 	if err != nil {
 		return cli.Usage(err)

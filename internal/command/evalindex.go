@@ -59,6 +59,7 @@ func (o *evalOptions) checkIndex() error {
 
 // measureIndex searches labelled queries in an index, as search and serve do.
 func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) error {
+	// Without --devices, eval uses one GPU. For openIndex, 0 would mean all.
 	if o.devices == 0 {
 		o.devices = 1
 	}
@@ -68,6 +69,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	}
 	defer e.Close()
 	n := e.Network
+	// Published says that the model is a pretrained one or an export, and not the checkpoint of a run.
 	if o.calibrate && n.Published {
 		return cli.Usage(fmt.Errorf("%s is no run, so it cannot store a threshold; calibrate the run and export it again, "+
 			"or leave out --calibrate and pass one of the printed thresholds to search or serve as --threshold", o.checkpoint))
@@ -79,6 +81,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	}
 	defer q.Set.Close()
 	inform(cmd, q.Set.LeftOut())
+	// similar is a note on class names that are nearly the same. It is shown unless the notes of the queries' dataset have it already.
 	similar := dataset.SimilarLabels(slices.Concat(index.Labels, q.Classes))
 	if !slices.ContainsFunc(q.Set.Notes(), func(note string) bool { return strings.HasSuffix(note, usertext.Line(similar)) }) { // A pack's notes have a prefix.
 		inform(cmd, similar)
@@ -93,6 +96,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		return cli.Usage(err)
 	}
 	o.mAP = o.mAP || search.Cameras
+	// Known counts the queries whose class the index has. The other queries are the impostors.
 	rows := scored{queries: search.Queries, gallery: search.Gallery, indexed: search.Known, rule: n.Recipe.Eval.Prediction, inIndex: true}
 	r := indexReport{Strangers: rows.queries.Len() - rows.indexed, evalReport: evalReport{
 		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries),
@@ -116,6 +120,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if len(o.recall) == 0 {
 		o.recall = n.Recipe.Eval.Recall
 	}
+	// Without such a query there are no retrieval metrics, and the report has only the errors of the threshold.
 	if rows.searches.Accuracy().Of > 0 {
 		if r.scores, err = o.measure(ctx, rows); err != nil {
 			return err
@@ -149,6 +154,7 @@ func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, n *tr
 	if err != nil || !o.calibrate {
 		return q, err
 	}
+	// LeaveOut changes the index, and returns the number of its rows that it has excluded. The queries are then opened again for that index.
 	rows := q.LeaveOut(index)
 	if rows == 0 {
 		return q, nil

@@ -36,6 +36,7 @@ func (o *evalOptions) evaluateOnce(cmd *cobra.Command) error {
 	if err != nil || !tasks.SharesCommands() {
 		return o.evaluate(cmd)
 	}
+	// Once returns nil to the task that has run the function, and that task's answer to the others. The tasks find each other below ".".
 	answer := tasks.Once(cmd.Context(), ".", os.Args[1:], func() (answer []byte) {
 		answer, err = o.evaluateForAll(cmd)
 		return answer

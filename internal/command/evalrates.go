@@ -35,6 +35,7 @@ func (o *evalOptions) predict(ctx context.Context, rows scored) (*evaluate.Searc
 
 // measureRates fills in the accuracy of the predictions, and the true and false accept rates.
 func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows scored) (err error) {
+	// Without --far, the usual rates are reported for a model that has a threshold, except in an index.
 	fars := o.far
 	if len(fars) == 0 && rows.threshold != nil && !rows.inIndex {
 		fars = []float64{0.001, 0.01, 0.1}
@@ -52,11 +53,13 @@ func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows scored) 
 		return nil
 	}
 	opt := retrieval.Options{Threads: o.threads, Progress: progress.Begin(ctx, "queries verified", rows.queries.Len())}
+	// v has the similarities of genuine matches and of impostors, for pairs and for searches.
 	v, err := retrieval.Verify(ctx, rows.queries, rows.gallery, opt)
 	if err != nil {
 		return err
 	}
 	if rows.searches != nil {
+		// The similarities of the searches are replaced by those of the prediction rule.
 		rows.searches.Verify(v)
 	}
 	if rows.threshold != nil {

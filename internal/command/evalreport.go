@@ -73,6 +73,7 @@ func (e embeddingsReport) show(view output.Renderer) error {
 // show reports what the searches of queries in an index have answered.
 func (r *indexReport) show(view output.Renderer) error {
 	var err error
+	// Accuracy is nil if the index has the class of no query. There is then no ranking to show.
 	if r.Accuracy == nil {
 		err = view.Show(r.heading()...)
 	} else {
@@ -90,6 +91,7 @@ func (r *indexReport) show(view output.Renderer) error {
 func (r *indexReport) thresholdLines() (lines output.Report) {
 	if e := r.Errors; e != nil {
 		lines.Detailf("at the threshold %.4f:", e.Threshold)
+		// Rejected counts the rejections among all queries of known classes, and Lost among those whose predicted class would be right.
 		if e.Rejected.Of > 0 {
 			lines.Detailf("  queries of known classes rejected  %v\n  correct matches rejected           %v", e.Rejected, e.Lost)
 		}
@@ -166,7 +168,8 @@ func (s scores) showRanking(view output.Renderer, heading output.Report) error {
 	return view.Show(lines...)
 }
 
-// apartFromHidden completes a clause which says that some queries are alone in their classes. It is empty if that is true as it stands.
+// apartFromHidden completes a clause which says that some queries are alone in their classes. It is empty unless some of them do have
+// a match, which is ignored because it is of their own camera or group.
 func (s scores) apartFromHidden() string {
 	if s.hidesMatches {
 		return " outside their camera or group"
@@ -176,6 +179,7 @@ func (s scores) apartFromHidden() string {
 
 // metricLines have the table of the retrieval metrics, and the mean over classes where large classes decide Recall@1.
 func (s scores) metricLines(terms output.Terms) (lines output.Report) {
+	// Telling, below, leaves out the columns of Recall@K, such as R@1000 of a small set, that are 100 % in every row.
 	table := report.ScoreTable{Columns: s.Metrics, Rows: s.rows("", terms)}
 	if s.Reranked != nil {
 		table.Rows = append(table.Rows, s.Reranked.rows("re-ranked", terms)...)

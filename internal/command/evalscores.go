@@ -48,6 +48,7 @@ type scores struct {
 
 // scored has the embeddings to be scored, and the settings for scoring them.
 type scored struct {
+	// all has the rows of both queries and gallery, or only the queries for stored embeddings. Only NMI uses it.
 	queries, gallery, all retrieval.Rows
 	known                 int                      // number of queries of classes in the training split; they come first
 	threshold             *float64                 // threshold for "unknown"; nil if there is none

@@ -63,6 +63,7 @@ command continues a copy that was interrupted.`,
 
 // fetch copies a folder from a volume or an object store, and returns the folders of the runs in it.
 func fetch(cmd *cobra.Command, pods kube.Pods, from, to string) ([]string, error) {
+	// Both sources need kubectl. Pin keeps it with the present cluster, and ShowPrompts passes its prompts on to the user.
 	if pods.Mounted(from) || kube.InSmallStore(from) {
 		cmd.SetContext(kube.Pin(kube.ShowPrompts(cmd.Context(), cmd.ErrOrStderr())))
 	}

@@ -56,6 +56,7 @@ All flags but --transport can also be set by environment variables: --image is M
   metrix job finetune --data s3://BUCKET/photos --out s3://BUCKET/sweep --seeds 3 --grid mix.level=none,embed`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
+			// metrix job runs itself with --in-pod in a temporary pod, to work on files that only the cluster can reach.
 			if o.inPod {
 				return answerInPod(cmd)
 			}
@@ -143,10 +144,12 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 		return err
 	}
 	view, out := newPrinter(cmd, false).fitToScreen(o.verbose), cmd.OutOrStdout()
+	// On a terminal, the lines of Execute become events, and the state of the Jobs goes into the live line.
 	if view.Shows(output.Summary) {
 		out, o.Live = infoWriter{view.Send}, view.jobState
 	}
 	err = o.Execute(ctx, out)
+	// Release deletes what the command no longer needs in the cluster, and Left names what remains there.
 	if err == nil {
 		err = o.conclude(cmd, view)
 		err = errors.Join(err, o.Release(ctx))

@@ -33,6 +33,7 @@ func (o *jobOptions) preview(cmd *cobra.Command) error {
 		}
 	}
 	command := "This command"
+	// Wait is set without the flag if a dry run names files of this machine.
 	if o.Wait && !cmd.Flags().Changed("wait") {
 		command = "With --wait, which the files of this machine need, this command"
 	}

@@ -48,10 +48,12 @@ func (o *jobOptions) conclude(cmd *cobra.Command, view *printer) error {
 	if len(failed) > 0 {
 		failure = fmt.Errorf("failed: %s", strings.Join(failed, ", "))
 	}
+	// There is nothing to print if all runs have failed. Only a sweep prints its results despite some failures.
 	if len(failed) == len(o.Runs) || failure != nil && !o.Order.Sweeps() {
 		return failure
 	}
 	err := o.summarize(cmd, view)
+	// Fetches says that the output folder is on this machine, where it must be readable. An output elsewhere may be out of reach.
 	switch {
 	case o.Fetches() && err != nil:
 		return errors.Join(failure, err)
@@ -66,6 +68,7 @@ func (o *jobOptions) conclude(cmd *cobra.Command, view *printer) error {
 func (o *jobOptions) advise(view *printer) {
 	if o.Fetches() {
 		for _, r := range o.Runs {
+			// The runs of a sweep, which have a Row, and twins are not named.
 			if r.Row == nil && !r.Twin {
 				view.Send(event.Field("report", rundir.ReportFile(r.Out)))
 			}
@@ -95,6 +98,7 @@ func (o *jobOptions) summarize(cmd *cobra.Command, view *printer) error {
 	if o.Fetches() {
 		return view.results(ctx, out, o.Runs)
 	}
+	// An object store is tried from here first. A folder on a volume (Mounted) can be read only by a pod.
 	if stop, err := reachSmallStore(cmd, o.Namespace, out); err == nil {
 		read := !o.Mounted(out) && view.results(ctx, out, o.Runs) == nil
 		stop()

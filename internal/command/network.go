@@ -48,9 +48,12 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 		if n.Published && o.fit == "" && index.Fit != "" { // This also applies to another pretrained model that replaces the index.
 			_ = n.SetFit(index.Fit) // SetFit fails only for the model of a run.
 		}
+		// If this model has made the index with another decoder, filter or fit, it adopts that preprocessing. Both arguments are hashes.
 		n.PrepareAs(index.Network, index.Preprocessing)
 	}
 	o.choosePrecision(n, index)
+	// A model that was trained on cached features shares that cache with the workers of runs, so it must use the instruction set (ISA)
+	// that a new run would choose on this machine.
 	if !n.Recipe.KeepsFeatures() {
 		return n, nil
 	}
@@ -81,7 +84,7 @@ func precisions() []string { return []string{"f32", "tf32", "bf16"} }
 type encoding struct {
 	engine    string
 	precision string // empty for the default
-	fit       string // fit of a pretrained model; empty for the model's own
+	fit       string // whether a pretrained model crops or squeezes images to its input size; empty for the model's own way
 	threads   int
 	devices   devices.Count // 0 for the default of the command
 	threshold *float64      // replaces the model's threshold; nil without --threshold

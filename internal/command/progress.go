@@ -57,15 +57,19 @@ func (c *counter) Count(done, total int) {
 	c.show(progress.Status{What: c.what, Done: done, Total: total, Elapsed: time.Since(c.began)})
 }
 
+// show displays the status of a phase, which is one counted piece of work (see package progress).
 func (c *counter) show(s progress.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// A new phase gets its first line when it has lasted firstLine.
 	if !c.counting || s.What != c.what {
 		c.what = s.What
 		c.due = time.Now().Add(firstLine - s.Elapsed)
 	}
 	c.counting = !s.Finished()
 	s.Stage = c.stage
+	// A finished phase leaves only the stage in the live line, or nothing. An unfinished one is drawn on a terminal, and is otherwise
+	// written as a line if one is due.
 	switch {
 	case s.Finished() && c.stage != "":
 		c.view.live(progress.Status{Stage: c.stage})

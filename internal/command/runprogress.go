@@ -87,6 +87,7 @@ func (b *bar) noteProblems(s *api.RunStatus) {
 
 // draw sets the live line.
 func (b *bar) draw(s *api.RunStatus) {
+	// stage.Of derives the run's stage and the progress within it. A run that is in no stage is shown as writing its results.
 	now := stage.Of(s)
 	now.Stage = cmp.Or(now.Stage, progress.Writing)
 	var figures []string
@@ -112,6 +113,7 @@ func (b *bar) log(s *api.RunStatus, total int64) {
 		return
 	}
 	figures := stepFigures(s)
+	// A head search, whose total is 1, has no steps to report.
 	if len(figures) == 0 || total == 1 || int64(s.Step) == b.shown || !b.isDue(progress.Steps) {
 		return
 	}

@@ -90,6 +90,7 @@ func answerLines(p *serve.Prediction) output.Report {
 	answer := output.Line{Label: "answer", Style: console.Good, Prefix: "  ", Text: usertext.Line(p.String()), Short: p.Nearest}
 	reason := output.Line{Audience: output.Summary}
 	switch {
+	// Class is nil if the similarity is below the threshold. Nearest is the predicted class even then.
 	case p.Class == nil:
 		answer.Style = console.Warning
 		answer.Short = "unknown"

@@ -29,6 +29,7 @@ func statusReport(s api.Status) (lines output.Report) {
 		lines.Add(output.Line{}.DetailIf(i == 0))
 		lines.Add(runLines(&r)...)
 		lines.Add(memberTable(&r)...)
+		// The warnings are made twice, in the same order: a terminal shows them with the workers' short names.
 		abridged := runWarnings(withShortNames(r))
 		for k, line := range runWarnings(&r) {
 			lines.Add(line.Abridged(abridged[k].Short).In(output.Facts).EachTime()) // Each run has its own warnings.
@@ -74,6 +75,7 @@ func memberTable(r *api.RunStatus) (lines output.Report) {
 	}
 	lines.Add(output.Aligned("  rank", "worker\thost\tshards\tstep\timages/s\twaiting\tlast heartbeat"))
 	for _, m := range r.Members {
+		// A spare is a worker that has no rank, and so computes no shard of the batch.
 		rank := "spare"
 		if m.Rank != api.NoRank {
 			rank = fmt.Sprint(m.Rank)
@@ -89,6 +91,7 @@ func runWarnings(r *api.RunStatus) (lines output.Report) {
 	if slow := slowest(r.Members); slow != "" {
 		lines.Add(output.Warning("  ", "the others wait for "+slow+"; with a lower --weight it would get fewer shards"))
 	}
+	// hop names a link between two workers at which the exchange of gradients waits unusually long.
 	if text := hop(r.Members); text != "" {
 		lines.Add(output.Warning("  ", text))
 	}

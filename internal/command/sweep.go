@@ -83,7 +83,8 @@ Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. I
 // row before anything is trained. It then prints an estimate, or trains the unfinished runs and prints the table.
 func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	o.Tasks, err = rendezvous.Detect(os.Getenv, 0)
-	if err != nil || o.Tasks.Terminal && rendezvous.InShell() { // Launcher variables that describe no job are ignored.
+	// A command that was typed into the shell of srun --pty works alone, and so does one whose launcher variables describe no job.
+	if err != nil || o.Tasks.Terminal && rendezvous.InShell() {
 		o.Tasks = rendezvous.Job{}
 	}
 	if o.dryRun && o.Tasks.Rank > 0 {
@@ -95,11 +96,14 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if !cmd.Flags().Changed("out") {
 		o.Out, skipped = rundir.DefaultOfSweep()
 	}
+	// If --out is in an object store, OpenMirror replaces o.Out by a local folder. Discard removes that folder without uploading it,
+	// since its copies may be older than the files in the store.
 	stored, err := rundir.OpenMirror(cmd.Context(), &o.Out)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	defer func() { err = errors.Join(err, stored.Discard(cmd.Context())) }()
+	// A built-in sweep has one seed by default.
 	if sweep.HasTable(paths, o.Data) && !cmd.Flags().Changed("seeds") {
 		o.Seeds = 1
 	}
@@ -142,6 +146,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if other != nil {
 		view.events().Noticef("%s", other.Note())
 	}
+	// Confounds warns of rows that differ in more than the user has varied. Shown keeps the runs from repeating these notes.
 	o.Shown = append(report.Confounds(rows), o.Advice(watching(cmd), rows, jobs)...)
 	if o.dryRun {
 		estimate := o.Estimate(watching(cmd), rows, jobs)
@@ -151,6 +156,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 		} else {
 			err = view.Show(estimate.Report()...)
 		}
+		// A job's Fault says why its run could not start on this machine. It fails the dry run, after the estimate has been printed.
 		for _, j := range jobs {
 			err = cmp.Or(err, cli.Usage(j.Fault))
 		}
@@ -178,6 +184,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	defer openPage(o.Board, view)()
 	var screen sync.Mutex
 	o.Events = view.beside(&screen, "").Send
+	// left is the number of unfinished runs.
 	left := o.Left(rows)
 	switch all := len(rows) * o.Seeds; {
 	case left == 0:
@@ -189,6 +196,8 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 		o.TryNATS = o.tryNATS
 	}
 	var trained sync.Map // set of run names; not a counter, since a run is repeated after an outage
+	// Train calls the function for each run that this process trains, possibly for several at once. share has the run's part of the
+	// machine, and its Beside says that other runs train at the same time.
 	table, err := o.Train(ctx, stop, rows, stored, o.Settings, func(j *job.Job, name string, share launch.Settings) error {
 		trained.Store(name, true)
 		runner, view := o.Runner, view
@@ -208,7 +217,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 		own++
 	}
 	switch {
-	case o.Tasks.Rank > 0 && own < left: // task 0 prints the table of a shared sweep
+	case o.Tasks.Rank > 0 && own < left: // Task 0 prints the table of a shared sweep; another task does so only if it has trained all runs.
 		view.events().Infof("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, own, page)
 	case o.json:
 		err = errors.Join(view.Show(output.Conclusion(table.Result).For(output.Detail)), printJSON(cmd.OutOrStdout(), table))

@@ -125,7 +125,8 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, stdout io
 	}
 	defer func() { err = errors.Join(err, j.Close(ctx)) }()
 
-	// A Kubernetes Job that completes would pass the stored model off as one of the changed images.
+	// Changes is not empty if the folder has a finished run and the dataset has changed since. A pod refuses that, since a Kubernetes Job
+	// that completes would pass the stored model off as one of the changed images.
 	if o.inPod && !j.Earlier.Changes.None() {
 		return cli.Usage(j.Earlier.Changes.Refusal(j.Data, j.Stored.Address(j.Out), job.AnotherName))
 	}
@@ -176,15 +177,17 @@ func (o *trainOptions) prepare(ctx context.Context, view *printer) (*job.Job, er
 
 // assignGPUs chooses the GPUs of the workers that start here, and returns what the job has of this machine.
 func (o *trainOptions) assignGPUs(j *job.Job) job.Machine {
+	// Cluster is set if this process leads the tasks of a launcher.
 	isTask := o.Cluster != nil
 	if !isTask { // A task has taken its GPUs before it met the others.
 		o.takeGPUs(j.Recipe.Workers)
 	}
-	// One worker for all GPUs of a task would not do for this run, so the choice of joinGPUs is undone.
+	// joinGPUs may have given all GPUs of a task to one worker. If that would not do for this run, each GPU gets its own worker after all.
 	if j.WorkerPerGPU {
 		o.SplitsGPUs = true
 		o.devices = 1
 	}
+	// FirstGPUs is set if the task shares its node with others, whose GPUs must not be reported as idle.
 	return job.Machine{Devices: o.devices, Cores: o.Cores, Tasks: isTask, Shared: o.FirstGPUs != nil}
 }
 
@@ -270,5 +273,6 @@ func (o *trainOptions) feedDashboard(j *job.Job, view *printer) {
 		}
 	}
 	o.Board.ContinueWith(o.continuation())
+	// Once the output folder holds the run, the command that continues it is one that resumes that folder.
 	o.Recorded = func(out string) { o.Board.ContinueWith(o.continuation(o.resuming(out)...)) }
 }

@@ -52,6 +52,7 @@ func testedLines(r *scoring.Result) (lines output.Report) {
 	for _, text := range t.Sentences() {
 		lines.Detailf("%s", text)
 	}
+	// A model that has got no threshold (NoThreshold says why) is shown with the error rates of some thresholds to choose from.
 	if caption, rows := report.TradeOff(r); rows != nil && t.NoThreshold != "" {
 		lines.Detailf("\n%s\n", caption)
 		lines.DetailTable(rows)
@@ -101,6 +102,8 @@ func searchDetails(own job.Run, plan job.Outline, table report.ScoreTable) (line
 func trainingDetails(own job.Run, table, test report.ScoreTable) (lines output.Report) {
 	lines.Detailf("")
 	lines.DetailTable(table.Telling())
+	// best is the evaluation whose model the run delivers, and final the last one. selects says that the evaluations choose best;
+	// otherwise it is simply the last. Margin is the lead over the initial model that an evaluation needs in order to be chosen.
 	source, best, final := sourceOf(own), own.Result.Best, own.Result.Final
 	selects := own.Result.Selects(own.Recipe)
 	switch {
@@ -119,6 +122,7 @@ func trainingDetails(own job.Run, table, test report.ScoreTable) (lines output.R
 	// whitensLast says that the run's last step does not train, but tries within-class whitening in place of the trained head.
 	_, whitensLast := own.Recipe.Whitening()
 	stoppedEarly := int64(own.Result.Steps) < own.Steps
+	// This names the delivered model. Nothing is said if it is the initial model, or if the evaluations have chosen the last trained one.
 	switch {
 	case best == nil || final == nil || best.Step == 0:
 	case !selects:

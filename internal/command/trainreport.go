@@ -28,6 +28,8 @@ import (
 func introduction(j *job.Job) output.Report {
 	r, plan := j.Recipe, j.Split
 	data := fmt.Sprintf("%d images of %d classes", len(plan.Pool.Images), len(plan.Pool.Classes))
+	// Pool has the labelled images. Guessed counts the unlabelled images of a catalogue, whose labels the run guesses. An unscored run
+	// has such a catalogue and no test images, and the protocol "all" holds no images out.
 	switch {
 	case plan.Unscored():
 		data += fmt.Sprintf(", and %d unlabelled ones", plan.Guessed)
@@ -106,6 +108,8 @@ func (p *printer) nextSteps(ctx context.Context, j *job.Job, own job.Run, page s
 	out, images := j.Stored.Address(own.Out), relative(j.Data)
 	lines.Detailf("")
 	lines.Add(p.next("embed", out, images, "--out", job.RunName(images)+".npy").In(output.Files))
+	// Fine-tuning all layers is suggested only after a run on cached features, and not for a dataset in a bucket or for a catalogue,
+	// whose run guesses the labels of unlabelled images.
 	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) || j.Outline().Catalogue {
 		return lines
 	}

@@ -46,6 +46,7 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 	}
 	p.live(progress.Status{Stage: progress.Writing, What: "the report"})
 	defer p.clear()
+	// folders ends with the first run that has no result, since the runs after it have not begun.
 	var folders []string
 	for _, t := range trials {
 		folders = append(folders, t.Out)
@@ -77,6 +78,7 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 		return fmt.Errorf("the run is finished, but its results cannot be read: %w", err)
 	}
 	own.Result = amended(own.Result, runs)
+	// The run had finished before this command, and has not been lengthened since.
 	if earlier := j.Earlier.Result; earlier != nil && earlier.Steps == own.Result.Steps {
 		text := j.Earlier.NothingTrained(j.Stored.Address(own.Out))
 		p.Send(event.Event{Topic: "resume", Prefix: "\n", Text: text})
@@ -96,6 +98,7 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 
 // showResult shows the report of a finished run, as far as the style leaves it to this printer.
 func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs []report.Ran, s *summary.Run, page string, style conclusionStyle) error {
+	// On a terminal, a run of a sweep gets one line. In a pipe, the JSON object replaces all details except the notes on the test.
 	switch {
 	case style.inSweep && !p.Shows(output.Detail):
 		return p.Show(output.Line{Label: "done", Text: j.Stored.Address(own.Out) + ": " + recallClause(s)})

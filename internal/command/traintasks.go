@@ -47,6 +47,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		tasks.Elastic = false
 	}
 	o.joinGPUs(cmd.Context(), tasks)
+	// joinGPUs, above, has given all GPUs of the task to one worker, if several tasks train one run with xla.
 	o.takeShare(tasks, aside)
 	// A command that may be started again resumes the run in its folder (Repeated): with --resume=auto, or if its launcher requeues it.
 	// An explicit --resume=false forbids that (mustBeNew). In both cases the coordinator keeps its state in memory (Volatile), since a
@@ -64,6 +65,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	if o.devices != 0 {
 		o.Devices = o.devices.String()
 	}
+	// Idle counts the nodes of the allocation that have no task. Of several tasks, only the first prints the plan of a dry run.
 	switch {
 	case tasks.Idle > 0:
 		aside.Send(event.Advice(fmt.Sprintf("the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1)))
@@ -103,6 +105,7 @@ func (o *trainOptions) takeShare(tasks rendezvous.Job, aside *printer) {
 	if tasks.GPUs == 0 { // A task with GPUs of its own cannot take the node's other GPUs.
 		o.NodeGPUs = tasks.NodeGPUs
 	}
+	// Beside is set if --tasks has made this task leave its launcher's job. It then trains a run of its own, but still shares the node.
 	o.Separate = tasks.Beside != ""
 	o.Planned.TaskCores = tasks.CPUs
 	o.takeGPUs(max(1, o.Workers))
@@ -119,6 +122,8 @@ func (o *trainOptions) takeGPUs(workers int) {
 	}
 	visible := devices.Visible()
 	o.GPUsPerWorker = o.devices.GPUs()
+	// Keeping widens the share of a task that trains a run of its own, if the visible GPUs may all be its own. Found is the number of GPUs
+	// that this task adds to the job's count, and FirstGPUs has the first GPU of each of its workers.
 	share := o.share.Keeping(os.Getenv, visible, workers*o.GPUsPerWorker)
 	o.GPUs = share.Found(visible)
 	o.FirstGPUs = share.FirstGPUs(visible, max(1, o.Workers), o.GPUsPerWorker)
@@ -126,6 +131,8 @@ func (o *trainOptions) takeGPUs(workers int) {
 
 // continueRequeued gives a Slurm job without --out the folder that it had before it was requeued.
 func (o *trainOptions) continueRequeued() error {
+	// The note is a file below runs/ in which the Slurm job records its output folder, by Keep. It is nil outside Slurm.
+	// Named is called when the run has taken a new folder.
 	note := rendezvous.NoteOf(os.Getenv, "runs", os.Args[1:])
 	if note == nil {
 		return nil
@@ -186,6 +193,7 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 	// The job's run begins only after all tasks have arrived.
 	var ownRun atomic.Bool
 	ownRun.Store(!rundir.Holds(o.Out))
+	// Lead runs in the task that is the leader at the time. Another task takes over if that one is lost.
 	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
 		own := *o
 		own.Cluster = c
@@ -197,6 +205,7 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 		}
 		return own.train(ctx, stop, cmd.OutOrStdout(), view)
 	}
+	// Prepare checks that this task's command gives the leader's recipe r, and returns the location of the task's images.
 	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) {
 		ownRun.Store(true) // A task that joins later has found the job's run in the folder.
 		return job.Agree(ctx, o.Request, r)

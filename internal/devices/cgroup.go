@@ -54,6 +54,7 @@ func hierarchies(root fs.FS) []hierarchy {
 		}
 		h.top = place[3]
 		h.mount = strings.TrimPrefix(place[4], "/")
+		// A hierarchy that is mounted at a known place replaces the entry for that place, whose top was only assumed.
 		at := slices.IndexFunc(all, func(other hierarchy) bool { return other.mount == h.mount && other.controller == h.controller })
 		if at < 0 {
 			all = append(all, h)
@@ -68,6 +69,7 @@ func hierarchies(root fs.FS) []hierarchy {
 func (h hierarchy) ownGroup(root fs.FS) string {
 	text, _ := fs.ReadFile(root, "proc/self/cgroup")
 	for line := range strings.Lines(string(text)) {
+		// A line is ID:controllers:path. In version 2 the controllers are empty, and so match the empty h.controller.
 		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 3)
 		if len(fields) < 3 || !slices.Contains(strings.Split(fields[1], ","), h.controller) {
 			continue

@@ -89,6 +89,7 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand 
 	if err != nil {
 		return nil, Placement{}, err
 	}
+	// device may be RankDevice, which leaves the choice to the process's local rank.
 	numbers, err := devicesFrom(device, int(count), visible)
 	if err != nil {
 		return nil, Placement{}, err
@@ -112,6 +113,7 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand 
 }
 
 // pluginFor returns the XLA plugin and the engine settings for count devices. It refuses other engines, and more GPUs than are visible.
+// A name that is not empty overrides engine.name.
 func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.Engine, error) {
 	e, err := Of(r, name)
 	if err != nil {
@@ -134,7 +136,8 @@ func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.
 	return p, e, nil
 }
 
-// OpenCount is like OpenAll, but opens count devices. A count of one takes the first free GPU, or the CPU.
+// OpenCount opens an engine for inference on each of count devices, where OpenAll takes all. A count of one takes the first free GPU,
+// or the CPU.
 func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Placement, error) {
 	if count == allDevices {
 		count = Count(Visible())
@@ -159,7 +162,9 @@ func ListGPUs(numbers []int) string {
 	return envGPUList + "=" + string(list)
 }
 
-// devicesFrom returns the numbers of a worker's devices. Without --device, each process of a host takes the next count devices.
+// devicesFrom returns the numbers of a worker's count devices. A supervisor's list in envGPUList wins, if it has that length.
+// Otherwise they are consecutive from device on, and wrap around after the last visible one. If device is RankDevice, the
+// processes of a host take count devices each, in the order of their local ranks.
 func devicesFrom(device, count, visible int) (numbers []int, err error) {
 	var listed []int
 	if json.Unmarshal([]byte(os.Getenv(envGPUList)), &listed) == nil && len(listed) == count {

@@ -66,7 +66,7 @@ func TryXLA(precision string, device int) error {
 }
 
 // Examine tries every engine and returns the report. The error says why the requested engine cannot be used.
-// try must run TryXLA, in this process or in another.
+// try must run TryXLA, in this process or in another. The engine xla counts as usable only if it opens and try succeeds too.
 func Examine(e recipe.Engine, device int, try func(precision string, device int) error) (*Report, error) {
 	if p, err := xla.Look(); err == nil {
 		p.Preload() // as training does, so that the report lists the libraries that training gets
@@ -99,6 +99,7 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 		}
 		r.Engines = append(r.Engines, s)
 	}
+	// Now the requested engine is opened, which also resolves auto.
 	eng, _, err := Find(e, device)
 	if err != nil {
 		return r, err

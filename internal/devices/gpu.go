@@ -30,7 +30,8 @@ func OnGPU(r *recipe.Recipe) bool {
 	return p.Accelerates() && (e.Name == "xla" || Visible() > 0)
 }
 
-// Cards lists the kinds of NVIDIA GPUs that are visible here, by increasing memory limit.
+// Cards lists the kinds of NVIDIA GPUs that are visible here, by increasing memory limit. The limit is the part of a GPU's memory
+// that XLA may take.
 func Cards() (cards []gpumemory.Card, err error) {
 	share, err := gpumemory.Fraction()
 	for _, d := range probe.Devices() {
@@ -52,6 +53,7 @@ func budgeted(p *xla.Plugin, demand *gpumemory.Demand, gpus ...int) (*xla.Plugin
 	var memory []gpumemory.Occupancy
 	for _, gpu := range gpus {
 		m := gpudriver.Memory(gpu)
+		// On a GPU that uses the host's memory, the page cache is reported as taken although it can be freed. So all memory counts as free.
 		if sharesHost {
 			m.Free = m.Total
 		}

@@ -51,6 +51,7 @@ func FixISA(e *recipe.Engine) {
 	if e.ISA != "auto" || runtime.GOARCH != "amd64" {
 		return
 	}
+	// The user's limit for oneDNN also limits the run. The levels above avx512_core add only instructions for bf16.
 	limit := strings.ToLower(os.Getenv(isaOneDNN))
 	for _, l := range isaLevels() {
 		if l.here {
@@ -84,6 +85,7 @@ func UseISA(level string) error {
 // UseISAInProgram is UseISA for a run inside another program, which may have started the libraries already. If oneDNN then computes at
 // another level, UseISAInProgram refuses the run, and leaves the environment as it was.
 func UseISAInProgram(r *recipe.Recipe, level string) error {
+	// own is the level that a new run would get here. Nothing needs limiting for that level, or can be for one that this machine lacks.
 	own := recipe.Engine{ISA: "auto", Precision: r.Engine.Precision}
 	FixISA(&own)
 	if level == own.ISA || !slices.ContainsFunc(isaLevels(), func(l isaLevel) bool { return l.name == level && l.here }) {
@@ -93,6 +95,7 @@ func UseISAInProgram(r *recipe.Recipe, level string) error {
 	if err := UseISA(level); err != nil || !mayTakeOneDNN(r, "") {
 		return err
 	}
+	// onednn.ISA starts the library if it has not started, and then finds the variables that UseISA has set.
 	started := onednn.ISA()
 	sameInF32 := own.Precision != "bf16" && strings.HasPrefix(started, "avx512") && strings.HasPrefix(level, "avx512")
 	if started == "" || started == level || sameInF32 {

@@ -112,7 +112,9 @@ func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) NonUse
 	idle := func(format string, args ...any) NonUse {
 		return NonUse{Reason: fmt.Sprintf(format, args...), GPUs: len(m.Devices)}
 	}
+	// The first case that applies is the explanation. If none gives one, the errors of the skipped GPU engines are searched below.
 	switch {
+	// The driver lists no GPU, although its state or an installed plugin for NVIDIA suggests that there is one.
 	case len(m.Devices) == 0 && asked == "auto" && (present || forNVIDIA):
 		return NonUse{Reason: m.Driver.Problem}
 	// There is no GPU, so there is nothing to explain.

@@ -96,7 +96,8 @@ func UsePrecision(e *recipe.Engine, precision string) {
 	e.Precision = precision
 }
 
-// slowInference is slowBF16 for inference at an instruction set.
+// slowInference says why inference with onednn is slower in e's precision than in f32 at the instruction set isa, or returns "".
+// It ignores the version of oneDNN. On AMX it advises the flag --precision, which also sets the layout (UsePrecision).
 func slowInference(e recipe.Engine, isa string) string {
 	e.ISA = isa
 	why := slowBF16(e, false)
@@ -124,6 +125,7 @@ func OpenToEmbed(r *recipe.Recipe, name string, log *slog.Logger) (engine.Engine
 	single := *r
 	UsePrecision(&single.Engine, "f32")
 	fallback, fallbackAt, failed := Open(&single, name, RankDevice, log)
+	// If f32 fails too, the outcome of the first attempt stands, whether that is an engine or an error.
 	if failed != nil {
 		return eng, at, err
 	}

@@ -73,6 +73,7 @@ func otherGPUs(root fs.FS, lookup func(string) (string, bool)) (most int) {
 	for vendor, n := range byVendor {
 		for _, name := range visibleDevices(vendor) {
 			if list, set := lookup(name); set {
+				// The variable is a list of GPUs, separated by commas. An empty list, or -1, hides them all.
 				n = min(n, len(strings.FieldsFunc(strings.TrimPrefix(list, "-1"), func(r rune) bool { return r == ',' })))
 			}
 		}

@@ -31,7 +31,8 @@ func IsName(name string) bool { return name == engine.Auto || slices.Contains(Na
 // MayTakeXLA reports whether a name selects the engine xla on a machine with its plugin for GPUs.
 func MayTakeXLA(name string) bool { return name == "xla" || name == engine.Auto }
 
-// UndoGPUChoice returns asked if stored is the engine that workers on GPUs get in place of a recipe's, and otherwise stored.
+// UndoGPUChoice lets a caller compare the engine name in a stored run with the one that a recipe asks for. A run for GPUs is stored
+// with xla unless its recipe names a GPU engine (engine.ForGPUs). So the result is asked if stored is xla, and otherwise stored.
 func UndoGPUChoice(stored, asked string) string {
 	if stored == engine.ForGPUs(engine.Auto) {
 		return asked
@@ -145,6 +146,7 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	}
 	square := network.Input.H == network.Input.W
 	switch {
+	// The first three cases refuse the networks that the engine cuda cannot compute.
 	case e.Name == "cuda" && !square:
 		return e, usererror.Mark(errors.New("engine cuda takes square images only, and data.width is set; use engine xla or auto"))
 	case e.Name == "cuda" && widest.Model.InnerBlocks == "yes":
@@ -160,6 +162,7 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 		return e, nil
 	case !network.External:
 		return e, nil
+	// From here on the network has user-defined layers, so auto becomes gorgonia and other engines are refused.
 	case e.Name != "auto" && e.Name != "gorgonia":
 		return e, usererror.Mark(fmt.Errorf("engine %s cannot compute the architecture %s, which is a Gorgonia graph; use engine auto or gorgonia", e.Name, r.Model.Arch))
 	}
@@ -190,6 +193,7 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 	if len(at.GPUs) == 0 {
 		at.Unused = whyUnused(r, cmp.Or(name, r.Engine.Name), e.Name, faster).String()
 	}
+	// The lack of a GPU engine is normal. A warning is due only if onednn was skipped, or an installed xla was skipped for cuda.
 	for _, s := range faster {
 		if s.Name == "onednn" || s.Name == "xla" && eng.Name() == "cuda" && Accelerated() {
 			log.Warn("using the slower engine "+eng.Name(), "instead of", s.Name, "reason", s.Reason)
@@ -208,6 +212,7 @@ func Check(r *recipe.Recipe) error {
 	if err := CheckBF16(r, ""); err != nil {
 		return usererror.Mark(err)
 	}
+	// The workers may take a GPU engine, which is not opened here.
 	if cuda.Built && e.Name != "onednn" || Accelerated() && MayTakeXLA(e.Name) {
 		return nil
 	}
@@ -248,11 +253,12 @@ func CloseAll(all []engine.Engine) error {
 	return errors.Join(errs...)
 }
 
-// OpenAll opens an engine for each replica, which is one for each GPU. On the CPU two replicas take turns: while one
-// computes, the other's images are decoded.
+// OpenAll opens an engine for each replica of inference, which is one for each GPU. On the CPU two replicas take turns, if threads is
+// at least 2: while one computes, the other's images are decoded.
 func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Placement, error) {
 	if e, err := Of(r, name); err == nil && MayTakeXLA(e.Name) && Accelerated() && Visible() > 1 {
 		all, at, err := openEachGPU(e, Visible())
+		// After a failure, auto goes on to open a single engine below, unless a GPU corrupts its results.
 		if err == nil || e.Name == "xla" || errors.Is(err, gpudriver.ErrCorrupts) {
 			return all, at, err
 		}

@@ -19,6 +19,7 @@ const (
 )
 
 // isFirst reports whether a run was started by one of the first three releases, which knew no groups and stored no split.
+// WasLegacy is true for a recipe with the protocol of the first two, whatever its version.
 func isFirst(r *recipe.Recipe) bool { return r.Version < withGroups || r.WasLegacy() }
 
 // MissingSplit returns an empty stand-in for the split.json that a resumed run lacks. It returns nil if the run's release
@@ -48,7 +49,8 @@ func DrawingOf(f *splitfile.File, set *dataset.Set, r *recipe.Recipe) (*dataset.
 		Own:       !isRefit && agrees(f, r, "seed"),
 		Ungrouped: isFirst(r),
 		Evenly:    isFirst(r) || r.Version < withExactShares,
-		Refits:    r.Version < withGroups && r.Searches(),
+		// Before withGroups, a head search, in which validation chooses how the head is made, was followed by a refit.
+		Refits: r.Version < withGroups && r.Searches(),
 	}
 	// Those releases rounded the validation share to one of a whole number of folds.
 	if share := r.Data.Validation; share > 0 && how.Evenly {
@@ -62,6 +64,7 @@ func DrawingOf(f *splitfile.File, set *dataset.Set, r *recipe.Recipe) (*dataset.
 }
 
 // agrees reports whether a recipe has the value of a key with which the split in f was drawn. It is true if f states no value.
+// f.DrawnBy lists the settings of that drawing as key=value, separated by spaces.
 func agrees(f *splitfile.File, r *recipe.Recipe, key string) bool {
 	return !strings.Contains(f.DrawnBy, key+"=") || drawnWith(f, r.Settings(key)[0])
 }
@@ -88,7 +91,8 @@ func wasHalved(f *splitfile.File, today *dataset.Set) bool {
 	return true
 }
 
-// testsSecondPart reports whether the images with the role test are exactly the dataset's test split, which f lists last.
+// testsSecondPart reports whether the images with the role test are exactly the dataset's test split. f lists that split last,
+// after the f.FirstHalf images of the training split.
 func testsSecondPart(f *splitfile.File) bool {
 	for i, im := range f.Images {
 		if (im.Role == splitfile.Test) != (i >= f.FirstHalf) {

@@ -20,7 +20,7 @@ func PlansOfShards(plain string) []string {
 
 // HasFolderLabels reports whether the labels of an index are the folders directly below its root, or below its split folders.
 // It is for an index that does not record its reading. The first two releases labelled images that way, even where today's
-// reader detects another layout.
+// reader detects another layout. The three slices have one element for each image. At least one image must have a label.
 func HasFolderLabels(paths, labels, splits []string) bool {
 	for i, file := range paths {
 		below, inSplit := strings.CutPrefix(file, splits[i]+"/")
@@ -45,6 +45,7 @@ func KeepLabels(set *dataset.Set, stored []string) {
 	if len(classes) == 0 {
 		return
 	}
+	// Rest has the images of neither split, or is nil. Only an image without a label, whose class is named "", gets the old one.
 	for _, part := range []*dataset.Split{set.Test, set.Rest} {
 		for i := 0; part != nil && i < len(part.Images); i++ {
 			file, _ := filepath.Rel(set.Root, part.File(i)) // A file outside the root has no such class.

@@ -33,7 +33,8 @@ type search struct {
 // read is the reading that shows the fewest changes, if any.
 func Find(ctx context.Context, open Open, data string, f *splitfile.File, r *recipe.Recipe) (read, own *dataset.Set) {
 	s := search{open, data, f, r}
-	// misfits are the sets that differ from the run's by more than added images.
+	// Each reading is tried in turn. f.Identifies reports whether a set has the stored digest. f.Own returns the run's images in
+	// a set, with the stored labels and groups, or nil. misfits are the sets that differ from the run's by more than added images.
 	var misfits []*dataset.Set
 	for _, reading := range s.readings() {
 		set, err := s.read(ctx, reading, false)
@@ -124,9 +125,12 @@ func (s search) read(ctx context.Context, reading dataset.Reading, everything bo
 func (s search) readings() []dataset.Reading {
 	plain := s.recipe.Data.Reading()
 	all := []dataset.Reading{plain, s.verbatim()}
-	if s.recipe.Semi.Unlabelled > 0 { // The digest lacks the rows without a label.
+	// Semi.Unlabelled is the number of unlabelled images in a batch. The digest of such a run lacks the rows without a label, so
+	// only verbatim readings are tried.
+	if s.recipe.Semi.Unlabelled > 0 {
 		all = all[1:]
 	}
+	// If the recipe left the layout to detection, the run's release may have detected another one than today's reader does.
 	if plain.Layout == dataset.LayoutAuto && plain.Pattern+plain.Label == "" {
 		for _, layout := range []string{dataset.LayoutFolder, dataset.LayoutNested, dataset.LayoutNames} {
 			all = append(all, dataset.Reading{Layout: layout, Verbatim: true})
@@ -189,6 +193,7 @@ func (s search) asFirst(set *dataset.Set, reading dataset.Reading) *dataset.Set 
 			return nil
 		}
 	}
+	// Before withCatalogues, the folder "unlabelled" was a class. If split.json lists the images, relist can restore it instead.
 	if r.Version < withCatalogues && len(s.file.Images) == 0 {
 		set = withUnlabelledClass(set)
 	}
@@ -236,6 +241,7 @@ func changeImages(set *dataset.Set, change func(dataset.Image) dataset.Image) *d
 // withUnlabelledClass returns a set in which the folder "unlabelled" is an ordinary class, if the dataset consists of class
 // folders without splits. It returns any other set unchanged.
 func withUnlabelledClass(set *dataset.Set) *dataset.Set {
+	// with has the unlabelled images appended to its training split. It is set itself if there are none.
 	with := set.WithUnlabelled()
 	nested := set.Layout == dataset.LayoutNested
 	if with == set || !set.Halved || set.Layout != dataset.LayoutFolder && !nested {

@@ -27,7 +27,7 @@ import (
 type row struct {
 	dataset.Image
 	label string
-	part  string // part is the result of dataset.Set.Part for the image.
+	part  string // part is train, val, test, query or gallery, or "" if the dataset has no such division.
 	place int    // place is the index among all images, by which a pack finds the image.
 }
 
@@ -57,8 +57,8 @@ type imageLookup struct {
 	byFile map[string][]row // A file has several rows if it has several boxes.
 }
 
-// newImageLookup collects all images of a dataset. training is the same dataset opened for training, or nil. Its rows have more
-// details, so they replace the others.
+// newImageLookup collects the images of everything, which is a dataset opened with all its images; its Rest has those of neither
+// split. training is the same dataset opened for training, or nil. Its rows have more details, so they replace the others.
 func newImageLookup(everything, training *dataset.Set) imageLookup {
 	s := imageLookup{all: everything.Pool(), byFile: map[string][]row{}}
 	if everything.Rest != nil {
@@ -129,6 +129,7 @@ func (s imageLookup) locate(ctx context.Context, listed []splitfile.Image, lefto
 				}
 				h.rows = append(h.rows, r)
 			}
+			// A root that lacks an image is passed over. Of the others, the first with the right contents wins, or else the first of all.
 			switch {
 			case len(h.rows) < len(listed):
 			case s.hasContents(ctx, h, listed):
@@ -150,6 +151,7 @@ func (s imageLookup) hasContents(ctx context.Context, h half, listed []splitfile
 	if err != nil {
 		return false
 	}
+	// The empty function is a progress callback. A listed hash of 0 is unknown.
 	sums, err := files.Sums(ctx, func() {})
 	for i, sum := range sums {
 		if listed[i].Sum != 0 && listed[i].Sum != sum {
@@ -176,7 +178,8 @@ func (s imageLookup) take(root, listed string, box image.Rectangle, leftovers bo
 	file := disk.Text(root) + "/" + listed
 	rows := s.byFile[file]
 	at := slices.IndexFunc(rows, func(r row) bool { return r.Box == box })
-	if at < 0 && len(rows) > 0 && box.Empty() { // The boxes were not recognised.
+	// If the list has no box but today's reader finds some, the run's release did not read them. The file's first row is taken.
+	if at < 0 && len(rows) > 0 && box.Empty() {
 		at = 0
 	}
 	if at >= 0 {
@@ -187,6 +190,7 @@ func (s imageLookup) take(root, listed string, box image.Rectangle, leftovers bo
 	if !leftovers {
 		return r, false
 	}
+	// inside is empty unless the path leads into an archive on disk. Today's reader gives no camera or group for such an image.
 	_, inside, _, _ := archive.Holder(file)
 	return row{Image: dataset.Image{Path: listed, Box: box}}, inside != ""
 }
@@ -194,9 +198,11 @@ func (s imageLookup) take(root, listed string, box image.Rectangle, leftovers bo
 // relist rebuilds the set that split.json lists. It returns nil if the dataset was edited.
 func (s search) relist(ctx context.Context) *dataset.Set {
 	f := s.file
+	// The first f.FirstHalf listed images are the training split, and the others are the test split. Neither may be empty.
 	if f.FirstHalf <= 0 || f.FirstHalf >= len(f.Images) {
 		return nil
 	}
+	// The dataset is opened twice: with all its images, and as for training.
 	everything, err := s.read(ctx, s.verbatim(), true)
 	if err != nil {
 		return nil
@@ -210,10 +216,13 @@ func (s search) relist(ctx context.Context) *dataset.Set {
 	}
 	train.relabel(f.Images)
 	test.relabel(f.Images[f.FirstHalf:])
+	// base supplies all of the set but its splits. The reader's notes would be about today's splits, so they are dropped.
 	base := cmp.Or(training, everything).WithoutNotes()
 	if base.Layout != dataset.LayoutPack {
 		base.Root = cmp.Or(train.root, "/")
 	}
+	// A candidate is right if it has the stored digest. f.Annotations is a second digest, of the groups and the validation split.
+	// f.Own gives a set the labels and groups that split.json stores.
 	var own *dataset.Set
 	for set := range s.candidates(base, images.all, train, test) {
 		if !f.Identifies(set) {
@@ -237,6 +246,7 @@ func (s search) annotations(set *dataset.Set) (all []*dataset.Set) {
 			validates[im.Label] = true
 		}
 	}
+	// The last argument of WithSplits makes that many of the last training classes the validation split.
 	for _, set := range []*dataset.Set{set, set.WithSplits(set.Train, set.Test, min(len(validates), len(set.Train.Classes)))} {
 		if !isFirst(s.recipe) {
 			all = append(all, set)
@@ -303,6 +313,7 @@ func (s search) candidates(base *dataset.Set, all *dataset.Split, train, test ha
 	// reader finds, none, and all images before the final stretch that is sorted by label.
 	gallery := trailing(test.rows, func(i int) bool { return test.rows[i].part != "query" })
 	sorted := trailing(test.rows, func(i int) bool { return i+1 == len(test.rows) || byLabel(test.rows[i], test.rows[i+1]) <= 0 })
+	// The remainder turns a split without a gallery, in which every image is a query, into 0 queries.
 	queries := slices.Compact([]int{(len(test.rows) - gallery) % len(test.rows), 0, len(test.rows) - sorted})
 	return func(yield func(*dataset.Set) bool) {
 		for _, order := range []func(a, b row) int{byRank, byLabel, asListed, validationFirst} {

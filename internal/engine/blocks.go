@@ -31,7 +31,7 @@ type Blocks struct {
 	Live    [2][]Part
 	Version uint64 // incremented whenever Weights, Buffers or the optimizer's state have been written
 
-	// StillLive says that the backbone's running statistics also move in an update of the head alone. See Forward.StillLive.
+	// StillLive says that the backbone's running statistics are updated even in a step that trains only the head. See Forward.StillLive.
 	StillLive bool
 
 	// Averages, if not empty, is the exponential moving average of Weights. A replica with Accelerators updates it with the weights,
@@ -44,7 +44,7 @@ type Blocks struct {
 	Clipping []float32
 
 	// Sums holds one step's sums over all workers; it is nil if nothing is trained. Exact holds the sums of the part Layout.Rest over
-	// this worker's shards, in units of exact.Unit.
+	// this worker's shards. They are fixed-point integers in units of exact.Unit, so the order of the additions does not matter.
 	Sums  []float32
 	Exact []int64
 }
@@ -56,6 +56,7 @@ func NewBlocks(n *model.Network, proxies int) *Blocks {
 	l.Proxies = Part{Lo: l.Head.Hi, Hi: l.Head.Hi + proxies}
 	l.Statistics = Part{Lo: l.Proxies.Hi, Hi: l.Proxies.Hi + n.NumBuffers()}
 	l.Forwards = Part{Lo: l.Statistics.Hi, Hi: l.Statistics.Hi + 1}
+	// Extra is empty until Train is called.
 	l.Extra = Part{Lo: l.Forwards.Hi, Hi: l.Forwards.Hi}
 	b := &Blocks{Layout: l, Weights: inHugePages(make([]float32, l.Proxies.Hi)), Buffers: make([]float32, n.NumBuffers())}
 	for _, p := range n.Buffers {
@@ -102,7 +103,8 @@ func FetchProxies(r Replica) error {
 	return r.Fetch()
 }
 
-// SendProxies gives a replica the proxies and moments that have been written to its blocks since FetchProxies.
+// SendProxies gives a replica the proxies and moments that have been written to its blocks since FetchProxies. A replica that is
+// no ProxyHolder learns of them through a new Version, and so loads all weights again.
 func SendProxies(r Replica, b *Blocks) error {
 	if p, ok := r.(ProxyHolder); ok {
 		return p.SendProxies()

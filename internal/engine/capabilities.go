@@ -8,7 +8,7 @@ type Capability uint32
 
 // The groups below say how an engine computes, what it computes, what it does on its device, and what its replicas allow.
 const (
-	// GPU engines are made for GPUs, and one replica at a time has a device. Whether this machine has one is for devices.IsGPU to say.
+	// GPU engines are made for GPUs, and only one replica at a time uses a device. devices.IsGPU says whether this machine has a GPU.
 	GPU Capability = 1 << iota
 	// CPUOnly engines never compute on a GPU.
 	CPUOnly

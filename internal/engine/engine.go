@@ -78,7 +78,8 @@ type Config struct {
 // Training says how a replica trains.
 type Training struct {
 	Shards int // shards of the global batch
-	// LossShards is the number of ranges of anchors in which the loss is evaluated, see LossShard; 0 for Shards.
+	// LossShards is the number of ranges of anchors in which the loss is evaluated, see LossShard; 0 for Shards. An anchor is a row or
+	// a proxy that the loss compares with positives and negatives.
 	LossShards int
 	Threads    int // threads of the host for the sums of the loss
 	// Loss is evaluated on the host. If it is a Supervised, a replica may instead evaluate it on the device that computes the embeddings.
@@ -86,7 +87,8 @@ type Training struct {
 	// Optimizer and Groups describe Blocks.Optimizer, for replicas that update weights by themselves.
 	Optimizer optim.Config
 	Groups    []optim.Group
-	// Short rounds the gradients of each shard with exact.AddRounded before they are summed.
+	// Short rounds the gradients of each shard to about 15 bits before they are summed (exact.AddRounded), so that their sums take
+	// fewer bytes between workers.
 	Short bool
 	// Scaled, with Short and Adam or AdamW, scales the network's gradients by the second moment, so that they travel as one byte each.
 	// A step refuses it unless the replica has the capability ScalesGradients.
@@ -165,6 +167,7 @@ func (s Stages) List() []model.Stage {
 //	Reduce                  for all parts of Blocks.Sums; of the backbone while the last Backward goes on
 //	Update
 //
+// The mixes of a shard are the further rows that mixup makes by interpolating its images or feature maps with others.
 // Gradients of frozen parameters (model.Param) are not defined, and need no Reduce.
 //
 // A step that is abandoned at any point before Update has changed nothing.
@@ -212,8 +215,10 @@ func Devices(r Replica) int {
 
 // Forward holds the options of a forward pass.
 type Forward struct {
-	Shard  int    // index, among this worker's shards, of the shard that the rows belong to
-	Stages Stages // Both or HeadOnly; BackboneOnly only in a step that mixpool.Device fuses
+	Shard int // index, among this worker's shards, of the shard that the rows belong to
+	// Stages is Both or HeadOnly. BackboneOnly is only for a fused step, in which the device then runs head, mixup and loss by itself
+	// (mixpool.Device).
+	Stages Stages
 	Mode   Mode
 	Maps   bool // whether Tape.Maps is to return the feature maps
 	// Pooled, with HeadOnly, says that the rows are pooled features: they skip the global pooling with which the head begins, and
@@ -271,7 +276,7 @@ type Backward struct {
 type Comparison struct {
 	Batch        metrix.Batch // if the replica's own weights have newer proxies than Batch.Proxies, it uses those
 	Mix          metrix.Mix
-	First, Count int     // the range of this worker's shards
+	First, Count int     // this worker's shards are [First, First+Count) among those of the global batch
 	Rows         []int64 // zeros, to which the gradient with respect to Batch.Embeddings is added, as exact sums
 	Mixed        []int64 // likewise for Mix.Rows.Embeddings, if there are any
 	// Enqueued, if not 0, is how many rows have entered Batch.Memory in the whole run; row n is in slot n modulo the number of slots.

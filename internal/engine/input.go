@@ -39,7 +39,8 @@ func (x Input) Slice(lo, hi, size int) Input {
 	return x
 }
 
-// Write writes the rows to dst as floats. width is the width of an image in pixels.
+// Write writes the rows to dst as floats. Images that are given as bytes are normalised, flipped if they are marked as mirrored, and
+// written as one plane for each channel. width is the width of an image in pixels.
 func (x Input) Write(dst []float32, width int) {
 	if x.Floats != nil {
 		copy(dst, x.Floats)

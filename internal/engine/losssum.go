@@ -52,7 +52,7 @@ func AsSum(l Loss) *LossSum {
 	return nil
 }
 
-// Counts reports whether a further term is part of the step in progress.
+// Counts reports whether Terms[term] is part of the step in progress.
 func (s *LossSum) Counts(term int) bool { return !s.Terms[term].Waits || !s.BeforeMemory }
 
 // FirstBatch returns what the first term sees of a batch. If that term compares with proxies, only the further terms see the memory.
@@ -65,6 +65,7 @@ func (s *LossSum) FirstBatch(b metrix.Batch) metrix.Batch {
 
 // Share implements Loss.
 func (s *LossSum) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard, shards int) (Value, error) {
+	// Complete scales the gradient in place, so this share gets buffers of its own, apart from what grad already holds.
 	own := metrix.Gradient{Embeddings: zerosLike(grad.Embeddings), Proxies: zerosLike(grad.Proxies), Mixed: zerosLike(grad.Mixed)}
 	v, err := s.First.Share(own, s.FirstBatch(b), mix, shard, shards)
 	if err != nil {
@@ -93,6 +94,7 @@ func (s *LossSum) Complete(ctx context.Context, grad metrix.Gradient, v Value, b
 		if !s.Counts(i) {
 			continue
 		}
+		// A further term sees no mixup. Prepare returns a function that evaluates a range of anchors, here the rows of the shard.
 		evaluate, err := t.Prepare(ctx, t.Batch(b), metrix.Mix{})
 		if err != nil {
 			return v, err

@@ -23,7 +23,7 @@ func Descriptions(e Engine) []string {
 	return all
 }
 
-// Corrected is an Engine that computes some networks with other bits than its first version with the same description did.
+// Corrected is an Engine whose rounding for some networks has changed since an earlier release, while its description stayed the same.
 type Corrected interface {
 	// Corrections names the changes that affect a network. Runs store these names.
 	Corrections(*model.Network) []string
@@ -35,7 +35,8 @@ type ThreadSharer interface {
 	Sharing(threads int) Engine
 }
 
-// KernelReporter is an Engine whose settings decide whether model.Network.BatchedKernels matters.
+// KernelReporter is an Engine that has several sets of kernels. Its settings decide whether the choice that
+// model.Network.BatchedKernels makes among them changes any result.
 type KernelReporter interface {
 	// HasOneSetOfKernels reports whether a backbone has the same bits with and without BatchedKernels.
 	HasOneSetOfKernels() bool

@@ -36,6 +36,7 @@ type Machine struct {
 // Advice returns warnings about how the job fits the machine: what keeps its GPUs waiting or, on a machine without GPUs,
 // that the job exceeds the memory.
 func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
+	// here is the number of workers on this machine.
 	r, here := j.Recipe, cmp.Or(j.Planned.Workers, j.Recipe.Workers)
 	gpus, _ := j.Target(r)
 	// A resumed run whose checkpoint is of an earlier version of the xla engine gets a warning, since it now rounds differently.
@@ -46,11 +47,13 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	}
 	host := j.Host(on)
 	all = append(all, j.Needs.OutOfMemory(host.Workers, host.Bytes)...)
+	// A dry run with --devices plans for GPUs even on a machine without any, but only with an engine that can use several devices.
 	if gpus && !devices.OnGPU(r) {
 		all = append(all, "this plan is for GPUs with the xla engine, in "+r.Engine.Precision+", because of --devices; this machine cannot run it (see metrix doctor)")
 	} else if !gpus && j.Planned.GPUs > 0 && !engine.Has(r.Engine.Name, engine.SeveralDevices) {
 		all = append(all, "this plan ignores --devices; to plan for GPUs, add --set engine.name=xla")
 	}
+	// Change warns if engine auto selects another engine here than the run has used so far.
 	if change := devices.Change(r); change != "" {
 		all = append(all, change)
 	}
@@ -71,6 +74,7 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	busy := here * each
 	if on.Tasks {
 		busy = visible
+		// The workers have asked for fewer GPUs than are visible. That is no fault if other tasks own the rest, or with cached features.
 	} else if asked := max(here, j.Workers) * each; asked < visible && !on.Shared && !r.KeepsFeatures() {
 		all = append(all, j.unaskedGPUs(max(here, j.Workers), asked, visible))
 	}

@@ -20,6 +20,8 @@ import (
 // announce checks the initial model, and says what the job will do. A dry run has that information in Needs instead. A supervised
 // worker says nothing, since the process that leads its run does. metrix job and a standalone worker tell only notes and warnings.
 func (p *preparation) announce(ctx context.Context) error {
+	// The cases are a supervised worker, the dry runs of train and of metrix job, and then metrix job or a standalone worker.
+	// Only the process that leads a real run gets past them.
 	switch {
 	case p.Purpose == Work && !p.Standalone:
 		return nil
@@ -75,6 +77,7 @@ func (p *preparation) sayStart() error {
 	if p.Resume || p.Begun != nil || r.Model.Pretrained == "" {
 		return nil
 	}
+	// start may be an earlier state of the initial model, such as the one before its refit, which has not seen the held-out images.
 	start, _ := split.Start(r, p.Split, p.Images.HeldOut)
 	begun, err := tryPretrained(r, start)
 	if errors.Is(err, hub.ErrAway) { // a Kubernetes Job may retry

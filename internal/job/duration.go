@@ -34,6 +34,7 @@ func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Sp
 	if gpus, _ := j.Target(r); gpus {
 		return j.Estimate(j.layout(on.Devices.GPUs()), j.TimedLoading(ctx)).Duration()
 	}
+	// A CPU is timed only with the images, and for a run that could start here, has one task and a CPU engine, and fits the memory.
 	if j.Images == nil || j.Fault != nil || j.Planned.Tasks > 1 || engine.Has(r.Engine.Name, engine.GPU) || j.Needs.OutOfMemory(1, machineBytes()) != nil {
 		return nil
 	}
@@ -86,6 +87,7 @@ func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err er
 	case r.Model.BatchNorm == "frozen":
 		probe.Mode = engine.Frozen
 	}
+	// rate gives each parameter's factor of the learning rate, and may be nil. The probe freezes those with 0, as the run will.
 	rate, err := r.NewRate()
 	if err != nil {
 		return err
@@ -99,6 +101,7 @@ func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err er
 	defer debug.FreeOSMemory() // the workers need the probe's memory
 	speed.Pace, err = probe.Measure()
 	if err == nil {
+		// FineTuning reuses this time.
 		j.embedded = speed.Embedded
 	}
 	return errors.Join(err, devices.Close(probe.Engine))

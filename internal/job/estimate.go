@@ -137,8 +137,10 @@ func (j *Job) TimedLoading(ctx context.Context) dryrun.Loading {
 // that cannot be read from here are assumed to be JPEG files. The workers' container images have libjpeg-turbo.
 func (p *preparation) likelyFacts(known recipe.Facts) recipe.Facts {
 	if gpus, _ := p.Target(p.Recipe); !gpus {
+		// The recipe is resolved as on GPUs with bf16.
 		known.GPU = func(*recipe.Recipe) (gpus, bf16 bool) { return true, true }
 	}
+	// A submitted recipe whose decoder is already decided needs no assumptions about the images.
 	if p.Purpose == Submit && !p.LeavesDecoder {
 		return known
 	}

@@ -17,6 +17,8 @@ import (
 // A batch is divided into batch.shards shards, each of which one GPU computes. So GPUs are idle if the shards are too few, or do not
 // divide evenly among them. batch.micro is the number of images in a shard.
 func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string {
+	// fit says whether GPUs are idle (Idle), and how to use them (Remedy, with its overrides in Set). shards describes the same problem,
+	// or else says that the shards have too few images (TooSmall).
 	fit := j.fit(count)
 	all := r.AdviceOnGPUSpeed()
 	shards := r.ShardAdvice(fit.GPUs)
@@ -30,6 +32,7 @@ func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string 
 		return all
 	}
 	caveat, set := j.toFit(fit, max(1, j.Planned.GPUs))
+	// The verdict of a dry run recommends the overrides only if there are fewer shards than GPUs.
 	if set != nil && r.Batch.Shards < fit.GPUs {
 		j.planRemedy(nil, set)
 	}
@@ -81,6 +84,7 @@ func (j *Job) toFit(fit recipe.GPUFit, each int) (caveat string, all []string) {
 		return "", fit.Set
 	}
 	rows := (sized.Batch.Classes*sized.Batch.Images + sized.Semi.Unlabelled) / sized.Batch.Shards
+	// The shards are too large for the card. Smaller ones are tried, from half their size down to the images of one class.
 	for micro := rows / 2; micro >= sized.Batch.Images; micro-- {
 		if rows%micro != 0 {
 			continue
@@ -111,6 +115,7 @@ func (j *Job) fit(count func(workers int) int) recipe.GPUFit {
 func (j *Job) unaskedGPUs(workers, asked, visible int) string {
 	text := fmt.Sprintf("%d of the %d GPUs of this machine are idle; ", visible-asked, visible)
 	fit := j.fit(func(int) int { return visible })
+	// The dataset is too small to be worth all GPUs, and Remedy says so.
 	if fit.TooSmall {
 		return text + fit.Remedy
 	}

@@ -49,6 +49,7 @@ func IsImages(path string) bool {
 		n, _ := f.Read(head)
 		head, _ = head[:n], f.Close()
 	}
+	// A file counts as data if it has the extension of a table, is not plain text, or begins like a table or a JSON list of records.
 	return slices.Contains([]string{".csv", ".tsv", ".jsonl", ".ndjson", ".parquet"}, extension) || !strings.HasPrefix(http.DetectContentType(head), "text/plain") ||
 		disk.CheckPlain(path) != nil || dataset.LooksLikeTable(path) || bytes.HasPrefix(bytes.TrimSpace(head), []byte("[")) // a list of records
 }
@@ -58,6 +59,8 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	path := p.File
 	file, _, builtIn := recipes.Find(path)
 	isImages := IsImages(path) || p.isUnread(path)
+	// An existing file or folder takes precedence over a built-in recipe of the same name. Any path that names no images is left as
+	// the recipe, unless it does not exist and has no extension: the user may then have mistyped a folder.
 	switch _, err := os.Stat(path); {
 	case err != nil && builtIn && (!strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")): // the name could also be meant as a folder or a file
 		p.Events.Detailf("Using the built-in recipe %s.", file)
@@ -80,6 +83,8 @@ func (p *preparation) takeImages(ctx context.Context) error {
 		return nil
 	}
 	p.File = onFeatures
+	// The rest only checks the images early. It is skipped for a run that may be resumed, which keeps its own reading and split, and
+	// for a cluster, whose images may be out of reach.
 	mayResume := p.Resume || p.Repeated && p.Out == ""
 	if mayResume || p.Begun != nil || p.Purpose == Submit {
 		return nil

@@ -63,6 +63,7 @@ func (p *preparation) selectedByTest(ctx context.Context, initial *trained.Netwo
 // mayStartFromOwnModel reports whether the initial model can be a run or an export. No model is downloaded to find that out.
 func (p *preparation) mayStartFromOwnModel() bool {
 	name := p.Recipe.Model.Pretrained
+	// initial describes the model if the resolver has looked at it. It has no Recipe if others have published that model.
 	if p.initial != nil && p.initial.Recipe == nil {
 		return false
 	}
@@ -75,9 +76,11 @@ func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head s
 	if err != nil || r.Data.Protocol == recipe.ProtocolAll { // a published model is no checkpoint
 		return nil
 	}
+	// HeldOut recognises a checkpoint of an earlier release, without a record of its images, whose head was fitted without this test split.
 	if trained.HeldOut(m, plan.Split(plan.Test)) {
 		return []string{fmt.Sprintf("the head in %s was fitted on the validation images, so their scores are too high; repeat that run with this version of metrix", r.Model.Pretrained)}
 	}
+	// record lists the images that the parent has seen. An inherited split is the parent's own, so its classes need no warning.
 	record, _ := split.ReadRecord(start.Pretrained)
 	leaks := split.Leaks(record.SeenWith(head), plan)
 	if text := trainedClasses(r, m, record, plan); text != "" && !plan.Inherited {
@@ -122,6 +125,7 @@ func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, record *split.Recor
 	if len(both) > 0 {
 		return fmt.Sprintf("the model in %s was trained on %d of the %d classes that are tested, such as %q, so the scores can be too high", r.Model.Pretrained, len(both), len(tested), both[0])
 	}
+	// A checkpoint that does not list its classes has only a digest of them, which shows whether they are this run's training classes.
 	if classes == nil && m.Extra[checkpoint.TrainedOn] != plan.Pool.Select(plan.Test.Train).ClassDigest() {
 		return fmt.Sprintf("the model in %s does not list the classes that it was trained on; if some are tested here, the scores are too high", r.Model.Pretrained)
 	}

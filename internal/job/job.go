@@ -65,6 +65,10 @@ type Job struct {
 // The job must be closed.
 func Prepare(ctx context.Context, q Request) (*Job, error) {
 	p := newPreparation(q)
+	// The steps run in this order, since each uses the fields that the earlier ones have set. They mirror the output folder, resolve
+	// the recipe, choose the folder and the instruction set, and find and split the dataset. They then adapt a resumed run's patience,
+	// compare a finished run's data, make the plan, and keep a finished run's train.wire. The last ones check the images, tell the
+	// user what will be done, and check that a dry run's folder can be written.
 	for _, step := range []func(context.Context) error{p.openOutput, p.resolve, p.chooseOutput, p.useISA, p.findData, p.split, p.keepValidation, p.recall, p.estimate, p.keepWire, p.tryImages, p.announce, p.tryOutput} {
 		if err := cmp.Or(step(ctx), ctx.Err()); err != nil {
 			return nil, errors.Join(err, p.Close(ctx))
@@ -89,6 +93,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	if !j.IsFinished() {
 		j.send(event.Note(""), earlier.ResumeNote(j.Recipe))
 	}
+	// wasCalibrated says that metrix eval --calibrate has stored a threshold in the resumed run's model. Training may replace that model.
 	wasCalibrated := j.noteCalibration(ctx)
 	for i := range runs {
 		if runs[i].Result, err = j.run(ctx, runs[i], train); err != nil || runs[i].Result == nil {
@@ -113,6 +118,7 @@ func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, e
 		}
 	}
 	if j.Purpose != Work {
+		// While the run trains, its output folder has the listing of the dataset's shards, so that the workers need not make it again.
 		defer split.ShareListing(ctx, j.Stored.Address(r.Out), j.Split)()
 	}
 	result, err := train(ctx, r)
@@ -143,6 +149,7 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 		if refit, err = j.run(ctx, *next, train); err != nil || refit == nil {
 			return err
 		}
+		// No refit is due. The result is still completed if it waits for a refit, or names one that has just been discarded.
 	} else if own.Result.Pending == "" && own.Result.Refit == nil {
 		return nil
 	}
@@ -158,6 +165,8 @@ func (j *Job) discardOtherRefit(ctx context.Context, next *Run) error {
 	out := rundir.Refit(j.Out)
 	old, _ := rundir.Begun(out)
 	ended, _ := rundir.FetchResult(ctx, out)
+	// The folder is kept if a refit is due, and the folder is empty or holds that refit. That is judged by the stored recipe, or without
+	// one by the run ID in the result.
 	if next != nil && (old == nil || len(next.Recipe.Changes(old)) == 0) && (old != nil || ended == nil || ended.Run == next.ID) {
 		return nil
 	}

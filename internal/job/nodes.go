@@ -118,6 +118,7 @@ func (j *Job) largerBatch(gpus int) []string {
 		if err != nil {
 			continue
 		}
+		// The overrides work if they enlarge the batch, or give shards to GPUs that have had none.
 		if r.Batch.Classes*r.Batch.Images > b.Classes*b.Images || b.Shards < min(gpus, r.Batch.Shards) {
 			return set
 		}

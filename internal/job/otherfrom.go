@@ -45,6 +45,8 @@ func (p *preparation) checkFrom(ctx context.Context) error {
 	own := p.Begun.Model.Pretrained
 	// The names differ. inPlace says that the job names the location from which the run took its model. A run that began from random
 	// weights is always refused.
+	// A known restart goes on, unless it names another location with a provably different model. A pod, which may be a restart, goes
+	// on if it names the same location and the run is unfinished.
 	switch inPlace := own != "" && namesPlaceOf(name, own); {
 	case own == "":
 	case p.Start == Restart && (inPlace || !p.initialModel(ctx).isProvablyNot(name)):
@@ -124,6 +126,7 @@ func (p *preparation) initialModel(ctx context.Context) *initialModel {
 func (p *preparation) differenceOfModel(ctx context.Context, name string) (string, error) {
 	own := p.Begun.Model.Pretrained
 	model := p.initialModel(ctx)
+	// A model on the Hub is the same if the name has the same repository, and no tag or branch of another commit.
 	if name == "" || onHub(own) && namesPlaceOf(name, own) && !model.isOtherRevision(name) {
 		return "", nil
 	}
@@ -132,7 +135,9 @@ func (p *preparation) differenceOfModel(ctx context.Context, name string) (strin
 	if !errors.As(err, &other) {
 		return "", err
 	}
-	original, _ := model.open(own) // An unreachable model counts as deleted.
+	// describe has found another model. It still counts as the same if the original is unchanged, and the named one is merely another
+	// form of it, such as its export. A model that cannot be reached counts as deleted.
+	original, _ := model.open(own)
 	if original != nil && !onHub(name) && model.hasWeights(original) && model.haveOneNetwork(own, name) {
 		return "", nil
 	}
@@ -163,6 +168,8 @@ func namesPlaceOf(name, full string) bool {
 // It returns false if the model cannot be read.
 func (m *initialModel) isProvablyNot(name string) bool {
 	own := m.begun.Model.Pretrained
+	// Model.Parent is the hash of the initial weights; without it, nothing can be proved. findMoved succeeds if name is the initial
+	// model, or a later state of it, in a new location.
 	if m.begun.Model.Parent == "" || m.findMoved(name) == nil {
 		return false
 	}
@@ -174,7 +181,9 @@ func (m *initialModel) isProvablyNot(name string) bool {
 	if err != nil || hash == m.begun.Model.Parent {
 		return false
 	}
-	original, _ := m.open(own) // an unreachable model counts as deleted
+	// original is the initial model if it is still in its place with its weights, and otherwise nil. One that cannot be reached counts
+	// as deleted.
+	original, _ := m.open(own)
 	if original != nil && !onHub(own) && !m.hasWeights(original) {
 		original = nil
 	}
@@ -206,6 +215,8 @@ func (m *initialModel) haveOneNetwork(a, b string) bool {
 // run's initial model, or nil if that no longer exists.
 func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFacts) bool {
 	own := m.begun.Model.Pretrained
+	// parent identifies the parent run. If this run has not recorded it, it is taken from the original. An original that is no checkpoint
+	// belongs to no run, so the named checkpoint cannot be a later state of it.
 	parent := m.parent
 	if parent == nil && original != nil {
 		if !original.Checkpoint {

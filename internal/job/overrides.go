@@ -36,6 +36,8 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 	now, before := j.Recipe.Eval, begun.Eval
 	// amends says that either recipe states a threshold, or that the prediction rule is not the one that the run has had and calibrated.
 	amends := now.Threshold != 0 || before.Threshold != 0 || now.Prediction != before.Prediction || now.Prediction != ruleOf(result)
+	// Without an amendment, the workers start if they can repeat the test with the same scores, which a run of an earlier release may
+	// prevent. They always start if data.refit has changed.
 	if !amends && earlier.CanRepeatTest(begun) || j.Recipe.Data.Refit != begun.Data.Refit {
 		return false
 	}
@@ -82,6 +84,8 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	} else if rule == ruleOf(result) {
 		threshold = scoring.CalibratedThreshold(result)
 	}
+	// Follow stores the three values in the checkpoint. A threshold of metrix eval --calibrate stays, unless the run's rule or threshold
+	// has changed since.
 	if err := n.Follow(ctx, rule, threshold, asked.Recall); err != nil {
 		return nil, fmt.Errorf(failed, err)
 	}
@@ -131,6 +135,7 @@ func (j *Job) deliverEval(ctx context.Context, own Run, wasCalibrated bool) erro
 	if n == nil || isCalibrated(n.ThresholdSource()) {
 		return err
 	}
+	// noteCalibration has left these notes in the output folder, in this job or in earlier ones.
 	notes := slices.DeleteFunc(rundir.ReadNotes(own.Out), func(e event.Event) bool { return e.Code != event.Calibrated })
 	if !wasCalibrated && (len(notes) == 0 || j.Recipe.Eval.Threshold != 0) {
 		return nil

@@ -31,6 +31,7 @@ func (p *preparation) findOwnRun(ctx context.Context) error {
 	name := p.layers().Name
 	var passedOver []string
 	own := ""
+	// The user's default folders of this name (runs/NAME, runs/NAME-2 and so on) are tried from the last to the first.
 	for _, out := range slices.Backward(rundir.Own(name)) {
 		begun, _ := rundir.FindRecipe(ctx, out) // only a bucket gives an error
 		difference := "it has no recipe that this release can read"

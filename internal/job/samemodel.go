@@ -85,11 +85,14 @@ func (m *initialModel) findInPlace(name string) error {
 	switch {
 	case err != nil:
 		return err
+	// The stored full name still has the initial weights, as a commit on the Hub always does.
 	case original != nil && (onHub(own) || m.hasWeights(original)):
 		return m.accept(original, true)
 	case original != nil && !recognised && (!original.Checkpoint || rundir.RunOf(own) != ""): // such a name has no later steps
 		return replaced
 	}
+	// The initial weights are gone, so the model that name stands for now decides. If there is none, it counts as deleted. Otherwise it
+	// is taken for a later state of the initial model, unless it is an earlier step of a run that is not the recorded parent.
 	now, err := m.open(name)
 	switch {
 	case err != nil:
@@ -113,6 +116,7 @@ func (m *initialModel) recognisesParent(name string, replaced error) (bool, erro
 	if now == nil {
 		return false, err
 	}
+	// MayBecome reports whether resuming the recorded parent can have led to the named run's checkpoint.
 	same, err := m.parent.MayBecome(m.ctx, now.Address(), now.Manifest)
 	if same && err == nil {
 		same, err = m.mayHaveItsRefit(name, now)
@@ -191,6 +195,8 @@ func (m *initialModel) findExact(name string) error {
 // its first location: otherwise it is a copy, and the user has two models.
 func (m *initialModel) findMoved(name string) error {
 	own := m.begun.Model.Pretrained
+	// other is nil if name has the initial weights. Otherwise it is usually the otherModel error, which is returned unless one of the
+	// checks below recognises the parent.
 	other := m.findExact(name)
 	// rest is the path from the named folder to where the initial model would be, if the parent had been moved there.
 	rest, mayHaveHeldIt := strings.CutPrefix(rundir.PartOf(own), rundir.PartOf(name))
@@ -201,6 +207,7 @@ func (m *initialModel) findMoved(name string) error {
 	if stays || err != nil {
 		return cmp.Or(err, other)
 	}
+	// The moved parent may still have the very checkpoint. If not, it must have the parent's recipe, and be a later state of the parent.
 	err = m.findExact(strings.TrimSuffix(name, "/") + rest)
 	if !errors.As(err, new(otherModel)) {
 		return err
@@ -273,6 +280,7 @@ func namesModel(name, full string) bool {
 	name = strings.TrimSuffix(vfs.Abs(name), "/")
 	run := rundir.RunOf(full)
 	full = vfs.Abs(full)
+	// name may also be the folder of checkpoints that holds the step, or a folder of the same run that contains the model.
 	_, isItsFolder := checkpoint.StepOf(strings.TrimPrefix(full, name+"/"))
 	return name == full || isItsFolder || run != "" && strings.HasPrefix(name, run) && strings.HasPrefix(full, name+"/")
 }

@@ -41,6 +41,8 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	fresh.OnlyChecks = q.OnlyChecks
 	fresh.Events = q.Events
 	name := q.namedModel(ctx) // A resume would ignore the named model.
+	// The fresh recipe is used if it is the stored one anyway. It is also used if the command names another initial model than the
+	// run's, so that the check of the output folder refuses the command.
 	namesOtherModel := name != "" && (failed != nil || !fresh.mayBeginLike(stored)) && !q.keepsModel(ctx, name, stored, out)
 	if namesOtherModel || failed == nil && fresh.isThatOf(stored) {
 		releaseFresh()
@@ -160,6 +162,9 @@ func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolv
 		}
 		notStated = append(notStated, "engine.name", "engine.precision", "data.decoder") // The Job's pods have decided these keys.
 	}
+	// asked is the command's recipe with the defaults of the run's release, and with the stored values only for the keys in notStated.
+	// It differs from the kept recipe where the user has omitted a setting, or where the machine or the images have changed.
+	// differenceFrom rules out the latter.
 	q.Set = slices.Concat(kept.Begun.Settings(notStated...), q.Set)
 	p := q.withLayers(ctx)
 	if p == nil {

@@ -119,6 +119,7 @@ func (p *preparation) differencesFromInitial() (notes []string) {
 	if m == nil {
 		return nil
 	}
+	// A published model has no recipe to compare with. OwnPool is the pooling of its library, which metrix eval uses.
 	if m.Recipe == nil {
 		if m.OwnPool != "" && r.Model.Pool == "class" {
 			notes = append(notes, fmt.Sprintf("this run adds max pooling to the average pooling of %s, so its zero-shot scores differ from those of metrix eval; "+

@@ -77,6 +77,7 @@ func (p *preparation) trainsNoStep(ctx context.Context) bool {
 	if p.Earlier.Result != nil {
 		return !trainsOn(p.Out, p.Recipe.Train, p.Needs)
 	}
-	last, _ := p.Stored.After(ctx, p.Out, p.Needs.Steps-1) // estimate has reported the error
+	// last is a checkpoint that has all steps, if there is one. estimate has already reported any error.
+	last, _ := p.Stored.After(ctx, p.Out, p.Needs.Steps-1)
 	return last != "" && !p.Outline().Refits
 }

@@ -8,8 +8,8 @@ const (
 	Margin  = "triplet"
 )
 
-// constraint returns the loss of a triplet of rows, and adds scale times its gradient with respect to them
-// to da, dp, dn.
+// constraint returns the loss of a triplet of rows: the anchor a, the positive p and the negative n. It adds scale times its
+// gradient with respect to them to da, dp and dn.
 type constraint func(da, dp, dn []float64, a, p, n []float32, scale float64) float64
 
 // angular is log(1 + e^m) with

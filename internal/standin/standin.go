@@ -33,7 +33,8 @@ const (
 	PipCuDNN    = 10
 )
 
-// Dim is the dimension in which the embeddings that the stand-in delivers have unit length.
+// Dim is the model.dim that tests should use. Every float that is copied from a stand-in GPU is 0.25, and an embedding of 16 such
+// values has unit length.
 const Dim = 16
 
 const (
@@ -72,6 +73,8 @@ func New(t testing.TB) *Machine { return newMachine(t, "healthy.c") }
 // NewFaulty is New with a driver whose GPUs have UUIDs, and the faults that testdata/faults.c lists.
 func NewFaulty(t testing.TB) *Machine { return newMachine(t, "faults.c") }
 
+// newMachine builds the libraries in a temporary folder. system stands for the machine's own libraries, and packages for a folder of
+// Python packages with the real plugin and compiler. driver names the C file that sums.c includes as the driver.
 func newMachine(t testing.TB, driver string) *Machine {
 	from, dir := Packages(t), t.TempDir()
 	system, packages := filepath.Join(dir, "system"), filepath.Join(dir, "packages")
@@ -86,6 +89,7 @@ func newMachine(t testing.TB, driver string) *Machine {
 	build(t, filepath.Join(system, "libcuda.so.1"), "sums.c", names, fmt.Sprintf("-DDRIVER=%q", driver))
 	build(t, filepath.Join(system, "libcudnn.so.9"), "cudnn.c", names, fmt.Sprint("-DMINOR=", SystemCuDNN))
 	build(t, m.PipCuDNN, "cudnn.c", names, fmt.Sprint("-DMINOR=", PipCuDNN))
+	// The stand-in for the driver also poses as all these libraries.
 	for _, name := range []string{"cudart.so.12", "cublas.so.12", "cublasLt.so.12", "nccl.so.2", "nvidia-ml.so.1"} {
 		require.NoError(t, os.Symlink("libcuda.so.1", filepath.Join(system, "lib"+name)))
 	}

@@ -14,7 +14,8 @@ import (
 )
 
 // keepSeriesWhole keeps a shard with the others of its part if extra words in its name only suggest a further split. splits maps the
-// split names of the shards to their parts. It returns the splits that a note should name, without the letters of hashes.
+// split names of the shards to their parts, and the parts in shards are changed in place. A hash in a file name, such as train-3fa9c,
+// must not make a further split either. The result has the splits that a note should name, without the letters of hashes.
 func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes *phrase.Notes) rows.Splits {
 	names := map[int]string{} // split name of each shard that has one, by its index
 	for i, s := range shards {
@@ -25,8 +26,9 @@ func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes
 	// ofWords is what the splits would be without the letters of hashes, which can make one split look like many.
 	ofWords := rows.SplitsOf(slices.Collect(maps.Values(names)))
 	toNote := rows.Splits{}
-	plain := map[string]string{}                                  // for each part, the first shard whose name alone gives it that part
-	joined, files := map[string][]string{}, map[string][]string{} // paths of shards, by part and by split name
+	plain := map[string]string{} // for each part, the first shard whose name alone gives it that part
+	// joined has the paths of the shards that were moved to a part, by that part. files has those of the others, by split name.
+	joined, files := map[string][]string{}, map[string][]string{}
 	for _, i := range slices.Sorted(maps.Keys(names)) {
 		s, name := &shards[i], names[i]
 		part := ""
@@ -35,9 +37,10 @@ func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes
 		case s.Part != rows.PartOther || isPartition(*s):
 		// Only a hash made the name differ from that of a part.
 		case ofWords[name] != rows.PartOther:
+			// PartBeside returns the part of an existing split that means the same as the name.
 			part = cmp.Or(splits.PartBeside(name), ofWords[name])
-		// The name has further words, as train_batch2 has. The shard joins the part that it resembles, unless it is named like a copy
-		// or follows the conventions of the Hub.
+		// The name has further words, as train_batch2 has. The shard joins the part that it resembles, unless the name is a well-known
+		// one for a split of its own (IsCertain), is that of a copy, or follows the conventions of the Hugging Face Hub.
 		case !rows.IsCertain(name) && !namesCopy(name) && !namesSplitsOnTheHub(s.Path):
 			part = splits.PartBeside(name)
 		}
@@ -66,6 +69,8 @@ func lacksSplit(s Shard) bool { return s.Split == "" && !s.Imageless && !namesSp
 // the shards by split name. besideOthers says that some shards have no split.
 func noteDoubtful(splits rows.Splits, files map[string][]string, besideOthers bool, notes *phrase.Notes) {
 	names := slices.Sorted(maps.Keys(files))
+	// A name is normally doubtful only if a run has its training and test splits without it. If the splits do not suffice for a run
+	// and other shards have none, every name that is not certain is doubtful.
 	doubtful := rows.Doubtful(names, nil)
 	if besideOthers && !splits.Suffice() {
 		doubtful = slices.DeleteFunc(slices.Clone(names), rows.IsCertain)

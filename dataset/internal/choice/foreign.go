@@ -24,6 +24,7 @@ func (c *Chooser) checkLake(folder string) error {
 	snapshot := c.newestSnapshot(filepath.Join(dir, "metadata"))
 	var kind, export string
 	switch {
+	// A Delta table that has only ever been appended to is safe, since all its files are current.
 	case c.Tree.IsFolder(filepath.Join(dir, "_delta_log")) && !c.onlyAppends(filepath.Join(dir, "_delta_log")):
 		kind = "a Delta"
 		export = fmt.Sprintf(`polars.scan_delta(%q).sink_parquet("current.parquet")`, dir)
@@ -49,6 +50,7 @@ func CheckLakeAbove(ctx context.Context, at *listing.Place) error {
 	var logs []string
 	// Iceberg keeps its files in a folder data, beside metadata. Delta and Hudi keep their logs beside the folders of the partitions.
 	// Nothing lies above a whole bucket.
+	// at.Beside below opens a sibling of the place, so logs has the names under which a table's log would lie there.
 	switch above, name := path.Split(at.Address); {
 	case strings.HasSuffix(above, "://"):
 	case name == "data":
@@ -101,6 +103,7 @@ func (c *Chooser) onlyAppends(log string) bool {
 		}
 	}
 	table := filepath.Dir(log)
+	// Folders with a leading underscore, such as the log, may hold Parquet files that are no data.
 	return len(entries) > 0 && c.Tree.Walk(table, func(file string) bool {
 		return !archive.IsParquet(file) || named[filepath.Base(file)] || strings.HasPrefix(file, filepath.Join(table, "_"))
 	})

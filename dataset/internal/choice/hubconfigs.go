@@ -100,7 +100,8 @@ func (c hubConfig) choose(shards []Shard) []Shard {
 			}
 		}
 		if len(names) > 0 {
-			// A file can also be listed in a split such as all, which must not take it away from train or test.
+			// A file can also be listed in a split such as all, which must not take it away from train or test. So the first name that
+			// means a part wins, or else the first of all.
 			plain := slices.IndexFunc(names, func(name string) bool { return rows.PartOfFolder(name) != "" })
 			chosen = append(chosen, Shard{Path: s.Path, Split: names[max(0, plain)]})
 		}
@@ -143,6 +144,7 @@ func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("the configs in %s cannot be read: %w; correct them, or give the folder of one configuration", file, err)
 	}
+	// A configuration that matches no shard was not downloaded.
 	configs = slices.DeleteFunc(configs, func(c hubConfig) bool { return len(c.choose(shards)) == 0 })
 	if len(configs) == 0 {
 		return shards, nil

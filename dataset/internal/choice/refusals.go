@@ -18,15 +18,18 @@ import (
 
 // WithArchives extends err, the error for a folder without images or classes, if the folder holds archives that cannot be read in place.
 func WithArchives(t listing.FS, err error, dir string) error {
+	// Walk returns false if the function does for any file, so this tests for archives inside an archive.
 	if t.InArchive(dir) && !t.Walk(dir, func(file string) bool { return !archive.Is(file) }) {
 		return errprefix.Dataset.Errorf("%s holds archives or Parquet files, which cannot be read inside it; unpack it, and give the folder", dir)
 	}
+	// CheckFormats finds files in a dataset format that is not supported, such as TFRecord, and its error says how to convert them.
 	if !t.HoldsImages(dir) && CheckFormats(t, dir) != nil {
 		return CheckFormats(t, dir)
 	}
 	entries, _ := t.ReadDir(dir) // If the folder cannot be listed, err says so already.
 	var names []string
 	for _, e := range entries {
+		// Archives are recognised by their first bytes. Images and spreadsheets, which may be zip files, are not counted.
 		if !listing.Hidden(e.Name()) && codec.Named(e.Name()) == nil && !isWorkbook(e.Name()) && disk.Archive(t.Head(filepath.Join(dir, e.Name()))) != "" {
 			names = append(names, e.Name())
 		}
@@ -71,6 +74,7 @@ func CheckFolder(path string) error {
 	case !info.IsDir() && checkFormat(path) != nil:
 		return checkFormat(path)
 	case !info.IsDir():
+		// CheckPlain has a more exact message for an archive, a spreadsheet or a pointer of Git LFS.
 		if err := CheckPlain(path); err != nil {
 			return errprefix.Dataset.Errorf("%w", err)
 		}

@@ -12,6 +12,7 @@ const (
 
 // huffman is a Huffman table of a JPEG file. The low four bits of a symbol count the bits of the value that follows its code.
 type huffman struct {
+	// short has the code that begins each possible value of the next shortCode bits.
 	short   [1 << shortCode]code
 	ends    [longestCode + 1]int // ends has the number after the last code of each length.
 	offsets [longestCode + 1]int // offsets has, for each length, what to add to a code to get the index of its symbol.
@@ -27,6 +28,7 @@ func readHuffman(data []byte) (h *huffman, rest []byte) {
 		return nil, nil
 	}
 	h = &huffman{symbols: data[longestCode:]}
+	// The codes are canonical: next is the first code of the current length, and place the index of its symbol.
 	next, place := 0, 0
 	for length := 1; length <= longestCode; length++ {
 		count := int(data[length-1])
@@ -57,8 +59,10 @@ func (h *huffman) long(window uint64) code {
 }
 
 // bits reads the entropy-coded data of a scan.
+// bits reads the entropy-coded data of a scan. An MCU, or minimum coded unit, is the group of blocks that is coded together.
 type bits struct {
-	data    []byte // data is padded, so that an MCU which begins within it can be read without checks.
+	data []byte // data is padded, so that an MCU which begins within it can be read without checks.
+	// at is the position and end the length of the data, both in bits.
 	at, end uint
 	invalid bool // whether a code was missing from its table
 }
@@ -70,6 +74,7 @@ func newBits(coded []byte) *bits {
 	for len(coded) > 0 {
 		plain, rest, _ := bytes.Cut(coded, []byte{0xff})
 		data = append(data, plain...)
+		// After 0xff, a 0 stands for the byte 0xff itself, and a restart marker is dropped. Any other marker ends the data.
 		if len(rest) == 0 || rest[0] != 0 && rest[0]&^7 != markRestart {
 			break
 		}

@@ -101,11 +101,13 @@ func decodePNM(r io.Reader) (image.Image, error) {
 			}
 			p.rest = p.rest[bytesEach:]
 		}
+		// This scales the sample to 16 bits, and keeps the high 8.
 		return min(v, p.white) * 0xffff / p.white >> 8, err
 	}
 	img := image.NewRGBA(image.Rect(0, 0, p.w, p.h))
 	for px := img.Pix; len(px) > 0; px = px[4:] {
 		for i := range 3 {
+			// In a grey file, green and blue repeat the only sample.
 			px[i] = px[0]
 			if i < p.n {
 				v, err := sample()

@@ -55,6 +55,7 @@ func DecodeBlockMeans(data []byte, leastSide int) (*image.RGBA, image.Point) {
 			break
 		}
 		segment, rest := data[4:end], data[end:]
+		// A scan that cannot be used falls through to readSegment, which refuses its marker.
 		if marker == markScan && min(f.size.X, f.size.Y) >= max(1, leastSide) && f.scan(segment, rest) {
 			return f.pixels(), f.size
 		}
@@ -76,6 +77,7 @@ func (f *frame) readSegment(marker byte, segment []byte) bool {
 		return f.readTables(segment)
 	case markQuantizers:
 		const tableBytes = 1 + BlockSide*BlockSide
+		// Only tables with 8-bit steps are accepted. The first step of a table is that of the DC coefficient.
 		for ; len(segment) >= tableBytes && segment[0] < 4; segment = segment[tableBytes:] {
 			f.quantizers[segment[0]] = int(segment[1])
 		}
@@ -89,6 +91,7 @@ func (f *frame) readSegment(marker byte, segment []byte) bool {
 		const transform = 11 // This byte is 0 if the components are not YCbCr.
 		return len(segment) <= transform || segment[transform] != 0
 	}
+	// Application segments and comments are skipped. Any other marker belongs to a kind of JPEG that is not supported.
 	return marker >= markApplication && marker != 0xff
 }
 
@@ -155,6 +158,7 @@ func (f *frame) scan(header, coded []byte) bool {
 		c, tables := &f.components[k], header[2+2*k]
 		c.dc = f.tables[0][tables>>4&3]
 		c.ac = f.tables[1][tables&3]
+		// An MCU takes at least one bit, so the last test keeps a short file from causing a large allocation.
 		if header[1+2*k] != c.id || c.dc == nil || c.ac == nil && !f.progressive || columns*rows > 8*len(coded) {
 			return false
 		}
@@ -166,6 +170,7 @@ func (f *frame) scan(header, coded []byte) bool {
 
 // decodeUnits fills the means of all components. lowBits is the number of bits that the coefficients lack.
 func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
+	// last has the previous DC coefficient of each component, since the file codes differences. A restart marker resets it.
 	var last [3]int64
 	for unit := range columns * rows {
 		if f.interval > 0 && unit%f.interval == 0 {
@@ -205,6 +210,7 @@ func (f *frame) pixels() *image.RGBA {
 			values := [3]uint8{0, 128, 128}
 			for k := range f.components {
 				c := &f.components[k]
+				// across and down are 1 or 2, so the shifts divide by them.
 				values[k] = c.means[(y*c.down>>(down-1))*c.stride+x*c.across>>(across-1)]
 			}
 			out[0], out[1], out[2] = color.YCbCrToRGB(values[0], values[1], values[2])

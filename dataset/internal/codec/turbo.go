@@ -57,7 +57,8 @@ func (t *Turbo) Decode(data []byte, s *Scratch) (*image.RGBA, error) {
 	return Decode(data)
 }
 
-// TryDecode decodes a JPEG file with the library. It returns nil if the file must be left to Go's decoder.
+// TryDecode decodes a JPEG file with the library. It returns nil if the file must be left to Go's decoder. If s is not nil, the result
+// may lie in its buffer, and s.Rows may ask for the top rows only. s.Intact is set once the whole file has been decoded without a warning.
 func (t *Turbo) TryDecode(data []byte, s *Scratch) *image.RGBA {
 	// A handle keeps the tables of its last file, and its state after an error, so each file gets a new one.
 	handle := t.init()
@@ -74,10 +75,12 @@ func (t *Turbo) TryDecode(data []byte, s *Scratch) *image.RGBA {
 		return nil
 	}
 	defer reserve(int64(w) * int64(h))()
+	// A very large image gets a buffer of its own, so that the caller's reusable one does not stay that large.
 	if s == nil || int64(w)*int64(h) > Large {
 		s = new(Scratch)
 	}
 	img := s.image(int(w), int(h))
+	// top is a copy of the file whose header ends the image below the needed rows. If decoding it fails, the whole file is decoded.
 	if top := s.shortened(data, int(w), int(h)); top != nil {
 		// The data of the other rows causes a warning.
 		if t.decompress(handle, &top[0], n, &img.Pix[0], 0, int32(img.Stride), 0, turboRGBA, turboFlags&^turboStopOnDamage) == 0 || t.errorCode(handle) == turboWarning {

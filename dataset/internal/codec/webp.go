@@ -62,6 +62,7 @@ func decodeFrame(data, frame []byte) (image.Image, error) {
 	}
 	still := WebPChunks(frame[head:])
 	if alpha := webpChunk(still, "ALPH"); alpha != nil { // A frame with alpha needs a VP8X header of its own.
+		// The chunk has its name, its length of 10, the flag for alpha, three reserved bytes, and then the frame's width and height.
 		x := make([]byte, 18)
 		copy(x, "VP8X\x0a\x00\x00\x00\x10")
 		copy(x[12:], frame[6:12])
@@ -115,6 +116,7 @@ func videoRGB(img *image.YCbCr) *image.NRGBA {
 	out := image.NewNRGBA(image.Rect(0, 0, w, h))
 	lastX, lastY := (w-1)/2, (h-1)/2
 	for y := range h {
+		// near and far are the offsets of the nearest and the second nearest row of chroma. i and j below are the same for columns.
 		near, far := y/2*img.CStride, min(max(y/2+y%2*2-1, 0), lastY)*img.CStride
 		luma, dst := img.Y[y*img.YStride:][:w], out.Pix[y*out.Stride:][:4*w]
 		for x := range w {

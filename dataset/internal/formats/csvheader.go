@@ -26,6 +26,7 @@ type headerLine struct {
 func (r *Request) findHeader(lines []string) headerLine {
 	found, separators := headerLine{separator: ','}, "|\t;," // Excel writes semicolons where a comma is the decimal sign
 	for i, line := range lines[:min(len(lines), maxPreamble+1)] {
+		// Excel's line sep=; above the header names the separator, and no other is tried after it.
 		said, isExcelHint := strings.CutPrefix(strings.Trim(line, " \r\n\""), "sep=")
 		if isExcelHint && len(said) == 1 && found.score == 0 {
 			separators = said

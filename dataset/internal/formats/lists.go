@@ -35,6 +35,7 @@ func LooksLikeTable(tree listing.FS, file string) bool {
 		return false
 	}
 	r := &Request{Tree: tree}
+	// A score above 1 means a header of several cells that names the column of paths.
 	return r.findHeader(first).score > 1 || r.findList(first, file) >= 0 || isRow(first[0])
 }
 
@@ -68,6 +69,7 @@ func isListLine(line string) bool {
 		return false
 	}
 	image, rest := CutImage(line)
+	// Either words follow the image's name, or the line ends with that name and has none of the separators of CSV.
 	return rest != "" && image != "" || rest == "" && !strings.ContainsAny(line, ",;|")
 }
 
@@ -165,6 +167,8 @@ func (r *Request) hasFurtherFields(file, path string, isFirst bool) bool {
 		return false
 	}
 	inner, _ := CutImage(path[:blank])
+	// The blanks are suspect if an image's name stands before one, if there is a tab, or if some of the words name a file. A file
+	// with the whole path as its name clears the suspicion.
 	suspect := inner != "" || strings.Contains(path, "\t") || isFirst && r.hasFileAmongWords(file, path)
 	return suspect && !r.Tree.Finds(file, path)
 }

@@ -21,6 +21,7 @@ func (d *Survey) account(root, table string, labelled bool) {
 	l.visit(".")
 	d.Omitted = l.omitted
 	d.Unopened = len(l.unopened) > 0
+	// Unlisted images get a note only if there is a table. If their paths have labels, the table may be outdated, which is a doubt.
 	switch unlisted := phrase.Count(l.omitted, "image is", "images are") + " left out, such as " + l.example; {
 	case table == "" || l.omitted == 0:
 	case labelled:
@@ -45,6 +46,7 @@ type ledger struct {
 	unopened []string
 }
 
+// index fills rowsIn. Rows of one folder usually follow each other, so the folder's path is worked out only when it changes.
 func (l *ledger) index() {
 	start := below(l.root, l.Root)
 	last, folder := "/", ""

@@ -38,11 +38,14 @@ func (r Reader) ListAll(name string) (*AllRows, error) {
 	root := listing.Absolute(name)
 	d, err := r.Read(root)
 	isTable := r.IsTable(root) // A Parquet file counts as a table too.
+	// The dataset's own rows come first, if it can be read. A table that cannot be read, or text in a wrong encoding, is an error.
+	// Any other folder is still listed, by its files alone.
 	switch {
 	case err == nil:
 		all.nested = d.Layout == Nested
 		refusal := d.Check()
 		all.addSurvey(d, refusal != nil)
+		// ofLines are the notes that hold for every use of the rows.
 		all.Notes.Join(d.ofLines...)
 		if refusal != nil {
 			all.Notes.Add("a run would refuse these images as they are, so check the labels and the splits: %v", refusal)
@@ -81,9 +84,11 @@ func (all *AllRows) addSurvey(d *Survey, refused bool) {
 	for _, it := range d.items {
 		role, _ := a.OfRow(it)
 		it.Path = path.Join(root, it.Path)
+		// A split name that means no part is given back as the dataset wrote it. So is that of a benchmark whose splits are merged (Halves).
 		if it.Part == rows.PartOther || d.policy.Halves {
 			it.Part = d.splitNames[it.Line]
 		}
+		// Aside is the role of the rows that a run does not use. If the whole dataset is refused, that role marks no row.
 		all.add(it, it.LeftOut || role == roles.Aside && !refused)
 		all.classes[it.Class.Name] = true
 		folder := path.Dir(it.Path)
@@ -118,6 +123,7 @@ func (all *AllRows) labelOf(root, image string) string {
 	switch labels := all.labels[path.Join(root, folder)]; {
 	case len(labels) == 1:
 		return labels[0]
+	// No label is guessed if the folder's rows disagree, or if the folder is the root, an archive, a split or that of unlabelled images.
 	case len(labels) > 1, folder == ".", archive.Is(name), rows.PartOfFolder(name) != "", rows.IsUnlabelledFolder(name):
 		return ""
 	case all.nested:
@@ -147,6 +153,7 @@ func (all *AllRows) addArchive(root, file string) {
 	}
 	leftOut := len(all.labels) > 0
 	d, err := r.Read(file)
+	// listed says that a table or label files gave the labels. Other images of the archive get theirs from their folders below.
 	if err == nil && d.listed {
 		for _, it := range d.items {
 			own := rows.Row{Path: path.Join(listing.Absolute(d.Root), it.Path), Class: it.Class, Box: it.Box, Cells: it.Cells}

@@ -13,7 +13,8 @@ import (
 )
 
 // Indexed is a layout that can be recognised from its files, such as the index of a benchmark. The exported fields are as in
-// dataset.Layout.
+// dataset.Layout: Usual is the usual name of the dataset's folder, and Has reports whether a folder has the layout. Marks names the
+// files that show it, and Advice says what to give instead; both are for the error if it is not found.
 type Indexed struct {
 	Name, Usual   string
 	Has           func(dir string) bool
@@ -61,6 +62,7 @@ func (t Reader) find(path, name string) (found *Indexed, root string, err error)
 	defer tried(len(wanted) * len(folders))
 	for i := range wanted {
 		l := &wanted[i]
+		// If the subfolder with the usual name has the layout, the others are not considered for it.
 		usual := l.Usual != "" && l.Has(filepath.Join(path, l.Usual))
 		for _, folder := range folders {
 			if err := t.Folders().Err(); err != nil {

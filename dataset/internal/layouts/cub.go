@@ -61,7 +61,8 @@ func (t Reader) listCUB(d *Survey) error {
 	return nil
 }
 
-// readNumbered reads a file of lines "number text" with unique numbers.
+// readNumbered reads a file of lines "number text" with unique numbers of 1 or more. what names the number in errors, and check,
+// which may be nil, validates each text.
 func (t Reader) readNumbered(file, what string, check func(text string) error) (map[int64]string, error) {
 	out := map[int64]string{}
 	err := t.readLinesOf(file, func(text string) error {
@@ -87,7 +88,8 @@ func (t Reader) readNumbered(file, what string, check func(text string) error) (
 	return out, err
 }
 
-// addHalves adds the images below a folder of a benchmark that is published without splits for metric learning.
+// addHalves adds the images below a folder of a benchmark that is published without splits for metric learning. The first half of
+// its classes will train, and the paths of both splits will be relative to folder.
 func (d *Survey) addHalves(folder string, items []rows.Row) {
 	d.add("", folder, items)
 	d.bases = []string{folder}

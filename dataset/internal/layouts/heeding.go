@@ -35,6 +35,8 @@ func (s *Survey) applyListing(r Reader, listed *Survey, name string) {
 		file := path.Join(folder, it.Path)
 		byPath[file] = append(byPath[file], &listed.items[i])
 	}
+	// trainedTest says that a run could train on images that the listing marks for testing. drawnTest says the same of a run that
+	// draws its own test split. The first error of each kind is kept.
 	s.trainedTest = cmp.Or(s.trainedTest, s.trainsOnTestRows(listed, byPath, name), listed.trainedTest)
 	s.drawnTest = cmp.Or(s.drawnTest, listed.drawnTest)
 	if !s.tookAnnotations {
@@ -84,6 +86,7 @@ func (s *Survey) lackedAnnotations(byPath rowsByPath) (adds annotations, unliste
 		}
 	}
 	delete(cameras, 0)
+	// A single camera tells nothing, so at least two are needed.
 	adds.cameras = len(cameras) > 1 && !slices.ContainsFunc(s.items, func(it rows.Row) bool { return it.Camera > 0 })
 	adds.groups = adds.groups && !slices.ContainsFunc(s.items, func(it rows.Row) bool { return it.Group > 0 })
 	return adds, unlisted

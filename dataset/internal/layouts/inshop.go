@@ -51,6 +51,7 @@ func (t Reader) listInShop(d *Survey) error {
 	if err != nil {
 		return err
 	}
+	// The kinds of clothes are the super classes, numbered from 1 in the order of their names.
 	categories := map[string]int{}
 	for _, it := range items {
 		categories[category(it)] = 0
@@ -61,6 +62,7 @@ func (t Reader) listInShop(d *Survey) error {
 	for i := range items {
 		items[i].Super = categories[category(items[i])]
 	}
+	// bases has the folder to which the paths of the splits are relative. The empty part leaves each row the part that it has.
 	d.bases = []string{relative(root, images)}
 	d.add("", d.bases[0], items)
 	return nil

@@ -39,7 +39,9 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	about := r.newShards(root, files)
 	var others []unpacking
 	view, err := r.merge(dir, archives)
-	if err != nil || !view.holdsBenchmark(dir) { // The folders of a benchmark stay as they are.
+	// The archives are first merged as they are. If that gives a benchmark, its folders stay. Otherwise planUnpacking decides where
+	// each archive goes, and sets apart the others, which belong to no split.
+	if err != nil || !view.holdsBenchmark(dir) {
 		archives, others, err = r.planUnpacking(about, archives)
 		if err != nil {
 			return nil, err
@@ -50,6 +52,8 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 		return nil, err
 	}
 
+	// repeated has the paths that several archives have, apart from READMEs and the like. That is an error if the file is a table of
+	// labels that may be read, or, further down, if the labels turn out not to be in the paths.
 	repeated := slices.DeleteFunc(view.Repeated(), func(name string) bool { return listing.Documentation.MatchString(path.Base(name)) })
 	table := slices.IndexFunc(repeated, choice.IsTableName)
 	if table >= 0 && (r.detects() || r.Label != "") {
@@ -65,6 +69,7 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	if len(repeated) > 0 && !LabelsInPaths(d.Layout) {
 		return nil, view.errRepeated(dir, repeated[0])
 	}
+	// Unknown says where labelled rows are set apart under a split name that means no part, which may explain the refusal.
 	if d.Refusal != nil && about.policy.Unknown != "" {
 		d.Refusal = fmt.Errorf("%w; %s", d.Refusal, about.policy.Unknown)
 	}
@@ -75,6 +80,7 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	d.policy.Unknown = cmp.Or(d.policy.Unknown, about.policy.Unknown)
 	d.drawnTest = cmp.Or(d.drawnTest, about.drawnTest)
 	d.Omitted += about.Omitted
+	// amend applies the change to d now, and to the survey of all images when that is listed.
 	d.amend(func(amended *Survey) {
 		// Only the survey of all images, for embedding, gets the archives that belong to no split.
 		if amended != d {
@@ -147,7 +153,9 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 		}
 	}
 	root := cmp.Or(base.CommonFolder(items, dir), dir)
-	if LabelsInPaths(s.Layout) { // Stored runs depend on this order.
+	// The rows are sorted by class and file name, and stored runs depend on this order. Unlabelled rows of a dataset with splits
+	// keep theirs.
+	if LabelsInPaths(s.Layout) {
 		slices.SortStableFunc(items, func(a, b rows.Row) int {
 			if a.Class.Name+b.Class.Name == "" && !s.Flat {
 				return 0
@@ -156,6 +164,7 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 		})
 	}
 	s.items = items
+	// The paths of each split are to be relative to the deepest folder that holds its images.
 	s.bases = nil
 	s.narrows = true
 	s.Unread = slices.Clone(s.Unread)
@@ -169,7 +178,8 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	s.Tree = base
 	s.Root = root
 
-	// No run on archives is older than this correction, so none has recorded it.
+	// Corrected names what the first release read differently. No run on archives is older than the correction for split folders,
+	// so none has recorded it.
 	s.Corrected = slices.DeleteFunc(s.Corrected, func(name string) bool { return name == splitFolders })
 }
 

@@ -60,6 +60,7 @@ func (t Reader) listOmniglot(d *Survey) error {
 		d.add(rows.PartGallery, ".", gallery)
 		used = append(used, run)
 	}
+	// There are no one-shot runs, so images_evaluation is the test split.
 	if len(d.items) == 0 {
 		folders[rows.PartTest] = omniglotTest
 	}
@@ -80,7 +81,7 @@ func (t Reader) listOmniglot(d *Survey) error {
 	return nil
 }
 
-// readRun reads the answers of a one-shot run.
+// readRun reads the answers of a one-shot run. Its classes get the name of the run as a prefix, and its paths are relative to root.
 func (t Reader) readRun(root, run string, episode int) (queries, gallery []rows.Row, err error) {
 	seen := map[string]bool{}
 	err = t.readLinesOf(filepath.Join(root, run, OmniglotAnswers), func(text string) error {

@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// noteAround is notePassed with the files that lie in root and in the dataset's own folder.
+// noteAround adds the note of notePassed, and includes the files that lie in root and in the dataset's own folder.
 func (s *Survey) noteAround(root string) {
 	for _, dir := range []string{root, s.Root} {
 		entries, _ := s.Tree.ReadDir(dir) // Listing the images reports the error.
@@ -24,10 +24,12 @@ func (s *Survey) noteAround(root string) {
 	s.notePassed(root)
 }
 
-// noteBeside is notePassed with the files beside shards, except the table and the statistics that img2dataset writes for each.
+// noteBeside adds the note of notePassed, and includes the files beside the shards, except the table and the statistics that
+// img2dataset writes for each.
 func (s *Survey) noteBeside(root string, files choice.Files) {
 	for _, name := range files.Beside {
 		file := filepath.Join(root, name)
+		// Only files at the top level count. A Parquet file counts only if the shards are archives of samples.
 		if !strings.Contains(name, "/") && !accompanies(s.Tree, file, ".tar", ".parquet") && (s.Samples || !archive.IsParquet(name)) {
 			s.Pass(file)
 		}
@@ -35,7 +37,7 @@ func (s *Survey) noteBeside(root string, files choice.Files) {
 	s.notePassed(root)
 }
 
-// accompanies reports whether a file has the name of another with one of some extensions.
+// accompanies reports whether a file has the name of another with one of some extensions, apart from a suffix _stats.
 func accompanies(t listing.FS, file string, extensions ...string) bool {
 	stem := strings.TrimSuffix(strings.TrimSuffix(file, filepath.Ext(file)), "_stats")
 	return slices.ContainsFunc(extensions, func(extension string) bool { return stem+extension != file && t.IsFile(stem+extension) })

@@ -30,12 +30,14 @@ func (r Reader) readSamplesOf(to *formats.Request, root, name string, sum *Summa
 	}
 	field := "." + cmp.Or(r.Label, "cls")
 	named := []string{field, ".json", ".txt"} // Files with these extensions are read as the label and the columns.
+	// Passed has the files that are no images. One of each unused extension is kept, for the note on labels that are not used.
 	for _, file := range files.Passed {
 		if !slices.Contains(named, filepath.Ext(file)) {
 			named = append(named, filepath.Ext(file))
 			sum.Passed = append(sum.Passed, relative(root, file))
 		}
 	}
+	// JSON files are read in any case, so they are no label files of their own.
 	if strings.HasSuffix(field, ".json") {
 		field = ""
 	}
@@ -117,6 +119,7 @@ func (r Reader) CellsBeside(files iter.Seq[string]) (map[string]*rows.Cells, err
 	var samples []string
 	for file := range files {
 		dir := filepath.Dir(file)
+		// This climbs to the tar file that holds the image, if there is one.
 		for !archive.Scannable(dir) && dir != filepath.Dir(dir) {
 			dir = filepath.Dir(dir)
 		}
@@ -140,7 +143,7 @@ func (r Reader) CellsBeside(files iter.Seq[string]) (map[string]*rows.Cells, err
 }
 
 // orLabelFiles returns the survey of the label files in a folder, unless the paths give labels that are as good. s is the survey of the
-// paths, and failed its error.
+// paths, and failed its error. Below, set is the survey of the label files, and s.Passed has the files that are no images.
 func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 	if r.Label == "" && !slices.ContainsFunc(s.Passed, func(file string) bool { return path.Ext(file) == ".cls" || path.Ext(file) == ".json" }) {
 		return s, failed
@@ -178,6 +181,8 @@ func (s *Survey) orLabelFiles(r Reader, failed error) (*Survey, error) {
 func (s *Survey) relabels(other *Survey, otherwise bool) bool {
 	own, classes := s.labels()
 	theirs, _ := other.labels()
+	// divided has the other survey's labels of these images, and pairs the combinations of both labels. More pairs than classes
+	// mean that some class of s has images of several classes of the other.
 	pairs, divided := map[[2]string]bool{}, map[string]bool{}
 	for file, label := range own {
 		pairs[[2]string{label, theirs[file]}] = true

@@ -82,6 +82,7 @@ func (s *Survey) trainsOnTestRows(listed *Survey, byPath rowsByPath, name string
 	own, theirs := s.assignment(), listed.assignment()
 	tests, others, example := 0, 0, ""
 	for _, it := range s.items {
+		// Only the images that a run on the paths would train or validate on count.
 		if role, _ := own.OfRow(it); role > roles.Val {
 			continue
 		}
@@ -90,6 +91,8 @@ func (s *Survey) trainsOnTestRows(listed *Survey, byPath rowsByPath, name string
 			others++
 			continue
 		}
+		// An image is set apart if the listing names a test part for it. If the paths have no splits, the role Test is enough, which
+		// the split val has where there is no test.
 		if role, _ := theirs.OfRow(*row); !isForTesting(row.Part) && (role != roles.Test || !own.Halved) {
 			others++
 			continue

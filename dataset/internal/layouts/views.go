@@ -47,6 +47,7 @@ func (d *Survey) ForTraining() *View {
 
 // ForEmbedding returns all images. The images of a table are in the splits that it names, with or without a label.
 func (d *Survey) ForEmbedding() (*View, error) {
+	// unlikeRun collects notes on how the embedded rows differ from those that a run would use.
 	var unlikeRun phrase.Notes
 	if d.listed {
 		counts := roles.CensusOf(d.items)
@@ -55,6 +56,7 @@ func (d *Survey) ForEmbedding() (*View, error) {
 		noteLeftOut(counts, ", but embed indexes such rows", &unlikeRun)
 	}
 	unlikeRun.Join(d.ofLines...)
+	// A folder may have images that are no rows. They are embedded too, so the survey of all images replaces d.
 	if d.everything != nil {
 		all, err := d.everything(d)
 		if err != nil {
@@ -62,9 +64,11 @@ func (d *Survey) ForEmbedding() (*View, error) {
 		}
 		d = all
 	}
+	// narrows asks for paths relative to the deepest folder that holds all images.
 	if d.narrows {
 		d.Root = Group{d.Root, d.items}.narrowed().Root
 	}
+	// Rows without any splits all go into Test.
 	if d.Flat {
 		d.Notes.Join(unlikeRun...)
 		return &View{Survey: d, Embeds: true, Train: Group{Root: d.Root}, Test: Group{d.Root, d.items}}, nil
@@ -107,6 +111,8 @@ func (d *Survey) divide(p roles.Policy) *View {
 	for i, it := range d.items {
 		_, d.items[i].Class.Name = a.OfRow(it)
 	}
+	// Rows of shards are sorted by class and file name. Those from paths are sorted by class if they are to be halved. The rows of
+	// a table keep their order.
 	if d.sorts {
 		slices.SortStableFunc(d.items, func(x, y rows.Row) int { return rows.CompareSamples(x.Class, y.Class, x.Path, y.Path) })
 	} else if a.Halved && !d.listed {
@@ -117,6 +123,7 @@ func (d *Survey) divide(p roles.Policy) *View {
 		it := &d.items[i]
 		of[i], _ = a.OfRow(*it)
 		sizes[of[i]]++
+		// Hidden parts and left-out rows have notes of their own.
 		if it.Class.Name == "" && !a.Hidden[it.Part] && !it.LeftOut {
 			v.Unlabelled++
 		}
@@ -162,7 +169,7 @@ func describeLeftOut(n int) string {
 	return "a run leaves out " + phrase.Count(n, "row that has", "rows that have") + " yes in the column " + columns.LeftOut
 }
 
-// sortByRole is a stable counting sort that makes no copy of the rows.
+// sortByRole is a stable counting sort that makes no copy of the rows. of has the role of each row, and sizes counts each role.
 func sortByRole(items []rows.Row, of []roles.Role, sizes [roles.Count]int) {
 	var next [roles.Count]int
 	for r := 1; r < len(next); r++ {

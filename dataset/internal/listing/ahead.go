@@ -15,6 +15,7 @@ func (t FS) Subfolders(dir string, entries []fs.DirEntry) (names []string) {
 			links = append(links, e.Name())
 		}
 	}
+	// This resolves the links concurrently, so that IsFolder below finds the answers in the scan's cache.
 	t.Folders().Each(len(links), func(i int) { t.Folders().Type(filepath.Join(dir, links[i])) })
 	for _, e := range entries {
 		if !e.Type().IsRegular() && !Hidden(e.Name()) && t.IsFolder(filepath.Join(dir, e.Name())) {
@@ -44,6 +45,7 @@ func (t FS) lookAhead(root, rel string) {
 	}
 	for level := []string{rel}; len(level) > 0 && t.Folders().Err() == nil; {
 		t.ListTogether(root, level)
+		// A link back to a folder above would make the levels endless.
 		if slices.ContainsFunc(level, func(folder string) bool { return t.linkCycle(root, folder) != "" }) {
 			return
 		}
@@ -71,6 +73,7 @@ func (t FS) lookInto(root string, folders []string) (below []string) {
 		file := filepath.Join(root, unclear[i])
 		isFolder[i] = t.IsFolder(file)
 		if !isFolder[i] {
+			// The answer is only wanted in the cache.
 			t.IsImage(file)
 		}
 	})

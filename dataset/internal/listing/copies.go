@@ -51,7 +51,8 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 	}
 	dir := filepath.Join(store.Copies(), fmt.Sprintf("%s%.8x", scratch.ShardsPrefix, sha256.Sum256(fmt.Append(nil, kept, others))), path.Base(f.Address))
 	err = WriteFolder(dir, func(temp string) error { return linkFiles(temp, files, kept) })
-	if _, missing := os.Stat(dir); missing != nil { // If dir exists, this or another process has made it.
+	// WriteFolder fails if dir exists already. That is no error, since this or another process has then made the same folder.
+	if _, missing := os.Stat(dir); missing != nil {
 		return "", errors.Join(err, missing)
 	}
 	return dir, nil

@@ -23,6 +23,7 @@ func (t FS) Locate(base, name string) string {
 		return path.Clean(p)
 	}
 	plain := abs(name)
+	// A name with only one spelling needs no look at the disk.
 	if !strings.ContainsAny(name, `\%`) && norm.NFC.IsNormalString(name) && norm.NFD.IsNormalString(name) || t.IsFile(plain) {
 		return plain
 	}
@@ -42,6 +43,7 @@ func (t FS) CompletePaths(paths []*string, base, table string) {
 		table + ".zip", table + ".zip/" + table, "images.zip", "images.zip/images"}
 	extensions := []string{"", ".jpg", ".png", ".jpeg", ".JPG", ".PNG", ".JPEG", ".webp", ".bmp", ".tif", ".tiff"}
 	depths := []int{0, 3} // levels of folders named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
+	// find returns the completed path of a name, or "". It moves the combination that worked to the front of the three lists.
 	find := func(name string) string {
 		for d, depth := range depths {
 			if len(name) <= depth {
@@ -62,6 +64,7 @@ func (t FS) CompletePaths(paths []*string, base, table string) {
 	}
 	const sample = 8 // A sample keeps a table of complete paths, or of missing files, to a few disk accesses.
 	first := paths[:min(sample, len(paths))]
+	// The paths stay as they are if any of the sample exists already, or if none of it can be completed.
 	if slices.ContainsFunc(first, func(p *string) bool { return t.IsFile(t.Locate(base, *p)) }) ||
 		!slices.ContainsFunc(first, func(p *string) bool { return find(*p) != "" }) {
 		return

@@ -44,6 +44,7 @@ func Open(ctx context.Context, address string) (*Place, error) {
 	}
 	address = strings.TrimRight(address, "/")
 	above, name := path.Split(address)
+	// The address may be a single tar or Parquet file. Its folder then becomes the place, with only that object.
 	if archive.Scannable(name) && !strings.HasSuffix(above, "://") {
 		f, err := listBucket(ctx, strings.TrimSuffix(above, "/"), name, name)
 		if err != nil || len(f.objects) > 0 { // Without objects, it is a folder with such a name, as Spark writes them.
@@ -85,6 +86,7 @@ func (f *Place) NewTree(ctx context.Context) FS {
 		return FS{new(archive.Tree)}
 	}
 	tree := archive.Remote(f.Dir)
+	// In reverse order, the files of a folder are added before any object with the folder's own name, which Add then refuses.
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(f.objects))) {
 		_ = tree.Add(name, object{ctx, f, name}, f.objects[name].Size) // An object with the name of a folder only marks that folder.
 	}

@@ -124,6 +124,7 @@ func (p *parser) matrix(e element, depth int) (name string, value any) {
 	if len(parts) < 4 || len(parts[0].data) != 8 {
 		return "", nil // empty, or of a class with other parts
 	}
+	// rows has the dimensions, of which the first counts the rows. Only text of at most one row is read.
 	rows, content := p.numbers(parts[1]), parts[3:]
 	switch class := p.order.Uint32(parts[0].data) & 0xff; {
 	case class == classCell:

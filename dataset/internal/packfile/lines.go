@@ -34,6 +34,8 @@ type Line struct {
 // Lines goes through the runs once, for the summary and the notes.
 func (m *Merging) Lines(ctx context.Context) (*Lines, error) {
 	l := &Lines{Merging: m, Summary: Summary{Rows: m.CountRows(), Ordered: true}, cameras: cameraSet{}}
+	// Both spills sort across all runs: byClass the rows, to find classes that shards of different datasets share (Sharing), and
+	// similar the labels, to find those that differ only by case or punctuation.
 	byClass := &record.Spill[*sortedRow]{Encode: encodeSorted, Decode: decodeSorted, Compare: compareRows}
 	defer byClass.Close()
 	similar := newTextSpill(strings.Compare)
@@ -82,6 +84,7 @@ func (l *Lines) summarize(run *sortedRun) {
 // Read passes the rows from first up to end to take.
 func (l *Lines) Read(ctx context.Context, first, end int, take func(Line)) error {
 	for at := first; at < end; at++ {
+		// Lines count from 1, and before is the number of rows in the earlier shards.
 		shard := l.shardOf(at + 1)
 		if err := l.hold(ctx, shard); err != nil {
 			return err
@@ -92,6 +95,7 @@ func (l *Lines) Read(ctx context.Context, first, end int, take func(Line)) error
 		if l.Summary.Restricted {
 			it.Camera = row.Camera
 		}
+		// header numbers the row's list of column names from 1, and is 0 for a row without cells.
 		if row.header > 0 {
 			text := record.NewPlainReader(row.Cells.text)
 			it.Cells = DecodeCells(text, l.held.Headers[row.header-1])

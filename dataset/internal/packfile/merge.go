@@ -70,7 +70,8 @@ func newMerger(runs *Merging, header Header) *merger {
 	return m
 }
 
-// splitOf returns which of the pack's three splits has the rows of a role. With Partless, the test split also takes the rest.
+// splitOf returns which of the pack's three splits has the rows of a role. Partless says that the rows which are set aside name no
+// split, and the test split then takes them too.
 func (m *merger) splitOf(r roles.Role) int {
 	switch {
 	case r <= roles.Val:
@@ -130,9 +131,11 @@ func (m *merger) add(run *sortedRun, start int64) {
 	var labels []string
 	for _, row := range run.sorted {
 		row.header = headers[row.header]
+		// Place counts the usable rows, and Offset the bytes. Both were local to the shard.
 		row.Place += m.usable.Rows
 		row.Stored.Offset += start
 		r, class := m.roleOf(row)
+		// The rest has a root folder of its own if a run can use the dataset. Otherwise all rows share that of the training split.
 		if m.splitOf(r) == restSplit && m.Refusal == nil {
 			m.roots[restSplit] = rows.FolderAbove(m.roots[restSplit], row.Path)
 			continue
@@ -176,10 +179,12 @@ func (m *merger) halve(ctx context.Context) {
 // place returns the role of a row, and gives it its final label and part, and its path within its split.
 func (m *merger) place(row *sortedRow) (r roles.Role) {
 	r, row.Label = m.roleOf(row)
+	// Flat says that the rows have no splits, which puts them all into the test split.
 	if m.Flat || r == roles.Train && m.Assignment.Halved && row.Label > m.lastTrained {
 		r = roles.Test
 	}
 	row.Part = m.SplitName(r, row.Part)
+	// A single camera would leave no query a match, so it is dropped.
 	if r < roles.Unlabelled && len(m.cameras) == 1 {
 		row.Camera = 0
 	}
@@ -192,6 +197,7 @@ func (m *merger) divide(ctx context.Context) {
 	m.halve(ctx)
 	m.roots[testSplit] = m.roots[trainSplit]
 	m.roots[restSplit] = cmp.Or(m.roots[restSplit], m.roots[trainSplit])
+	// top is the deepest folder that holds both roots. FolderAbove takes a file, hence the imaginary one.
 	top := rows.FolderAbove(m.roots[trainSplit], path.Join(m.roots[restSplit], "file"))
 	for k, root := range m.roots {
 		m.header.Folders[k] = disk.Text(cmp.Or(rows.PathFrom(top, root), "."))
@@ -199,6 +205,7 @@ func (m *merger) divide(ctx context.Context) {
 	sorted := progress.Begin(ctx, "rows sorted", m.CountRows())
 	for row := range m.byClass.All(ctx) {
 		sorted(1)
+		// Sharing counts the classes that shards of different datasets have in common, for a note.
 		m.Sharing.Add(m.shardOf(row.Line), row.Part, row.Label)
 		r := m.place(row)
 		to := &m.byRole[r]
@@ -225,6 +232,7 @@ func (m *merger) divide(ctx context.Context) {
 		to.spill.Add(row)
 	}
 	m.byClass.Close()
+	// Roles that share a list of classes follow each other, so Compact visits each list once.
 	for _, list := range slices.Compact(slices.Clone(m.classes[:])) {
 		list.sort(ctx, m.spillTexts(nil))
 	}

@@ -29,10 +29,12 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 	x.Undrawable = UndrawableText(m.Undrawable)
 	x.TestRows = layouts.MarksTestRows(m.Undrawable)
 	for _, r := range m.runs {
+		// older marks a part that an earlier release wrote without a sorted run. The note concerns Parquet shards, which are not Samples.
 		if r.older && !m.Samples {
 			m.Notes.Add("parts that an earlier release has written keep its texts of dates, UUIDs and lists; if the files have such columns, pack them into another folder")
 		}
 	}
+	// starts has the offset of each part's images in the whole pack.
 	starts := []int64{0}
 	for k, bytes := range x.Parts {
 		starts = append(starts, starts[k]+bytes)
@@ -64,6 +66,7 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 // omit reports the images that are left out. It fails if a run needs them and unusable returns an error.
 func (m *merger) omit(tell func(...string), unusable func(first string, why error, images int) error) error {
 	var first *sortedRow
+	// needed counts the unusable images that a run would train on or score. There are none if a run refuses the dataset anyway.
 	needed := 0
 	for r, list := range m.byRole {
 		first = cmp.Or(first, list.firstFault)
@@ -132,6 +135,7 @@ func (m *merger) split(ctx context.Context, first, last roles.Role) (s SplitRows
 		for r := first; r <= last; r++ {
 			for sorted := range m.byRole[r].spill.All(ctx) {
 				row := sorted.Row
+				// The numbers that the rows got while they were divided are provisional. The validation classes follow the training classes.
 				row.Class = m.classes[r].final(row.Class)
 				if r == roles.Val {
 					row.Class += m.classes[roles.Train].count
@@ -167,6 +171,7 @@ func (m *merger) unpack(sorted *sortedRow) Row {
 
 // write writes the files of the index.
 func (m *merger) write(ctx context.Context, put PutFile) error {
+	// With Partless, the rows that are set aside name no split, and form the end of the test split.
 	lastTested := roles.Test
 	if m.Partless {
 		lastTested = roles.Aside
@@ -182,6 +187,7 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 	x.Halved = m.Assignment.Halved && !m.Flat
 	x.Untrainable = m.Refusal != nil || splits[trainSplit].RowCount == 0 || splits[testSplit].RowCount == splits[testSplit].Queries
 	x.Digest = DigestOf("", splits[trainSplit], splits[testSplit])
+	// Corrections names what is read differently from the first release: here, that several spellings of a label are one class.
 	if len(m.alike) > 0 {
 		x.Corrections = []string{layouts.Alike}
 	}

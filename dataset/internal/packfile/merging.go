@@ -24,11 +24,13 @@ import (
 // Merging is a planned merge of the runs of all shards. It has the description of each run, in the order of the shards.
 type Merging struct {
 	*layouts.Plan
-	folder    *ShardFolder
-	finished  FinishedParts
-	runs      []shardRun
-	spellings map[string][]string // spellings of each odd label that has a role, by its canonical form
-	alike     map[string]string   // canonical form of each label that has several spellings
+	folder   *ShardFolder
+	finished FinishedParts
+	runs     []shardRun
+	// spellings has the spellings of the labels that are trained on or scored, by their canonical form. It has only the forms of
+	// which some spelling is not canonical.
+	spellings map[string][]string
+	alike     map[string]string // canonical form of each label that has several spellings
 }
 
 // shardRun describes the run of one shard, and says how to read its rows.
@@ -63,6 +65,7 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, embed
 	described := progress.Begin(ctx, "parts described", len(sums))
 	err := parallel.Each(ctx, min(16, runtime.GOMAXPROCS(0)), len(sums), func(k int) error {
 		defer described(1)
+		// The plan has the shards in the order in which they were chosen, but the parts are numbered in the order of their names.
 		m.runs[k].part, _ = slices.BinarySearchFunc(f.Shards, f.Files.Shards[k].Path, func(file listing.File, name string) int { return strings.Compare(file.Name, name) })
 		return describe(k)
 	})
@@ -71,10 +74,12 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, embed
 	}
 	files := f.Files
 	files.Shards = slices.Clone(files.Shards)
+	// Plan calls this function for each shard that must be read again with the schema of all shards.
 	m.Plan, err = f.Reader.Plan(f.Dir, files, sums, embeds, func(s schema.Schema, k int) error {
 		m.runs[k].schema = &s
 		return describe(k)
 	})
+	// Entangled gives the reason why the shards cannot be merged, and must be opened as a whole.
 	if err != nil || m.Entangled != "" {
 		return m, err
 	}
@@ -143,6 +148,7 @@ func (m *Merging) runOf(ctx context.Context, shard int, used []*sortedRow) (*sor
 		r.renumber(&row.Camera, &row.Super, &row.Group)
 		row.Line += r.before
 		row.Part = m.PartOf(shard, row.Path, row.Part)
+		// Names maps numeric labels to class names. Of clears the label of a row whose part has no real labels.
 		_, row.Label = m.Assignment.Of(row.Part, cmp.Or(m.Names[row.Label], row.Label))
 	}
 	if len(m.Assignment.Hidden) > 0 { // Rows may have lost their labels.
@@ -206,6 +212,7 @@ func (m *Merging) describe(ctx context.Context, r *shardRun) (*sortedRun, error)
 	if err := m.finished.open(ctx, r.part, run.decodeAbout); err != nil {
 		return nil, err
 	}
+	// The stored run is of no use if it needs another schema, or was made with other options or in another version of the format.
 	r.stale = r.schema != nil || run.Reading != readingOf(m.folder.Reader)
 	r.older = run.Reading == ""
 	if r.stale {

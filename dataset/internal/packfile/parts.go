@@ -83,11 +83,13 @@ func sectionsOf(file io.ReaderAt, size int64) (sections, error) {
 	var tail struct{ Rows, About, Mark, Images int64 }
 	const tailBytes = 32
 	data := make([]byte, tailBytes)
+	// A part that is shorter than the tail fills only the end of data.
 	if _, err := file.ReadAt(data[max(0, tailBytes-size):], max(0, size-tailBytes)); err != nil && err != io.EOF {
 		return sections{}, err
 	}
 	_, _ = binary.Decode(data, binary.LittleEndian, &tail) // data has exactly the size of tail.
 	between := func(start, end int64) *io.SectionReader { return io.NewSectionReader(file, start, end-start) }
+	// Without runMark, only the last number belongs to the tail. IsSorted checks that the offsets lie in order within the file.
 	switch {
 	case tail.Mark != runMark && slices.IsSorted([]int64{0, tail.Images, size - 8}):
 		return sections{imageBytes: tail.Images, index: between(tail.Images, size-8)}, nil

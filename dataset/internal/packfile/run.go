@@ -31,7 +31,8 @@ type runAbout struct {
 	Shard   *layouts.Summary
 	Bytes   int64      // Bytes is the total size of the part's images.
 	Headers [][]string // Headers has the names of the rows' cells.
-	Usable  Summary
+	// Usable summarises the rows whose images could be decoded.
+	Usable Summary
 }
 
 // sortedRow is a row in an external sort. In a stored run, its line and its camera, group and super class numbers are local to its shard.
@@ -39,11 +40,13 @@ type sortedRow struct {
 	Row
 	header int    // number of the list of its cells' names, from 1; 0 without cells
 	fault  string // fault says why the image is unusable, or is empty.
-	webP   bool
+	// webP says that the image's contents are WebP, whatever its name.
+	webP bool
 }
 
 // newRun reads the rows of the shard root/name from the listing in its part, and sorts them. If s is nil, it uses the shard's own schema.
 func newRun(r layouts.Reader, s *schema.Schema, root, name string, x *PartIndex) (*sortedRun, error) {
+	// The shard itself is not at hand. The reader gets a tree with an empty file in its place, whose contents come from the listing.
 	r.FS = listing.FS{Tree: archive.Remote(root)}
 	if err := cmp.Or(r.Add(name, strings.NewReader(""), 0), r.Show(filepath.Join(root, name), x.Listing)); err != nil {
 		return nil, err
@@ -58,6 +61,7 @@ func newRun(r layouts.Reader, s *schema.Schema, root, name string, x *PartIndex)
 	for i, it := range items {
 		row := &sortedRow{Row: Row{Image: ImageOf(it, 0), Label: it.Class.Name, Part: it.Part, Line: i + 1, Place: run.Usable.Rows, Cells: EncodeCells(it.Cells)}}
 		row.header = headers.number(row.Cells.names)
+		// In the listing, each image is a short reference to its entry in the part. It begins with the image's first bytes (scan.go).
 		reference, err := r.ReadFile(filepath.Join(root, it.Path), archive.MaxBytes)
 		if err == nil {
 			row.Stored, err = FollowReference(reference, it.Box, func(int) *PartIndex { return x })
@@ -80,6 +84,7 @@ func newRun(r layouts.Reader, s *schema.Schema, root, name string, x *PartIndex)
 // runVersion is raised whenever the format of a run or of its description changes. Runs of other versions are rebuilt from their listings.
 const runVersion = 4
 
+// readingOf identifies the format of a run and the options with which its labels were read.
 func readingOf(r layouts.Reader) string { return fmt.Sprint(runVersion, r.Layout, r.Naming) }
 
 func compareRows(a, b *sortedRow) int {

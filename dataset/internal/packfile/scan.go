@@ -64,6 +64,8 @@ type shardScanner struct {
 func wantedBytes(name string, size int64, head []byte) (int64, error) {
 	const mostIndexBytes = 16 << 20 // The index of a benchmark has a few MiB.
 	limit := int64(rows.MaxTableLine)
+	// Tables and images are needed whole, at any size. A .txt or .mat file may be the index of a benchmark, and any other file that
+	// may hold labels has the limit of one line of a table.
 	switch {
 	case choice.IsTableName(name):
 		return size, nil
@@ -89,6 +91,8 @@ func isImage(name string, head []byte) bool {
 // standIn is an archive.StandIn. It replaces an image with a reference, and keeps the contents of a file that may be a label or a table.
 func (w *shardScanner) standIn(name string, data []byte) (string, error) {
 	head := string(data[:min(len(data), codec.SniffBytes)])
+	// Files that may hold labels are kept, by their name or as short texts. An image goes on to get its reference. Of any other
+	// file, only the first bytes are kept.
 	switch {
 	case listing.MayHoldLabels.MatchString(name):
 		return string(data), w.ctx.Err()

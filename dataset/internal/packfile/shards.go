@@ -37,6 +37,8 @@ func FindShards(ctx context.Context, at *listing.Place, r layouts.Reader) (*Shar
 	return f, nil
 }
 
+// list chooses the shards of the place, and fills Shards, Notes and Others. It leaves Shards nil if there are none to scan.
+// A folder with AboutFile is a pack, and has none.
 func (f *ShardFolder) list(ctx context.Context) (err error) {
 	switch {
 	case f.Single != "":
@@ -53,6 +55,8 @@ func (f *ShardFolder) list(ctx context.Context) (err error) {
 	}
 	unscannable := slices.IndexFunc(shards, func(name string) bool { return !archive.Scannable(name) })
 	const remedy = "%s holds %s, such as %s, which are not read in a bucket; copy it to a disk, and pack it there"
+	// On a disk, a single shard or any zip file is left to the code that opens a dataset as a whole. A bucket has no such fallback,
+	// so zip files and loose images are errors there. CheckFormats then explains unsupported formats, and returns nil otherwise.
 	switch {
 	case !bucket.Is(f.Address) && (len(shards) < 2 || unscannable >= 0):
 		return nil
@@ -63,6 +67,7 @@ func (f *ShardFolder) list(ctx context.Context) (err error) {
 	case shards == nil:
 		return choice.CheckFormats(f.Reader.FS, f.Dir)
 	}
+	// The Parquet files may be the data of a Delta, Iceberg or Hudi table, which can hold deleted rows.
 	if bucket.Is(f.Address) && f.Single == "" && archive.IsParquet(shards[0]) {
 		if err := choice.CheckLakeAbove(ctx, f.Place); err != nil {
 			return err

@@ -29,6 +29,7 @@ func (p *Planes) swap() { p.Planes, p.other = p.other, p.Planes }
 func (p *Planes) Move(m [6]float64) {
 	fix := func(v float64) int { return int(math.Floor(v*65536 + 0.5)) }
 	n := p.Width
+	// The halves take the centre of each pixel.
 	x0, y0 := fix(m[2]+m[0]*0.5+m[1]*0.5), fix(m[5]+m[3]*0.5+m[4]*0.5)
 	for i := range n * p.Height {
 		x, y := i%n, i/n
@@ -71,7 +72,7 @@ func (p *Planes) Gray(i int) uint8 {
 	return uint8((int(p.Planes[0][i])*19595 + int(p.Planes[1][i])*38470 + int(p.Planes[2][i])*7471 + 1<<15) >> 16)
 }
 
-// Contrast blends with the mean gray.
+// Contrast blends with the mean gray, by the factor 1+m.
 func (p *Planes) Contrast(m float64) {
 	sum := 0
 	for i := range p.Planes[0] {
@@ -93,6 +94,7 @@ func (p *Planes) Sharpen(m float64) {
 		for _, row := range []int{i - n, i, i + n} {
 			sum += int(plane[row-1]) + int(plane[row]) + int(plane[row+1])
 		}
+		// The weights add up to 13, and this divides by that with rounding.
 		return uint8((2*sum + 13) / 26)
 	})
 }

@@ -52,6 +52,7 @@ func (r *Resampler) Start(f *filter, src Pixels, area image.Rectangle, full imag
 	r.src.Pix = src.Pix[area.Min.Y*src.Stride+area.Min.X*src.Step:]
 	r.src.W, r.src.H = area.Dx(), area.Dy()
 	r.width, r.next = window.Dx(), 0
+	// The width is rounded up to a multiple of 8 pixels.
 	r.x.Set(f, r.src.W, full.X, window.Min.X, window.Min.X+(r.width+7)&^7)
 	r.y.Set(f, r.src.H, full.Y, window.Min.Y, window.Max.Y)
 	r.line = Grow(r.line, 4*len(r.x.First))
@@ -129,8 +130,8 @@ func reach(size, i int, scale, support float64) (from, to int) {
 	return from, to
 }
 
-// weigh writes the weights of source pixels from, from+1, … for a tent at centre; those from `to` on
-// are zero. Sums of weights are rounded rather than the weights, so that they end in exactly 1.
+// weigh writes the weights of source pixels from, from+1, … for a tent at centre; those from `to` on are zero. narrow is the
+// inverse of the tent's half width. Sums of weights are rounded rather than the weights, so that they end in exactly 1.
 func (t *Taps) weigh(dst []int32, from, to int, centre, narrow float64) {
 	sum := 0.0
 	exact := t.exact[:len(dst)]

@@ -24,6 +24,7 @@ func OtherWords(name string) []string {
 // to be splits.
 func Doubtful(names, given []string) []string {
 	sure := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !IsCertain(name) && !slices.Contains(given, name) })
+	// Without a certain training split, names that differ only in their part, such as seg_train and seg_test, count as certain.
 	if len(SplitsOf(sure).Names(PartTrain)) == 0 {
 		sure = append(sure, namedAlike(names)...)
 	}
@@ -76,6 +77,7 @@ func CountNaming(byValue map[string]int) (naming, all int) {
 	splits := SplitsOf(values)
 	for value, n := range byValue {
 		first, _, _ := strings.Cut(WordsOf(value), "_")
+		// A further split counts too if its name begins with that of a part, as test_blurred does, or joins train and val.
 		if splits[value] != PartOther || PartOf(first) != "" || TrainAndVal.MatchString(value) {
 			naming += n
 		}

@@ -47,6 +47,7 @@ type Splits map[string]string
 // A part goes to its plainest names, so test_blurred is the test split only if there is no test.
 func SplitsOf(names []string) Splits {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	// claims has the names that suggest each part, and plainest the highest level of plainness among them.
 	claims, plainest := map[string][]string{}, map[string]int{}
 	for _, name := range names {
 		part, plainness := meaningOf(name)
@@ -64,6 +65,7 @@ func SplitsOf(names []string) Splits {
 			_, plainness := meaningOf(name)
 			return plainness < plainest[part] || overlaps && TrainAndVal.MatchString(name)
 		})
+		// Names such as val_query and test_query suggest one part, but are different splits, so none of them gets it.
 		if plainest[part] == inWords && !haveTheSameParts(kept) {
 			continue
 		}
@@ -118,5 +120,6 @@ func AreSplits(values []string, usualKey bool) bool {
 		}
 	}
 	delete(meant, "")
+	// The weaker evidence is a plain train beside a value that suggests another part, or beside just one other value.
 	return len(plain) > 1 || usualKey && plain[PartTrain] && (len(meant) > 1 || len(values) == 2)
 }

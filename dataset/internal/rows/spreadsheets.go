@@ -36,6 +36,8 @@ func CheckExponent(label string) error {
 // digits that it keeps.
 func NoteRounded(items []Row, table string, notes *phrase.Notes) {
 	const leastZeros = 3 // Three zeros occur by chance in one table of a thousand.
+	// long has the distinct numbers of more than keptDigits digits, and zeros counts their digits beyond those. exact says that one
+	// of these digits is not 0, which rules out rounding. padded is an example for the note.
 	padded, last := "", ""
 	long, exact := map[string]bool{}, false
 	zeros := 0

@@ -82,6 +82,7 @@ func plan(cfg Config, layout *Layout) ([]subject, []Image) {
 	)
 	for class := 1; class <= cfg.Classes+cfg.TestClasses; class++ {
 		r := random.Of(cfg.Seed, random.Synth, uint64(class))
+		// A class has up to two images fewer than cfg.Images, but at least 2.
 		n := cfg.Images - r.IntN(min(3, cfg.Images-1))
 		if cfg.Kind == Characters {
 			products = append(products, script.New(r))

@@ -49,6 +49,7 @@ func Claim(folder string, create bool) (release func(), err error) {
 // Issue makes an authority and, in a folder for each role, its certificate.
 func Issue(folder string) error {
 	entries, err := os.ReadDir(folder)
+	// The folder must be empty or missing. The lock file of Claim and temporary files (disk.Unfinished) do not count.
 	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !disk.Unfinished(e.Name()) }) || err != nil && !errors.Is(err, os.ErrNotExist) {
 		return errors.Join(fmt.Errorf("%s is not an empty folder; name one that is empty or does not exist", folder), err)
 	}
@@ -120,6 +121,7 @@ func sign(folder string, c *x509.Certificate, authority *tls.Certificate) error 
 	)
 }
 
+// write stores der as a PEM block of the given kind. A linked file is first replaced by a copy, so that the write changes no other.
 func write(folder, name, kind string, der []byte) error {
 	path := filepath.Join(folder, name)
 	if err := disk.Unshare(path); err != nil {

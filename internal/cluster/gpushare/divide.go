@@ -54,12 +54,14 @@ func Divide(tasks []claim.Holder, complete bool) map[string][]int {
 		if t.Cards.Settled {
 			continue
 		}
+		// The rivals are the tasks that see some of this task's GPUs, including the task itself.
 		rivals := slices.DeleteFunc(slices.Clone(tasks), func(other claim.Holder) bool { return common(t.Cards, other.Cards) == 0 })
 		count := len(t.Cards.Takes)
 		if complete {
 			count = part(t, rivals)
 		}
 		count = min(count, partLeft(t, rivals, load))
+		// A task without another rival, whose number of GPUs stays the same, keeps its plan.
 		if len(rivals) > 1 || count != len(t.Cards.Takes) {
 			division[t.Name] = choose(t, count, load)
 		}
@@ -159,6 +161,8 @@ func Settle(t *claim.Holder, takes []int) {
 	if len(takes) == 0 || !within(takes, &c) {
 		return
 	}
+	// If the number of GPUs changes, a task that gives them all to one worker (Joined) changes that worker's devices. Any other task
+	// then has one worker for each GPU.
 	switch {
 	case len(takes) == len(c.Takes):
 	case c.Joined:

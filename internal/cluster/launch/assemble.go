@@ -17,7 +17,7 @@ import (
 // pendingTimeout is the longest that a job waits for pods which have not started. They can join later.
 const pendingTimeout = time.Minute
 
-// Stage is how far a run had come before its job began.
+// Stage is how far a run had come before its job began: not trained at all, trained in part, or trained to the end.
 type Stage int
 
 // The stages.
@@ -34,6 +34,7 @@ func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, stage Stage, n
 	if !several {
 		return r.Workers, nil
 	}
+	// The recipe is kept for the assignment, which tells the other tasks what to train.
 	l.recipe = r.Canonical()
 	t := l.task
 	said := false
@@ -56,6 +57,7 @@ func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, stage Stage, n
 			return 0, interrupted(ctx)
 		}
 	}
+	// Now that it is known which tasks there are, the GPUs that several of them see are divided. That may change their numbers of workers.
 	l.divide(ctx, r)
 	return workersOf(l.tasks(ctx, nil)), nil
 }
@@ -78,11 +80,13 @@ const (
 func (t *Task) assembly(stage Stage, arrived int, hosts string, waited time.Duration) (assemblyStep, string) {
 	const sharing = "the same --out, on a volume that they share"
 	job := t.Job
+	// Size is the number of tasks that the launcher starts. It is 1 for an elastic job, which asks for Least pods instead.
 	wanted := max(job.Size, job.Least)
 	count := fmt.Sprintf("%d of %d tasks have arrived", arrived, wanted)
 	// patience is how long to wait for pending pods. moment is the short wait in which tasks that start together arrive.
 	patience := min(pendingTimeout, cmp.Or(t.Timeout, pendingTimeout))
 	moment := min(patience, rendezvous.Precedence)
+	// AwaitsPods says that late pods would refuse a run that has begun. They get the whole Timeout, and 0 then means no limit.
 	if t.AwaitsPods {
 		patience = t.Timeout
 	}
@@ -91,20 +95,26 @@ func (t *Task) assembly(stage Stage, arrived int, hosts string, waited time.Dura
 	stranded := job.Follows && stage == New && arrived == 1
 	overdue := t.Timeout > 0 && waited >= t.Timeout
 	switch {
+	// All tasks are there, or the run is finished and needs none of them.
 	case arrived >= wanted, stage == Finished && (job.Elastic || waited >= moment):
 		return begin, ""
+	// Tasks that start together need a moment, which is not worth a message.
 	case waited < moment:
 		return keepWaiting, ""
+	// The two cases of a stranded pod precede those that begin without the others: if its folder is not shared, it would begin a second run.
 	case stranded && overdue:
 		return giveUp, fmt.Sprintf("only %s in %s within %v (--timeout), and only the pod of rank or index 0 begins a run alone; "+
 			"give all pods %s, or raise --timeout if that pod is pending", count, t.Out, t.Timeout, sharing)
 	case stranded:
 		return keepWaiting, count + "; waiting for another, since only the pod of rank or index 0 begins a run alone. All must have " + sharing
+	// An elastic job begins with the pods that it has.
 	case job.Elastic:
 		return begin, fmt.Sprintf("the job asks for at least %d pods and has %d so far; training begins. If the others run but do not join, "+
 			"check that all have %s", wanted, arrived, sharing)
+	// Pods that are still pending after patience may join later.
 	case job.Queued && patience > 0 && waited >= patience:
 		return begin, count + "; training begins without the others, which can join later. All must have " + sharing
+	// Any other job fails at Timeout. Until then it waits, and the remaining cases differ only in their message.
 	case overdue:
 		return giveUp, fmt.Sprintf("only %s in %s within %v (--timeout), on %s; start all with the same --out, on a file system that they share",
 			count, t.Out, t.Timeout, hosts)
@@ -119,6 +129,7 @@ func (l *leadership) count(ctx context.Context) []claim.Holder {
 	t := l.task
 	tasks := l.tasks(ctx, nil)
 	s, _ := t.folder.Read() // after an error, the next poll reads the folder again
+	// The rendezvous lists every task that has ever arrived, also one that has died since. t.before is what it listed when this task came.
 	for _, name := range s.Tasks {
 		if t.Job.Unique || !slices.Contains(t.before.Tasks, name) { // otherwise the task may belong to an earlier job with the same id
 			l.arrived[name] = true

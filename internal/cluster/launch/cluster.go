@@ -81,6 +81,7 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 		return nil, err
 	}
 	me := claim.Holder{Owner: c.group, Command: command, Group: c.group}
+	// Without an object store, o.Stored is nil, and its methods then refer to o.Out itself. Only claims of this group share the folder.
 	if c.claim, err = rundir.Claim(ctx, o.Stored.Claims(o.Out), o.Stored.Address(o.Out), me, func(h claim.Holder) bool { return h.Group == c.group }); err != nil {
 		return nil, err
 	}
@@ -136,6 +137,7 @@ func (c *Cluster) End(ctx context.Context, cause error) error {
 	if c.server != nil {
 		errs = append(errs, c.server.Close())
 	}
+	// After a refusal, or a failure of a run that had already finished, undo restores the files that this command has changed.
 	if !errors.Is(cause, cli.ErrInterrupted) {
 		cause = c.undo.After(ctx, cause)
 	}

@@ -27,6 +27,7 @@ func (t *Task) vote(ctx context.Context, s rendezvous.State, unreadable error) e
 	if t.leading != nil {
 		o.Leads = t.leading.term
 	}
+	// A task that cannot reach the leader looks at the leader's claim for signs of life.
 	if s.Leader != nil && !o.Connected {
 		leader, there := t.claims.One(ctx, s.Leader.Claim)
 		o.Renewed, o.Gone = leader.Renewed, !there
@@ -44,6 +45,7 @@ func (t *Task) vote(ctx context.Context, s rendezvous.State, unreadable error) e
 		if err == nil || !t.reached {
 			return err
 		}
+		// A failed takeover is remembered for the error with which the task ends if the job stays without a leader.
 		t.refused = err
 		if t.leading != nil { // the folder may be away: there will be another term
 			t.Note(event.Mishap(err.Error()))
@@ -59,6 +61,7 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 	if !won {
 		return err
 	}
+	// A task that already has workers takes over a job that is training, and so does not wait for the tasks to arrive.
 	l := &leadership{task: t, term: term, assembled: t.workers != nil, arrived: map[string]bool{t.claim.Name(): true}, stop: make(chan struct{}), claims: claim.NewObserver(claim.OnDisk(t.Out))}
 	t.leading, l.cluster = l, &Cluster{job: l}
 	if t.supervising() {
@@ -69,6 +72,7 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 		l.arrived[t.leader.Claim] = true
 		t.Note(event.Mishap("the leader is gone; " + t.name() + " takes over"))
 	} else {
+		// The first leader deletes the rendezvous folders that killed jobs have left.
 		t.folder.RemoveOthers()
 		l.record.Group, l.record.Certificates = "job-"+rand.Text()[:12], fmt.Sprintf("certificates-%d", l.term)
 		if err := credentials.Issue(t.folder.Path(l.record.Certificates)); err != nil {
@@ -112,13 +116,16 @@ func (l *leadership) serve(ctx context.Context) error {
 func (t *Task) led(ctx context.Context, err error) {
 	t.leading.done = nil
 	switch {
-	case err == nil && !t.forAll: // also if a signal came just then
+	// Lead has completed the job, even if a signal came just then. why is reset because end keeps an earlier reason, such as that signal.
+	case err == nil && !t.forAll:
 		t.endAll(ctx, nil)
 		t.end(nil)
 		t.why = nil
+	// Lead has failed by itself, which ends the job for all tasks.
 	case !t.ended && !errors.Is(err, cli.ErrInterrupted):
 		t.fail(ctx, err)
 	default:
+		// Lead was interrupted, or the task was already ending.
 		t.end(err)
 	}
 }

@@ -41,6 +41,7 @@ const (
 var ErrFailed = errors.New("failed")
 
 // follow shows the run until it is over. It returns ErrStopped when stop is closed, and nil when ended is closed (see job.assign).
+// It also limits the time for which the run may go without training, as while the workers start.
 func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluster, spec api.Spec, show Screen) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -72,6 +73,7 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 			return fmt.Errorf("%s; run %s has %w, and the logs of the workers are in %s", s.Reason, s.Run, ErrFailed, t.Stored.Address(rundir.Logs(t.Out)))
 		case c.job.complete(t): // also while it waits: the workers of an earlier leader may have finished it
 			return nil
+		// The run is not training. Once a second, progress reports of preparing workers restart the wait, and census checks who is left.
 		case time.Since(counted) >= time.Second:
 			counted = time.Now()
 			tasks := c.job.tasks(ctx, t)
@@ -96,6 +98,7 @@ func (t *Run) census(ctx context.Context, c *Cluster, spec api.Spec, s *api.RunS
 	switch workers := workersOf(tasks); {
 	case len(tasks) > 0 && workers == 0 && s.Phase == api.Waiting:
 		return fmt.Errorf("no task has a worker left: %s", fault)
+	// In a job of several tasks, follow would have returned if the result were in the output folder.
 	case overdue && s.Phase == api.Finished:
 		return fmt.Errorf("run %s has finished, but its result is not in %s; all tasks must share that folder", t.ID, t.Out)
 	case overdue:

@@ -41,11 +41,14 @@ type follower struct {
 
 func (f *follower) connected() bool { return f.cluster != nil && f.cluster.nc.IsConnected() }
 
+// supervising reports whether this task has workers whose end it has not handled yet.
 func (f *follower) supervising() bool { return f.ending != nil }
 
 // follow keeps this task connected to the leader, and starts workers for the leader's assignment. waiting is like ctx, but also
 // ends when the task is asked to stop. While the previous workers are still stopping, follow does nothing until a later call.
 func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
+	// The task connects to its first leader, or to one that has made a new group. After a takeover the group stays, and the connection
+	// finds the new leader by itself.
 	if l := s.Leader; l != nil && (t.cluster == nil || l.Group != t.leader.Group) {
 		t.dismiss()
 		if t.supervising() { // they have the certificates of another cluster
@@ -63,6 +66,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	if t.workers != nil && t.workers.run.ID == a.Run {
 		return nil
 	}
+	// The leader has assigned another run, whose workers start once those of the previous run have ended.
 	t.dismiss()
 	if t.supervising() {
 		return nil
@@ -134,7 +138,9 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 			return err
 		}
 	}
+	// The task takes its GPUs from the leader's division, which may change its number of workers.
 	t.settle(ctx, a, r)
+	// The leader asks for one worker per GPU, although this task would have given all its GPUs to one worker.
 	if a.WorkerPerGPU && t.JoinsGPUs {
 		t.splitGPUs()
 	}
@@ -142,6 +148,7 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 	own.id = t.claim.Name()
 	own.ports = t.ports()
 	own.quiet = t.leading == nil
+	// Without a rank from the launcher, the host and the process id keep the names of the workers' logs apart.
 	if t.Job.Rank < 0 {
 		host, _ := os.Hostname()
 		own.name = fmt.Sprintf("%.64s-%d-", filepath.Base(host), os.Getpid())
@@ -189,6 +196,7 @@ func (t *Task) report() {
 func (t *Task) supervised(ctx context.Context) {
 	w := t.workers
 	t.ending = nil
+	// unsaved is the step at which a worker stopped without being able to write its checkpoint.
 	if w.unsaved > 0 {
 		if text := w.run.lostSteps(ctx, w.unsaved); text != "" {
 			t.Note(event.About("stopped", "unless other tasks continue, "+text))

@@ -39,6 +39,7 @@ func (s Settings) JoiningGPUs(cards []int) Settings {
 
 // place plans the GPUs for a share of the workers.
 func (s *Settings) place(ctx context.Context, own share) {
+	// Nothing is planned if the task keeps to its launcher's share (Separate), its GPUs are already given (joined), or it can use none.
 	if s.Separate || s.joined != nil || !devices.CanUseGPUs() {
 		return
 	}
@@ -47,7 +48,8 @@ func (s *Settings) place(ctx context.Context, own share) {
 	// each is the number of GPUs per worker. stated says that the user has named a GPU with METRIX_DEVICE.
 	each, stated := count.GPUs(), os.Getenv(envDevice) != ""
 	p := placement{}
-	// If the process was given several MIG instances, it deals them to its workers in place of whole GPUs.
+	// If the process was given several MIG instances, it deals them to its workers in place of whole GPUs. It does not if other runs
+	// share the machine (Beside), or if the workers have a list of GPUs (Cards).
 	if each == 1 && !stated && !s.Beside && len(s.Cards) <= 1 {
 		p.gpus = devices.Instances(ctx)
 		p.dealt = p.gpus != nil
@@ -58,10 +60,12 @@ func (s *Settings) place(ctx context.Context, own share) {
 	if p.gpus == nil {
 		return
 	}
+	// The plan is settled from the start if the user has named the GPU, or has set several GPUs per worker through METRIX_DEVICES.
 	p.cards = &claim.Cards{OnNode: s.NodeGPUs, Joined: s.JoinsGPUs, Settled: stated || s.Devices == "" && each > 1}
 	for _, gpu := range p.gpus {
 		p.cards.UUIDs = append(p.cards.UUIDs, gpu.UUID)
 	}
+	// Each worker takes consecutive GPUs from its first one, wrapping round if there are too few.
 	for i := range own.count {
 		first := own.first + i
 		if !p.dealt {
@@ -144,6 +148,7 @@ func (l *leadership) ofArrived(tasks []claim.Holder) []claim.Holder {
 // GPUs returns how many GPUs the workers of a job take. Call it after Assemble. A task that may still come counts like the leader.
 func (c *Cluster) GPUs(ctx context.Context) int {
 	l := c.job.(*leadership)
+	// own is the leader's claim as it was on arrival. It stands for each missing task, and for a claim without a number of devices.
 	tasks, own := l.ofArrived(l.tasks(ctx, nil)), l.task.planned
 	gpus := max(0, l.task.Job.Size-len(tasks)) * own.Workers * max(1, own.Devices)
 	for _, task := range tasks {
@@ -160,6 +165,7 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 	t.settled = true
 	me := claim.Holder{Name: t.claim.Name(), Workers: t.Workers, Devices: t.GPUsPerWorker, Cards: t.cards}
 	me.Host, _ = os.Hostname() // the host appears only in messages
+	// The assignment lists the tasks that were there at the leader's division. A later task divides for itself, among the present claims.
 	takes, expected := a.GPUs[me.Name]
 	var others []claim.Holder
 	if !expected {
@@ -176,6 +182,7 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 	t.Workers = me.Workers
 	t.GPUsPerWorker = me.Devices
 	t.cards = me.Cards
+	// If the division has named the GPUs, the workers can no longer derive them from their local ranks.
 	t.dealt = t.dealt || len(takes) > 0
 	t.claim.Update(func(h *claim.Holder) {
 		h.Workers = me.Workers

@@ -70,7 +70,10 @@ func (c *Cluster) Inherits(id run.ID) bool {
 func (l *leadership) tasks(ctx context.Context, t *Run) (tasks []claim.Holder) {
 	all, _ := l.claims.All(ctx) // after an error, the next poll reads the claims again
 	for _, s := range all {
-		if s.Owner == l.task.Job.ID && (s.Alive || l.assembled && !s.Outdated()) { // others may be left by an earlier job with the same id
+		// A claim counts if it is certainly alive. Once the tasks have assembled, it also counts unless it is probably dead (Outdated).
+		// Other claims may be left by an earlier job with the same id.
+		if s.Owner == l.task.Job.ID && (s.Alive || l.assembled && !s.Outdated()) {
+			// The copy of the claim is changed to what the task will do at its assignment: take its part of the GPUs, or none, or give each a worker.
 			if takes, divided := l.division[s.Name]; divided {
 				gpushare.Settle(&s.Holder, takes)
 			}
@@ -140,6 +143,7 @@ func (l *leadership) linger(ctx context.Context, jobEnded bool) {
 	if l.working() {
 		return
 	}
+	// With assembled set, tasks also counts the claims that are not certainly alive, so the wait covers them.
 	l.assembled = true
 	for began := time.Now(); time.Since(began) < patience && ctx.Err() == nil; time.Sleep(pollInterval / 4) {
 		if len(l.tasks(ctx, nil)) <= 1 {

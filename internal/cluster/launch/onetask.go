@@ -62,7 +62,8 @@ func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) e
 	if err := t.Stored.Pull(ctx); err != nil {
 		return errors.Join(why, err)
 	}
-	needless := errors.Is(why, ErrStopped) || w.misplaced != "" // a finished run's result stands, even if the workers cannot take part
+	// The run was stopped, or this machine's hardware does not fit it (misplaced). Neither matters if the run already has its result.
+	needless := errors.Is(why, ErrStopped) || w.misplaced != ""
 	if why == nil || needless && rundir.Finished(t.Out) {
 		return nil
 	}

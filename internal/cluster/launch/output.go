@@ -45,11 +45,13 @@ func (t *tailWriter) flush() {
 	e := event.Parse(strings.TrimSuffix(string(t.partial), "\n"))
 	t.partial = t.partial[:0]
 	switch e.Code {
+	// These events are for the user, or count as signs of progress.
 	case event.Device, event.GPUProblem, event.WrongPeerCopy, event.WrongSum, event.Telemetry, event.Network, event.FasterNetwork,
 		event.SlowTransport, event.Bandwidth, event.Incident, event.Progress:
 		t.relay(e)
 	case event.CacheFreed:
 		t.relay(event.About("cache", e.Text))
+	// These events stay in the log together with their codes.
 	case event.PeakGPUMemory, event.KeepsActivations, event.BrokenSums:
 		_, _ = io.WriteString(t.to, e.Tagged()+"\n") // A full disk must not end the process.
 	case event.Unsaved:
@@ -57,6 +59,7 @@ func (t *tailWriter) flush() {
 	case event.OtherHardware:
 		t.misplaced = e.Text
 	default:
+		// Any other line is ordinary output or, if it has a code, the error with which the worker ends.
 		if e.Code != "" {
 			t.failure = e
 		}

@@ -57,6 +57,7 @@ type Settings struct {
 	NodeGPUs      int  // GPUs that the launcher gives all tasks of this node; 0 if it does not say
 	Separate      bool // the launcher's other tasks train other runs, so this one keeps to its share whatever GPUs it sees
 
+	// placement is the plan of which GPUs the workers take (gpus.go).
 	placement
 }
 
@@ -113,6 +114,7 @@ var ErrStopped = errors.New("the run was stopped")
 // Train trains the run to its end and returns what rank 0 reported. Once stop is closed, the workers write a checkpoint and stop.
 func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show Screen) (*scoring.Result, error) {
 	spec := api.Spec{Run: t.ID, Resume: t.Resume}
+	// A resume keeps the instruction set with which the run began, and may replace its recipe by one that continues it.
 	if t.Resume {
 		if err := t.replace(ctx, c.Client, &spec); err != nil {
 			return nil, err
@@ -121,15 +123,18 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	if c.job.complete(t) { // the run finished under an earlier leader
 		return rundir.ReadResult(t.Out)
 	}
+	// The tasks of a launcher have planned their GPUs on arrival. A run on one machine does it here.
 	if _, alone := c.job.(*oneTask); alone && t.Recipe.Workers > 1 && devices.TakesGPUs(t.Recipe) {
 		t.place(ctx, t.localShare())
 	}
 	tasks := c.job.tasks(ctx, t)
 	show = &shared{Screen: show}
+	// Only the first run of a cluster tells the user its tasks and GPUs.
 	if !c.counted {
 		c.counted = true
 		t.announce(c.withoutStale(tasks), show)
 	}
+	// The run starts when all workers have joined, but it can use no more workers than its batch has shards.
 	spec.MinWorkers = max(1, min(workersOf(tasks), t.Recipe.Batch.Shards))
 	if err := t.create(ctx, c, spec); err != nil {
 		return nil, err
@@ -138,6 +143,7 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	if err != nil {
 		return nil, err
 	}
+	// follow blocks until the run is over or stopped, and dismiss turns its error into the outcome.
 	if err := c.job.dismiss(ctx, t, t.follow(ctx, stop, ended, c, spec, show), show); err != nil {
 		return nil, err
 	}
@@ -155,5 +161,6 @@ func (t *Run) create(ctx context.Context, c *Cluster, spec api.Spec) error {
 	if err := rundir.WriteRecipe(t.Out, t.Recipe); err != nil {
 		return err
 	}
+	// Stored is nil, and Push does nothing, unless the output folder is the local copy of one in an object store.
 	return t.Stored.Push(ctx)
 }

@@ -102,22 +102,26 @@ func (w *workers) watch(ctx context.Context, every time.Duration) {
 		member := s != nil && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == w.instance(p.name) })
 		p.joined, p.overdue = p.joined || member, p.overdue+every
 		switch limit := w.run.Timeout; {
+		// The run is over, so the worker should exit. It needs no replacement.
 		case s != nil && s.Phase.Over():
 			if p.overdue > grace {
 				p.kill()
 				w.drop(p)
 			}
+		// The worker was asked to stop. replace then only records its loss.
 		case limit > 0 && w.stopped:
 			if p.overdue > max(limit, leastPatience) {
 				p.kill()
 				w.replace(p, fmt.Sprintf("%s did not stop within %v (--timeout), and was killed", p.name, limit))
 			}
+		// The worker has lost its membership and has not joined again, while the run waits for workers.
 		case limit > 0 && s != nil && s.Phase == api.Waiting && p.joined && !member:
 			if p.overdue > limit && (!stranded || p.overdue > limit+leastPatience) { // a stranded worker ends the run itself
 				p.kill()
 				w.replace(p, fmt.Sprintf("%s has made no progress for %v (--timeout), and was killed", p.name, limit))
 			}
 		default:
+			// Nothing is expected of the worker, so its count starts again.
 			p.overdue = 0
 		}
 	}
@@ -154,6 +158,8 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	if code == -1 {
 		how = fmt.Sprintf("%s was killed (%s)", p.name, p.cmd.ProcessState)
 	}
+	// The first three cases end all workers: the run has failed, the user has to correct something, or the worker has waited for Timeout.
+	// The others return early: the run needs the worker no more, or a replacement is tried.
 	switch s := w.cluster.status(ctx, w.run.ID); {
 	case s != nil && s.Phase == api.Failed:
 		w.err = fmt.Errorf("%s; run %s has %w, and the log of %s is %s", s.Reason, s.Run, ErrFailed, p.name, log)

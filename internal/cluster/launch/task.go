@@ -85,6 +85,7 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 	}
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
+	// The task plans its GPUs as if it were alone, which sets t.cards, and publishes that plan in its claim.
 	t.place(waiting, t.share())
 	if t.cards != nil {
 		t.cards.Rank = t.Job.Rank
@@ -100,6 +101,7 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 	if err := t.folder.Arrive(t.claim.Name()); err != nil {
 		return fmt.Errorf("output folder: %w", err)
 	}
+	// fail tells the other tasks if need be, and marks this one as ended, so loop returns the error at once.
 	if t.ip, err = t.Job.Address(ctx, t.Address); err != nil {
 		t.fail(ctx, cli.Usage(err))
 	}
@@ -157,6 +159,7 @@ const (
 
 // due reports whether it is time to read the rendezvous.
 func (t *Task) due() bool {
+	// The task reads at every tick while it has no leader, or waits for an assignment.
 	if !t.connected() || !t.supervising() && !t.retired {
 		t.eager = time.Now().Add(eagerness)
 	}
@@ -176,6 +179,7 @@ func (t *Task) look(ctx, waiting context.Context) {
 		t.forAll = true
 		return
 	}
+	// follow connects to the leader and starts the assigned workers. vote takes part in the election of a leader.
 	err := t.follow(ctx, waiting, s)
 	if err == nil {
 		err = t.vote(ctx, s, unreadable)
@@ -235,6 +239,7 @@ const siblingTimeout = 5 * time.Second
 
 // endAll tells the other tasks the outcome of the job.
 func (t *Task) endAll(ctx context.Context, err error) {
+	// The wait is needed only if the job's id may have been used before, and only until the task has reached a leader or the others have come.
 	for t.Job.Launcher != "" && !t.Job.Unique && time.Since(t.began) < siblingTimeout && t.arrived() < len(t.before.Tasks)+t.Job.Size && !t.reached && ctx.Err() == nil {
 		time.Sleep(pollInterval)
 	}
@@ -273,6 +278,8 @@ func (t *Task) name() string {
 func (t *Task) leave(ctx context.Context, why error) error {
 	t.disconnect()
 	if l := t.leading; l != nil {
+		// The leader keeps its servers running for the other tasks for a while. If the job has ended with a refusal, undo then restores the
+		// output folder.
 		l.linger(ctx, t.forAll)
 		if t.forAll && !l.working() {
 			why = l.undo.After(ctx, why)

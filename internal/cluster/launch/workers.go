@@ -85,6 +85,7 @@ func (w *workers) describe(task *claim.Holder) {
 func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers {
 	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, min(max(1, t.cores()/own.count), cli.MaxThreads)))
 	engineName := t.Recipe.Engine.Name
+	// A worker that was given GPUs gets a GPU engine by name, so that it fails rather than falls back to the CPU.
 	if len(t.Cards) > 0 && devices.OnGPU(t.Recipe) {
 		engineName = engine.ForGPUs(engineName)
 	}
@@ -101,6 +102,7 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 	if t.Stored != nil {
 		w.args = append(w.args, "--scratch", t.Stored.Scratch())
 	}
+	// A number of devices that comes only from a default (JoinsGPUs) is passed on only if the recipe trains on GPUs.
 	if t.Devices != "" && (!t.JoinsGPUs || devices.OnGPU(t.Recipe)) {
 		w.args = append(w.args, "--devices", t.Devices)
 	}
@@ -125,6 +127,7 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 func (w *workers) start(slot int) error {
 	name := fmt.Sprintf("%sworker-%d", w.name, w.started)
 	env := slices.Clone(w.env)
+	// The worker derives its GPU from its local rank. FirstGPUs names the GPU instead, and the placement (gpus.go) overrides both.
 	if cards := w.run.Cards; len(cards) > 0 {
 		env = append(env, devices.LocalRank+"="+strconv.Itoa(cards[(slot-w.first)%len(cards)]))
 	} else if w.count > 1 || w.shared {
@@ -162,6 +165,8 @@ func (w *workers) relay(e event.Event) {
 		return
 	}
 	_, again := w.relayed.LoadOrStore(e.Text, true)
+	// Advice, warnings and events with a topic come from every task. The remaining events describe the devices and the network, which
+	// only the leading task shows (see quiet).
 	switch {
 	case again || slices.Contains(w.run.Shown, e.Text):
 	case slices.Contains([]event.Code{event.GPUProblem, event.WrongPeerCopy, event.WrongSum, event.FasterNetwork, event.SlowTransport}, e.Code):

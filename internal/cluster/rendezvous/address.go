@@ -33,6 +33,7 @@ func (j Job) Address(ctx context.Context, name string) (netip.Addr, error) {
 		found = resolve(ctx, name)
 	} else {
 		host, _ := os.Hostname()
+		// The order of preference is the host name's addresses, then the interfaces' addresses, and the loopback only as a last resort.
 		found = slices.Concat(slices.DeleteFunc(slices.Concat(resolve(ctx, host), own), netip.Addr.IsLoopback), own)
 	}
 	for _, a := range found {

@@ -57,14 +57,18 @@ func (v Voter) Next(o Observation) (Voter, Action) {
 		v.quiet = 0
 		return v, Wait
 	}
+	// A connection, a new term, a newly published leader and a renewed claim are all signs of life, which restart the quiet time.
 	if published := s.Leader != nil; o.Connected || s.Term > v.term || published != v.published || !o.Renewed.Equal(v.renewed) {
 		v.term, v.published, v.renewed, v.quiet = s.Term, published, o.Renewed, 0
 	}
 	switch {
+	// Another task has won a later term than the one that this task leads.
 	case o.Leads > 0 && s.Term > o.Leads:
 		return v, Resign
+	// The task leads, has a leader, or leaves the first turn to task 0.
 	case o.Leads > 0 || o.Connected || o.At < v.NotBefore:
 		return v, Wait
+	// Nobody has stood yet, or the winner has not published itself in time, or the published leader is gone or silent.
 	case s.Term == 0, v.quiet >= Startup, v.published && (o.Gone || v.quiet >= Silence):
 		return v, Stand
 	}

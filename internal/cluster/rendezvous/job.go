@@ -55,7 +55,9 @@ func Detect(getenv func(string) string, tasks int) (Job, error) {
 	e := &environment{getenv: getenv}
 	j := Job{Size: 1, Rank: -1, LocalSize: 1, Requeues: getenv("SLURM_JOB_ID") != ""}
 	step, world := getenv("SLURM_STEP_NUM_TASKS"), getenv("WORLD_SIZE")
-	switch { // srun may have started torchrun or mpirun. Hooks of containers only copy its variables to RANK and WORLD_SIZE.
+	// srun may have started torchrun or mpirun, so they are tested before it. Hooks of containers only copy srun's variables to RANK and
+	// WORLD_SIZE, so these mean torchrun only if the size differs from the step's, or torchrun's own run id is set.
+	switch {
 	case step == "" && e.isKubeflowPod() && getenv("PET_NODE_RANK") != "":
 		e.kubeflow(&j)
 	case getenv("RANK") != "" && world != "" && (world != step || getenv("TORCHELASTIC_RUN_ID") != ""):
@@ -97,6 +99,7 @@ func (e *environment) byHand(launched Job, tasks int) Job {
 	j.Requeues = j.Requeues || tasks > 1
 	j.Queued = tasks > 1 && InKubernetes(e.getenv)
 	j.Follows = j.Queued && e.podNumber(launched) > 0
+	// shares says that the launcher has given this task only a part of its node. A command typed into the shell of srun --pty has all of it.
 	shares := launched.LocalSize > 1 || launched.GPUs > 0
 	if e.err != nil || !shares || launched.Terminal && InShell() {
 		return j

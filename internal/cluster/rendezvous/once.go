@@ -41,6 +41,7 @@ func (j Job) Once(ctx context.Context, dir string, command []string, run func() 
 		return answer
 	}
 	answer := run()
+	// Higher ranks may start late, so their requests are answered until all have an answer or the deadline has passed.
 	answered := map[string]bool{}
 	poll(ctx, oncePoll, func() bool {
 		_, higher := r.others()
@@ -106,6 +107,7 @@ func (r request) awaitAnswer(ctx context.Context, deadline time.Time) (answer []
 	beats, changed := map[string]string{}, time.Now()
 	poll(ctx, oncePoll, func() bool {
 		lower, _ := r.others()
+		// The requests of lower ranks are read only after skew without a sign of life, and only until one is found to have changed.
 		for i := 0; i < len(lower) && time.Since(changed) > skew; i++ {
 			beat, _ := os.ReadFile(lower[i])
 			if string(beat) != beats[lower[i]] {

@@ -18,7 +18,8 @@ import (
 type AsBegun func(begun *recipe.Recipe) (*recipe.Recipe, error)
 
 // Join creates the run that spec names with the recipe r, or checks that the existing run has the same recipe. If the recipes
-// differ, it first tries again, which may be nil, and overwrites *r if the result matches. It then tries to retake the name.
+// differ, it calls the function again, unless that is nil, and overwrites *r if the result matches the run's recipe. If they still
+// differ, it replaces the existing run, provided that nobody has trained it (retake).
 func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, again AsBegun) error {
 	err := CreateRun(ctx, client, r, spec)
 	if errors.Is(err, api.ErrConflict) && again != nil { // the defaults may have changed since the run began
@@ -45,6 +46,7 @@ func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Sp
 // CreateRun creates the run that spec names, or accepts an existing run with the same recipe. It then gives r the instruction set
 // (engine.isa) that is fixed for the run.
 func CreateRun(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec) error {
+	// The first process to create the run decides the instruction set: FixISA turns auto into this machine's, and the others adopt it below.
 	devices.FixISA(&r.Engine)
 	spec.Recipe, spec.Hash, spec.Shards = r.Canonical(), r.Hash(), r.Batch.Shards
 	if err := client.Create(ctx, spec); err != nil {

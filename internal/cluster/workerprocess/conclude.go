@@ -43,6 +43,7 @@ func (p *Process) logEvent(e event.Event) {
 // conclude ends a standalone worker of a finished run. q is the request for that run, and isPrepared says that job.Prepare has already
 // reported its warnings. With awaitsWriter, conclude first waits for another worker to write the report. A report that cannot be
 // written is no error, since the result is safe.
+// waiting is like ctx, but also ends when the worker is asked to stop.
 func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepared, awaitsWriter bool) {
 	if p.supervised() {
 		return
@@ -60,6 +61,7 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 		}
 		isWritten = report.IsWritten(ctx, p.Out, result)
 	}
+	// Preparing the job again logs its warnings through logEvent, which keeps them for the report.
 	if !isWritten && !isPrepared {
 		_, _ = job.Prepare(waiting, q) // The report then lacks only the warnings.
 	}
@@ -70,12 +72,14 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 
 // report writes the report unless it is written, and logs what it says.
 func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Result, isWritten bool) (err error) {
+	// If the output folder is in an object store, OpenMirror replaces out by a local copy, which Discard deletes. Otherwise stored is nil.
 	out := p.Out
 	stored, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stored.Discard(ctx)) }()
+	// These are the folders that the report covers: that of the twin, the same recipe without mixup, if it has a result, and the run's own.
 	folders := report.OwnFolders(ctx, out)
 	if !isWritten {
 		if err := p.writeFiles(ctx, stored, folders, q, result); err != nil {
@@ -143,6 +147,7 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 	if err != nil || isStopped && newest == 0 {
 		return "", err
 	}
+	// As in report, OpenMirror may replace out by a local copy of a folder in an object store.
 	out := p.Out
 	stored, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {

@@ -35,6 +35,7 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	if err := p.useISA(r.Engine.ISA); err != nil {
 		return nil, err
 	}
+	// demand is the GPU memory that the run is expected to need. at says on which devices the engine was opened.
 	demand, err := dryrun.GPUDemand(r, len(set.Train.Classes), p.Transport == cli.TransportNCCL)
 	if err != nil {
 		return nil, err

@@ -54,7 +54,8 @@ func (p *Process) natsOptions(certs *credentials.Credentials) []nats.Option {
 	return cli.GuardNATS(p.Insecure, p.Transport)
 }
 
-// overNATS opens the transport of a generation through the NATS server. It calls refuse if the worker may not take part.
+// overNATS opens the transport of a generation through the NATS server. Unless the user has allowed unencrypted traffic, that
+// transport is confined: it calls refuse if gradients would leave this machine without encryption.
 func (p *Process) overNATS(data *nats.Conn, rc allreduce.Config, refuse func(error)) (allreduce.Transport, error) {
 	if !cli.Confined(p.Insecure, p.Transport) {
 		return allreduce.NATS(data, rc)
@@ -64,7 +65,8 @@ func (p *Process) overNATS(data *nats.Conn, rc allreduce.Config, refuse func(err
 	})
 }
 
-// connector returns how the worker reaches its peers in each generation. The first ring with peers names the network interface.
+// connector returns how the worker reaches its peers in each generation: through the NATS connection data, and then over direct links
+// unless --transport says nats. At the first ring with peers, it logs which network interface is used, and whether a faster one exists.
 func (p *Process) connector(data *nats.Conn, certs *credentials.Credentials, log *slog.Logger, refuse func(error)) func(allreduce.Config) (allreduce.Transport, error) {
 	links := &allreduce.Links{
 		NATS: data, Address: p.own, TLS: certs.With(credentials.Worker), Insecure: p.Insecure, Plaintext: p.Transport == cli.TransportTCP, Logger: log,

@@ -100,6 +100,7 @@ func (p *Process) delivered(ctx context.Context, client *api.Client, own *scorin
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	spec, _ := client.Describe(ctx, run.ID(p.Run)) // after an error, the place of the result is unknown
+	// This worker took part, and the run was created with the same output path, so that path is a different folder on each host.
 	if own != nil && spec.Out == vfs.Abs(p.Out) {
 		log.Warn("the workers do not share their output folder; the result is on the host of rank 0", "folder", p.Out)
 		return nil

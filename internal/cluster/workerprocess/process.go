@@ -60,7 +60,7 @@ type Process struct {
 	Run, File  string         // the name of the run, and the file of its recipe
 	Set        []string       // overrides keys of the file
 	Recipe     *recipe.Recipe // the recipe from File and Set; nil to join an existing run
-	Rename     bool           // see runspec.NameFor
+	Rename     bool           // give the run another name if its own is taken by a run with another output folder
 	MinWorkers int
 	Fetching   hub.Progress
 
@@ -101,6 +101,7 @@ func (p *Process) Work(ctx context.Context) error {
 	if limit := devices.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // the container's memory limit
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
 	}
+	// The first signal closes stop, after which the worker writes a checkpoint. A signal that insists ends ctx.
 	ctx, stop, release := cli.Interrupts(ctx)
 	defer release()
 	ctx, cancel := cli.Until(ctx, cli.Leashed()) // ends when the parent process is gone
@@ -108,9 +109,11 @@ func (p *Process) Work(ctx context.Context) error {
 
 	tel := telemetry.Install(ctx, "worker", p.Name, func(text string) { p.log.Warn(text, event.Telemetry.Attr("")) })
 	defer tel.Shutdown()
-	if _, err := counters.New(); err != nil { // a worker can read data for long before it joins its run
+	// The metrics are registered now, because a worker can read data for long before it joins its run.
+	if _, err := counters.New(); err != nil {
 		return err
 	}
+	// connections is nil until work has connected to NATS, and the readiness probe fails until then.
 	var connections atomic.Pointer[[2]*nats.Conn]
 	server, err := p.serve(tel, func() error { return connected(connections.Load()) }, optionalAddress())
 	if err != nil {
@@ -180,9 +183,11 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	}
 	connections.Store(&both)
 	control, data := both[0], both[1]
+	// open is like waiting, but also ends if the server closes one of the connections for good.
 	open, cancel := cli.WhileOpen(waiting, control, data)
 	defer cancel()
 	client := api.Dial(control, p.Group)
+	// execute calls the function for each stage. Its p is that stage's Process, and hides the receiver.
 	err = p.execute(ctx, open, client, func(p *Process, j *job.Job) (err error) {
 		if !p.late {
 			err = p.train(ctx, j, client, open.Done(), log, data, certs)
@@ -227,6 +232,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	}
 	cfg.Host, cfg.Logger = p.Host, log
 	cfg.OnResult = func() { p.wroteResult = true }
+	// Ring keeps the ring all-reduce even if each worker has a machine of its own.
 	cfg.Ring = p.Transport == cli.TransportNATS
 	cfg.NCCL = p.Transport == cli.TransportNCCL
 	ctx, refuse := context.WithCancelCause(ctx)
@@ -240,6 +246,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	if err := runspec.StillOurs(waiting, client, cfg.Run, cfg.Recipe); err != nil {
 		return err
 	}
+	// The context of the claim ends when the claim is released, so the later look for other claims needs the original one.
 	unclaimed := ctx
 	ctx, unclaim, err := p.claim(ctx, waiting, client, cfg.Kept)
 	if waiting.Err() != nil && err != nil {
@@ -253,6 +260,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 		unclaim()
 		p.leftLast = isEarly && p.isAbandoned(unclaimed, cfg.Kept)
 	}()
+	// SIGUSR1 asks for a checkpoint. The worker polls for that request through cfg.Checkpoint.
 	asked := make(chan os.Signal, 1)
 	if !p.inside {
 		signal.Notify(asked, syscall.SIGUSR1)
@@ -271,6 +279,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	boundGPUCheck(cfg.Engine, p.Timeout, waiting.Done())
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
 	result, err := untilGPUFails(cfg.Engine, func() (*scoring.Result, error) { return worker.Run(ctx, *cfg) })
+	// A worker that the run has refused has not taken part, and so must not write the run's report.
 	isRefused := errors.Is(err, worker.ErrOtherRecipe) || errors.Is(err, api.ErrUnfit) || runspec.OtherHardware(err) != ""
 	isEarly = err != nil && !isRefused && !p.supervised()
 	if result == nil && err != nil && cfg.NCCL { // the worker was abandoned, perhaps within an all-reduce
@@ -279,14 +288,18 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	switch {
 	case err == nil:
 		return p.delivered(ctx, client, result, log)
+	// Another run has taken the folder, or gradients would have left the machine unencrypted. The cause says more than err.
 	case errors.As(context.Cause(ctx), new(*claim.Taken)), errors.Is(context.Cause(ctx), allreduce.ErrUnencrypted):
 		return cli.Usage(context.Cause(ctx))
+	// p.watch has stopped the worker because of --timeout. This must precede the next case, which would call it an interruption.
 	case errors.Is(err, worker.ErrStopped) && stalled() != nil:
 		return stalled()
+	// The worker was asked to stop. It may then also have given up on a call that hangs on its GPUs.
 	case errors.Is(err, worker.ErrStopped), errors.Is(err, multidevice.ErrHung) && waiting.Err() != nil:
 		return cli.ErrInterrupted
 	case runspec.OtherHardware(err) != "":
 		return p.misplaced(ctx, client, log, err)
+	// No retry can fix these: the pretrained model cannot be used, or the worker does not match the run.
 	case errors.Is(err, trained.ErrPretrained), errors.Is(err, worker.ErrOtherRecipe), errors.Is(err, api.ErrUnfit):
 		return cli.Usage(err)
 	}

@@ -47,6 +47,7 @@ type Check struct {
 	Logs        []Log  `json:"logs,omitempty"`
 }
 
+// describe copies the hardware, the libraries and the engine from what metrix doctor --json has found.
 func (r *Report) describe(found *devices.Report) {
 	m := found.CUDA
 	r.Machine, r.CUDA, r.CuDNN, r.CuBLAS = found.Machine, m.CUDA, m.CuDNN.Version, m.CuBLAS.Version
@@ -91,6 +92,7 @@ func localNames() []string {
 }
 
 var (
+	// folders matches an absolute path up to its last slash, so that the file's name stays.
 	folders   = regexp.MustCompile(`\B/[^\s"',;]*/`)
 	addresses = regexp.MustCompile(`(\d+(\.\d+){3}|\[[\da-f:]+\])[:<]\d+`) // requires a port, so that versions do not match
 	uuids     = regexp.MustCompile(`(?i)(?:(?:MIG|GPU)-)*[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|\b(?-i:MIG|GPU)-[\da-f][\w/-]*|\b[\da-f]{32}\b`)

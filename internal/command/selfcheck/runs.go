@@ -26,6 +26,7 @@ schedule: {name: constant}
 train: {eval_every_epochs: 0, eval_every_steps: 10, checkpoint_every_steps: 5}
 `
 
+// runSteps is the length of the runs whose parameter hashes are compared.
 const runSteps = 20
 
 // steps trains n steps with overrides of the recipe, which are separated by spaces. It returns the step log, without the evaluations.
@@ -144,5 +145,6 @@ func (c *checker) devices(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// An equal hash is not enough: the run's logs must also show that nothing was wrong with the transfers between the devices.
 	return text, c.checkTransfers("devices")
 }

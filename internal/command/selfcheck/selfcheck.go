@@ -115,6 +115,7 @@ func (c *checker) runAll(ctx context.Context, all []check) error {
 			peerFault = c.evidence.peerFault
 		}
 		failed = append(failed, one.name)
+		// The first check finds the engine, without which no other can run.
 		if i == 0 {
 			break
 		}
@@ -214,6 +215,8 @@ func (c *checker) engine(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// Engine auto has chosen a CPU engine. That fails if anything shows that there is a GPU: a reason why one is unused, the driver's
+	// list, or XLA's plugin for GPUs. Engines[0] is the fastest engine, and its Reason says why it cannot be used.
 	if c.Engine.Name == engine.Auto && !devices.IsGPU(found.Used) {
 		unused := devices.UnusedGPUs(recipe.Default())
 		reason := unused.Reason

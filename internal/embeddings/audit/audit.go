@@ -125,12 +125,14 @@ func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, e
 			own := a.classes[a.of[i]]
 			for _, n := range list {
 				other := a.classes[h.classes[n.Index]]
+				// An image that is alone in its class has no other image to be compared with, so it is never a suspect.
 				if h.classes[n.Index] == a.of[i] || len(own.images) < 2 {
 					continue
 				}
 				score := float64(n.Score) - withoutItself(own.sum, a.row(i))
 				margins = append(margins, -score)
 				if score > 0 {
+					// Own and Other are whole classes here. They are narrowed down after the suspects have been sorted.
 					all = append(all, Suspect{Image: i, Class: own.name, Like: other.name, Score: score, Own: own.images, Other: other.images})
 				}
 				break
@@ -228,6 +230,7 @@ func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) 
 // cohesion is the mean cosine between two images of a class.
 func (c class) cohesion() float64 {
 	n := float64(len(c.images))
+	// The squared length of the sum adds up the cosines of all ordered pairs. The n pairs of an image with itself give 1 each.
 	return (dot(c.sum, c.sum) - n) / (n * (n - 1))
 }
 

@@ -30,10 +30,13 @@ const (
 
 // Copies returns the copies, the most similar first. load decodes image i; images that it cannot decode are left out.
 func (a *Audit) Copies(ctx context.Context, load func(i int) (*image.RGBA, error)) ([]Copy, error) {
+	// A large set is searched approximately, since comparing all pairs would take too long.
 	near, err := a.neighbours(ctx, copyNear, a.set.Len() <= exactImages)
 	if err != nil {
 		return nil, err
 	}
+	// found has the candidates: similar neighbours of different classes, or of which only one is a training image.
+	// small gets a key for each image whose thumbnail is needed.
 	found := map[Copy]bool{}
 	small := map[int][]uint8{}
 	for i, list := range near {
@@ -79,11 +82,12 @@ func thumbnails(ctx context.Context, threads int, small map[int][]uint8, load fu
 		defer loaded(1)
 		img, err := load(images[at])
 		if err != nil {
-			return nil // The image's file, or the pack that held it, is gone. That is no evidence of a copy.
+			return nil // The image cannot be read, which is no evidence of a copy. It gets no thumbnail.
 		}
 		tiny := image.NewRGBA(image.Rect(0, 0, copySide, copySide))
 		imagedraw.BiLinear.Scale(tiny, tiny.Rect, img, img.Rect, imagedraw.Src, nil)
 		for p, v := range tiny.Pix {
+			// Every fourth sample is alpha.
 			if p%4 != 3 {
 				samples[at] = append(samples[at], v)
 			}

@@ -28,6 +28,7 @@ const (
 // Of images with equal vectors, only the first is in the cells, which thousands of copies of a placeholder image would otherwise fill.
 func (a *Audit) neighbours(ctx context.Context, k int, exact bool) ([][]retrieval.Neighbor, error) {
 	n := a.set.Len()
+	// Each row gets an ID of its own. A search skips the rows with the query's ID, so no image finds itself.
 	rows := retrieval.Rows{X: a.set.X, Dim: a.set.Dim, IDs: make([]int64, n)}
 	for i := range rows.IDs {
 		rows.IDs[i] = int64(i)
@@ -92,6 +93,8 @@ func (a *Audit) withEquals(near [][]retrieval.Neighbor, equals [][]int32, k int)
 			continue
 		}
 		var list []retrieval.Neighbor
+		// Each neighbour stands for its whole group, and the image's own group is a neighbour with the cosine 1. The list keeps k+1
+		// images, because each image of the group is then removed from its own copy of the list.
 		for _, n := range append(near[first], retrieval.Neighbor{Index: int32(first), Score: 1}) {
 			for _, image := range equals[n.Index][:min(k+1, len(equals[n.Index]))] {
 				list = append(list, retrieval.Neighbor{Index: image, Score: n.Score})

@@ -34,6 +34,7 @@ const (
 
 // Table returns the table of the report. whole is the CSV text of the entire dataset, from dataset.Set.Table. A line of it is dropped
 // only if its image is in the audited splits and could not be read. With relabel, wrong labels are replaced instead of removed.
+// index has the embeddings of the audited images, and an image's number is its row in index.
 func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited ...*dataset.Split) (*Table, error) {
 	source, err := readLines(whole)
 	if err != nil {
@@ -45,6 +46,7 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 	}
 	t := &Table{images: []int{}, changed: map[int]string{}}
 	suspects := map[int]Suspect{}
+	// r.unlisted has the suspects that were cut from the report to shorten it. The table marks them too.
 	for _, s := range slices.Concat(r.Suspects, r.unlisted) {
 		suspects[s.Image] = s
 		switch {
@@ -66,6 +68,7 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 	lines, boxColumn := [][]string{header}, slices.Index(source[0], vectors.BoxColumns()[0])
 	for _, line := range source[1:] {
 		image, label, split := -1, line[labelColumn], line[splitColumn]
+		// candidates are the rows of the index with this line's file and box. There are several if the dataset repeats the image.
 		if candidates, wasAudited := rows[placeOfLine(line, boxColumn)]; wasAudited && label != "" {
 			if candidates == nil {
 				continue

@@ -59,6 +59,7 @@ func On(n *trained.Network, all []engine.Engine, at devices.Placement, threads i
 	}
 	e.Maker.Network, e.Maker.Preprocessing = n.Identity()
 	e.Name = n.Manifest.Run + WeightsID(e.Maker)
+	// The same weights give other embeddings if images are squeezed instead of cropped, or the reverse, so the name must differ.
 	if n.HasOtherFit() {
 		e.Name = n.Manifest.Run + ExactID(e.Maker)
 	}
@@ -86,6 +87,8 @@ func (e *Encoder) Deliver(set *dataset.Set) (*dataset.Set, error) {
 // Check says why the embeddings in a file cannot be compared with those of the encoder; nil if they can.
 func (e *Encoder) Check(file string, index *vectors.Table) error {
 	err := e.Maker.Check(file, index.Maker)
+	// Two causes of a mismatch get their own advice: --fit has changed the preprocessing of the same weights, or the network is an
+	// export that does not record which model it was exported from.
 	if fit := e.Network.ChosenFit(); err != nil && e.Maker.Network == index.Network && fit != "" && fit != index.Fit {
 		return fmt.Errorf("%s was not built with --fit %s; leave the flag out, or embed the images again", file, fit)
 	}

@@ -27,6 +27,7 @@ type Search struct {
 
 // Search returns the search of the queries in an index, given their embeddings. The vectors of the index are overwritten.
 func (q *Queries) Search(ctx context.Context, embedded retrieval.Rows, index *vectors.Set, threads int) (s Search, err error) {
+	// The gallery numbers its classes first, and the queries add the classes that the index lacks.
 	classes := classNumbers{}
 	gallery := q.labelledRows(index, classes)
 	queries, known := q.readableRows(embedded, classes)
@@ -34,12 +35,14 @@ func (q *Queries) Search(ctx context.Context, embedded retrieval.Rows, index *ve
 		return s, nothingToScore("no query can be read", "`metrix data verify` lists broken images")
 	}
 	test, sums := testOf(queries.all(), gallery.all(), len(classes))
+	// Files with the same contents are linked, so that a query does not find its own copy in the index.
 	test.Identical = split.IdenticalInAnyClass(sums)
 	s = Search{Known: known, Cameras: q.ofIndex != nil && test.HasCameras()}
 	s.Queries, s.Gallery = withIDs(test, queries.rows, gallery.rows)
 	if known == queries.rows.Len() { // Impostors are scored even without a match.
 		err = checkScorable(test, "search in the index")
 	}
+	// A published benchmark is scored as it is, without a warning about near-identical images.
 	if err != nil || q.published {
 		return s, err
 	}
@@ -70,6 +73,7 @@ func (q *Queries) labelledRows(index *vectors.Set, classes classNumbers) *savedR
 func (q *Queries) readableRows(embedded retrieval.Rows, classes classNumbers) (s *savedRows, known int) {
 	s = &savedRows{rows: retrieval.Rows{Dim: embedded.Dim}}
 	for i, im := range q.Split.Images {
+		// Lost returns the error of an image that could not be read while it was embedded.
 		if q.Lost(i) != nil {
 			continue
 		}
@@ -87,12 +91,13 @@ func (q *Queries) readableRows(embedded retrieval.Rows, classes classNumbers) (s
 
 // readRelations reads the cameras and groups of an index. If it has any, those of the queries are read from the path data.
 func (q *Queries) readRelations(ctx context.Context, data string, index *vectors.Table) error {
+	// lost says that the indexed images had cameras or groups which the index does not store.
 	ofIndex, lost := relationsOf(index)
 	if ofIndex == nil && !lost {
 		return nil
 	}
 	set := q.Set
-	if q.recorded || q.Name == splitVal { // The set of a run has no columns.
+	if q.recorded || q.Name == splitVal { // A set that is opened as a run opens it lacks the table's other columns, such as camera, so open it again.
 		all, err := openScorable(ctx, q.reading, data)
 		if err != nil {
 			return err
@@ -101,6 +106,8 @@ func (q *Queries) readRelations(ctx context.Context, data string, index *vectors
 		set = all
 	}
 	t, keys := tableOf(set)
+	// The queries are described as an index, so that relationsOf finds their cameras and groups by the same rules. If their paths
+	// were not read with a pattern, the index's pattern is applied to them.
 	t.Reading = &vectors.Reading{Label: q.reading.Label, Pattern: cmp.Or(set.Origin().Pattern, sourceOf(index).Pattern)}
 	t.Restricted = index.Restricted
 	ofSet, _ := relationsOf(t)

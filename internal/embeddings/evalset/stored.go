@@ -57,6 +57,7 @@ type origin struct {
 
 // open opens the model for Notes.Network, or returns nil. o may be nil.
 func (o *origin) open(ctx context.Context) *trained.Network {
+	// A checkpoint that is neither an absolute path nor in a bucket is the name of a published model.
 	if o == nil || !filepath.IsAbs(o.checkpoint) && !bucket.Is(o.checkpoint) {
 		return nil
 	}
@@ -81,6 +82,7 @@ func Read(ctx context.Context, file, other, which string, threads int) (queries,
 	if err != nil {
 		return queries, gallery, notes, err
 	}
+	// The table is empty for a file of another program, so this concerns only files of metrix embed.
 	if s.rows.Len() < s.table.Len() {
 		notes.remark(fmt.Sprintf("%d of the file's %d rows are scored; the others have no label, have yes in left_out, or are of another split than --split selects.",
 			s.rows.Len(), s.table.Len()))
@@ -228,6 +230,7 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s save
 	s.rows.Dim, s.table = set.Dim, set.Table
 	s.maker = &origin{set.Maker, cmp.Or(set.CheckpointAddress, set.Checkpoint)}
 	var forTraining []uint64
+	// The unscored training rows are hashed, so that their copies among the queries can be left out.
 	for _, i := range rows {
 		name := set.Labels[i]
 		trains := set.Splits[i] == splitTrain || set.Splits[i] == splitVal
@@ -265,6 +268,7 @@ func withoutLeftOut(t *vectors.Table, rows []int) []int {
 		if !dataset.LeavesOut(name, "yes") {
 			continue
 		}
+		// A cell may be a JSON array of several values. Each value is tested, and so is the cell as a whole.
 		rows = slices.DeleteFunc(rows, func(i int) bool { return dataset.LeavesOut(name, append(vectors.ValuesOf(cells[i]), cells[i])...) })
 	}
 	return rows
@@ -318,6 +322,7 @@ func seenVectors(t *vectors.Table, rows []int) string {
 
 // divide returns the queries and the gallery among the rows. Both are all rows, unless the file has the splits query and gallery.
 func (s *savedRows) divide() (queries, gallery selection) {
+	// The rows are sorted by split (see bySplit), so the queries come directly before the gallery.
 	first := slices.Index(s.parts, "gallery")
 	if first < 1 || s.parts[0] != "query" {
 		return s.all(), s.all()

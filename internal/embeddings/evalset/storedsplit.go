@@ -44,6 +44,7 @@ func relationsOf(t *vectors.Table) (all []relation, lost bool) {
 		}
 		all[i] = relation{camera, group}
 	}
+	// Restricted says that the images had such relations when they were embedded.
 	return all, all == nil && t.Restricted
 }
 
@@ -56,6 +57,7 @@ type selection struct {
 // embeddings returns the embeddings of the selected rows. They are not copied if the rows are consecutive.
 func (s selection) embeddings() retrieval.Rows {
 	all := s.rows
+	// Part and Select carry IDs along. These are placeholders, which withIDs replaces.
 	all.IDs = make([]int64, all.Len())
 	if first, last := s.at[0], s.at[len(s.at)-1]; last-first+1 == len(s.at) {
 		return evaluate.Part(all, first, last+1)
@@ -71,6 +73,7 @@ func (s selection) embeddings() retrieval.Rows {
 // classes.
 func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) {
 	test, parts := &dataset.Split{Classes: make([]string, classes)}, []selection{queries}
+	// If the queries are the gallery, the split has each row once, and QueryImages stays 0.
 	if queries.savedRows != gallery.savedRows || !slices.Equal(queries.at, gallery.at) {
 		test.QueryImages = len(queries.at)
 		parts = append(parts, gallery)
@@ -85,6 +88,7 @@ func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) 
 	var sums []uint64
 	for _, part := range parts {
 		for _, i := range part.at {
+			// The paths are made up, and serve only to tell the images apart. A row that is both a query and in the gallery has one path.
 			im, sum := dataset.Image{Path: strconv.Itoa(i), Class: int(part.rows.Labels[i])}, uint64(0)
 			if part.savedRows != queries.savedRows {
 				im.Path = "gallery/" + im.Path
@@ -123,6 +127,8 @@ type storedSearch struct {
 func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery retrieval.Rows, err error) {
 	q, g := s.queries, s.gallery
 	published := dataset.IsPublished(sourceOf(&q.table).Found)
+	// exposure has the images that count as seen: the training rows of the file, and the images that the model was fitted on.
+	// Queries among them are left out. A published benchmark is scored as it is, without links between identical images.
 	exposure := split.Exposure{Images: q.trained}
 	if s.unseen && n.Network != nil {
 		record, err := recordOf(n.Network)
@@ -148,6 +154,7 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 	n.Cameras = test.HasCameras()
 	n.Names = evaluate.Names{Queries: pick(q.names, q.at), Gallery: pick(g.names, g.at)}
 	queries, gallery = withIDs(test, q.embeddings(), g.embeddings())
+	// A file without a maker is from another program. Like a published benchmark, it is not searched for near-identical images.
 	if err := checkScorable(test, s.name); err != nil || published || q.maker == nil {
 		return queries, gallery, err
 	}

@@ -28,6 +28,7 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	if err != nil {
 		return Images{}, err
 	}
+	// exposure has the images that count as seen. SeenWith("") adds those that the model, with its own head, was fitted on.
 	if asksForUnseen(which) {
 		exposure.Fitted = c.record.SeenWith("")
 	}
@@ -36,6 +37,7 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	}
 	imageSums := split.ImageSums(images.Split, sums)
 	if !images.published {
+		// The split is copied, since it may be the set's own.
 		images.Split = new(*images.Split)
 		images.Identical = split.Identical(images.Images, imageSums)
 	}
@@ -51,6 +53,7 @@ func (c choice) withModel(ctx context.Context, which string) (choice, Images, er
 		images, err := c.images(ctx, which)
 		return c, images, err
 	}
+	// tested is the model from before the refit, or nil if the run had none. plan is nil unless the run held out images of this set.
 	tested, record, err := c.network.BeforeRefit(ctx, c.record)
 	if err != nil {
 		return c, Images{}, err
@@ -62,6 +65,7 @@ func (c choice) withModel(ctx context.Context, which string) (choice, Images, er
 		}
 	}
 	if plan == nil {
+		// The run's record has just been checked, so c.images need not look for a drawn split again.
 		c.drewNone = tested != nil
 		images, err := c.images(ctx, which)
 		return c, images, err
@@ -114,6 +118,7 @@ func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64,
 		return sums, err
 	}
 	c.note(kept.String())
+	// The new split has the kept queries and then the whole gallery. If all images were queries, the kept ones now occur twice.
 	order := slices.Concat(kept.Queries, indexRange(c.Gallery(), len(c.Images)))
 	c.amongGallery = c.Gallery() == 0
 	c.Split = c.Select(order)
@@ -134,6 +139,7 @@ func (c *Images) describe() string {
 // NoteNearCopies adds warnings about the queries that have a near-identical image in the gallery, judged by the embeddings in
 // rows, and about those that have one among the training images.
 func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, threads int) error {
+	// No warning is needed for a published benchmark, for the training split, or for a drawn split, which keeps related images together.
 	if c.published || c.drawn || c.Name == splitTrain {
 		return nil
 	}
@@ -153,6 +159,8 @@ func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, thread
 // nearCopies returns a warning about the queries that have a near-identical image in the gallery, or "". n is the model that
 // made the embeddings, and may be nil.
 func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, queries, gallery retrieval.Rows, threads int) (string, error) {
+	// How near is near-identical depends on the model: training pulls the images of a class together, so the limit is much tighter
+	// for a trained model than for the features of a pretrained one.
 	limit := float32(evaluate.NearInEmbeddings)
 	if n != nil && n.Published && !n.FromExport {
 		limit = evaluate.NearInFeatures
@@ -176,6 +184,7 @@ func checkScorable(test *dataset.Split, name string) error {
 		if own != "" {
 			called = "part " + own + " of the " + name
 		}
+		// Hides says which images of a class may not find each other, such as those of one group.
 		flaw, remedy := split.Flaw(test.Images, split.Fold{Queries: queries[own], Gallery: gallery}, called, relations.Hides)
 		if flaw != "" {
 			return nothingToScore(flaw, remedy)

@@ -44,6 +44,7 @@ func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n in
 	if len(rows) == 0 {
 		return ctx.Err()
 	}
+	// hashes is how often each image is read only to be hashed. The prefetcher must know of all reads, including the one for pixels.
 	hashes := w.readsForSums(rows[0])
 	if w.lacksKey(rows[0]) {
 		hashes += w.readsForKey(rows[0])
@@ -54,6 +55,7 @@ func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n in
 	return w.encoder.Blocks(ctx, len(rows), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
 		defer embedded(hi - lo)
 		defer ahead.finish(lo, hi)
+		// Hashing reads the files before embedBlock loads any image, so their prefetch must begin here.
 		if hashes > 0 {
 			ahead.reach(lo)
 		}
@@ -71,6 +73,8 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []
 			w.table.Contents[i], _ = w.images[i].key() // load reports the error
 		}
 	}
+	// Sum names an image in the feature cache, and Intact says whether its vector may be stored there. An image without a key is
+	// unusable, and has no place in the cache.
 	err := e.EmbedSource(ctx, x, len(part), evaluate.Source{
 		Sum: func(k int) (string, error) {
 			if im := w.images[part[k]]; w.table.Contents[part[k]] != (vectors.Key{}) {
@@ -112,6 +116,7 @@ func (w *indexing) load(ctx context.Context, pixels []float32, i int, t *dataset
 			return err
 		}
 		t.Eval(pixels, img)
+		// A faint image is nearly black, because its 16-bit file uses only the low bits. It is embedded, and counted for a warning.
 		if why := im.split.Faint(im.at, img); why != "" {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -155,11 +160,14 @@ func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) er
 	w.table.Contents[i] = vectors.Key{}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	// While a shard is scanned, it is not yet known whether the image is a row of the dataset, so its error is only recorded.
 	if w.broken != nil {
 		w.broken[i] = cmp.Or(errors.Unwrap(err), err)
 		return nil
 	}
 	w.show.Line("  skipped: %v", err)
+	// A broken or missing file is simply left out. Any other file exists but cannot be read now: an update keeps its old vector, and
+	// it counts as a fault of the disk unless permission was denied.
 	if dataset.Unusable(err) {
 		return nil
 	}

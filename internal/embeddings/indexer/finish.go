@@ -11,6 +11,7 @@ import (
 )
 
 // finish checks the parts before they become the index, and joins them if the index is one file.
+// It is the Finish callback of the parts.Job, which the task that finds all parts written calls. m lists the parts.
 func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (err error) {
 	if err := p.loadOld(ctx); err != nil {
 		return err
@@ -37,6 +38,7 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	case err != nil:
 		return err
 	default:
+		// guard refuses an index in which too many images are unreadable, or from which too many old rows would vanish.
 		err = p.guard(p.whole, p.total-p.rows, p.total)
 	}
 	if err != nil {
@@ -45,10 +47,11 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	}
 	p.finished = true
 	if p.target.InParts() {
+		// The manifest carries the table's header, so that a reader of the header need not open a part.
 		m.About, err = vectors.HeaderOf(ctx, folder, m.Parts[0])
 		return err
 	}
-	if p.target.Task.Alone() { // A single task writes the same file as it would on a disk.
+	if p.target.Task.Alone() { // One task writes the same file as on a disk, without the plan, which only serves to coordinate tasks.
 		p.whole.Plan = ""
 		p.whole.Update = ""
 	}
@@ -79,12 +82,14 @@ func (p *inParts) becomeFile(ctx context.Context, m *parts.Manifest) error {
 		err = t.Publish(ctx, p.partial, *whole)
 	}
 	if err != nil {
+		// If the index is not complete in either form, the error stands. Otherwise the parts remain the index.
 		if published, _ := t.Published(ctx, p.table.Plan); !published {
 			return err
 		}
 		p.show.Line("%s stays a folder of parts: %v", t.Address, err)
 		return nil
 	}
+	// On a disk, Publish has replaced the folder. In a bucket the parts lie beside the file, and are deleted, the manifest first.
 	if !bucket.Is(t.Address) {
 		return nil
 	}

@@ -18,8 +18,9 @@ import (
 // of all images.
 const fewUnreadable = 10
 
-// guard refuses the new table t if too many images are unreadable, or if the update refuses it. Of the dataset's rows, lacking
-// have no vector. t may be nil if there is no old index.
+// guard refuses the new table t if too many images are unreadable, or if too many rows of the old index would be removed or
+// relabelled (checkTable). rows is the number of rows in the dataset, and lacking is how many of them have no vector. t may be nil
+// if there is no old index.
 func (w *indexing) guard(t *vectors.Table, lacking, rows int) error {
 	removal, unreadable := w.checkTable(t), w.checkReadable(lacking, rows)
 	switch {

@@ -111,11 +111,14 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 	if err := w.checkReadable(0, w.table.Len()); err != nil {
 		return err
 	}
+	// keepPaths keeps the paths relative to the old index's root. notePlanned records which files exist now, so that a network share
+	// that fails later can be told from files that were never there.
 	w.update.keepPaths(&w.table)
 	if err := w.notePlanned(ctx); err != nil {
 		return err
 	}
 	w.dropLongColumns(&w.table)
+	// The target has no folder for parts if a single task writes to a disk.
 	if w.target.Folder == "" {
 		err = w.writeFile(ctx)
 	} else {
@@ -178,7 +181,8 @@ func (w *indexing) rate() float64 { return float64(w.embedded) / time.Since(w.st
 // embedAll fills the partial file and the keys of the table.
 func (w *indexing) embedAll(ctx context.Context) error {
 	todo := w.readingOrder()
-	if w.hasVectors() || w.partial.Len() > 0 || w.doubtsRebuild() { // The keys are needed before the first image is embedded.
+	// Keys are needed first if vectors can be reused, which are found by key, or if a rebuild seems to remove too many images.
+	if w.hasVectors() || w.partial.Len() > 0 || w.doubtsRebuild() {
 		if err := w.readKeys(ctx, todo); err != nil {
 			return err
 		}
@@ -190,6 +194,7 @@ func (w *indexing) embedAll(ctx context.Context) error {
 	if err := w.addOld(ctx); err != nil {
 		return err
 	}
+	// Releases up to 0.7.0 embedded some transparent images as blank. Their vectors are dropped, so they are embedded again.
 	if err := w.forgetOutdated(ctx, todo); err != nil {
 		return err
 	}

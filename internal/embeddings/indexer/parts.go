@@ -33,6 +33,7 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 	if w.table.Plan == "" {
 		w.table.Plan, err = w.plan(ctx, order)
 	}
+	// The keys are read first if vectors can be reused, or if the paths suggest that a rebuild removes too many images.
 	doubts := w.doubtsRebuild()
 	if err == nil && (w.hasVectors() || doubts) {
 		err = w.readKeys(ctx, order)
@@ -43,6 +44,8 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	// id names the job that the tasks share. For an update it also covers the images' contents, since these may have changed under
+	// the same plan.
 	id := w.table.Plan
 	if w.update.keepsVectors() {
 		w.table.Update = planOfUpdate(id, &w.table)
@@ -55,6 +58,7 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 		if err := w.checkUpdate(); err != nil {
 			return err
 		}
+		// checkUpdate may have added old rows and keys to the table, so the hash is taken again.
 		id = planOfUpdate(id, &w.table)
 	}
 	for row := len(order); row < w.table.Len(); row++ { // Only the old index has these rows.
@@ -72,6 +76,7 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 	if w.isLate() && !w.changesRows() {
 		return w.completeAlready(ctx, id)
 	}
+	// The index exists, and the user has asked neither for an update nor for a rebuild. Only a late task may pass.
 	if w.update != nil && w.update.Refusal != nil {
 		return usererror.Mark(w.update.Refusal)
 	}
@@ -124,6 +129,8 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	if err != nil && p.refused != nil {
 		return outcome, errors.Join(err, p.discardRefused(ctx))
 	}
+	// The rest concerns only a new index in parts, for which several tasks were started. Unshared says that this task has seen no sign
+	// of the others in the folder.
 	if !t.InParts() || t.Exists || t.Task.Alone() {
 		return outcome, err
 	}
@@ -158,6 +165,8 @@ func (w *indexing) published() func(context.Context) (bool, error) {
 // isLate reports whether other tasks have written the index of this plan before this one started.
 func (w *indexing) isLate() bool {
 	u := w.update
+	// An index without BlackGrounds is from a release up to 0.7.0 and may have outdated vectors, so an update still has work to do.
+	// With a Refusal, no update was asked for, and the equal plan is enough.
 	return !w.target.Task.Alone() && u.hasOld() && u.Old.Plan == w.table.Plan && (u.Old.BlackGrounds || u.Refusal != nil)
 }
 
@@ -176,7 +185,8 @@ func (w *indexing) completeAlready(ctx context.Context, id string) error {
 	return nil
 }
 
-// deletesOthers reports whether the unfinished parts of another index may be deleted.
+// deletesOthers reports whether the unfinished parts of another index may be deleted. They may with --force, if an existing index
+// is updated or rebuilt, or if they are the temporary parts of a file that a single task writes.
 func (w *indexing) deletesOthers() bool {
 	return w.update != nil && (w.update.Force || w.target.Exists) || w.target.Task.Alone() && !w.target.InParts()
 }
@@ -221,11 +231,13 @@ func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 	if err != nil {
 		return err
 	}
+	// Vectors that a release up to 0.7.0 computed from blank images are dropped, so that they are embedded again.
 	if err := p.forgetOutdated(progress.With(ctx, nil), rows); err != nil {
 		return err
 	}
 	todo := slices.Clone(rows)
 	if p.hasVectors() {
+		// Skip the rows that only the old index has, the unreadable images, and those whose vectors are reused.
 		todo = slices.DeleteFunc(todo, func(row int) bool { return row >= len(p.images) || p.lacksKey(row) || p.hasVector(row) })
 	} else {
 		defer p.partial.Clear() // a pod's disk need not hold more than one part

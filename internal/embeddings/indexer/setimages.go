@@ -26,6 +26,7 @@ func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.spl
 // with a row for each image, still without keys.
 func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, error) {
 	set := source.Set
+	// BlackGrounds marks the index as free of the blank transparent images that releases up to 0.7.0 embedded.
 	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path, Reading: source.record(), Fit: e.Network.ChosenFit(), BlackGrounds: true}
 	t.Precision = e.Recipe.Engine.Precision
 	if address := e.Network.Address(); bucket.Is(address) {
@@ -47,6 +48,7 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 	}
 	_, raw := set.Packed()
 	var all []setImage
+	// below has the folder of each split, relative to the set's root, from which the paths of the index start.
 	below := map[*dataset.Split]string{}
 	for _, split := range splits {
 		relative, err := filepath.Rel(set.Root, split.Root)
@@ -70,11 +72,13 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 			Box:     vectors.BoxOf(im.Box),
 			Columns: one.split.Columns(one.at),
 		}
+		// A halved set has no splits of its own: only the order of its classes divides it. Its rows then get no split.
 		if !set.Halved || source.Halves {
 			row.Split = set.Part(one.split, one.at)
 		}
 		t.Append(row)
 		// Restricted records that cameras, episodes or groups limit which images a query may be compared with when the index is scored.
+		// The groups of a pack count only if the pack has no columns, from which they could be read again.
 		t.Restricted = t.Restricted || im.Camera > 0 || im.Episode > 0 || im.Group > 0 && one.packed && len(row.Columns) == 0
 	}
 	return all, t, nil

@@ -35,6 +35,7 @@ func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces)
 		Address: t.Scans(), ID: w.pieces.vectorsID(w.encoder), Parts: shards.Len(), Ext: ".scan",
 		Published: w.published(), Supersede: w.deletesOthers(), Note: w.show.Line,
 	}
+	// The first two cases concern an index that exists: it is this very index, or the user has not asked to replace it.
 	switch {
 	case w.isLate():
 		err = w.completeAlready(ctx, w.table.Plan)
@@ -47,6 +48,7 @@ func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces)
 		if err == nil || !event.WholeShards.In(err.Error()) { // The error of another task arrives as text.
 			return err
 		}
+		// The scans are given up, and all images are decoded again, so the count of faint images starts anew.
 		w.faint = map[string]faintImages{}
 		err = w.writeWhole(ctx)
 	}
@@ -68,6 +70,7 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 		if err := w.loadOld(ctx); err != nil {
 			return err
 		}
+		// A scan omits the vectors that the old index has, so it is valid only together with that index. The ID says so.
 		job.ID = planOfUpdate(job.ID, w.update.Old)
 		for _, key := range w.update.Old.Contents {
 			kept[key] = true
@@ -118,6 +121,7 @@ func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, kept m
 			todo = append(todo, row)
 		}
 	}
+	// Releases up to 0.7.0 embedded some transparent images as blank. Those that are now laid over black are embedded again.
 	if w.hasOutdated() {
 		outdated, err := w.onBlack(ctx, known)
 		if err != nil {
@@ -128,6 +132,7 @@ func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, kept m
 	if err := w.embedRows(ctx, todo, func(int) {}); err != nil {
 		return nil, err
 	}
+	// The vectors move from the partial file into the scan. The result has the error of each broken image, by its row.
 	return w.broken, w.partial.Drain(out)
 }
 

@@ -45,7 +45,8 @@ func (w *indexing) loadOld(ctx context.Context) (err error) {
 	}
 	u.Old, err = w.target.Old(ctx)
 	switch {
-	case u.Replaces && !errors.Is(err, bucket.ErrAway): // An index that is replaced may be damaged.
+	// An index that is replaced may be damaged, so its error is ignored, unless the bucket is out of reach.
+	case u.Replaces && !errors.Is(err, bucket.ErrAway):
 		return ctx.Err()
 	case err == nil:
 		err = w.encoder.Check(w.target.Address, u.Old) // The index may have been replaced since its header was read.
@@ -56,6 +57,7 @@ func (w *indexing) loadOld(ctx context.Context) (err error) {
 // keepPaths makes the paths of t relative to the root of the old index, even if added or removed rows have changed the folder
 // that holds all images. A new image outside the old root gets a path with "..".
 func (u *Update) keepPaths(t *vectors.Table) {
+	// The paths stay as they are unless this updates the same data under another root. Those of a pack always stay.
 	if !u.hasOld() || u.Replaces || u.Old.Data != t.Data || u.Old.Root == t.Root || t.Reading.Found == dataset.LayoutPack {
 		return
 	}
@@ -108,6 +110,7 @@ func (u *Update) keep(t *vectors.Table, unread []int, set *dataset.Set) (kept in
 			t.Contents[row] = key
 			kept++
 		}
+		// set.Denied has the folders that the user may not read, relative to the root.
 		for _, folder := range set.Denied {
 			if below, ok := strings.CutPrefix(filepath.ToSlash(place), filepath.ToSlash(filepath.Join(t.Root, disk.Text(folder)))+"/"); ok {
 				row := u.Old.Row(i)

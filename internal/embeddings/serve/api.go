@@ -19,6 +19,8 @@ type embedding struct {
 	Embedding any    `json:"embedding"` // numbers, or their bytes (float32, little endian) in base64
 }
 
+// embeddings answers POST /v1/embeddings with the vector of each image. Like the searches, it counts itself in s.queries while
+// it runs, so that thumbnails wait for it, and it borrows the model, so that a reload does not close it meanwhile.
 func (s *Server) embeddings(r *http.Request, q *question) (any, error) {
 	defer s.queries.begin()()
 	p, done := s.shelf.borrow(r.Context())
@@ -39,6 +41,7 @@ func (s *Server) embeddings(r *http.Request, q *question) (any, error) {
 	return map[string]any{"object": "list", "data": data, "model": p.model.Name, "usage": usage}, err
 }
 
+// search answers POST /v1/search with the nearest images and the predicted class of each uploaded image.
 func (s *Server) search(r *http.Request, q *question) (any, error) {
 	defer s.queries.begin()()
 	p, done := s.shelf.borrow(r.Context())
@@ -51,6 +54,7 @@ func (s *Server) search(r *http.Request, q *question) (any, error) {
 	err = p.model.embed(r.Context(), q.input, func(ctx context.Context, i int, x []float32) (err error) {
 		s.instruments.images.Add(ctx, 1)
 		results[i], err = s.searches.ask(ctx, search{p.index.Index, x, wanted})
+		// A prediction becomes "unknown" below the threshold. The request's threshold overrides the model's.
 		results[i].Prediction.Decide(cmp.Or(q.threshold, p.model.Threshold))
 		s.instruments.predicted(ctx, results[i].Prediction)
 		return err

@@ -11,7 +11,8 @@ import (
 // value of each line: ["41","42"]. A filter finds the row if one of its lines passes.
 // Any other array is a list, such as ["red", "wool"], whose elements have nothing to do with those of other columns.
 
-// addLines records the values of a cell that has several. code is the cell's code in the column.
+// addLines records the values of a cell that has several. code is the number that the column has given to the cell's text.
+// c.lines gets the value of each line, and c.holders gets, for each value, the codes of the cells that hold it.
 func (c *column) addLines(code int32, cell string) {
 	values := vectors.ValuesOf(cell)
 	if values == nil {
@@ -33,6 +34,7 @@ func (c *column) addLines(code int32, cell string) {
 // oneLinePasses reports whether a row has a single line that meets all conditions, given that each of its cells passes. A boot
 // that is in stock only in size 41 is not found by size=42 and stock=yes.
 func (p *plan) oneLinePasses(row int32) bool {
+	// The first condition whose cell has lines gives the number of lines. If no cell has any, the row is a single line and passes.
 	for _, c := range p.conditions {
 		values := c.linesOf(row)
 		if values == nil {

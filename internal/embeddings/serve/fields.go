@@ -35,6 +35,7 @@ func fieldsOf(t *vectors.Table) map[string]func() *column {
 	for name, texts := range t.Columns {
 		for row, text := range texts {
 			lines := []string{text}
+			// A row that merges several lines of the dataset's table has a JSON array of strings, each of which is one line's object.
 			if strings.HasPrefix(text, `["{`) {
 				lines = vectors.ValuesOf(text)
 			}
@@ -58,6 +59,7 @@ func fieldsOf(t *vectors.Table) map[string]func() *column {
 			copy(texts, t.Columns[name]) // Some shards may have given the field a column.
 			for row, lines := range byRow {
 				texts[row] = lines[0]
+				// If the lines differ in this field, the cell is an array with the value of each line, as in any other column.
 				if slices.Max(lines) != slices.Min(lines) {
 					texts[row] = usertext.JSON(lines)
 				}
@@ -80,6 +82,7 @@ func eachField(name, text string, visit func(field, value string)) bool {
 			continue
 		}
 		var value string
+		// A value that is no string is taken as it is written, except that 42.0 becomes 42.
 		if json.Unmarshal(raw, &value) != nil {
 			value = strings.TrimSuffix(string(raw), ".0")
 		}

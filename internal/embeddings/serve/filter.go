@@ -48,6 +48,7 @@ func (b bitset) has(i int32) bool { return b[i>>6]>>(i&63)&1 != 0 }
 
 // plan compiles a query. It refuses a class or a column that the index lacks. Any other value that no row has just matches nothing.
 func (x *Index) plan(q Query) (*plan, error) {
+	// x.names has the sorted names of the classes, and is empty if the index has no labels.
 	p := &plan{top: q.Top, predicts: len(x.names) > 0}
 	for _, class := range q.Classes {
 		if _, known := slices.BinarySearch(x.names, x.labels.normal(class)); !known {
@@ -116,6 +117,7 @@ func (p *plan) allow(c *column, value string) {
 	own := p.conditions[at]
 	value = c.normal(value)
 	own.values[value] = true
+	// The value is met by the cell that equals it, and by the cells that hold it among several values, such as ["41","42"].
 	if code, ok := c.codeOf[value]; ok {
 		own.whole[code] = true
 		own.allow(code)
@@ -141,6 +143,7 @@ func (p *plan) matches(row int32) bool {
 			return false
 		}
 	}
+	// A row may merge several lines of the dataset's table. With several conditions, one of its lines must meet them all.
 	return !p.byLine || len(p.conditions) == 1 || p.oneLinePasses(row)
 }
 

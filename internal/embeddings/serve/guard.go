@@ -55,6 +55,8 @@ func parseOrigin(text string) (string, error) {
 // guard answers probes and preflights, which carry no token, and lets other requests through if they may be answered.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// The order matters. Probes pass whatever their Host is. The Host is checked before anything else is answered. A preflight
+		// comes before the token, which browsers do not send with it. Without a token, only a public server answers other users.
 		switch {
 		case isProbe(r):
 			s.probe(w, r)
@@ -76,6 +78,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 // (DNS rebinding). A token or a TLS certificate stops such a site too, and a public server has nothing to hide from it. In these
 // cases all names are accepted, unless the user has listed some.
 func (s *Server) answersTo(r *http.Request) bool {
+	// A fixed host is localhost or an IP address, which no other site can point elsewhere.
 	if access.HasFixedHost(r) || slices.Contains(s.config.Hosts, access.HostName(r.Host)) {
 		return true
 	}

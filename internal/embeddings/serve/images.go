@@ -51,6 +51,7 @@ func (p *Images) openPack() {
 	if r := p.table.Reading; r != nil && r.Found == dataset.LayoutPack {
 		open = dataset.Reading{}.OpenImages // This includes the rows that have no label.
 	}
+	// If the data is no pack, or cannot be opened, p.pack stays nil and the images are read as files.
 	if set, err := open(p.table.Data); err == nil {
 		upright, _ := set.With(dataset.Delivery{ExifRotation: dataset.RotationOn}) // a raw pack stays as it is
 		p.pack = cmp.Or(upright, set)
@@ -61,6 +62,7 @@ func (p *Images) openPack() {
 // packed returns the split of the pack that has row i, and the image's index in it. The split is nil if the pack has another image
 // there.
 func (p *Images) packed(i int) (*dataset.Split, int) {
+	// at counts the images of the training split, the test split and the rest, in that order.
 	at := i
 	if i < len(p.order) {
 		at = p.order[i]

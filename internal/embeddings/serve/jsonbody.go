@@ -42,6 +42,7 @@ func (q *question) readJSON(object []byte) error {
 // json.Decoder would copy each of them, at every level.
 func itemsOf(container []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
+		// Only separators at depth 1 end an item. A backslash skips the escaped character, and brackets in strings do not count.
 		depth, start, quoted := 0, 1, false
 		for i := 0; i < len(container); i++ {
 			switch c := container[i]; {
@@ -115,8 +116,10 @@ func (b *jsonBody) setMember(name string, value []byte) error {
 		return b.setInput(value)
 	case !b.knows(name):
 		return b.ignore(name)
+	// These parameters are JSON numbers, whose text is parsed as if it came from the URL.
 	case name == "top" || name == "dimensions" || name == "threshold":
 		return b.set(name, string(value))
+	// The object {"colour": ["red", "blue"]} stands for the filters colour=red and colour=blue.
 	case name == "filter" && value[0] == '{':
 		return b.eachMember(value, func(column string, value []byte) error { return b.setTexts(name, column+"=", value) })
 	}

@@ -52,6 +52,8 @@ func (t *transfer) deadline() time.Time {
 	if t.began.IsZero() {
 		t.began = now
 	}
+	// earned is the time that the bytes so far have paid for at minimumRate. A transfer that lags behind it loses that much of
+	// stallTime, and one that is ahead gains nothing.
 	earned := t.began.Add(time.Duration(t.bytes) * time.Second / minimumRate)
 	return now.Add(stallTime + min(0, earned.Sub(now)))
 }
@@ -72,6 +74,7 @@ func (s *Server) limit(next http.Handler) http.Handler {
 			next.ServeHTTP(x, &limited)
 		case r.ContentLength > MaxBody:
 			fail(x, errTooLarge)
+		// A declared length that cannot fit is refused at once. It is not reserved: Read counts the bytes as they arrive.
 		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength) || !x.reserve(requestBytes):
 			fail(x, errBusy)
 		default:
@@ -125,6 +128,7 @@ func (x *exchange) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
 		_ = x.control.SetWriteDeadline(x.download.deadline())
 		var n int
+		// Each write is one second's worth at minimumRate, so that the deadline moves on while a slow client makes progress.
 		n, err = x.ResponseWriter.Write(p[written:min(len(p), written+minimumRate)])
 		written, x.download.bytes = written+n, x.download.bytes+int64(n)
 	}

@@ -72,6 +72,8 @@ func (s *Shelf) refresh(ctx context.Context) bool {
 	seen, err := s.origin.look(ctx)
 	s.loading.Lock()
 	defer s.loading.Unlock()
+	// s.tried has the versions of the last attempt. After a failed check it is cleared, so that the next successful check loads and ends
+	// the stale state. The same versions are loaded again only once s.retry has passed; a mismatch sets no retry.
 	switch {
 	case s.now.Load() != before: // a request has loaded an index, which may be newer than what was seen
 		return false
@@ -109,6 +111,8 @@ func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
 	}
 	// oldMismatch is nil if the live model has made the index.
 	oldMismatch := s.match(old.model.Encoder, set)
+	// The live model is kept if it has made the index, is unchanged at the origin, and was opened for the index's precision.
+	// A pinned model is never opened again, so it is kept whatever the precision, and a mismatch with it is final.
 	if oldMismatch == nil && seen.model == old.from.model && (s.origin.Pinned || old.hasPrecisionOf(set)) {
 		return s.put(old.model, set, seen)
 	}
@@ -116,7 +120,9 @@ func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
 		return oldMismatch
 	}
 	err = s.loadModel(ctx, set, seen)
-	if err != nil && oldMismatch == nil && seen.index != old.from.index { // the index was updated with the old model
+	// The origin's model cannot go live, but the live model has made the new index. That index goes live, and the error still
+	// marks the pair as stale.
+	if err != nil && oldMismatch == nil && seen.index != old.from.index {
 		return cmp.Or(s.put(old.model, set, versions{old.from.model, seen.index}), err)
 	}
 	return err
@@ -184,6 +190,7 @@ func (s *Shelf) reloadSmallIndex(ctx context.Context) {
 	}
 	defer s.loading.Unlock()
 	seen, old := fileVersion(info), s.now.Load()
+	// smallVersion keeps every request from reading again an index that could not go live.
 	if seen == s.smallVersion || seen == old.from.index {
 		return
 	}

@@ -36,6 +36,8 @@ func (x *Index) answer(ctx context.Context, all []search, threads int) ([]Found,
 		}
 		runs[len(runs)-1] = append(runs[len(runs)-1], s)
 	}
+	// rows bounds the number of rows that the filters leave, summed over the plans. If gathering these is cheaper than a full pass,
+	// each plan scans its own rows.
 	gathers := gatherCost*rows < x.Len()
 	if !gathers {
 		runs = [][]search{all}
@@ -101,6 +103,7 @@ func (x *Index) scan(ctx context.Context, all []search, among []int32, threads i
 // rank ranks the rows [from, to) for each search. If listed is not nil, it ranks only the listed rows, which count from row from.
 func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, from, to int, listed []int32) ([]rankings, error) {
 	ranked := make([]rankings, len(all))
+	// floors[q] is the score that a row must beat to enter either ranking of search q.
 	floors := make([]float32, len(all))
 	for q, s := range all {
 		candidates := 0
@@ -119,6 +122,7 @@ func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, 
 			n := retrieval.Neighbor{Index: int32(from + row), Score: scores[q]}
 			own := &ranked[q]
 			own.hits.offer(n)
+			// A row without a label can be a hit, but cannot give a class.
 			if x.labels.codes[n.Index] != x.labels.blank {
 				own.candidates.offer(n)
 			}

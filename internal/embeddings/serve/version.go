@@ -71,6 +71,8 @@ func localVersion(name string) (version, error) {
 // fileExtensions are the extensions of indexes and of models that are a single file.
 var fileExtensions = []string{".npy", ".parquet", ".safetensors", ".pt", ".pth", ".bin"}
 
+// objectVersion is versionOf for a bucket, which cannot tell a file from a folder, so the extension decides. A .parquet address
+// that is no object is an index in parts, whose manifest gives the version.
 func objectVersion(ctx context.Context, address string) (_ version, err error) {
 	folder, file := address, ""
 	if slices.Contains(fileExtensions, path.Ext(address)) {

@@ -37,6 +37,7 @@ func Compare(old, now *Table) (c Changes) {
 		}
 		c = Changes{}
 	}
+	// Every readable row of now counts as added at first. Those that match an old row are subtracted below.
 	for _, key := range now.Contents {
 		if key != (Key{}) {
 			c.Added++
@@ -122,6 +123,7 @@ func Match(old, now *Table) []int {
 		func(t *Table, i int) likeness { return likeness{content: t.content(i), label: t.class(i)} },
 		func(t *Table, i int) likeness { return likeness{content: t.content(i)} },
 	}
+	// Each round pairs the rows that are still unmatched and have the same likeness, in the order of the rows.
 	matches, taken := slices.Repeat([]int{-1}, old.Len()), make([]bool, now.Len())
 	for _, of := range likenesses {
 		free := map[likeness][]int{}
@@ -150,6 +152,7 @@ func Match(old, now *Table) []int {
 // so many leave that a disk or a network share may not be mounted.
 func CheckRemoval(file string, old, now *Table) error {
 	removed := Compare(old, now).Removed
+	// With another Data and another Root, the user has given a different folder, so even one removal is refused.
 	if removed > 0 && old.Root != now.Root && old.Data != now.Data {
 		return fmt.Errorf("%s has the embeddings of %s, and %d of its %d images would be removed because they are not in %s; give a folder "+
 			"that contains both, choose another file with --out, or add --force to remove them", file, old.Data, removed, old.Len(), now.Data)

@@ -25,6 +25,7 @@ func numpyHead(kind string, rows, dim int) []byte {
 	if dim > 0 {
 		columns = strconv.Itoa(dim)
 	}
+	// 10 is the size of numpyMagic and of the length itself, which the length does not count.
 	b := binary.LittleEndian.AppendUint16([]byte(numpyMagic), numpyHeader-10)
 	b = fmt.Appendf(b, "{'descr': '%s', 'fortran_order': False, 'shape': (%d, %s), }", kind, rows, columns)
 	return append(fmt.Appendf(b, "%*s", numpyHeader-1-len(b), ""), '\n')

@@ -37,6 +37,7 @@ func readArray(f io.ReaderAt, offset int64) (a array, err error) {
 	if _, err := f.ReadAt(begin[:], offset); err != nil {
 		return a, fmt.Errorf("it ends before its arrays do: %w", err)
 	}
+	// The magic string is followed by two bytes of version and by the header's length, which has 2 bytes in version 1, and 4 later.
 	fixed, length := int64(10), int64(binary.LittleEndian.Uint16(begin[8:]))
 	if begin[len(magic)] > 1 {
 		fixed, length = 12, int64(binary.LittleEndian.Uint32(begin[8:]))
@@ -149,6 +150,8 @@ func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	if err != nil {
 		return err
 	}
+	// width is the size of an element in bytes. Integers must have one byte. For a string, a.width counts characters, which have one
+	// byte in the kind S and four in the kind U.
 	width := map[string]int64{"u": 1, "i": 1, "S": a.width, "U": 4 * a.width}[a.kind]
 	if width == 0 || width < a.width || a.dim != 0 || a.rows > size/width {
 		return errors.New("its second array is no JSON text; save that as uint8")

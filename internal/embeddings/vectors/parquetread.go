@@ -31,6 +31,7 @@ func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, er
 		return nil, 0, fmt.Errorf("its metadata has no key %q, which says what model made it; pyarrow keeps that key, but pandas and Polars drop it", parquetKey)
 	}
 	s = &Set{}
+	// A newer format is not read any further. readChecked refuses it by its number.
 	if err := json.Unmarshal([]byte(about), &s.Table); err != nil || s.Format > Format {
 		return s, 0, err
 	}
@@ -155,6 +156,8 @@ func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (row
 		return 0, err
 	}
 	length, visited := 0, 0 // values of the current row so far; rows that were given to visit
+	// endRow checks the row that was just read; the first row sets the dimension. With a visitor, s.X is only a buffer, which is
+	// handed over when it has visitFloats values, and after the last row. A file without keys gives the visitor none.
 	endRow := func() error {
 		if rows == 0 {
 			s.Dim = length
@@ -174,6 +177,7 @@ func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (row
 	}
 	err = eachValue(file, leaf, func(values []parquet.Value) error {
 		for _, v := range values {
+			// The values of all lists come as one stream, in which the repetition level 0 begins a new row.
 			if v.RepetitionLevel() == 0 && length > 0 {
 				if err := endRow(); err != nil {
 					return err
@@ -197,6 +201,7 @@ func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (row
 // reserve makes room for all vectors, as far as a file of this size can have them without compression.
 func (s *Set) reserve(size int64, visit visitor) {
 	if visit == nil {
+		// A value takes at least 2 bytes, as float16.
 		s.X = append(make([]float32, 0, min(int64(s.Len())*int64(s.Dim), size/2)), s.X...)
 	}
 }

@@ -277,6 +277,7 @@ func (p *Partial) Finish(t Table) (missing []string, err error) {
 		}
 		return errors.Join(err, f.Sync())
 	})
+	// After a failure, the partial file stays for a resume, unless no image has a vector.
 	if err != nil && len(missing) < t.Len() {
 		return nil, err
 	}

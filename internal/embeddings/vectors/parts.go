@@ -37,6 +37,7 @@ func (p *Partial) WritePart(f *os.File, all *Table, rows, inIndex []int) error {
 	for all.Columns[t.Order] != nil {
 		t.Order += "_1"
 	}
+	// The columns and boxes are created in advance, so that a part has them even if none of its rows does.
 	t.Columns = map[string][]string{}
 	for name := range all.Columns {
 		t.Columns[name] = []string{}
@@ -235,6 +236,7 @@ func (t *Table) takeOrder() []string {
 func permuteRows(x []float32, dim int, from []int) {
 	row := func(i int) []float32 { return x[i*dim:][:dim] }
 	first := make([]float32, dim)
+	// Each cycle of the permutation is rotated through the spare row first. from[i] = i marks a row as done.
 	for start := range from {
 		copy(first, row(start))
 		i := start

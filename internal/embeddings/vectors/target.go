@@ -88,6 +88,8 @@ func (t *Target) survey(ctx context.Context) (err error) {
 		return nil
 	}
 	t.Manifest, err = manifestAt(ctx, t.Address)
+	// No file is at the .parquet address. If finished or unfinished parts are there, the index is in parts. If there are none, it will
+	// be in parts when several tasks share it, or when the address is a folder already.
 	switch {
 	case err == nil, errors.Is(err, parts.ErrUnfinished):
 		t.Folder = t.Address
@@ -129,6 +131,8 @@ func (t *Target) Changed(ctx context.Context) (bool, error) {
 // Published reports whether the index with the given plan, a hash of its model and its images, was completed since OpenTarget.
 // The error is a parts.ErrOvertaken if an index with another plan was.
 func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
+	// now is a copy of the target that describes what is there at present, so that Header reads the new index. That is either a new
+	// file, or parts with a new manifest.
 	now := *t
 	changed, err := t.Changed(ctx)
 	if changed {
@@ -191,6 +195,7 @@ func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 // Publish writes the index as one file, with the vectors that p has for the rows of a table. It refuses if another command has written the
 // file since OpenTarget. On a disk, the file takes the place of a folder of parts.
 func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
+	// fill writes the new file under a temporary name. Its check comes last, directly before the file is put in place.
 	fill := func(f *os.File) error {
 		if _, err := p.copyTo(f, table); err != nil {
 			return err

@@ -68,8 +68,10 @@ type half struct {
 
 // builder turns a graph into commands for n rows.
 type builder struct {
-	g        *graph
-	n        int
+	g *graph
+	n int
+	// commands are those emitted so far. slab has the buffers on the slab, each with its size and the range of commands that use it.
+	// in, out and mirrored become the fields of those names in the half.
 	commands []command
 	slab     []*lower.Span
 	in, out  *buffer
@@ -97,7 +99,7 @@ func (b *builder) keep(bytes int64) *buffer {
 	return t
 }
 
-// write allocates the buffer of a value.
+// write allocates the buffer of a value: with keep if the backward pass reads the value, and otherwise as a temporary.
 func (b *builder) write(v *value) *buffer {
 	if v.keep {
 		v.buf = b.keep(v.bytes(b.n))
@@ -170,7 +172,7 @@ func typed(kernel string, v *value) string {
 	return kernel + "_f32"
 }
 
-// columns returns the launch geometry of a reduction over area pixels of each image.
+// columns returns the launch geometry of a reduction over area pixels of each image. Channels are read in vectors of 16 bytes.
 func columns(area int, v *value, images int) kernels.Geometry {
 	return kernels.Columns(area, v.channels, int(16/elementSize(v.bf16)), images)
 }
@@ -178,6 +180,7 @@ func columns(area int, v *value, images int) kernels.Geometry {
 // addGradient adds d to the gradient with respect to v. No command overwrites a gradient, so several values may share
 // one buffer for their gradients.
 func (b *builder) addGradient(v *value, d *buffer) {
+	// The input images need no gradient.
 	if v.image {
 		return
 	}
@@ -198,6 +201,8 @@ func (b *builder) take(v *value) *buffer {
 
 // finish assigns the buffers their offsets on the slab, and returns the finished pass.
 func (b *builder) finish() *half {
+	// The caller writes the inputs before the first command and reads the output after the last, so no other buffer may have their
+	// memory at those times.
 	b.in.use(0)
 	b.mirrored.use(0)
 	b.out.use(b.now())

@@ -74,6 +74,7 @@ func (p *convPlan) describe(n *dnn) error {
 		kind = typeBFloat16
 	}
 	var status uintptr
+	// do calls cuDNN, unless an earlier call has failed.
 	do := func(function uintptr, args ...uintptr) {
 		if status == 0 {
 			status = call(function, args...)
@@ -180,6 +181,7 @@ func (p *convPlan) run(n *dnn, c *convolve, x, w, y, workspace uintptr) error {
 	case backwardWeights:
 		a, b, out = x, y, w
 	}
+	// cuDNN computes out = one x result + zero x out, and takes both factors by address.
 	one, zero := uintptr(unsafe.Pointer(&n.one[0])), uintptr(unsafe.Pointer(&n.one[1]))
 	status := call(n.f.run[c.direction], n.handle, one, o[0], a, o[1], b, p.conv[c.direction],
 		uintptr(p.algorithm[c.direction]), workspace, uintptr(p.workspace[c.direction]), zero, o[2], out)

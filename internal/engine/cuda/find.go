@@ -35,6 +35,7 @@ func Find(precision engine.Precision, card int) (engine.Engine, error) {
 	if problem := m.Problem(); problem != "" {
 		return nil, &Error{Unavailable, problem}
 	}
+	// Some versions of cuBLAS silently corrupt results on some GPUs.
 	if err := gpudriver.CheckCuBLAS([]int{card}, func() string { return m.CuBLAS.Version }); err != nil {
 		return nil, err
 	}
@@ -65,6 +66,7 @@ func (e *Engine) Open(c engine.Config) (engine.Replica, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
+	// lower.Check has the limits of the layers, such as the size of a pooling window. Computes knows the kinds that have kernels here.
 	err := lower.Check(c.Network)
 	if err == nil && !Computes(c.Network) {
 		err = errors.New("this engine computes only convolutional networks with the pooling class and the heads linear, none and residual: use xla, onednn or gorgonia")

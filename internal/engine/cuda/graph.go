@@ -45,9 +45,11 @@ type op interface {
 
 // graph is a stage as a list of ops, for any number of rows.
 type graph struct {
+	// layout has the network, the precision, and the places of the copies of the weights that convolutions read.
 	layout *layout
 	mode   engine.Mode
 	bf16   bool
+	// pixels says how an input of bytes is normalised. It is zero if the input is floats.
 	pixels pixels
 	ops    []op
 	values []*value
@@ -64,6 +66,7 @@ func newGraph(l *layout, stage model.Stage, mode engine.Mode) (*graph, error) {
 	if c, ok := first(layers).(*model.Conv); ok && g.in.image {
 		g.in.channels = paddedChannels(c.In, g.bf16)
 	}
+	// importOp and exportOp convert between the caller's plain floats and the stage's element type and layout.
 	g.ops = append(g.ops, &importOp{g.in})
 	out, err := g.layers(layers, g.in)
 	if err != nil {
@@ -133,7 +136,7 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	return x, nil
 }
 
-// layer adds a layer that is not fused with another.
+// layer adds a layer that is not fused with another. The global pooling and the L2 normalisation always give float32.
 func (g *graph) layer(l model.Layer, x *value) (y *value) {
 	var o op
 	switch l := l.(type) {
@@ -152,6 +155,7 @@ func (g *graph) layer(l model.Layer, x *value) (y *value) {
 	case *model.L2Norm:
 		x = g.rows(x)
 		y = g.value(x.shape, false)
+		// The backward pass reads the normalised rows.
 		y.keep = true
 		o = &l2Op{x: x, y: y}
 	default:
@@ -163,6 +167,7 @@ func (g *graph) layer(l model.Layer, x *value) (y *value) {
 
 func (g *graph) conv(l *model.Conv, x *value) *value {
 	y := g.value(l.Output(x.shape), x.bf16)
+	// The gradient with respect to the weights needs the input.
 	x.keep = true
 	g.ops = append(g.ops, &convOp{l: l, weights: g.layout.weightsOf(l, x), x: x, y: y})
 	return y
@@ -181,6 +186,7 @@ func (g *graph) rows(x *value) *value {
 // norm adds a norm. The norm also adds other to its output, unless that is nil, and then applies a ReLU if relu is set.
 func (g *graph) norm(l model.Layer, x, other *value, relu bool) *value {
 	y := g.value(x.shape, x.bf16)
+	// The backward pass needs x, and takes the mask of the ReLU from y.
 	x.keep, y.keep = true, y.keep || relu
 	g.ops = append(g.ops, g.newNorm(l, x, other, y, relu))
 	return y

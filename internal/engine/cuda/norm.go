@@ -27,6 +27,7 @@ func (g *graph) newNorm(l model.Layer, x, other, y *value, relu bool) *norm {
 	n := &norm{x: x, other: other, y: y, relu: relu}
 	switch l := l.(type) {
 	case *model.BatchNorm:
+		// A batch norm uses its running statistics outside the mode Train, and also in that mode if it is not trained.
 		n.name, n.bn, n.running, n.groups = l.Name, l, g.mode != engine.Train || !g.layout.model.Live(l), l.Channels
 		n.weight, n.bias = l.W, l.B
 	case *model.GroupNorm:
@@ -63,6 +64,8 @@ func (n *norm) statistics(b *builder) {
 			statistic(b, ofBuffers, n.bn.Mean), statistic(b, ofBuffers, n.bn.Var), eps, c)
 		return
 	}
+	// Each image's pixels are cut into slices, which norm_partial reduces separately. A second kernel combines the partial results.
+	// For a batch norm it also records the batch statistics in ofStatistics.
 	g := n.columns(b)
 	slices := int32(g.Slices())
 	partial := b.temporary(n.partialBytes(g, images))
@@ -101,6 +104,7 @@ func (n *norm) backward(b *builder) {
 		mask = n.y.buf
 	}
 	sums := n.sums(b, dy, mask)
+	// The input images need no gradient, so only those of weight and bias were wanted.
 	if n.x.image && n.other == nil {
 		return
 	}
@@ -118,8 +122,9 @@ func (n *norm) backward(b *builder) {
 	b.addGradient(n.x, dx)
 }
 
-// sums emits the sums over dy. The sums by channel go into the gradients of weight and bias. The result is
-// the buffer with the sums that the gradient with respect to x needs.
+// sums emits the sums over dy. The sums by channel go into the gradients of weight and bias. The result is the buffer with the two
+// sums for each set that the gradient with respect to x needs. It is nil with running statistics, which do not depend on x.
+// mask is the output of the fused ReLU, or nil.
 func (n *norm) sums(b *builder, dy, mask *buffer) *buffer {
 	images, area := n.images(b)
 	c := n.x.channels

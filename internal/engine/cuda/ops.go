@@ -8,10 +8,16 @@ import (
 )
 
 // importOp converts the caller's rows to the stage's type and layout.
+//
+// Like all ops in this file, it emits commands for b.n rows. In forward, b.write allocates the buffer of the output, and b.keep
+// a buffer that lasts until the backward pass. In backward, b.take gives the gradient with respect to the output, and b.addGradient
+// passes on that of the input. An input with the flag image is the backbone's input, which needs no gradient. b.in and b.out are the
+// buffers that the caller writes and reads: rows in a forward pass, and gradients in a backward pass.
 type importOp struct{ x *value }
 
 func (o *importOp) forward(b *builder) {
 	x, size := o.x, int64(o.x.shape.Size())
+	// The graph has a normalisation of pixels only if the caller gives images as bytes.
 	if b.g.pixels != (pixels{}) {
 		o.normalise(b)
 		return
@@ -126,7 +132,7 @@ func flag(set bool) int32 {
 	return 0
 }
 
-// maxPoolOp is max pooling. It saves the index of each window's maximum in from, for the backward pass.
+// maxPoolOp is max pooling. It saves the index of each window's maximum in from, as one byte, for the backward pass.
 type maxPoolOp struct {
 	l    *model.MaxPool
 	x, y *value

@@ -20,7 +20,8 @@ type tape struct {
 	n      int
 	mode   engine.Mode
 	stages [2]stageTape // by model.Stage
-	out    [2][]float32
+	// out has each stage's output on the host. That of the backbone is nil unless Forward.Maps was set.
+	out [2][]float32
 }
 
 // stageTape is what the backward pass through a stage needs. Its program is nil if the tape holds nothing of that stage.
@@ -42,6 +43,7 @@ func (t *tape) Release() {
 	}
 }
 
+// release returns the tape's memory for a stage to the replica's pool.
 func (t *tape) release(s model.Stage) {
 	t.memory.Put(t.stages[s].memory)
 	t.stages[s] = stageTape{}
@@ -95,6 +97,8 @@ func (t *tape) forward(x engine.Input, stages []model.Stage, opt engine.Forward)
 			return err
 		}
 	}
+	// A run is one execution of a program's commands on the GPU. Each keeps its slab until this function returns, because the next
+	// stage and the downloads below read its output there.
 	runs := make([]*run, len(stages))
 	for i, s := range stages {
 		k := key{stage: s, mode: opt.In(s), n: t.n}
@@ -129,6 +133,7 @@ func (t *tape) forward(x engine.Input, stages []model.Stage, opt engine.Forward)
 	if !counts {
 		return nil
 	}
+	// The batch statistics of this pass go to the host, which adds them to the step's exact sums.
 	statistics := t.blocks.Statistics.Of(t.blocks.Sums)
 	if err := t.device.bring(bytesOf(statistics), t.fixed[ofStatistics].Address); err != nil {
 		return err
@@ -201,6 +206,7 @@ func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) (
 	defer r.device.leave()
 	dMaps, err := t.backward(stages, dOut, opt)
 	if err != nil {
+		// As in Forward, the idle memory is freed, and the first error is the one reported.
 		_ = r.memory.Drain()
 		return nil, fmt.Errorf("cuda: backward: %w", err)
 	}
@@ -228,6 +234,7 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 			err = r.do()
 		}
 		if err == nil && opt.Whole {
+			// The shard is complete, so its gradients are added to the exact sums.
 			err = t.sum(s)
 		}
 		if err != nil {
@@ -238,6 +245,7 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 	if err := t.device.wait(); err != nil {
 		return nil, err
 	}
+	// This engine reports all gradients of the backbone at once, after the pass has ended.
 	if lo, hi := t.network.StageRange(model.Backbone); opt.Ready != nil && lo < hi {
 		opt.Ready(lo, hi)
 	}

@@ -18,9 +18,10 @@ type replica struct {
 	blocks   *engine.Blocks
 	training *engine.Training // nil for a replica that only embeds
 
+	// layout says where the copies of the weights lie that convolutions read; see pack.
 	layout   *layout
 	memory   *lower.Pool         // pool of GPU memory
-	fixed    [spaces]lower.Piece // memory that the replica has once, such as the parameters
+	fixed    [spaces]lower.Piece // for each space, the memory that lasts as long as the replica, such as the parameters
 	programs *lower.Cache[key, *program]
 	moves    bool // the GPU, and not the host, updates the weights
 
@@ -28,9 +29,11 @@ type replica struct {
 	current         bool
 	ahead           bool // the GPU has newer weights than Blocks
 	packed          bool // the copies of the weights that convolutions read are up to date
-	deviceSums      host.DeviceSums
-	dMaps           []float32
-	closed          bool
+	// deviceSums implements Reduce, on the sums that it has this replica download.
+	deviceSums host.DeviceSums
+	// dMaps is the result of Backward, whose memory the next call reuses.
+	dMaps  []float32
+	closed bool
 }
 
 // pieceUnit is the granularity of allocations of GPU memory, in bytes.
@@ -100,6 +103,8 @@ func (r *replica) take() error {
 // Fetch implements engine.Replica.
 func (r *replica) Fetch() error {
 	b := r.blocks
+	// There is nothing to fetch if the GPU has made no update. If the caller has written to Blocks since the last upload, its values
+	// count and must not be overwritten.
 	if !r.ahead || r.uploadedVersion != b.Version {
 		return nil
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine/lower"
 )
 
-// run is one execution of a list of commands. base has the address of each space.
+// run is one execution of the commands of a forward or backward pass (half). base has the address of each space. A convolution also
+// needs a workspace, which is cuDNN's scratch memory. All programs of a replica share one, in the space ofWork.
 type run struct {
 	*replica
 	half *half
@@ -132,6 +133,8 @@ func (r *run) launch(l *launch) error {
 	if err != nil {
 		return err
 	}
+	// cuLaunchKernel takes a pointer to each argument. The arguments are laid out in words, each from a new word on. An argument
+	// without a value is a place, which becomes an address here.
 	s, used := &d.scratch, 0
 	for i, a := range l.args {
 		word := unsafe.Pointer(&s.words[used])
@@ -146,6 +149,7 @@ func (r *run) launch(l *launch) error {
 		used += words
 	}
 	g, b := l.geometry.Grid, l.geometry.Block
+	// The first 0 is the size of the dynamic shared memory, and the last is the unused parameter "extra".
 	result := call(d.launch, f, uintptr(g[0]), uintptr(g[1]), uintptr(g[2]), uintptr(b[0]), uintptr(b[1]), uintptr(b[2]),
 		0, handle(d.stream), uintptr(unsafe.Pointer(&s.pointer)), 0)
 	if r := int(int32(result)); r != 0 {

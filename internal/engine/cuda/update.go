@@ -34,6 +34,7 @@ func (r *replica) Begin(int) error {
 // sum adds the gradients of a stage to the exact sums, and clears the gradients for the next shard.
 func (r *replica) sum(s model.Stage) error {
 	lo, hi := r.network.StageRange(s)
+	// limit is the largest magnitude that a summand may have, so that the sum over all shards cannot overflow.
 	n, gradients, limit := int64(hi-lo), place{space: ofGrads, at: 4 * int64(lo)}, float32(exact.Max(r.training.Shards))
 	b := &builder{}
 	if r.training.Short {
@@ -89,6 +90,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	if !r.moves {
 		return host.Update(b, t, lr, headOnly)
 	}
+	// active is the range of the weights that this update changes.
 	active := host.Active(b, headOnly)
 	if err := host.ClipNorm(b, t, active); err != nil {
 		return err
@@ -114,12 +116,14 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		}
 		c.sumsToGradients(engine.Part{Lo: active.Lo, Hi: b.Head.Hi}, float32(t.ClipValue))
 	}
+	// move emits the optimizer's kernels, and now runs all commands of c.
 	if err := c.move(t, b, lr, active); err != nil {
 		return err
 	}
 	if err := r.now(c); err != nil {
 		return fmt.Errorf("cuda: updating: %w", err)
 	}
+	// The GPU now has newer weights than Blocks, and the copies that convolutions read are out of date.
 	r.ahead, r.packed = true, false
 	// The host updates the running statistics, and the GPU gets a copy.
 	host.TakeTrained(b, headOnly)

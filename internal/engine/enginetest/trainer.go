@@ -37,6 +37,7 @@ func NewTrainer(t testing.TB, e engine.Engine, m *model.Network, batch, threads 
 	require.NoError(t, err)
 	loss, err := metrix.New(form, threads)
 	require.NoError(t, err)
+	// The loss has no proxies.
 	tr := &Trainer{Blocks: engine.NewBlocks(m, 0), Calls: 1, Rows: make([]float32, batch*m.Dim), network: m, mix: mix}
 	for i := range batch {
 		tr.Labels = append(tr.Labels, int32(i/4))
@@ -50,6 +51,7 @@ func NewTrainer(t testing.TB, e engine.Engine, m *model.Network, batch, threads 
 	training.Optimizer.Threads = threads
 	o, err := optim.New(training.Optimizer, len(tr.Weights), training.Groups)
 	require.NoError(t, err)
+	// The trainer adds no sums of its own to those of a step.
 	tr.Train(o, 0)
 	tr.Replica, err = e.Open(engine.Config{Network: m, Blocks: tr.Blocks, Threads: threads, Training: training})
 	require.NoError(t, err)
@@ -60,6 +62,7 @@ func NewTrainer(t testing.TB, e engine.Engine, m *model.Network, batch, threads 
 // Step takes a step on a batch x of images and returns the loss before the update. The gradients stay in
 // Sums.
 func (tr *Trainer) Step(t testing.TB, x []float32, lr float64) float64 {
+	// The whole batch is one shard.
 	require.NoError(t, tr.Begin(1))
 	n, dim := len(tr.Labels)/tr.Calls, tr.network.Dim
 	var tapes []engine.Tape
@@ -69,6 +72,7 @@ func (tr *Trainer) Step(t testing.TB, x []float32, lr float64) float64 {
 		copy(tr.Rows[i*n*dim:], tape.Embeddings())
 		tapes = append(tapes, tape)
 	}
+	// Compare returns the gradient with respect to the embeddings as exact fixed-point sums, and Backward takes it as floats.
 	sums, grads := make([]int64, len(tr.Rows)), make([]float32, len(tr.Rows))
 	b := metrix.Batch{Embeddings: tr.Rows, Labels: tr.Labels, Dim: dim}
 	values, err := tr.Compare(engine.Comparison{Batch: b, Mix: tr.mix, Count: 1, Rows: sums})
@@ -76,6 +80,7 @@ func (tr *Trainer) Step(t testing.TB, x []float32, lr float64) float64 {
 	exact.Float32(grads, sums)
 	for i, tape := range tapes {
 		var opt engine.Backward
+		// The last pass completes the shard.
 		if i == tr.Calls-1 {
 			opt = engine.Backward{Whole: true, Ready: func(_, _ int) {}}
 		}
@@ -90,6 +95,7 @@ func (tr *Trainer) Step(t testing.TB, x []float32, lr float64) float64 {
 		}
 		require.NoError(t, tr.Reduce(part, sum))
 	}
+	// The update is of all weights, not of the head alone.
 	require.NoError(t, tr.Update(lr, false))
 	return values[0].Total()
 }

@@ -36,7 +36,8 @@ func (q query) weights(head int, keys []float32) []float64 {
 	return p
 }
 
-// back returns the gradient with respect to the products of query and keys.
+// back returns the gradient with respect to the products of query and keys, for each pixel. Its arguments belong to one head of one
+// row: the attention weights, the values as channels x area, and the gradient with respect to the output.
 func (q query) back(weights []float64, values, dy []float32) []float64 {
 	size := q.channels / q.heads
 	ds, dot := make([]float64, q.area), 0.0
@@ -118,6 +119,7 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 				dst[i] += float32(sum)
 			}
 		})
+		// The keys and the values are left, whose gradients are needed only if x needs one.
 		if dx == nil {
 			return
 		}

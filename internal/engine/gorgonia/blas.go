@@ -75,6 +75,7 @@ func extent(name string, t blas.Transpose, r, c, ld, n int) {
 
 // Sgemm computes C = alpha op(A) op(B) + beta C, where op(A) is m x k and op(B) k x n.
 func (b BLAS) Sgemm(ta, tb blas.Transpose, m, n, k int, alpha float32, x []float32, ldx int, y []float32, ldy int, beta float32, c []float32, ldc int) {
+	// An empty matrix has no first element whose address could be passed, so gonum handles that case.
 	if b.native == nil || m <= 0 || n <= 0 || k <= 0 {
 		b.Implementation.Sgemm(ta, tb, m, n, k, alpha, x, ldx, y, ldy, beta, c, ldc)
 		return

@@ -51,8 +51,9 @@ func (p assembler) linear(l *model.Linear, x *gg.Node, in model.Shape) (*gg.Node
 	}, x)
 }
 
-// conv adds a convolution. Each image is one matrix product of the weight, Out x depth, with the
-// image's columns, depth x area; images are spread over the threads.
+// conv adds a convolution. Each image is one matrix product of the weight, Out x depth, with the image's columns (im2col), depth x area.
+// depth is the number of input values under one output position. A pointwise convolution (1 x 1, without stride or padding) takes the
+// image itself as its columns. Images are spread over the threads.
 func (p assembler) conv(l *model.Conv, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	w := window{in: in, out: l.Output(in), kernel: l.Kernel, stride: l.Stride, pad: l.Pad}
 	sizeX, sizeY, product := w.in.Size(), w.out.Size(), p.net.blas.Sgemm
@@ -101,6 +102,8 @@ func (p assembler) conv(l *model.Conv, x *gg.Node, in model.Shape) (*gg.Node, er
 // small, because adding the buffers would otherwise cost as much as the products. add must compute
 // dst = term(i) + beta dst.
 func (p assembler) sumImages(dst []float32, area int, add func(worker, i int, beta float32, dst []float32)) {
+	// A group has about minPixels pixels or more, but there are two groups if the rows allow it. The buffers of all groups together
+	// have at most maxFloats values, unless a single buffer is larger.
 	const maxGroups, maxFloats, minPixels = 8, 1 << 24, 64
 	groups := min(p.n, maxGroups, max(2, p.n*area/minPixels))
 	groups = max(1, min(groups, maxFloats/len(dst)))

@@ -66,6 +66,7 @@ func (p assembler) tapParam(ref model.Ref) (*gg.Node, error) {
 		copy(dst, in[0])
 		return nil
 	}
+	// The backward op only adds the gradient that arrives to the caller's block of gradients.
 	o.diff = func(_ gg.Nodes, _, grad *gg.Node) (gg.Nodes, error) {
 		d := &op{name: v.Name + "'", out: tensor.Shape{1}} // nothing reads this op's output
 		d.run = func(_ []float32, in [][]float32) error {
@@ -80,6 +81,7 @@ func (p assembler) tapParam(ref model.Ref) (*gg.Node, error) {
 	}
 	value := tensor.New(tensor.WithShape(v.Shape...), tensor.WithBacking(p.net.param(ref)))
 	n := gg.NewTensor(p.graph, gg.Float32, len(v.Shape), gg.WithShape(v.Shape...), gg.WithName(v.Name), gg.WithValue(value))
+	// Gorgonia derives a gradient for each node in tapped, which makes it call diff.
 	p.tapped, p.frozen[n] = append(p.tapped, n), v.Frozen
 	return p.apply(o, n)
 }

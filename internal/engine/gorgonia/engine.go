@@ -85,7 +85,9 @@ func (l *library) checkRegistered(layers []model.Layer) error {
 	return nil
 }
 
-// network is an opened network: its programs and the memory they share.
+// network is an opened network: its programs and the memory they share. A program is the compiled graph of a stage for one key, which
+// is the stage, the mode and the number of rows. It serves one tape at a time, and waits in idle between tapes. The arena is a pool of
+// float buffers, and mem has the caller's flat blocks.
 type network struct {
 	model   *model.Network
 	mem     *host.Memory
@@ -119,6 +121,7 @@ func (net *network) buffer(ref model.Ref) []float32 {
 	return net.model.Buffers[ref].Slice(net.mem.Buffers)
 }
 
+// bufferSum returns the place to which a forward pass adds its batch statistics for a buffer.
 func (net *network) bufferSum(ref model.Ref) []float32 {
 	return net.model.Buffers[ref].Slice(net.mem.BufferSums)
 }
@@ -130,6 +133,7 @@ func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n 
 		return nil, err
 	}
 	t := &tape{p: p}
+	// The factors of stochastic depth are copied, because the backward pass needs those of this forward pass.
 	p.keep = slices.Clone(net.mem.Keep)
 	if mode != engine.Eval { // the caller may reuse x after this call
 		t.x = net.arena.get(len(x))

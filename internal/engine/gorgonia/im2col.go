@@ -17,8 +17,8 @@ func (w window) area() int { return w.out.H * w.out.W }
 // pointwise says that the columns of an image are the image itself.
 func (w window) pointwise() bool { return w.kernel == 1 && w.stride == 1 && w.pad == 0 }
 
-// inside returns the range [lo, hi) of output positions along one axis whose tap k falls into the
-// n input positions.
+// inside returns the range [lo, hi) of output positions along one axis at which the kernel's position k falls into the input, and not
+// into the padding. n and out are the lengths of the input and the output along that axis.
 func (w window) inside(k, n, out int) (lo, hi int) {
 	if first := w.pad - k; first > 0 {
 		lo = (first + w.stride - 1) / w.stride
@@ -63,6 +63,7 @@ func (w window) columns(cols, x []float32) {
 	}
 }
 
+// columnRow writes to dst what the tap t sees of one channel at each output position, with zeros for the padding.
 func (w *window) columnRow(dst, plane []float32, t *tap) {
 	width, stride := w.out.W, w.stride
 	if stride == 1 && width == w.in.W && t.y1 > 0 {
@@ -109,6 +110,7 @@ func (w window) image(x, cols []float32) {
 	}
 }
 
+// imageRow is the transpose of columnRow: it adds src to the positions of one channel that the tap t sees.
 func (w *window) imageRow(plane, src []float32, t *tap) {
 	width, stride := w.out.W, w.stride
 	for oy := t.y0; oy < t.y1; oy++ {

@@ -16,6 +16,7 @@ import (
 func (p assembler) layerNorm(l *model.LayerNorm, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, size := in.H*in.W, in.Size()
 	mean, inverse := make([]float64, p.n*area), make([]float64, p.n*area)
+	// xhat is the normalised value of x in row i, channel c and pixel j.
 	xhat := func(x []float32, i, c, j int) float64 {
 		return (float64(x[i*size+c*area+j]) - mean[i*area+j]) * inverse[i*area+j]
 	}
@@ -73,6 +74,7 @@ func (p assembler) layerNorm(l *model.LayerNorm, x *gg.Node, in model.Shape) (*g
 	}, l.W, l.B)
 }
 
+// scaleShift returns the weight and the bias. A Plain norm has neither, and gets ones and zeros.
 func (p assembler) scaleShift(l *model.LayerNorm) (scale, shift []float32) {
 	if l.Plain {
 		return slices.Repeat([]float32{1}, l.Channels), make([]float32, l.Channels)

@@ -42,6 +42,7 @@ func fuses(layers []model.Layer, i int) bool {
 	return false
 }
 
+// layer adds one layer whose input has the shape in. relu says that the ReLU after it is fused with it.
 func (p assembler) layer(l model.Layer, x *gg.Node, in model.Shape, relu bool) (*gg.Node, error) {
 	switch l := l.(type) {
 	case *model.Conv:
@@ -61,10 +62,12 @@ func (p assembler) layer(l model.Layer, x *gg.Node, in model.Shape, relu bool) (
 	case *model.AvgMaxPool:
 		return p.avgMaxPool("avgmaxpool", x, in)
 	case *model.GlobalMaxPool:
+		// A single window covers the whole feature map.
 		return p.maxOfWindows("globalmaxpool", window{in: in, out: l.Output(in), kernel: max(in.H, in.W), stride: 1}, x)
 	case *model.GeM:
 		return p.gem(l, x, in)
 	case *model.Linear:
+		// A linear layer that is applied to each pixel or token is a 1 x 1 convolution.
 		if l.Each {
 			return p.conv(l.Conv(), x, in)
 		}
@@ -100,6 +103,7 @@ func (p assembler) residual(l *model.Residual, x *gg.Node, in model.Shape, relu 
 	if err != nil {
 		return nil, err
 	}
+	// Stochastic depth drops the main branch for some rows, except in an evaluation.
 	if l.Drop > 0 && p.mode != engine.Eval {
 		if main, err = p.drop(l.DropAt, main, out); err != nil {
 			return nil, err

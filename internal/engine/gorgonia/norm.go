@@ -114,6 +114,7 @@ func (n *norm) statistics(x []float32) error {
 	}
 	sums := make([][2]float64, n.p.n*C)
 	n.planes(func(i, _, lo, hi int) { sums[i] = dotSums(x[lo:hi], x[lo:hi]) })
+	// A member is a plane of a set. For a batch norm, i is the channel.
 	for i, members := range n.sets() {
 		var s [2]float64
 		for k := range members.count {
@@ -125,6 +126,7 @@ func (n *norm) statistics(x []float32) error {
 		variance := max(0, s[1]/m-mean*mean)
 		members.fill(n.mu, float32(mean))
 		members.fill(n.inv, float32(1/math.Sqrt(variance+model.NormEps)))
+		// The caller folds these sums into the running statistics, which have the unbiased variance.
 		if n.kind == batchKind {
 			n.p.net.bufferSum(n.mean)[i] += float32(mean)
 			n.p.net.bufferSum(n.variance)[i] += float32(variance * m / (m - 1))
@@ -177,6 +179,7 @@ func (n *norm) backward(dx []float32, from [][]float32) {
 		} else {
 			s = dotSums(x[lo:hi], dy[lo:hi])
 		}
+		// This turns the sum of dy x into that of dy xhat, where xhat is (x - mean) inv.
 		n.sums[i] = [2]float32{float32(s[0]), float32((s[1] - s[0]*float64(n.mu[i])) * float64(n.inv[i]))}
 	})
 	for which, ref := range []model.Ref{n.b, n.w} {

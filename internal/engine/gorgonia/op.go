@@ -32,7 +32,9 @@ type op struct {
 	learned []model.Ref // parameters on which the output depends beside the inputs
 	idle    bool        // nothing needs the output, so run is skipped
 
-	inputs []*op // the op that computes each input; nil if the input is not an op
+	// inputs has the op that computes each input, or nil if the input is not an op. types and views have Gorgonia's type of each input
+	// and its values in the present run. buf is the output, while it is borrowed from the arena.
+	inputs []*op
 	types  []hm.Type
 	uses   int // number of consumers; if negative, the output is kept until the tape is released
 	left   int // consumers that have not run
@@ -71,6 +73,7 @@ func (o *op) Do(values ...gg.Value) (gg.Value, error) {
 		o.views[i] = x
 	}
 	o.release()
+	// An idle op still needs an output of the right shape, for Gorgonia to pass on.
 	o.buf = o.p.net.arena.get(o.out.TotalSize())
 	o.left = o.uses
 	y := o.buf

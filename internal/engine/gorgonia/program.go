@@ -56,6 +56,7 @@ var errCollision = errors.New("two operations have the same hash")
 // comparing them, so a graph with a hash collision is built again with another salt.
 func (net *network) newProgram(k key) (*program, error) {
 	for salt := uint32(0); ; salt++ {
+		// Salts lie 2^20 apart, so that the IDs of one attempt do not recur in the next.
 		p, err := net.buildProgram(k, salt<<20)
 		if err == nil || !errors.Is(err, errCollision) || salt == 8 {
 			return p, err
@@ -149,6 +150,8 @@ func (p *program) checkHashes() error {
 		if other == nil || other == n {
 			continue
 		}
+		// Gorgonia's own operations may share a hash. Only a collision that involves one of this package's ops, or a node without an
+		// operation (an input or a parameter), is an error.
 		_, a := n.Op().(*op)
 		_, b := other.Op().(*op)
 		if a || b || n.Op() == nil || other.Op() == nil {
@@ -181,6 +184,7 @@ func (p *program) countUses() {
 			}
 		}
 	}
+	// backward returns the buffer of this op to the caller, so it must not be recycled either.
 	if p.dx != nil {
 		p.dx.uses = -1
 	}
@@ -193,6 +197,7 @@ func (p *program) forward(x []float32) error {
 		return err
 	}
 	p.out, p.paused, p.dOut = nil, false, nil
+	// Reaching the pause makes RunAll return an error, which is the successful case here.
 	if err := p.vm.RunAll(); !p.paused {
 		if err == nil {
 			err = errors.New("the machine ran past the pause")

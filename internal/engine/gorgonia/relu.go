@@ -36,6 +36,7 @@ func (p assembler) relu(name string, x *gg.Node, shape model.Shape) (*gg.Node, e
 	return p.apply(o, x)
 }
 
+// reluBack adds the op that computes the gradient with respect to x: dy where the ReLU's output y is positive, and 0 elsewhere.
 func (p assembler) reluBack(name string, x, y, dy *gg.Node) (gg.Nodes, error) {
 	return p.back(name, x, func(dx []float32, from [][]float32) {
 		spans(p.net.threads, len(dx), func(lo, hi int) {
@@ -70,6 +71,7 @@ func (p assembler) add(name string, a, b *gg.Node, shape model.Shape, relu bool)
 		if !relu {
 			return gg.Nodes{dy, dy}, nil
 		}
+		// The sum before the ReLU has no node, so out stands in for it as well. Both branches get the same gradient.
 		d, err := p.reluBack(name, out, out, dy)
 		return append(d, d...), err
 	}

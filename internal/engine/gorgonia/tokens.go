@@ -14,6 +14,7 @@ import (
 func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, count, skip := in.H*in.W, l.Output(in).H, l.Before()
 	class := skip - l.Registers
+	// refs are the parameters that the layer has. In each below, the default case is the position embeddings.
 	refs := slices.DeleteFunc([]model.Ref{l.Class, l.Position, l.Register}, func(r model.Ref) bool { return r == model.None })
 	// each calls do for each run of tokens that a parameter is added to, with the index of the parameter's first vector for that run.
 	each := func(ref model.Ref, do func(token, vector, count int)) {
@@ -61,6 +62,7 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 				})
 			})
 		}
+		// The loop does nothing if x needs no gradient, since dx is then nil.
 		for i := range len(dx) / area {
 			copy(dx[i*area:][:area], dy[i*count+skip:])
 		}
@@ -99,7 +101,8 @@ func (p assembler) scale(l *model.Scale, x *gg.Node, in model.Shape) (*gg.Node, 
 
 // gelu adds x times the normal distribution function of x, or times an approximation of it.
 func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, error) {
-	// factor returns f, by which v is multiplied, and rest, which is v times the derivative of f.
+	// factor returns f, by which v is multiplied, and rest, which is v times the derivative of f. A Slope of 0 selects the exact
+	// function. The approximations are the logistic function of Slope v + Cube v^3.
 	factor := func(v float64) (f, rest float64) {
 		if l.Slope == 0 {
 			return 0.5 * math.Erfc(-v/math.Sqrt2), v * math.Exp(-v*v/2) / math.Sqrt(2*math.Pi)

@@ -26,7 +26,8 @@ type Link interface {
 	// Begin is called after engine.Replica.Begin, and makes that step use the link. The step must be fused: its head, mixup and loss
 	// must run on the devices (mixpool.Device).
 	Begin()
-	// Start queues the sums of the gradients of all weights from the index from on. Their backward passes must have been launched.
+	// Start queues the all-reduces of the gradients of all weights from the index from on, counted in engine.Blocks.Weights. Their
+	// backward passes must have been launched.
 	Start(from int) error
 	// Wait waits for the sums. The replica then has them as if its worker were the only one. Wait calls computed when the devices have
 	// finished the backward pass. The error is exact.ErrRange if this worker's summands were out of range.

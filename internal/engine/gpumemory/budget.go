@@ -6,6 +6,7 @@ type Occupancy struct{ Free, Total int64 }
 // Demand is what a worker knows about its run's memory needs when it opens its GPUs.
 type Demand struct {
 	// Alone returns the run of a worker that has the given number of GPUs and all shards, as it does when the other workers have failed.
+	// A Run describes what a GPU computes, and estimates the memory for that.
 	Alone func(gpus int) Run
 	// UsesFabric reports whether a worker with one GPU would sum with NCCL, given the allocator's limit in bytes.
 	// It is nil without --transport nccl.
@@ -30,6 +31,7 @@ const mostContextBytes = 1 << 30
 
 // NewBudget plans the memory of a worker's GPUs. The result is the zero value if one of the GPUs has not answered.
 func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
+	// share is the fraction of a GPU's memory that the pool may take if the GPU is empty.
 	share, err := Fraction()
 	if err != nil {
 		return Budget{}, err
@@ -48,6 +50,7 @@ func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
 	// room is the fraction that is left to the driver, and planned is the fraction that the run can count on.
 	room := min(driverShare, 1-share)
 	planned := min(share, free-room)
+	// Within tries ever smaller variants of the run, such as one that recomputes activations. If none fits, it returns the smallest.
 	smallest, fits := alone.Within(bytes(planned))
 	if !fits && !smallest.FitsButForNCCL(bytes(planned)) { // the run may still train, if the driver gets only its share of what is free
 		planned = min(share, free*(1-room))
@@ -58,6 +61,7 @@ func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
 		return b, nil
 	}
 	b.Share = max(planned, leastShare)
+	// What is in use counts as held by other processes only if it is more than this process's own context can explain.
 	if bytes(1-free) > min(mostContextBytes, bytes(driverShare)) {
 		b.Held = bytes(share - planned)
 	}

@@ -23,7 +23,8 @@ const (
 	splitBytes = 128 << 20
 	// pairBytes is what the loss holds for an anchor and a candidate: similarity, label, mask and gradient.
 	pairBytes = 4 * floatBytes
-	// groupBytes is what the loss holds for an anchor and a group of its negatives: the sums of both parts, with their derivatives.
+	// groupBytes is what the loss holds for an anchor and a group of its negatives: the sums over positives and over negatives, with
+	// their derivatives.
 	groupBytes = 8 * exactBytes
 	// candidateBytes is what the loss holds for one element of an embedding or a proxy: the normalised value, and its gradient
 	// as a float and as an exact sum.
@@ -97,6 +98,7 @@ func (r Run) Terms() []Term {
 		{"images and feature maps", r.rowBytes()},
 		{"libraries", libraryBytes},
 	}
+	// The three phases are the forward and backward passes, the update, and an evaluation. p.trained counts weights, not bytes.
 	phases := [][]Term{
 		r.passes(p),
 		{{"gradients", r.updateBytes(p)}, {"trained weights without the frozen", when(trained < weights, trained)}},
@@ -134,8 +136,9 @@ func (r Run) passes(p *pass) []Term {
 	return []Term{{"activations", activations}, {"gradients", gradients}, {"workspace", r.workspace(p, rows)}, {"mixup and loss", r.lossBytes()}}
 }
 
-// gradientBytes returns the size of the gradients that backward passes leave for the layers that t has counted. The gradients of a
-// single shard stay floats. So do the gradients of mixed images, until their shard is complete.
+// gradientBytes returns the size of the gradients that backward passes leave for the layers that t has counted. Several shards
+// accumulate an exact sum for each trained weight. The gradients of a single shard stay floats, one for each weight that the backward
+// pass reaches. So do the gradients of mixed images, until their shard is complete.
 func (r Run) gradientBytes(t tally) int64 {
 	return when(r.Shards > 1, exactBytes*t.trained) + when(r.Shards == 1 || r.MixedImages > 0, floatBytes*t.reached)
 }
@@ -186,6 +189,7 @@ func (r Run) rowBytes() int64 {
 // lossBytes returns the memory for the loss of one shard, including its mixup of all negatives.
 func (r Run) lossBytes() int64 {
 	dim := r.Network.Dim
+	// A candidate is what an anchor is compared with: a row of the batch, a row of the cross-batch memory, or a proxy.
 	candidates := int64(r.size() + r.Remembered + r.Proxies/dim)
 	bytes := candidates * int64(pairBytes*r.Rows+candidateBytes*dim)
 	bytes += r.groupedBytes()
@@ -206,6 +210,7 @@ func (b Batch) groupedBytes() int64 {
 	if groups == 1 {
 		return 0
 	}
+	// classes is the number of classes that an anchor meets over all groups. Only those beyond b.Classes add pairs.
 	classes := groups * ((b.Classes+groups-1)/groups + 1)
 	return int64(b.Rows) * int64(pairBytes*(classes-b.Classes)*b.ClassRows+groupBytes*groups)
 }

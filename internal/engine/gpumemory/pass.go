@@ -40,6 +40,7 @@ type pass struct {
 	frozen  int64   // like scratch, but only of the layers that the backward pass does not reach
 }
 
+// pass counts both stages of the run's network. The backward pass always reaches the input of the head.
 func (r Run) pass() *pass {
 	p := &pass{network: r.Network, fusedAttention: r.FusedAttention && r.BF16}
 	for _, s := range []model.Stage{model.Backbone, model.Head} {
@@ -88,6 +89,7 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 		main, shortcut := p.layers(l.Main, x), p.layers(l.Shortcut, x)
 		y.trained = main.trained || shortcut.trained
 	case *model.Linear, *model.Scale:
+		// Only the gradient of the weight needs the input, so a frozen layer saves nothing.
 		if p.network.Trains(weights[0]) {
 			needed = []*value{x}
 		}
@@ -111,6 +113,7 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 		p.save(needed)
 		p.count(weights)
 	} else {
+		// The frozen layers come first, so the maximum so far is theirs.
 		p.frozen = p.scratch
 	}
 	return y

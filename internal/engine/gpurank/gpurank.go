@@ -1,4 +1,5 @@
 // Package gpurank is the GPU's part of a search: which searches a GPU gets, and what it computes. Package ranking has the host's part.
+// A search is the part of an evaluation that ranks a gallery of embeddings for each query.
 //
 // A query's matches are the gallery rows of its class. For each match, the host gives a window, a range of similarities. The GPU counts
 // the rows of other classes whose similarity to the query lies above the window, and those whose similarity lies in it.
@@ -71,6 +72,7 @@ func (s Shape) Queries() int {
 // masking, the similarities that are returned, a byte for each window and row, and an allowance for partial counts and cuBLAS.
 func (s Shape) Bytes() int64 {
 	const allowance = 64 << 20
+	// A row has a label of 4 bytes, and an ID and a group of 8 bytes each.
 	rows := int64(s.Gallery+s.Queries()) * int64(4*s.Dim+4+8+8)
 	forEachRow := 4*(2*s.Queries()+Shown) + s.Queries()*s.Matches
 	return rows + int64(s.Gallery)*int64(forEachRow) + allowance

@@ -53,6 +53,7 @@ func (s Scale) On() bool { return s.Limit > 0 }
 
 // Of returns the scale of a part of the weights, valid until the next update. Only a part within the backbone or the head is scaled.
 func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
+	// stage is the stage in which part begins. The proxies follow the head, so a part with proxies ends beyond its stage.
 	stage := b.Head
 	if part.Lo < b.Backbone.Hi {
 		stage = b.Backbone
@@ -73,6 +74,7 @@ func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	// correction is Adam's bias correction of the second moment. Below, the factor of sqrt(2) makes Ilogb round to the nearest exponent.
 	correction := 1 - math.Pow(t.Optimizer.Betas[1], updates)
 	factor := resolution * resolution / float64(t.Shards) / correction // the squared step, as a share of the second moment
+	// unclipped is the term of the exponent that corrects the second moment for optimizer.clip_norm.
 	return Scale{
 		Shift: int32(bias + math.Ilogb(factor*math.Sqrt2) + unclipped(b)),
 		Least: int32(bias + math.Ilogb(max(exact.Unit, t.Optimizer.Eps*belowEps))),
@@ -110,6 +112,7 @@ func (s Scale) exponent(square float32) int32 {
 	return max((int32(math.Float32bits(square)>>23)+s.Shift)>>1, s.Least)
 }
 
+// power returns the power of two that has the given biased exponent as a float32.
 func power(biasedExponent int32) float32 { return math.Float32frombits(uint32(biasedExponent) << 23) }
 
 // applyPlain is Apply in plain Go. power(2*bias - e) is the inverse of the step power(e).

@@ -37,6 +37,7 @@ func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Sh
 	values := make([]engine.Value, c.Count)
 	for i := range values {
 		shard := c.First + i
+		// With fewer ranges of anchors than shards (Training.LossShards), only the first shard of each group evaluates t.Loss.
 		if _, _, evaluates := t.LossShard(shard); !evaluates && share == nil {
 			continue
 		}
@@ -46,6 +47,7 @@ func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Sh
 			values[i], p, err = x.evaluate(grad, shard)
 		}
 		if err == nil {
+			// Only the proxies' gradients may be rounded to fewer bits. move also zeroes grad for the next shard.
 			err = errors.Join(x.move(c.Rows, grad.Embeddings, false), x.move(c.Mixed, grad.Mixed, false),
 				x.move(b.ExactOf(b.Proxies)[p.Lo:p.Hi], p.Of(grad.Proxies), t.Short))
 		}
@@ -73,11 +75,13 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 		v, err = x.share(grad, shard)
 		return v, proxies, err
 	}
+	// From here on, shard and shards count ranges of anchors.
 	shard, shards, _ := x.training.LossShard(shard)
 	if x.sum == nil {
 		v, err = x.training.Loss.Share(grad, x.Batch, x.Mix, shard, shards)
 		return v, proxies, err
 	}
+	// A supervised loss is a sum of terms. The first has the proxies and the mixup, and Complete adds the others below.
 	loss := x.sum.First
 	if x.prepared == nil {
 		if x.prepared, err = loss.Prepare(x.ctx, x.sum.FirstBatch(x.Batch), x.Mix); err != nil {

@@ -91,7 +91,7 @@ func (t *tape) Release() {
 	t.backbone, t.head = nil, nil
 }
 
-// Forward implements engine.Replica.
+// Forward implements engine.Replica. It passes n rows through both stages, or through the head alone.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
 	net, row, err := r.entrance(opt)
 	if err == nil {
@@ -101,6 +101,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		return nil, fmt.Errorf("forward: %w", err)
 	}
 	t, rows := &tape{of: r, net: net, mode: opt.Mode}, r.floats(x, n)
+	// The Net reads two options from its Memory: the factors of stochastic depth, and whether whole feature maps are needed.
 	r.mem.Keep, r.mem.Maps = opt.Keep, opt.Maps || opt.Stages == engine.HeadOnly
 	if opt.Stages == engine.Both {
 		if opt.Mode == engine.Train {
@@ -120,6 +121,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		t.backbone.Release()
 		t.backbone = nil
 	}
+	// The batch statistics of a row count once in a step, so not in a repeated pass, or in a pass through the head alone.
 	if opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat {
 		err = CountForward(r.blocks, r.training)
 	}
@@ -158,7 +160,8 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	return Compare(r.blocks, r.training, c, nil)
 }
 
-// Backward implements engine.Replica.
+// Backward implements engine.Replica. dOut is the gradient of the embeddings, or with BackboneOnly that of the feature maps.
+// With HeadOnly it returns the gradient of the head's input, and otherwise nil.
 func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (dMaps []float32, err error) {
 	own, ok := t.(*tape)
 	if !ok || own.of != r || own.mode == engine.Eval {
@@ -231,9 +234,11 @@ func (r *replica) addShard(sums []int64, part engine.Part) error {
 // Reduce implements engine.Replica. It sums a part of Blocks.Sums over all workers, by calling sum, which is nil without peers.
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	b := r.blocks
+	// Everything after the backbone is complete in Blocks.Exact.
 	if part.Lo >= b.Backbone.Hi {
 		return Reduce(b, r.training, part, b.ExactOf(part), nil, sum)
 	}
+	// The backbone's sums are the exact sums of the earlier shards, plus the last shard's floats in Blocks.Sums.
 	var acc []int64
 	if r.own > 1 {
 		acc = r.backbone[part.Lo:part.Hi]

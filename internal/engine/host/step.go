@@ -14,7 +14,8 @@ import (
 
 // This file has the parts of a step on the host, on Blocks. A replica on a device calls them for whatever it does not do itself.
 
-// CountForward adds the batch statistics of a forward pass in the mode Train, which Blocks.Sums holds, to the exact sums.
+// CountForward adds the batch statistics of a forward pass in the mode Train, which Blocks.Sums holds, to the exact sums. It also counts
+// the pass in the sum Forwards, by which TakeTrained divides the statistics to get their mean.
 func CountForward(b *engine.Blocks, t *engine.Training) error {
 	if err := b.CheckStep(t); err != nil {
 		return err
@@ -31,6 +32,7 @@ func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64,
 	if err := checkPart(b, t, part, acc, latest); err != nil {
 		return err
 	}
+	// The parts of Blocks.Sums up to the end of the proxies are gradients. Only those are clipped.
 	s := &summands{
 		acc: acc, latest: latest, sums: part.Of(b.Sums), shards: t.Shards, short: t.Short, gradients: min(part.Hi, b.Proxies.Hi) - part.Lo, clip: t.ClipValue,
 	}
@@ -68,6 +70,7 @@ func ClipNorm(b *engine.Blocks, t *engine.Training, active engine.Part) error {
 	if math.IsNaN(norm) || math.IsInf(norm, 0) {
 		return exact.ErrRange
 	}
+	// Package gradscale adapts its scale to the factor by which gradients are clipped.
 	gradscale.Clipped(b, float32(min(1, t.ClipNorm/norm)))
 	return nil
 }
@@ -108,6 +111,7 @@ func TakeTrained(b *engine.Blocks, headOnly bool) {
 	if forwards == 0 {
 		return
 	}
+	// Live has, for each stage, the ranges of Buffers that belong to trained batch norms.
 	for stage, live := range b.Live {
 		if headOnly && !b.StillLive && model.Stage(stage) == model.Backbone {
 			continue

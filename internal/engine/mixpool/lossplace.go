@@ -68,6 +68,8 @@ func (s Setup) LossOnHost() string {
 	if reason := s.whyLossOnHost(); reason != "" {
 		return reason
 	}
+	// Terms has the sizes of a loss's comparisons: anchors, candidates, and so on. Its method Fit says whether a device has room for one
+	// of so many shards of them. With embedding mixup, the sizes include the mixes.
 	first := s.cleanTerms(s.Loss, s.memoryOfFirst())
 	if s.mixesAt(metrix.LevelEmbed) {
 		first = s.largestTerms()
@@ -106,9 +108,11 @@ func (s Setup) cleanTerms(f metrix.Form, memory int) Terms {
 		t.Anchors = s.Proxies
 	case f.Candidates == metrix.Proxy:
 		t.Candidates = s.Proxies
-	case f.Listwise == nil || f.Listwise.Soft || MinesFirst(f): // the program of such a loss lists no positives
+	// The program of such a loss lists no positives.
+	case f.Listwise == nil || f.Listwise.Soft || MinesFirst(f):
 	case memory == 0:
 		t.Firsts = s.ClassRows
+	// The number of classes is unknown, so a class's rows in the memory cannot be estimated.
 	case s.Classes == 0:
 		t.Firsts = PaddedFirsts(s.ClassRows)
 	default:
@@ -117,6 +121,6 @@ func (s Setup) cleanTerms(f metrix.Form, memory int) Terms {
 	return t
 }
 
-// PaddedFirsts rounds the size of the largest class up to a power of two, so that few programs are needed. It is used if some rows
-// of the class come from the cross-batch memory.
+// PaddedFirsts returns the next power of two above rows, the size of the largest class, so that few programs are needed. It is used if
+// some rows of the class come from the cross-batch memory.
 func PaddedFirsts(rows int) int { return 1 << bits.Len(uint(rows)) }

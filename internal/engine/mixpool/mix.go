@@ -18,6 +18,7 @@ type Mixes struct {
 
 // Mix pools the mixes of pairs of packed feature maps. dst refers to pairs until the next call. A packed feature map has a block for
 // each group of lanes channels. A block has slots of lanes values: the linear part in slot 0, and the positions in the further slots.
+// A pair stands for Lambda times the feature map I, plus 1 - Lambda times the feature map J.
 func (p *Pooling) Mix(dst *Mixes, packed []float32, pairs metrix.Operator, threads int) {
 	channels, width, size := p.Channels(), p.Width(), p.slots*lanes
 	if cap(dst.Pooled) < len(pairs)*channels {
@@ -39,6 +40,7 @@ func mixBlockPlain(dst *[lanes]float32, slots *[lanes]int32, a, b []float32, lam
 	mix := func(i int) float32 { return float32(lambda*a[i]) + float32((1-lambda)*b[i]) }
 	for l := range lanes {
 		dst[l] = mix(l)
+		// A block with a single slot belongs to a pooling without a maximum.
 		if len(a) == lanes {
 			continue
 		}
@@ -55,6 +57,7 @@ func mixBlockPlain(dst *[lanes]float32, slots *[lanes]int32, a, b []float32, lam
 // MixBackward adds the gradient with respect to the packed feature maps to their exact sums. dPooled is the gradient with respect
 // to m.Pooled, and mixes is the most mixes of the whole batch that one feature map is in. The only error is exact.ErrRange.
 func (p *Pooling) MixBackward(sums []int64, m *Mixes, dPooled []float32, mixes, threads int) error {
+	// Within this limit, no exact sum can overflow. The comparison below is negated so that it also refuses NaN.
 	limit := exact.Max(mixes)
 	for _, d := range dPooled {
 		if !(math.Abs(float64(d)) <= limit) {
@@ -71,6 +74,7 @@ func (p *Pooling) MixBackward(sums []int64, m *Mixes, dPooled []float32, mixes, 
 				da, db := int64(first*float64(d)), int64(second*float64(d))
 				a[l] += da
 				b[l] += db
+				// With max pooling, the gradient also goes to the position of the maximum.
 				if size > lanes {
 					at := int(slots[l])*lanes + l
 					a[at] += da

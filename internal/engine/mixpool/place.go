@@ -52,7 +52,8 @@ func (s Setup) Flags(setting string) string {
 // OnHost reports whether the host mixes in some steps.
 func (p Placement) OnHost() bool { return p.Reason != "" }
 
-// Place decides where mixup runs. Accelerators always mix images, and feature maps with their hardest negatives.
+// Place decides where mixup runs. Accelerators always mix images, and feature maps with their hardest negatives. That leaves two kinds
+// to decide: feature maps with all negatives, and embeddings.
 func Place(s Setup) Placement {
 	switch {
 	case s.mixesAllNegatives():
@@ -67,6 +68,7 @@ func (s Setup) mixesAllNegatives() bool {
 	return s.mixesAt(metrix.LevelFeature) && s.Mix.At(metrix.LevelFeature).Hardest == 0
 }
 
+// mixesAt reports whether some steps mix at a level, which is that of images, of feature maps or of embeddings.
 func (s Setup) mixesAt(level string) bool {
 	return (s.Mix.Level == level || s.Mix.Level == metrix.LevelRandom) && s.Mix.At(level).Weight > 0
 }
@@ -77,6 +79,8 @@ const (
 	allLossShards = "loss.shards=0"
 )
 
+// placeAllNegatives places feature mixup with all negatives. A device can do it only in a fused step (Device.Fuse), in which it runs
+// the head, the mixup and the loss of each shard by itself.
 func (s Setup) placeAllNegatives() Placement {
 	if reason := s.whyNeverFused(); reason != "" {
 		return Placement{Reason: reason, Setting: FewNegatives}
@@ -88,6 +92,8 @@ func (s Setup) placeAllNegatives() Placement {
 	if s.WithinShards {
 		partners = rows
 	}
+	// Fusing needs room on a GPU for the mixes of a shard, and a shard of the loss for each shard of the batch. More shards of the loss
+	// are suggested only if the mixes would then fit.
 	_, fits := Workspace(s.Network, rows, partners)
 	switch {
 	case s.LossShards < s.Shards && fits:
@@ -98,6 +104,7 @@ func (s Setup) placeAllNegatives() Placement {
 		return Placement{Fused: true}
 	}
 	p := Placement{Reason: fmt.Sprintf("a shard's %d images x %d partners are too many mixes for a GPU", rows, partners), TooLarge: true, Setting: FewNegatives}
+	// Mixing within shards helps only if that fits, and if a shard has more than one class and thus negatives.
 	if _, fitsWithin := Workspace(s.Network, rows, rows); fitsWithin && rows > s.ClassRows {
 		p.Setting = WithinShards
 	}
@@ -129,6 +136,7 @@ func (s Setup) placeEmbeddings() Placement {
 		return Placement{Reason: reason}
 	}
 	switch terms := s.largestTerms(); {
+	// If the loss does not fit in its own shards, it may fit in the shards of the batch, which are then suggested.
 	case terms.Fit(s.LossShards) && s.furtherFit(s.LossShards):
 		return Placement{}
 	case terms.Fit(s.Shards) && s.furtherFit(s.Shards):
@@ -137,8 +145,9 @@ func (s Setup) placeEmbeddings() Placement {
 	return Placement{Reason: "a shard has too many mixed embeddings for a GPU", TooLarge: true}
 }
 
-// largestTerms returns the Terms of embedding mixup with a full cross-batch memory. If the pair type is drawn at random, it
-// assumes the costlier type.
+// largestTerms returns the sizes of the loss with embedding mixup and a full cross-batch memory. Terms.Firsts is the number of rows that
+// can be the first partner in an anchor's mixes: its positives, or only itself or its proxy. If the pair type (which of these it is)
+// is drawn at random, largestTerms assumes the costlier type.
 func (s Setup) largestTerms() Terms {
 	t := Terms{Anchors: s.Rows, Firsts: s.ClassRows - 1, Candidates: s.Rows, Memory: PaddedMemory(s.memoryOfFirst())}
 	switch {

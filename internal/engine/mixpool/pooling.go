@@ -28,13 +28,16 @@ type Pooling struct {
 	// Rest is the network after the pooling: it has no backbone, takes pooled features, and has the whole network's parameter layout.
 	Rest *model.Network
 
+	// in is the shape of a feature map, and linear says whether the linear part takes the class token, the mean or both. slots is 1
+	// without max pooling, and otherwise 1 plus the number of positions.
 	in     model.Shape
 	linear model.PoolTokens
 	slots  int
 }
 
 // Of returns the pooling of a network, or nil if its mixes would have to be materialised: the head does not begin with
-// average pooling, max pooling or the class token, and its input is not pooled already.
+// average pooling, max pooling or the class token, and its input is not pooled already. It also returns nil if the rest of the head
+// is more than a projection; see projects.
 func Of(n *model.Network) *Pooling {
 	p, head := &Pooling{in: n.Features, linear: model.PoolTokens{Mean: true}, slots: 1}, n.Head
 	if len(head) == 0 {
@@ -93,6 +96,7 @@ func (p *Pooling) Width() int { return p.blocks() * p.slots * lanes }
 // source returns the index of a pooled channel's slot 0 in a packed feature map, and the range [lo, hi) of the feature map
 // that the slot averages.
 func (p *Pooling) source(channel int) (at, lo, hi int) {
+	// If both are taken, the pooled features have the channels of the class token first, and then those of the mean.
 	at, lo = channel/lanes*p.slots*lanes+channel%lanes, channel%p.in.C*p.positions()
 	if p.linear.Class && channel < p.in.C {
 		return at, lo, lo + 1

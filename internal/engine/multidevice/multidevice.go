@@ -72,6 +72,7 @@ func (e several) Open(c engine.Config) (engine.Replica, error) {
 	}
 	switch err := r.join(); {
 	case errors.Is(err, ErrHung):
+		// The replica is not closed, since that would hang too.
 		return nil, err
 	case err != nil:
 		return nil, errors.Join(err, r.Close())
@@ -104,6 +105,7 @@ func (r *replica) join() error {
 	if errors.Is(err, ErrUnusable) || errors.Is(err, ErrHung) {
 		return err
 	}
+	// An error with a code has a text that is meant for the user.
 	if wrong := event.OfError(err); wrong.Code != "" {
 		slog.Warn("the host adds up gradients, which is slower and gives the same result, because "+wrong.Text, wrong.Code.Attr(""))
 		return nil
@@ -113,7 +115,9 @@ func (r *replica) join() error {
 	return nil
 }
 
-// replica implements engine.Several.
+// replica implements engine.Several. A member is the replica of one device. The first member works on the caller's blocks, and each
+// other has blocks of its own. A member that follows (Follower) has no copy of the weights and moments, and reads the caller's.
+// A member's field own is the number of its shards in the step, and left counts those that still await their backward pass.
 type replica struct {
 	members  []*member
 	blocks   *engine.Blocks
@@ -237,7 +241,8 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	return dMaps, errors.Join(err, failed)
 }
 
-// complete records that a device has completed a part of the backbone's gradients. When all devices have, it calls ready.
+// complete records that a device has completed a part of the backbone's gradients. When all devices with shards have, it launches
+// their sum if that is not left until after the backward pass (Joint.Shares), calls ready, and ends the waits in awaitLaunch.
 func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -306,11 +311,13 @@ type Joint interface {
 // Reduce implements engine.Replica: the sums of all devices become one worker's.
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	if r.joint != nil {
+		// The devices sum only gradients among themselves. What follows them in Sums is added up on the host.
 		if part.Hi > r.blocks.Statistics.Lo {
 			r.mergeStatistics()
 		}
 		return r.members[0].Reduce(part, sum)
 	}
+	// Even without other workers, the host must add up the devices' summands. It completes them with zeros.
 	if sum == nil {
 		sum = func(own engine.Summands) error { return own.Finish(make([]int64, part.Len()), 0) }
 	}
@@ -406,6 +413,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		}
 		return m.Update(lr, headOnly)
 	})
+	// An update on the host increments Version. All members have made that update, so nothing needs copying.
 	r.seen = r.blocks.Version
 	return err
 }

@@ -80,6 +80,7 @@ type Communicator struct {
 func (l *Library) Open(o Options) *Communicator {
 	c := &Communicator{library: l, options: o, over: make(chan struct{}), ranks: make([]uintptr, len(o.Streams))}
 	c.failed, c.fail = context.WithCancelCause(context.Background())
+	// One goroutine polls until something fails, and then aborts. That abort can hang, so another goroutine times it from the failure on.
 	aborted := make(chan struct{})
 	go func() {
 		defer close(aborted)
@@ -141,6 +142,7 @@ func (c *Communicator) issue(name string, call func(d int) int32) {
 			err = l.check(name, call(d))
 		}
 	}
+	// The group is ended even after an error, so that the thread is not left inside it.
 	err = cmp.Or(err, l.check(name, l.groupEnd()))
 	if err != nil {
 		c.fail(err)
@@ -155,6 +157,7 @@ func (c *Communicator) poll() (busy bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, rank := range c.ranks {
+		// A rank is 0 before Connect, and after the abort.
 		if rank == 0 || c.failed.Err() != nil {
 			continue
 		}

@@ -28,10 +28,12 @@ const Sockets = "Socket"
 // log's environment variables only once, so KeepLog must be called before any engine is opened.
 func KeepLog() error {
 	level := strings.ToUpper(os.Getenv(envLevel))
+	// The levels VERSION and WARN do not count as a request for the log of connections, and are raised to INFO below.
 	if os.Getenv(envFile) != "" || !slices.Contains([]string{"", "VERSION", "WARN"}, level) {
 		return nil
 	}
-	process, err := os.Readlink("/proc/self") // with /proc/self in the variable, a child process would open one of its own descriptors
+	// The variable names the file by this process's ID. With /proc/self, a child process would open one of its own descriptors.
+	process, err := os.Readlink("/proc/self")
 	if err != nil {
 		return err
 	}
@@ -68,6 +70,7 @@ func readLog(from int64) (log []byte, end int64) {
 	const longestTail = 16 << 20
 	host, _ := os.Hostname() // without the host name, only a path with %h is not found
 	host, _, _ = strings.Cut(host, ".")
+	// NCCL expands %h to the short host name, and %p to the process ID.
 	path := strings.NewReplacer("%%", "%", "%h", host, "%p", strconv.Itoa(os.Getpid())).Replace(os.Getenv(envFile))
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe would wait for a writer
 	if err != nil {

@@ -35,7 +35,7 @@ func dot(a, b []float32) float32 {
 	return float32(sum)
 }
 
-// numbers returns the integer arguments of the kernels.
+// numbers returns the integer arguments of the kernels: rows, output channels, tokens and heads.
 func (o *attentionPoolOp) numbers(rows int64) [8]int64 {
 	return [8]int64{rows, int64(o.y.shape.C), pixels(o.x), int64(o.l.Heads)}
 }
@@ -58,6 +58,7 @@ func (o *attentionPoolOp) backward(b *builder) {
 			r.at(w, dx, s), r.at(w, dy, s), 5: r.at(w, o.x.buf, s), 6: w.scratch.Address, 7: floats(o.query), 8: floats(o.dQuery[s.lo*c:]),
 		}, o.numbers(s.rows()))
 	})
+	// The kernel has left each row's gradient of the query. Their sum is propagated through query = Q latent + B.
 	b.after(func(r *execution) {
 		sum := make([]float32, c)
 		addRows(sum, o.dQuery, c)

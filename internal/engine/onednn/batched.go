@@ -35,6 +35,7 @@ const (
 // and its weights are at least eight times as large as the activations of a row. The answer does not depend on the number of rows.
 func suitsBatched(g geometry) bool {
 	taps := g.kernelHeight * g.kernelWidth
+	// The kernels take bfloat16 only if it is paired, no plain images, windows of at most 9 taps, and channels that fill whole tasks.
 	if g.bf16 != g.paired || g.plainInput != 0 || taps > 9 || g.in%taskChannels != 0 || g.out%taskChannels != 0 {
 		return false
 	}
@@ -49,6 +50,7 @@ func (o *batchedOp) tiles() int64 {
 		return 0
 	}
 	tiles := (g.height + 3) / 4 * ((g.width + 3) / 4)
+	// The direct method takes (3 height - 2)(3 width - 2) multiplications for each pair of channels, without those by the padding.
 	if 4*points*tiles > 3*(3*g.height-2)*(3*g.width-2) {
 		return 0
 	}
@@ -60,6 +62,7 @@ func (c *convolution) derivesWeights() bool { return c.fold != nil || c.base.pac
 
 // refreshBatched updates the copy of the weights that derivesWeights describes. Without such a copy, weights are read in place.
 func (c *convolution) refreshBatched(w *worker, net *network) {
+	// The copy is up to date if it was made from the current version of the parameters.
 	if !c.derivesWeights() || c.fresh[forward] && c.version[forward] == *net.mem.Version {
 		return
 	}
@@ -67,6 +70,7 @@ func (c *convolution) refreshBatched(w *worker, net *network) {
 		c.refold(w, net)
 	}
 	if c.base.packed != 0 {
+		// Packed weights are bfloat16, of 2 bytes each.
 		if w.err = c.reserve(forward, 2*c.weights); w.err != nil {
 			return
 		}
@@ -156,7 +160,7 @@ func (o *batchedOp) kernel() string {
 }
 
 // convolve emits the tasks that compute the value to, or its gradient, and ends their section. It calls result to allocate the output
-// buffer, and returns that buffer.
+// buffer, and returns that buffer. With Winograd's method the output is written one section later, so it is allocated only then.
 func (o *batchedOp) convolve(b *builder, direction int, from *buffer, to *value, result func() *buffer) *buffer {
 	if o.tiles() == 0 {
 		y := result()
@@ -204,6 +208,7 @@ func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *va
 	rowRanges, channelRanges := o.dataRanges(b, v.shape.C)
 	for _, rows := range rowRanges {
 		for _, channels := range channelRanges {
+			// Paired kernels need scratch memory for the sums of a task. The factor paired is 0 or 1.
 			sums := c.base.paired * rows.rows() * channels.rows() * pixels(v)
 			b.scratch = max(b.scratch, b.lib.scratchOf(o.kernel(), [8]int64{c.base.out, sums}))
 			b.task(func(r *execution, w *worker) {
@@ -218,6 +223,7 @@ func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *va
 }
 
 // dataRanges cuts the rows into as few ranges as fit the cache and keep all workers busy, because each range reads the weights again.
+// written is the number of channels of the result. There is a task for each pair of a range of rows and a range of channels.
 func (o *batchedOp) dataRanges(b *builder, written int) (rows, channels []span) {
 	workers := b.workers
 	if o.c.matmul {
@@ -262,6 +268,7 @@ func (c *convolution) weightsByBlocks(b *builder, section int, kernel uintptr, w
 	b.afters[section+1] = append(b.afters[section+1], func(r *execution) { r.report(c.w, c.b) })
 }
 
+// weightRanges returns the ranges of input and output channels into which the weight gradient is cut. Each pair is a task.
 func (o *batchedOp) weightRanges(b *builder) (ins, outs []span) {
 	in, out := int(o.c.base.in), int(o.c.base.out)
 	if o.c.matmul {

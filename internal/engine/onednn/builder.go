@@ -34,7 +34,8 @@ type section struct {
 // builder turns a graph into sections. To emit work is to add a closure to a section; it runs later, when the program is executed.
 // A buffer lies on the tape if the backward pass needs it, and otherwise in the slab, the scratch memory that programs share.
 type builder struct {
-	g        *graph
+	g *graph
+	// n is the number of rows of the call.
 	n        int
 	workers  int
 	parts    int // number of parts that a row may be divided into
@@ -46,9 +47,11 @@ type builder struct {
 	extras   map[int][]func(r *execution, w *worker) // extra tasks of future sections, by section index
 	afters   map[int][]func(r *execution)            // section.after of future sections, by section index
 	tape     int64                                   // bytes of the tape so far
-	scratch  int64
-	err      error
+	// scratch is the largest number of bytes of a worker's scratch memory that any kernel so far needs.
+	scratch int64
+	err     error
 
+	// postponed has the weight gradients that still wait for a section, see weightGradient.
 	postponed postponed
 }
 
@@ -148,7 +151,7 @@ func (b *builder) write(v *value) *buffer {
 	return v.buf
 }
 
-// read returns the buffer of a value for the steps of this section.
+// read returns the buffer of a value for the steps of this section. Use extends the buffer's life in the slab to that section.
 func (b *builder) read(v *value) *buffer {
 	v.buf.Use(b.now())
 	return v.buf
@@ -221,7 +224,7 @@ func (b *builder) takeOne(v *value) *buffer {
 	return d
 }
 
-// join emits dst = a + c. If mask is not nil, dst is zero wherever mask is not above 0.
+// join emits dst = a + c, for buffers with the shape of v. c may be nil. If mask is not nil, dst is zero wherever mask is not above 0.
 func (b *builder) join(dst, a, c *buffer, mask *buffer, v *value) {
 	values, join := b.rowBytes(v)/b.size, b.kernel("join")
 	for _, x := range []*buffer{dst, a, c, mask} {
@@ -247,8 +250,8 @@ func spans(n, want int) []span {
 	return list
 }
 
-// convolve records that the current section uses a convolution, and limits its spans to the rows that suit the convolution. If that
-// number differs much from the section's limit so far, a new section begins.
+// convolve records that the current section uses a convolution, and limits its spans to the rows that suit the convolution. If the
+// section has a convolution already, a new one begins in the backward pass, or if the two limits differ by a factor of two or more.
 func (b *builder) convolve(c *convolution, direction int, x, y *value) {
 	want := rowsPerCall(c, direction, b.n, b.rowBytes(x)+b.rowBytes(y))
 	s := b.section()
@@ -264,7 +267,8 @@ func (b *builder) convolve(c *convolution, direction int, x, y *value) {
 const pieces = 8
 
 // rowsPerCall returns the number of rows that a convolution should take at a time: few enough to keep the activations in
-// the cache, unless reading the weights again for each call would cost more.
+// the cache, unless reading the weights again for each call would cost more. row is the bytes of one row's input and output.
+// A call's activations are about as large as the weights, but it takes at most an eighth of the n rows.
 func rowsPerCall(c *convolution, direction, n int, row int64) int {
 	least := int64(1)
 	if c.base.last != 0 {
@@ -284,6 +288,7 @@ type half struct {
 // finish makes the primitives that the sections need, and assigns the buffers their offsets.
 func (b *builder) finish() (*half, error) {
 	b.emitPostponed(b.now() + 1)
+	// Tasks and functions may have been added for sections beyond the last one. Those sections are made now.
 	for len(b.extras) > 0 || len(b.afters) > 0 {
 		b.cut()
 	}
@@ -340,6 +345,7 @@ func (s *section) largest() (rows int64) {
 	return rows
 }
 
+// builder returns a builder for a call with n rows, with one empty section.
 func (g *graph) builder(n int) *builder {
 	bf16 := g.net.precision(g.stage)
 	b := &builder{

@@ -23,12 +23,14 @@ func (net *network) takesLast(stage model.Stage, mode engine.Mode) bool {
 // The choice does not depend on the number of rows.
 func (g *graph) lastConvolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x *value) *convolution {
 	block := int64(g.net.lib.block)
+	// Channels must fill whole blocks, except those of the images that a first convolution reads (g.image).
 	if !g.net.takesLast(g.stage, g.mode) || base.out%block != 0 || base.in%block != 0 && x != g.image {
 		return nil
 	}
 	base.last = 1
 	c := g.net.layer(name, w, bias, fold, base)
 	directions := []int{forward, backwardWeights, backwardData}
+	// Eval mode needs only the forward pass, and images need no gradient.
 	switch {
 	case g.mode == engine.Eval:
 		directions = directions[:1]
@@ -49,6 +51,7 @@ func (g *graph) acceptsLast(l model.Layer, x *value) bool {
 	case *model.Conv, *model.Linear, *model.Residual, *model.BatchNorm, *model.GroupNorm, *model.Scale, *model.LayerNorm, *model.ReLU, *model.GELU:
 		return true
 	case *model.Attention:
+		// The input has queries, keys and values side by side. The channels of each head must fill whole blocks.
 		return x.shape.C/3/l.Heads%g.net.lib.block == 0
 	}
 	return false

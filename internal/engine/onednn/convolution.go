@@ -78,6 +78,7 @@ func (c *convolution) prepare(direction, rows int) error {
 		g.bias = 0
 	}
 	p := c.lib.newConv(&g, c.like[direction])
+	// With channels last, a primitive for several rows may be unsuitable. The entry 0 then makes the caller compute them one by one.
 	if g.last != 0 && rows > 1 && direction != backwardWeights && !c.suitsRows(p, direction, rows) {
 		c.lib.freeConv(p)
 		c.byRow[direction][rows] = 0
@@ -129,7 +130,8 @@ func (c *convolution) isFresh(net *network, directions int) bool {
 
 // refresh brings the packed weights of direction d up to date with the parameters.
 func (c *convolution) refresh(w *worker, net *network, d int) {
-	if c.fold != nil && (!c.batched || c.base.packed != 0) { // No kernel reads the scaled weights once they are packed.
+	// With a folded layer, the scaled weights go to a buffer that the worker lends, if no kernel reads them once they are packed.
+	if c.fold != nil && (!c.batched || c.base.packed != 0) {
 		w.scaled = slices.Grow(w.scaled[:0], int(c.weights))
 		c.scaled = w.scaled[:c.weights]
 		defer func() { c.scaled = nil }()

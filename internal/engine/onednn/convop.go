@@ -69,6 +69,7 @@ func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, ba
 			return err
 		}
 	}
+	// The weight gradient reads x, so x stays on the tape unless the backward pass can recompute it.
 	if x.again == nil {
 		x.keep = true
 	}
@@ -133,6 +134,7 @@ func weightRows(n int) int { return max((n+7)/8, 2) }
 // is complete. The section after that adds up the pieces.
 func (o *convOp) backwardWeights(b *builder, g *buffer) {
 	c, x, list := o.c, b.again(o.x), spans(b.n, weightRows(b.n))
+	// There are three ways: our matrix products, a kernel of ours whose tasks are ranges of output channels, or else oneDNN by pieces of rows.
 	if suitsMatmulWeights(c.base) {
 		o.weightsByMatmul(b, x, g)
 		return
@@ -161,6 +163,7 @@ func (o *convOp) weightsByPieces(b *builder, at int, x, g *buffer, list []span) 
 			return
 		}
 	}
+	// parts and biases hold the pieces' gradients one after the other, apart and biasApart bytes from each other.
 	apart := aligned(c.lib.convWeights(c.like[backwardWeights]))
 	parts := &buffer{Span: lower.Span{Bytes: apart * int64(len(list)), First: at, Last: at + 1}}
 	biasApart := aligned(c.base.out * 4)
@@ -178,6 +181,7 @@ func (o *convOp) weightsByPieces(b *builder, at int, x, g *buffer, list []span) 
 	}
 	o.addUp(b, at+1, parts, apart/4, len(list))
 	if c.b != model.None {
+		// The kernel fold adds up the pieces. It has nothing to do with folding a layer into the weights.
 		fold := b.kernel("fold")
 		b.later(at+1, func(r *execution, w *worker) {
 			w.run(fold, [10]uintptr{r.at(w, biases, span{}), floats(r.net.grad(c.b))}, [8]int64{c.base.out, int64(len(list)), biasApart / 4})
@@ -203,7 +207,8 @@ func (o *convOp) addUp(b *builder, section int, parts *buffer, apart int64, coun
 	}
 }
 
-// addUpUnknown is addUp for a layout of the weights that only oneDNN knows.
+// addUpUnknown is addUp for a layout of the weights that only oneDNN knows. For each piece, lib.pack converts the gradient to the
+// plain layout, and the kernel fold adds it to the caller's.
 func (o *convOp) addUpUnknown(b *builder, section int, parts *buffer, apart int64, count int) {
 	c := o.c
 	plain := &buffer{Span: lower.Span{Bytes: c.weights * 4, First: section, Last: section}}

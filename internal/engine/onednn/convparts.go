@@ -8,12 +8,15 @@ type convPart func(w *worker, x, weights, bias, y uintptr)
 // cannot be divided, or if it is too small to be worth it and the current section is not already divided in the same way.
 func (o *convOp) division(b *builder) division {
 	g, by := o.c.base, partitionOf(o.y)
+	// With channels last, a part reads only its own pixels of the input, so it needs no barrier before it (own).
+	// A part is worth a section if it has at least leastProducts multiplications.
 	d := division{partition: by, own: g.last != 0, worth: o.c.weights*pixels(o.y) >= int64(b.parts)*leastProducts}
 	switch {
 	case by.by == 0, !d.worth && b.section().partition != by:
 		return division{}
 	case g.pointwise != 0:
 		o.parts = o.pointwiseParts(b, by)
+	// oneDNN computes the parts of the blocked layout, and with channels last those of a plain matrix product.
 	case g.last == 0 || g.isProduct():
 		o.parts = o.libraryParts(b, by)
 	}
@@ -41,6 +44,7 @@ func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 	c := o.c
 	bytes := c.lib.convWeights(c.like[forward])
 	for _, p := range b.portions(o.y, by) {
+		// A part may be empty. It keeps its place, since workers find their part by its index.
 		if p.values == 0 {
 			parts = append(parts, func(*worker, uintptr, uintptr, uintptr, uintptr) {})
 			continue
@@ -49,6 +53,7 @@ func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 		if primitive == 0 {
 			return nil
 		}
+		// These are the byte offsets of the part's first pixel in the input, and of its first output channel in the packed weights.
 		toX, toWeights := uintptr(p.pixel*c.base.in*b.size), uintptr(bytes/c.base.out*p.channel)
 		parts = append(parts, func(w *worker, x, weights, bias, y uintptr) {
 			if bias != 0 {
@@ -72,6 +77,7 @@ func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 func (c *convolution) part(p portion) uintptr {
 	g, whole, like := c.base, c.like[forward], uintptr(0)
 	g.rows = 1
+	// With channels last, the part is a column of pixels with all the weights. Otherwise it is a range of the output channels.
 	if g.last != 0 {
 		g.height, g.outHeight = p.area, p.area
 		g.width, g.outWidth = 1, 1

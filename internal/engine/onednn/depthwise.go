@@ -35,12 +35,14 @@ func (o *depthwiseOp) at(block, c, i int) int {
 	return (c/block*(1+o.l.Kernel*o.l.Kernel)+i)*block + c%block
 }
 
+// numbers returns the integer arguments of the kernels. block is the index of the channel block whose weight gradient is computed.
 func (o *depthwiseOp) numbers(b *builder, rows, block int64) [8]int64 {
 	return [8]int64{rows, b.blocks(o.x), int64(o.x.shape.H), int64(o.x.shape.W), int64(o.l.Kernel), block}
 }
 
 // convolve emits the convolution of from with the taps of a table, into to.
 func (o *depthwiseOp) convolve(b *builder, to, from *buffer, table []float32) {
+	// The kernel needs scratch memory for one channel block of a padded map, in single precision.
 	frame := int64(o.x.shape.H+o.l.Kernel) * int64(o.x.shape.W+o.l.Kernel) * int64(b.lib.block) * 4
 	b.scratch = max(b.scratch, frame)
 	kernel := b.kernel("depthwise")
@@ -71,6 +73,8 @@ func (o *depthwiseOp) backward(b *builder) {
 	if !b.g.net.model.Trains(o.l.W, o.l.B) {
 		return
 	}
+	// The weight gradient sums over all rows, so its tasks, one for each channel block, run in the next section. Until then g and x
+	// must stay alive, and g is pinned so that no other gradient overwrites it.
 	at, sum, x := b.now()+1, b.kernel("depthwise_weights"), b.again(o.x)
 	g.Use(at)
 	g.pinned = max(g.pinned, at)

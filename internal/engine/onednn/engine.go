@@ -80,6 +80,8 @@ func (e *opener) describe(version, isa string) string {
 // Open implements engine.Engine.
 func (e *opener) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, e.open) }
 
+// open prepares a network on mem, with one worker for each thread. It builds each stage's graph once, so that a layer that
+// oneDNN cannot compute fails here. The programs, which depend on the number of rows, are built on first use.
 func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
 	if err := lower.Check(m); err != nil {
 		return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)
@@ -97,6 +99,7 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 	for range threads {
 		net.workers = append(net.workers, &worker{wrapper: wrapper})
 	}
+	// With Sharing, the threads of the other replicas are this network's spare workers.
 	for range e.shared - threads {
 		net.spare = append(net.spare, &worker{wrapper: wrapper})
 	}
@@ -105,6 +108,7 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 		mode = engine.Eval
 	}
 	for _, s := range []model.Stage{model.Backbone, model.Head} { // makes every convolution once
+		// false asks for all the layers, not the shortened list that computes only the class token.
 		if _, err := net.newGraph(s, mode, false); err != nil {
 			net.Close()
 			return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)

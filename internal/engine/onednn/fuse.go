@@ -25,12 +25,15 @@ func (g *graph) fuse() {
 		}
 		g.ops[at] = node{fused, fused.y, from, g.ops[i].learned} // at the later op's position, where all inputs have been computed
 		g.convs[slices.Index(g.convs, conv.c)] = fused.c
+		// The loop goes on at the same index. It reaches the fused op again, which may then absorb its own reader.
 		g.ops = slices.Delete(g.ops, i, i+1)
 		i--
 	}
 }
 
-// absorb returns a convolution that also computes the op next, or nil if the two cannot be fused.
+// absorb returns a convolution that also computes the op next, or nil if the two cannot be fused. A fused convolution applies a
+// folded scale first, then adds the other branch of a residual sum (convOp.other), and applies the activation last. It can absorb
+// each of these once, and only in that order.
 func (g *graph) absorb(conv *convOp, next node) *convOp {
 	c, fused := conv.c, &convOp{x: conv.x, y: next.y, other: conv.other}
 	base, fold := c.base, c.fold
@@ -51,6 +54,7 @@ func (g *graph) absorb(conv *convOp, next node) *convOp {
 		}
 		fused.other = o.b
 	case *norm:
+		// Of the norms, only a layer scale is absorbed. It brings along the sum and the ReLU that were fused into it.
 		if o.scale == nil || o.x != conv.y || fold != nil || conv.other != nil {
 			return nil
 		}
@@ -63,6 +67,7 @@ func (g *graph) absorb(conv *convOp, next node) *convOp {
 	}
 	base.sum = int64(count(fused.other != nil))
 	fused.c = g.net.layer(c.name, c.w, c.b, fold, base)
+	// The fusion is given up if oneDNN would compute it with another kernel.
 	if fused.c.prepare(forward, 1) != nil || !c.lib.sameKernel(fused.c.like[forward], c.like[forward]) {
 		return nil
 	}

@@ -70,6 +70,7 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*
 	g.in = g.value(in)
 	g.in.frozen = stage == model.Backbone
 	load := &importOp{x: g.in, from: in}
+	// A first convolution of the images reads them as patches if its windows do not overlap, and otherwise in the caller's layout.
 	if c, ok := first(layers).(*model.Conv); ok && g.in.frozen && c.In <= fewChannels {
 		g.image = g.in
 		if c.Kernel == c.Stride && c.Pad == 0 {
@@ -154,6 +155,7 @@ func (g *graph) add(o op, y *value, learned []model.Ref, from ...*value) *value 
 func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
 		_, relu := first(layers[i+1:]).(*model.ReLU)
+		// used counts the layers that this turn consumes: layers[i], and those that are fused into it.
 		used := 1
 		if !g.acceptsLast(layers[i], x) {
 			x = g.inLayout(x, false)
@@ -231,6 +233,7 @@ func count(b bool) int {
 // residual adds both branches. If the main branch ends in a norm, the sum and the ReLU are fused into that norm.
 func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error) {
 	dropped := l.Drop > 0 && g.mode != engine.Eval // stochastic depth: rows can skip the main branch
+	// The branch's last norm is split off, so that it can add the shortcut, unless rows can skip the branch or a convolution absorbs it.
 	main := l.Main
 	var last model.Layer
 	if len(main) > 0 && !dropped && !g.folds(main) {

@@ -19,9 +19,11 @@ const (
 // spanRows returns the most rows that a span of a section may have.
 func (b *builder) spanRows(s *section) int {
 	roundsByRows := func(c *convolution) bool { return !b.treatsRowsApart(c, s.direction) }
+	// The section's own limit stays for few workers, for the head, and where the size of a span affects the bits.
 	if b.workers <= 2 || b.g.stage != model.Backbone || slices.ContainsFunc(s.convs, roundsByRows) {
 		return s.want
 	}
+	// Otherwise spans shrink until each worker has two, but not below leastSpanPixels.
 	image := b.g.net.model.Input
 	return min(s.want, max(b.n/(2*b.workers), leastSpanPixels/(image.H*image.W), 1))
 }
@@ -34,6 +36,8 @@ func (b *builder) treatsRowsApart(c *convolution, direction int) bool {
 
 // postponed holds the weight gradients that have no section yet.
 type postponed struct {
+	// emit has a function for each weight gradient, and reads has the buffers that their tasks read. busy is the number of workers that
+	// the tasks keep busy, and bytes is the size of the buffers in the slab.
 	emit  []func(section int)
 	reads []*buffer
 	busy  int
@@ -48,6 +52,7 @@ func (b *builder) weightGradient(earliest, busy int, x, g *buffer, emit func(sec
 	p.emit = append(p.emit, emit)
 	p.busy += busy
 	for _, read := range []*buffer{x, g} {
+		// No gradient may overwrite the buffer while the section that reads it is unknown. emitPostponed lowers the pin to that section.
 		read.pinned = math.MaxInt
 		p.reads = append(p.reads, read)
 		if !read.onTape {

@@ -8,6 +8,7 @@ const (
 // suitsMatmul says whether the kernels of shim/matmul.h compute a layer. They do if it is a matrix product with channels for several
 // tasks. The answer does not depend on the number of rows.
 func (l *library) suitsMatmul(g geometry) bool {
+	// bfloat16 suits only if the kernels multiply in it (paired), and images in the caller's layout never do.
 	return l.matmul && g.isProduct() && g.bf16 == g.paired && g.plainInput == 0 &&
 		g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out >= 128*256
 }
@@ -38,11 +39,13 @@ func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, chann
 	if workers > pieces && rows*area*len(channels) < workers*matmulPixels { // Narrower tasks keep more pixels for each packed weight.
 		channels = channelSpans(written, min(matmulChannels/2, written/parts))
 	}
+	// A range has about matmulPixels pixels. Ranges are added until the tasks divide evenly among the workers.
 	ranges := (rows*area + matmulPixels - 1) / matmulPixels
 	for ranges < rows && ranges*len(channels)%workers != 0 {
 		ranges++
 	}
 	rowRanges = spans(rows, (rows+ranges-1)/ranges)
+	// lastRound is the number of ranges of rows whose tasks give each worker its last one.
 	lastRound := (workers + len(channels) - 1) / len(channels)
 	if workers > 1 {
 		rowRanges = halveLast(rowRanges, lastRound, area, matmulPixels/4)

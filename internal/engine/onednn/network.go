@@ -107,6 +107,7 @@ func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n 
 		net.busy.Add(1)
 		defer net.busy.Add(-1)
 	}
+	// The shortened layers serve unless the caller needs whole feature maps.
 	t, err := net.forward(key{stage, mode, n, net.short != nil && !net.mem.Maps}, x)
 	if err != nil {
 		return nil, fmt.Errorf("onednn: forward of the %v, %d rows: %w", stage, n, err)
@@ -114,6 +115,7 @@ func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n 
 	return t, nil
 }
 
+// forward runs the forward half of the program for k on the rows x, and returns a new tape. It builds the program on first use.
 func (net *network) forward(k key, x []float32) (*tape, error) {
 	p, err := net.programs.Get(k, func() (*program, error) { return net.newProgram(k) })
 	if err != nil {
@@ -145,6 +147,7 @@ func (net *network) forward(k key, x []float32) (*tape, error) {
 
 // refresh brings packed weights up to date.
 func (net *network) refresh(p *program) error {
+	// Weights are packed for the forward pass, and in training also for the input gradient. Each direction of a layer is one task.
 	directions := 2
 	if p.mode == engine.Eval {
 		directions = 1
@@ -153,6 +156,7 @@ func (net *network) refresh(p *program) error {
 	err := parallel(p.free(), len(stale)*directions, func(w *worker, i int) {
 		stale[len(stale)-1-i/directions].refresh(w, net, i%directions) // The last layers have the most weights.
 	})
+	// The buffers that the workers have lent for scaled weights are dropped.
 	for _, w := range p.workers {
 		w.scaled = nil
 	}
@@ -180,6 +184,8 @@ func (net *network) Backward(t host.Tape, dOut []float32, ready func(lo, hi int)
 	return dMaps, nil
 }
 
+// backward runs the backward half of a tape's program. For the head it returns the gradient of the feature maps, which the next
+// call overwrites. ready is told each range of parameters whose gradients are complete.
 func (net *network) backward(t *tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
 	p := t.p
 	h, err := p.back()

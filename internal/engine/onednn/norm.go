@@ -22,8 +22,9 @@ const (
 	byOutput
 )
 
-// norm is a batch or group norm, y = relu(a x + b + other), with a and b per channel, for group norm
-// per row and channel.
+// norm is a batch or group norm, y = relu(a x + b + other), with a and b per channel, for group norm per row and channel.
+// It also computes a layer scale. bn is set only for a batch norm, scale only for a layer scale, and groups only for a group norm.
+// index is its place in graph.norms, and so in tape.norms and program.sums. area is the number of pixels of a row.
 type norm struct {
 	bn       *model.BatchNorm
 	scale    *model.Scale
@@ -81,6 +82,7 @@ func (g *graph) normalise(n *norm, other *value, relu bool) *value {
 	n.other, n.relu = other, relu
 	n.y = g.like(n.x)
 	from := []*value{n.x}
+	// Without other, the backward pass can recompute y from x. With it, y is kept if the mask of the ReLU must be read from it.
 	if other == nil {
 		n.y.again = n
 	} else {
@@ -266,6 +268,8 @@ func (n *norm) coefficients(r *execution, s span) (a, b uintptr) {
 
 func (n *norm) backward(b *builder) {
 	g := n.reduce(b)
+	// With batch statistics, dx needs sums over all rows, so it is computed in a new section. Running statistics have no gradient,
+	// and those of groups need only the sums of one row.
 	switch n.kind {
 	case ofBatch:
 		b.after(n.differentiate)
@@ -330,8 +334,10 @@ func (n *norm) reduce(b *builder) *buffer {
 // place returns the buffer for the gradient with respect to x. It reuses g, or x's own buffer if nothing reads that any more.
 func (n *norm) place(b *builder, g *buffer) *buffer {
 	switch {
+	// g can be overwritten only if it has not also been given to the other branch.
 	case n.kind == ofRunning && n.other == nil && b.writable(g):
 		return g
+	// x can be overwritten if this norm is its only reader, and the op that produced it does not read it in its own backward pass.
 	case n.x.buf.onTape && n.x.readers == 1 && !n.x.mask:
 		return n.x.buf
 	}

@@ -106,6 +106,7 @@ func (o *joinOp) forward(b *builder) {
 
 func (o *joinOp) backward(b *builder) {
 	d := b.takeOne(o.y)
+	// Both inputs get the same buffer, so the backward pass of neither may overwrite it.
 	d.shared = true
 	b.give(o.a, d)
 	b.give(o.b, d)
@@ -139,6 +140,8 @@ func (o *dropOp) numbers(b *builder, s span) [8]int64 {
 	return [8]int64{s.rows(), 1, b.blocks(o.x) * pixels(o.x), int64(b.lib.block)}
 }
 
+// factors returns the address of a span's factors for the branch at. The index after the last branch gives the zeros, which the
+// kernel affine takes as its shift.
 func (o *dropOp) factors(r *execution, at int, s span) uintptr {
 	return floats(r.tape.keep[(at*r.n+s.lo)*r.net.lib.block:])
 }
@@ -170,13 +173,14 @@ type notingOp struct {
 	reads     bool  // the backward pass reads x
 	anyLayout bool  // one kernel serves both layouts
 	scratch   int64 // bytes that a worker needs
-	table     []float32
-	notes     *buffer
-	redoes    bool                                  // the backward kernel can also recompute y, with the same bits
-	redone    *buffer                               // the buffer into which the backward kernel recomputes y
-	bytes     func(b *builder) int64                // size of a row's notes
-	kernel    string                                // name of the forward kernel; the backward kernel's has the suffix _back
-	numbers   func(b *builder, rows int64) [8]int64 // integer arguments of both kernels
+	// table has constants that both kernels read, such as the cosines and sines of a rotary embedding.
+	table   []float32
+	notes   *buffer
+	redoes  bool                                  // the backward kernel can also recompute y, with the same bits
+	redone  *buffer                               // the buffer into which the backward kernel recomputes y
+	bytes   func(b *builder) int64                // size of a row's notes
+	kernel  string                                // name of the forward kernel; the backward kernel's has the suffix _back
+	numbers func(b *builder, rows int64) [8]int64 // integer arguments of both kernels
 }
 
 func (g *graph) maxPool(l *model.MaxPool, x *value) *value {
@@ -200,6 +204,7 @@ func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value
 	in, y := x.shape, g.value(out)
 	return g.add(&maxPoolOp{&notingOp{
 		x: x, y: y,
+		// The notes are one byte for each output: the index of the maximum in its window.
 		bytes:  func(b *builder) int64 { return b.rowBytes(y) / b.size },
 		kernel: "maxpool",
 		numbers: func(b *builder, rows int64) [8]int64 {
@@ -221,6 +226,7 @@ func (o *maxPoolOp) forward(b *builder) {
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
 		numbers := o.numbers(b, s.rows())
 		numbers[0] = s.rows() * p.blocks
+		// The notes have one byte for each value, so the portion's offset in bytes is divided by the size of a value.
 		notes := r.at(w, o.notes, s) + p.offset/uintptr(b.size)
 		w.run(kernel, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, inputs[w.part]), notes}, numbers)
 	})
@@ -235,6 +241,7 @@ func (g *graph) avgMax(x *value) *value {
 	})
 }
 
+// l2 adds an L2 normalisation. Its backward pass reads the output, and a note of 8 bytes for each row.
 func (g *graph) l2(x *value) *value {
 	y := g.value(x.shape)
 	y.keep, y.mask = true, true
@@ -288,6 +295,7 @@ func (o *notingOp) backward(b *builder) {
 	dy, dx := b.takeOne(o.y), b.temporary(b.rowBytes(o.x))
 	kernel := b.kernelOf(o, "_back")
 	var y, x *buffer
+	// mask says that the op's backward pass reads its own output.
 	if o.y.mask {
 		y = o.y.buf
 	}

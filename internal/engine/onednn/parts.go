@@ -41,13 +41,16 @@ func (b *builder) admit(o op) {
 		d = o.division(b)
 	}
 	switch now := b.section().partition; {
+	// The op can go on in the current section, on the parts that the ops before it have written.
 	case d.own && d.partition == now:
+	// The op gets a new divided section, whose spans are single rows.
 	case d.worth && d.by != 0:
 		b.cut()
 		s := b.section()
 		s.partition = d.partition
 		s.parts = b.parts
 		s.want = 1
+	// The op takes whole rows, so the divided section must end. In an undivided section, nothing needs to change.
 	case now.by != 0:
 		b.cut()
 	}
@@ -88,9 +91,10 @@ func (p partition) bounds(part, parts int) (lo, hi int64) {
 // portion is one part's share of a row of a value. It is contiguous in memory.
 type portion struct {
 	channel, pixel int64 // first channel and first pixel
-	blocks, area   int64
-	values         int64
-	offset         uintptr // bytes from the start of the row
+	// blocks and area are the portion's numbers of channel blocks and of pixels, and values is the number of its values.
+	blocks, area int64
+	values       int64
+	offset       uintptr // bytes from the start of the row
 }
 
 // portions divides a row of a value by a partition.

@@ -22,14 +22,15 @@ func (c *convolution) hasBitsOfSingleRows(compute convPart, rows, parts int) boo
 	k := probeKey{base: c.base, rows: rows, parts: parts}
 	same, known := c.probed[k]
 	if !known {
+		// Channels last and bfloat16 must also pass the probe with cancelling terms.
 		same = c.probe(compute, rows, false) && (c.base.last == 0 && c.base.bf16 == 0 || c.probe(compute, rows, true))
 		c.probed[k] = same
 	}
 	return same
 }
 
-// probe compares both on noise. With cancelling, the large terms of each sum cancel, and the output shows their rounding
-// error: otherwise an output in bfloat16 would hide it.
+// probe reports whether compute and one call for each row give the same bits on noise. With cancelling, the large terms of each sum
+// cancel, and the output shows their rounding error: otherwise an output in bfloat16 would hide it.
 func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 	w := &worker{}
 	defer w.release(c.lib)
@@ -37,6 +38,7 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 		return false
 	}
 	xRow, yRow := c.rowBytes()
+	// The last argument of probeValues is a seed. Both outputs begin alike, because a convolution may add to its output's content.
 	x, weights, bias := probeValues(xRow*int64(rows), 1), probeValues(c.lib.convWeights(c.like[forward]), 2), probeValues(4*c.base.out, 3)
 	want, got := probeValues(yRow*int64(rows), 4), probeValues(yRow*int64(rows), 4)
 	if cancelling {
@@ -74,6 +76,7 @@ func (c *convolution) cancel(x, weights []uint16) {
 		for i := range in / 2 {
 			lo, hi := channel(i), channel(in-1-i)
 			for at := 0; at < area*block*halves; at += block * halves {
+				// This raises the value's exponent by a pseudo-random number below 32. The mirrored channel gets the same value, negated.
 				lo[at+top] += lo[at+top] % 32 << exponent
 				copy(hi[at:], lo[at:at+halves])
 				hi[at+top] ^= sign
@@ -99,6 +102,7 @@ func probeValues(bytes int64, seed uint64) []uint16 {
 	values := all[-addressOf(all)%alignment/2:][:bytes/2]
 	for i := range values {
 		seed = seed*6364136223846793005 + 1442695040888963407
+		// The sign, the exponent's lowest bit and the mantissa are random, and 0x3f00 is 0.5 in bfloat16.
 		values[i] = uint16(seed>>48)&0x80ff | 0x3f00
 	}
 	return values

@@ -36,6 +36,7 @@ func (net *network) newProgram(k key) (*program, error) {
 	}
 	p := &program{key: k, net: net, graph: g, workers: net.workers}
 	b := g.builder(k.n)
+	// In Eval mode with fewer rows than workers, each row is divided into enough parts to occupy them all, the spare ones included.
 	if all := slices.Concat(net.workers, net.spare); k.mode == engine.Eval && k.n < len(all) {
 		p.workers = all
 		p.divided = true
@@ -43,6 +44,7 @@ func (net *network) newProgram(k key) (*program, error) {
 		b.parts = (len(all) + k.n - 1) / k.n
 	}
 	for _, o := range g.ops {
+		// admit begins a new section if the current one divides rows in a way that does not suit the op.
 		b.admit(o.op)
 		o.forward(b)
 	}
@@ -96,6 +98,7 @@ type execution struct {
 	tape *tape
 	slab uintptr
 
+	// x and out are the stage's input and output, as the caller's plain floats. dOut is the gradient of out, and dMaps that of a head's x.
 	x, out, dOut, dMaps []float32
 	ready               func(lo, hi int)
 }
@@ -107,6 +110,7 @@ func (r *execution) at(w *worker, b *buffer, s span) uintptr {
 		return 0
 	case b.onTape:
 		return r.tape.memory.Address + uintptr(b.At+int64(s.lo)*b.row)
+	// A local buffer lies in the worker's own memory, and holds only the span that the worker is computing.
 	case b.local:
 		return w.local.Address + uintptr(b.At)
 	}

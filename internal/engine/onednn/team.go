@@ -48,6 +48,7 @@ func (r *execution) runAsTeam(sections []*section) error {
 // work takes tasks for the worker with a number, until the pass ends or another replica needs its thread.
 func (t *team) work(number int) {
 	w := t.r.p.workers[number]
+	// The spare workers have the highest numbers, and program.free leaves them out while another replica computes.
 	for at := t.await(0); at < len(t.sections) && number < len(t.r.p.free()); at = t.await(at + 1) {
 		s, p := t.sections[at], &t.progress[at]
 		for i := int(p.taken.Add(1)) - 1; i < s.tasks(); i = int(p.taken.Add(1)) - 1 {
@@ -57,6 +58,7 @@ func (t *team) work(number int) {
 			if w.err != nil {
 				t.failed.Store(true)
 			}
+			// Whoever completes the last task ends the section. After an error, tasks are still counted, so that the section does end.
 			if int(p.done.Add(1)) == s.tasks() {
 				t.finish(at)
 			}

@@ -28,6 +28,7 @@ func (o *geluOp) forward(b *builder) {
 
 // gelu adds a GELU. Its output is not kept: the backward pass recomputes it.
 func (g *graph) gelu(l *model.GELU, x *value) *value {
+	// A kernel's numbers are integers, so the coefficients of the approximation are passed as their bits. Slope is 0 for the exact GELU.
 	slope, cube := int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))
 	o := &notingOp{
 		x: x, y: g.like(x), reads: true, anyLayout: true,
@@ -58,6 +59,7 @@ func (o *attentionOp) forward(b *builder) {
 	b.scratch = max(b.scratch, o.scratch)
 	b.step(func(r *execution, w *worker, s span) {
 		numbers := o.numbers(b, s.rows())
+		// The numbers 5 and 6 are the range of heads that this part computes.
 		numbers[5], numbers[6] = partition{byHeads, o.heads}.bounds(w.part, parts)
 		w.run(kernel, [10]uintptr{0: r.at(w, y, s), 1: r.at(w, x, s), 6: w.scratch.Address}, numbers)
 	})
@@ -86,8 +88,10 @@ func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value
 
 // rotary adds a rotary position embedding, which rotates queries and keys by a table of cosines and sines.
 func (g *graph) rotary(l *model.Rotary, x *value) *value {
+	// The input has queries, keys and values side by side, so size is the number of channels of one head.
 	block, size := g.net.lib.block, x.shape.C/3/l.Heads
 	angles := l.Angles(int(pixels(x)), size)
+	// The table has all cosines and then all sines, each as [block of angles][token][angle]. sines is the index of the first sine.
 	sines := (size/2 + block - 1) / block * block * len(angles)
 	table := make([]float32, 2*sines)
 	for p, by := range angles {
@@ -128,8 +132,10 @@ func (g *graph) tokens(l *model.Tokens, x *value) *value {
 	return g.add(o, o.y, []model.Ref{l.Class, l.Register, l.Position}, x)
 }
 
-// each calls do for every learned value, together with its entry in the table.
+// each calls do for every learned value, together with its entry in the table. b is the number of channels in a block, and view
+// returns either the weights or the gradients of a parameter.
 func (o *tokensOp) each(b int, view func(model.Ref) []float32, do func(learned, table *float32)) {
+	// skip counts the tokens before the patches: class tokens, and then registers. Registers have no position embedding.
 	channels, tokens, skip := o.l.Channels, o.y.shape.H, o.l.Before()
 	class := skip - o.l.Registers
 	add := func(ref model.Ref, from, to, token int) { // visits the vectors [from, to) of a parameter
@@ -160,6 +166,7 @@ func (o *tokensOp) forward(b *builder) {
 	block := b.lib.block
 	o.table = make([]float32, b.blocks(o.y)*int64(block)*pixels(o.y))
 	filled, version := false, uint64(0)
+	// The table is filled at the end of the current section, and read in the next. Eval mode fills it again only for new weights.
 	b.after(func(r *execution) {
 		if filled && version == *r.net.mem.Version {
 			return
@@ -185,6 +192,7 @@ func (o *tokensOp) backward(b *builder) {
 		})
 		b.give(o.x, dx)
 	}
+	// The gradient of the table sums over all rows, so its tasks run in the next section. g is pinned against being overwritten until then.
 	at, rows := b.now()+1, int64(b.n)
 	g.Use(at)
 	g.pinned = max(g.pinned, at)
@@ -242,6 +250,7 @@ func (o *layerNormOp) division(b *builder) division {
 func (o *layerNormOp) forward(b *builder) {
 	b.read(o.x)
 	y := b.write(o.y)
+	// The notes are two floats for each pixel.
 	o.notes = b.keepFor(o.y, 2*4*pixels(o.x))
 	o.again(b, y)
 }

@@ -39,11 +39,13 @@ func (c *convolution) prepareVectors(direction, rows int) {
 func (c *convolution) probeVectors(direction, rows int) bool {
 	w := &worker{}
 	defer w.release(c.lib)
+	// The kernels read the primitive's weights, so these must have no padding.
 	if c.lib.convWeights(c.like[direction]) != 4*c.weights || w.equip(c.lib, c.scratch[direction], 0) != nil {
 		return false
 	}
 	g := c.base
 	var results [2][]uint16
+	// The first turn computes with oneDNN and the second with our kernels, from equal noise. The last argument of probeValues is a seed.
 	for i := range results {
 		x, y := probeValues(4*g.in*int64(rows), 1), probeValues(4*g.out*int64(rows), 2)
 		weights, bias := probeValues(4*c.weights, 3), probeValues(4*g.out, 4)
@@ -63,6 +65,7 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 		default:
 			w.runVectors(c, direction, rows, addressOf(x), addressOf(weights), biasAt, addressOf(y))
 		}
+		// Which of the arrays are written depends on the direction, so all are compared.
 		results[i] = slices.Concat(x, y, weights, bias)
 	}
 	return w.err == nil && slices.Equal(results[0], results[1])

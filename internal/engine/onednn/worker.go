@@ -13,8 +13,9 @@ import (
 
 // worker calls the shim from one goroutine at a time. Every kernel takes the two arrays p, of pointers, and n, of integers.
 type worker struct {
-	p       [10]uintptr
-	n       [8]int64
+	p [10]uintptr
+	n [8]int64
+	// scratch is the workspace of the kernels. local holds the buffers that only one section uses, for one span.
 	scratch lower.Piece
 	local   lower.Piece
 	scaled  []float32 // lent to each convolution in turn while weights are packed
@@ -23,6 +24,7 @@ type worker struct {
 	wrapper uintptr // if set, the shim's function through which kernels are called
 }
 
+// call calls a kernel with w.p and w.n, and returns its status. The third argument tells a wrapper which kernel to call.
 func (w *worker) call(kernel uintptr) uintptr {
 	status, _, _ := purego.SyscallN(cmp.Or(w.wrapper, kernel), uintptr(unsafe.Pointer(&w.p)), uintptr(unsafe.Pointer(&w.n)), kernel)
 	return status
@@ -73,6 +75,8 @@ func takeError(workers []*worker) (first error) {
 
 // convolve runs a convolution over a span. The direction backwardData writes to src, and backwardWeights writes to weights.
 func (w *worker) convolve(c *convolution, direction int, s span, src, weights, bias, dst uintptr) {
+	// The kernels of shim/vectors.h come first, where a probe has allowed them. Next is oneDNN's primitive for this number of rows.
+	// Without one, the primitive for one row is called for each.
 	if c.byVectors[direction][s.hi-s.lo] && direction != backwardWeights {
 		w.runVectors(c, direction, s.hi-s.lo, src, weights, bias, dst)
 		return

@@ -40,6 +40,7 @@ type section struct {
 // and returns the last section first.
 func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) {
 	lo, hi := l.network.StageRange(s)
+	// l.reached is the end offset of the parameters that the layers written so far have read, so it gives each layer its range.
 	l.reached = lo
 	var all []section
 	for _, layer := range l.network.Layers(s) {
@@ -55,6 +56,7 @@ func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) 
 	cut := []section{{part: engine.Part{Lo: hi, Hi: hi}, back: func(dy tensor) tensor { return dy }, allFrozen: l.allFrozen}}
 	for _, earlier := range slices.Backward(all) {
 		last := &cut[len(cut)-1]
+		// first says that this layer and all before it are few enough for the last leg, and that the section so far is not.
 		first := earlier.part.Hi <= lastLeg && last.part.Hi > lastLeg
 		if s == model.Backbone && (first || last.part.Len() >= leastLeg) {
 			cut = append(cut, earlier)
@@ -63,6 +65,7 @@ func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) 
 		later := last.back
 		last.part.Lo = earlier.part.Lo
 		last.back = func(dy tensor) tensor {
+			// The zero tensor means that nothing before these layers is trained, so the backward pass ends here.
 			if dy = later(dy); dy.from == nil {
 				return dy
 			}
@@ -82,12 +85,15 @@ func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) (le
 			break
 		}
 		l.begin()
+		// The leg reads its own parameters by an offset that is an argument, so that equal blocks get the same text (lowering.weight).
 		l.own, l.offset = section.part, l.reshape(l.input("i32", 1))
+		// The first leg takes the caller's gradient, which is a flat vector of floats with the channels first.
 		if i == 0 {
 			dy = l.as(y.kind, l.channelsLast(l.reshape(l.input("f32", y.size()), y.dims[0], y.dims[3], y.dims[1], y.dims[2])))
 		}
 		clear(l.gradients)
 		dy = section.back(dy)
+		// Frozen parameters within the section get zeros, so that the leg's gradients form one contiguous vector.
 		l.zeros(l.network.Params, l.gradients, func(p model.Param) bool { return p.Offset >= section.part.Lo && p.Offset < section.part.Hi })
 		var out []tensor
 		if section.part.Len() > 0 {

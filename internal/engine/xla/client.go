@@ -39,13 +39,15 @@ type compiled struct {
 	written   sync.Map // programs by purpose; see once
 	constants sync.Map // numbers that stay on a device; see client.resident
 	launched  sync.Map // the launches that have run before; see execute
-	// The next fields belong to firstrun.go, lock.go and views.go.
+	// firstRuns keeps the first runs of programs apart from collectives (firstrun.go). locks are the page-locked vectors of the host
+	// (lock.go), and leases the buffers that are lent to NCCL (views.go).
 	firstRuns firstRuns
 	locks     locks
 	leases    leases
 	packs     sync.Mutex // see uploadPacked
 	cards     []*client  // all clients, if their devices are GPUs
-	// exchanged belongs to failure.go, and handlers to signals_linux.go.
+	// exchanged tracks buffers in which a GPU's failure may appear (failure.go). handlers belongs to signals_linux.go, and budget is
+	// the worker's plan for the memory of its GPUs.
 	exchanged exchanged
 	handlers  handlers
 	budget    gpumemory.Budget
@@ -108,6 +110,7 @@ const usualDevices = 4
 // quarters of it at once. A CPU poses as one device for each ordinal. Closing the first client closes all.
 func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	ordinals = slices.Sorted(slices.Values(ordinals)) // the order in which the plugin lists devices
+	// The allocator is chosen through the environment that XLA reads. restoreFlags puts the user's own settings back.
 	restoreFlags, err := from.chooseAllocator()
 	if err != nil {
 		return nil, err
@@ -117,6 +120,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The arguments of PJRT calls mirror its C structs. Each begins with a header, and room is spare space at its end.
 	args := struct {
 		header
 		options   *option
@@ -152,6 +156,7 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	first.patience.timeout = usualTimeout
 	clients, ids := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
 	for i := range clients {
+		// Every client is a copy of first, so all share the plugin's client and the compiled state.
 		c := first
 		clients[i] = &c
 		if ids[i], err = c.describe(i, ordinals[i], from); err != nil {
@@ -167,6 +172,8 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 
 // describe fills in the client's device, names, versions and compile options. It returns the ID by which programs name the device.
 func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err error) {
+	// ask calls a function of the plugin on one object. The answer is in the fields first and second, such as a list and its length.
+	// After an error, ask does nothing more.
 	ask := func(f entry, object handle) *question {
 		q := &question{object: object}
 		if err == nil {
@@ -207,6 +214,7 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 
 // Close releases the device, with the programs and constants on it.
 func (c *client) Close() error {
+	// The check of the devices is still hanging in the plugin, and so would any of the calls below.
 	if c.abandoned.Load() {
 		return c.verdict.err
 	}

@@ -60,6 +60,7 @@ type imageSlot struct {
 // number is the index of the shard among those of the device. The slot's earlier images must have been released.
 func (a accelerator) MoveToSlot(images engine.DeviceRows, number int) error {
 	x := images.(*rows)
+	// Only images that are given as bytes have mirror flags.
 	slot := imageSlot{number, x.n, x.mirrored == nil}
 	buffers := []handle{x.values}
 	if !slot.floats {
@@ -68,6 +69,7 @@ func (a accelerator) MoveToSlot(images engine.DeviceRows, number int) error {
 	if earlier := a.imageSlots[slot]; earlier != nil {
 		delete(a.imageSlots, slot)
 		defer a.free(earlier...)
+		// The program takes the slot's buffers as donated arguments, so its results have their addresses.
 		p := a.once(purpose{"move", [4]int{x.n, x.shape.Size()}, slot.floats}, func() program { return move(slot, x.shape.Size()) })
 		moved, err := a.run(p, slices.Concat(earlier, buffers)...)
 		if err != nil {

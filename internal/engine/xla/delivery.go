@@ -7,9 +7,9 @@ import (
 	"github.com/metrixml/metrix/internal/engine/host"
 )
 
-// The gradients that were summed over all workers return to the devices in pieces, while the ring still sums the gradients of the first
-// layers. Each device gets its share of a piece from the host, and the other shares from its peers. Only the last piece waits for the
-// end of the all-reduce.
+// The gradients that were summed over all workers return to the devices in pieces, while the hosts' all-reduce still sums the gradients
+// of the first layers. So the packed vector fills from its end. Each device gets its share of a piece from the host, and the other
+// shares from its peers. Only the last piece waits for the end of the all-reduce.
 
 // delivery holds the gradients of an update, as far as they have reached a device.
 type delivery struct {
@@ -43,17 +43,22 @@ const (
 // the devices lack, if they are enough for a piece. Whatever it leaves is uploaded by deliverRest, before the update.
 func (g *gradients) Deliver(from int) (err error) {
 	defer nameStage(&err, "sending gradients")
+	// If the host makes the update, the devices need no gradients.
 	if !host.Moves(g.training) || g.noRoom {
 		return nil
 	}
+	// The counts below are of trained weights: all of them, those that are not final yet, and the n that are final but not uploaded.
+	// n is cut so that all devices get equal shares.
 	active := host.Active(g.blocks, false)
 	all := trainedIn(g.training, active).size()
 	missing := trainedIn(g.training, engine.Part{Hi: from}).size()
 	n := all - g.delivered - missing
 	n -= n % len(g.receivers())
+	// If nothing is missing, the update is about to follow, and deliverRest takes what is left.
 	if n <= 0 || missing == 0 || n < min(pieceRatio*missing, fullPiece) {
 		return nil
 	}
+	// The first piece needs room for the whole vector and for itself, at 4 bytes each.
 	if g.delivered == 0 && !g.hasRoom(4*int64(all+n)) {
 		g.noRoom = true
 		return nil
@@ -75,6 +80,7 @@ func (g *gradients) deliverRest(active engine.Part) error {
 	n := trained.size() - g.delivered
 	switch {
 	case n == 0:
+	// A short rest is a tail only if earlier pieces have already created the vector into which it goes.
 	case g.delivered > 0 && n <= longestTail:
 		tail := packed(trained.window(0, n), active.Of(g.blocks.Sums))
 		for _, one := range g.receivers() {
@@ -127,6 +133,7 @@ func (g *gradients) insertHeld() error {
 
 // insertOn inserts a piece into given on the devices that have its shares, and frees the shares.
 func (g *gradients) insertOn(devices []*gradients, p *piece) error {
+	// On a single device, a piece that is the whole vector needs no insertion.
 	if p.n == p.all && len(devices) == 1 {
 		g.given = p.shares[0][0]
 		return nil

@@ -15,6 +15,10 @@ import (
 // all keep the rest, which has fewer than D. Each device downloads its share to the host, or uploads it from there, over its own
 // connection. For the update, the devices then gather each other's shares.
 //
+// The receiver g is the first device, and g.all has all of them. In a sum (sums.go), shard has floats that have not been converted yet,
+// whole has the exact integers, and left counts the shards that have yet to add theirs. total says that the sum is over all devices;
+// whole is then this device's share. g.rounds says whether a part's gradients are rounded first (engine.Training.Short).
+//
 // If a run has a single worker, its devices instead sum all gradients in one all-reduce after the backward pass. A device runs its
 // programs in order, so a collective overlaps with nothing, and each collective costs a launch.
 
@@ -86,7 +90,8 @@ func (g *gradients) ofAll(i int) []*sum {
 	return all
 }
 
-// complete reports whether all devices have finished their shards' contributions to sum i.
+// complete reports whether all devices have finished their shards' contributions to sum i. It takes the locks of the other devices,
+// but not that of g, which Total already holds.
 func (g *gradients) complete(i int) bool {
 	for _, one := range g.all {
 		if one.gradients != g {
@@ -223,6 +228,7 @@ func (g *gradients) sumEverywhere() error {
 			x := &one.sums[i]
 			x.shard, x.whole, x.largest = nil, results[d][k], nil
 		}
+		// The collective returns a single largest magnitude for all its sums, which the first of them keeps.
 		one.sums[open[0]].largest = results[d][len(open)]
 	}
 	return nil
@@ -268,12 +274,14 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 	}
 	// Otherwise the gradients have stayed on the devices. A link has summed them already.
 	if g.link == nil {
+		// checkAll checks that the summands of all sums were in range.
 		if err := errors.Join(g.sumEverywhere(), g.checkAll(nil, nil)); err != nil {
 			return err
 		}
 	}
 	for _, one := range g.all {
 		one.alone = true
+		// If the devices do not have the proxies' gradients, the host's are copied to each device's blocks.
 		if g.onDevice() < b.Proxies.Hi {
 			copy(b.Proxies.Of(one.blocks.Sums), b.Proxies.Of(b.Sums))
 		}

@@ -35,6 +35,7 @@ func (c *client) blame(err error) error {
 	if err == nil || errors.As(err, new(cardError)) {
 		return err
 	}
+	// Held is the memory of the GPU that other processes have, which may be the cause.
 	err = advise(err, c.memoryFigure, c.budget.Held)
 	if c.card == "" {
 		return err
@@ -57,6 +58,7 @@ func (c *client) owner(buffer handle) *client {
 
 // watch adds buffers, grouped by device, to the buffers that Failure checks, and then calls Failure.
 func (c *client) watch(buffers ...[]handle) error {
+	// Only several GPUs can wait for each other.
 	if len(c.cards) < 2 {
 		return nil
 	}
@@ -81,6 +83,7 @@ func (c *client) Failure() error {
 	x := &c.exchanged
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	// A buffer that has been computed is no longer watched. Awaiting its event returns at once, with its error if it has failed.
 	x.pending = slices.DeleteFunc(x.pending, func(a arrival) bool {
 		if !c.hasHappened(a.event) {
 			return false

@@ -209,6 +209,8 @@ func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*de
 	case precision == engine.TF32 && !p.Accelerates():
 		return nil, errprefix.XLA.Errorf("only GPUs compute in tf32: use f32 on the CPU")
 	}
+	// Preload loads the libraries that the plugin needs. The two checks then refuse an installation whose libraries do not belong
+	// together, and a version of cuBLAS that can corrupt results on these GPUs.
 	p.Preload()
 	if err := p.checkUnmixed(); err != nil {
 		return nil, err

@@ -51,6 +51,8 @@ func (c *client) beginCompiling() (end func(), err error) {
 func (c *client) guarded(l launch, start func() ([][]handle, error)) ([][]handle, error) {
 	f, collective := &c.firstRuns, l.device == nil
 	switch {
+	// No guard is needed if there are no collectives at all, or for an ordinary program that is warm. Otherwise, a collective takes the
+	// gate alone, and the first run of an ordinary program shares it with other first runs and with compilations.
 	case !c.several() && !f.linked.Load(), !collective && f.warm(l):
 		return start()
 	case collective:
@@ -60,6 +62,7 @@ func (c *client) guarded(l launch, start func() ([][]handle, error)) ([][]handle
 		f.gate.RLock()
 		defer f.gate.RUnlock()
 	}
+	// ended is read before the launch, so that a compilation which ends meanwhile makes the next launch a first run again.
 	seen, ended := f.warm(l), f.ended.Load()
 	if !seen {
 		if err := c.awaitCollective(); err != nil {
@@ -70,9 +73,11 @@ func (c *client) guarded(l launch, start func() ([][]handle, error)) ([][]handle
 	if err != nil {
 		return nil, err
 	}
+	// A warm collective is not waited for. Its end is recorded for the next first run, which must wait for it.
 	if seen {
 		return results, c.noteCollective(results)
 	}
+	// A first run holds the gate until it has ended on all devices.
 	for _, own := range results {
 		err = errors.Join(err, c.wait(own[0]))
 	}

@@ -31,6 +31,8 @@ const deterministic = `"force_deterministic": true`
 // fusedAttention writes attention as XLA's calls of cuDNN, which never store the scores. The calls take [rows][tokens][heads][channels].
 // They return [rows][heads][tokens][channels], but in the memory order of their inputs.
 func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, back) {
+	// The channels of x are the queries, the keys and the values, one after the other. count is the number of tokens, and size is the
+	// number of channels of a head.
 	n, count, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
 	split := func(v tensor) tensor { return l.reshape(v, n, count, layer.Heads, size) }
 	merge := func(v tensor) tensor {
@@ -46,6 +48,7 @@ func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, bac
 	// The names are XLA's: bmm1 is the product of queries and keys, bmm2 that of scores and values, and each has two gradients.
 	out := l.callCuDNN("fmhaSoftmax", []string{common, overChannels("bmm1"), overTokens("bmm2", 3)},
 		[]tensor{q, k, v}, heads, tensor{kind: "f32", dims: heads.dims[:3]})
+	// The second result has the softmax's statistics for each query, from which the backward call computes the scores again.
 	y, statistics := merge(out[0]), out[1]
 	return y, func(dy tensor) tensor {
 		products := []string{common, deterministic, overTokens("bmm1_grad_gemm1", 2), overTokens("bmm1_grad_gemm2", 3), overTokens("bmm2_grad_gemm1", 2), overChannels("bmm2_grad_gemm2")}
@@ -73,6 +76,8 @@ func (b *builder) callCuDNN(target string, config []string, operands []tensor, l
 	for _, t := range append(like, tensor{kind: "ui8", dims: []int{0}}) {
 		results = append(results, b.value(t.kind, t.dims))
 	}
+	// layouts gives each tensor's order in memory, from the minor to the major dimension. It is row-major, except that ofFour is the
+	// order of the tensors with four dimensions.
 	layouts := func(all []tensor, ofFour string) string {
 		return list(all, func(t tensor) string {
 			return fmt.Sprintf("dense<[%s]> : tensor<%dxindex>", []string{"0", "1, 0", "2, 1, 0", ofFour}[len(t.dims)-1], len(t.dims))

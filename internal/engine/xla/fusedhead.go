@@ -12,7 +12,8 @@ import (
 // pass; and the backward pass of the head. They are the same for any number of workers and devices. A mean
 // over the non-zero terms takes a fourth program, which counts them first.
 
-// fuseMixup is Fuse for a step that mixes feature maps with all negatives.
+// fuseMixup is Fuse for a step that mixes feature maps with all negatives. It queues the programs, and returns the gradient with respect
+// to each shard's feature maps. finish waits for the shards' losses, and returns them.
 func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
 	f.dealMixup()
@@ -27,6 +28,7 @@ func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finis
 		return nil, nil, err
 	}
 	for i, results := range mixed {
+		// The first result of a shard has the clean and the mixed loss of the first term. report starts its download.
 		err = errors.Join(err, report(f, values[i][0][:], results[0]))
 	}
 	if err == nil {
@@ -42,6 +44,7 @@ func (f *fusion) mixAll(values []shardValue, maps []handle) ([][]handle, error) 
 	if err != nil {
 		return nil, err
 	}
+	// f.own has a comparison for each device. gather gives every device the rows of the whole batch.
 	partners, counts := make([]handle, len(f.own)), make([]handle, len(f.own))
 	all, err := f.gather("embeddings", column(embedded, 0), f.Batch.Dim, f.Batch.Embeddings)
 	if err == nil && f.crossesShards() {
@@ -51,6 +54,7 @@ func (f *fusion) mixAll(values []shardValue, maps []handle) ([][]handle, error) 
 		return nil, err
 	}
 	for d, c := range f.own {
+		// The loss program finds the embeddings among the comparison's uploaded vectors, and so does not upload them from the host.
 		c.sent["rows"] = vector{all[d], len(f.Batch.Embeddings)}
 	}
 	if err := f.compareFurther(values); err != nil {
@@ -60,6 +64,7 @@ func (f *fusion) mixAll(values []shardValue, maps []handle) ([][]handle, error) 
 		d := i % len(f.own)
 		return f.mixAndCompare(c, f.First+i, maps[i], partners[d], counts[d])
 	}
+	// A mean over the non-zero terms needs their number first. While counting is set, start runs the program that only counts.
 	if f.own[0].counting {
 		counts, err = f.countTerms(start)
 		if err != nil {
@@ -104,6 +109,7 @@ func (f *fusion) backwardHeads(maps []handle, mixed [][]handle) ([]engine.Device
 	_, err = f.eachShard(func(i int, c *comparison) ([]handle, error) {
 		var sums [2]handle
 		for k, x := range totals {
+			// all is the sum as this shard's device has it. temporary is a buffer that was made just for this shard, or nil.
 			all, temporary, err := f.forShard(x, i, c)
 			if err != nil {
 				return nil, err
@@ -137,6 +143,7 @@ func (f *fusion) crossesShards() bool { return !f.WithinShards && f.training.Sha
 
 // dealMixup gives each device its copy of the comparison. The devices make the mixes themselves.
 func (f *fusion) dealMixup() {
+	// A non-nil Mix.Rows says that the mixes are rows of their own. Their pairs are listed only if the loss's factors depend on them.
 	f.Mix.Rows = &metrix.MixedRows{}
 	if f.loss.CountsMixes(f.Mix) {
 		f.Mix.Rows = f.Pairs()
@@ -146,6 +153,7 @@ func (f *fusion) dealMixup() {
 	if x.own() {
 		x.classRows = f.ClassRows
 	}
+	// If the rows of a class are not adjacent, the programs take the rows in the order of their classes.
 	x.orderByClass()
 	f.deal(x, f.crossesShards())
 }

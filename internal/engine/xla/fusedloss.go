@@ -10,14 +10,17 @@ import (
 // A fused step that mixes no images or feature maps runs the same programs as a step that is not fused, and so computes the same bits.
 // The embeddings and their gradients pass from one program to the next on the devices.
 
-// FusesLoss implements mixpool.Device.
+// FusesLoss implements mixpool.Device. It reports whether the loss has a program, and the comparison fits the device.
 func (a accelerator) FusesLoss(c engine.Comparison) bool {
 	return a.loss != nil && sizeComparison(a.replica, c).fits()
 }
 
-// fuseLoss is Fuse for a step that mixes no images or feature maps.
+// fuseLoss is Fuse for a step that mixes no images or feature maps. It queues the head of each shard, the loss, the sum of the gradients
+// with respect to the embeddings, and the heads' backward passes. It returns the gradient with respect to each shard's feature maps.
+// finish waits for the shards' losses, and returns them.
 func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
+	// Each device gets its copy of the comparison, without a sum for the feature maps of mixup partners.
 	f.deal(newComparison(f.replica, f.Comparison), false)
 	defer f.end()
 	heads := make([]*tape, s.Count)
@@ -41,6 +44,7 @@ func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish
 	if err != nil {
 		return nil, nil, err
 	}
+	// Sum 0 of a comparison is that of the gradients with respect to the embeddings. It is totalled over all devices and workers.
 	sums, err := f.startTotal("embedding gradients", 0, s.Rows)
 	if err == nil {
 		err = f.endTotals(sums)
@@ -70,8 +74,10 @@ func (f *fusion) compareEmbeddings(own []handle) (values []shardValue, err error
 		return nil, err
 	}
 	for d, c := range f.own {
+		// The loss program finds the embeddings among the comparison's uploaded vectors, and so does not upload them from the host.
 		c.sent["rows"] = vector{all[d], len(home)}
 	}
+	// A loss that is a mean over its non-zero terms must count them first. countFurther does the same for the further losses of a sum.
 	if f.own[0].counting {
 		if err := f.own[0].count(f.own); err != nil {
 			return nil, err
@@ -97,6 +103,7 @@ func (f *fusion) compareEmbeddings(own []handle) (values []shardValue, err error
 func (f *fusion) gradientOfShard(c *comparison, i int, sums *rowSums) ([]handle, error) {
 	size := f.n * f.Batch.Dim
 	v := newInvocation(c.client)
+	// Sums that were totalled through the host are not on the device, so the shard's part of them is uploaded.
 	if sums.onDevice == nil {
 		own := v.argument("i64", size, f.lendShard(v, sums, i, c))
 		return v.start(c.once(purpose{name: "floats of a shard", sizes: [4]int{size}}, func() program { return v.program(v.fromUnits(own)) }))

@@ -96,6 +96,8 @@ func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 		b = l.featureMaps(in.partners, m)
 	}
 	var ordered orderedShard
+	// With an order, the loss takes the rows class by class (package classorder). The shard's rows in that order may come from any
+	// shard of the batch, so a is looked up among the partners.
 	if s.of.order != nil {
 		ordered = s.orderedShard(first, f.n)
 		a = l.featureMaps(l.lookup(l.reshape(in.partners, m, f.network.Features.Size()), ordered.rows), f.n)
@@ -110,6 +112,7 @@ func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 	precision := l.precision // the precision of the head's products
 	s.mixes = func(labels tensor) {
 		pairs, own := tensor{dims: []int{f.n, m}}, l.window(labels, first, f.n)
+		// Lambda is one number for the step, unless it is drawn for each pair (PerPair) or for each row (Draws).
 		lambda := l.spread(s.numbered(0), pairs)
 		if f.Mix.PerPair != nil {
 			lambda = l.reshape(sent(s, func(s *share) []float32 { return s.lambdasOfShard(m) }), f.n, m)
@@ -131,6 +134,8 @@ func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 			return
 		}
 		l.precision = "HIGHEST"
+		// each repeats a value of the first rows (at is 0) or of the partners (at is 1) for every mix. The last argument of
+		// compareWithOwnClasses lists the shard's classes, by the label of every ClassRows-th row.
 		each := func(x tensor, at int) tensor { return l.reshape(l.spread(x, pairs, at), f.n*m) }
 		places := l.do("add", l.numbering(own, 0), l.spread(first, own))
 		s.compareWithOwnClasses(mixedRows{l.reshape(y, f.n*m, f.Batch.Dim), each(own, 0), each(labels, 1), each(places, 0), l.reshape(lambda, f.n*m)},
@@ -141,6 +146,8 @@ func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 	}
 	l.precision = "HIGHEST"
 	results := s.write()
+	// The gradient with respect to the partners becomes a further result if they come from the whole batch. Within a shard, a and b are
+	// the same feature maps, so their gradients are added. A program that only counts pads its counts to termKinds values for each row.
 	switch {
 	case s.err != nil:
 		return nil
@@ -159,7 +166,9 @@ func (f *fusion) writeMixup(l *lowering, s *share, in mixupArguments) []tensor {
 
 // addToSums adds the gradients among the results of mixAndCompare to the sums of c, and returns the other results.
 func (f *fusion) addToSums(c *comparison, out []handle) (others []handle, err error) {
-	for i, to := range c.sums { // the last shard's gradients stay floats, which the collective converts
+	// out has the loss, and then a gradient for each sum. The floats of the shard before are converted to exact sums only now. So the
+	// last shard's gradients stay floats, which the collective converts.
+	for i, to := range c.sums {
 		if to.shard != nil {
 			// Sum 1 is that of the proxies if the loss has any, and only their gradients are rounded.
 			err = errors.Join(err, c.accumulate(to, f.training.Short && i == 1 && !c.own()))
@@ -201,6 +210,7 @@ func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixed []han
 	}
 	out, err := f.perform(s, "backward", false, func() []tensor {
 		first := l.reshape(offset)
+		// own takes the shard's rows from an exact sum over the whole batch, as floats.
 		own := func(sums tensor) tensor {
 			return l.fromUnits(l.window(l.reshape(sums, rows, sums.size()/rows), first, f.n))
 		}
@@ -221,6 +231,7 @@ func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixed []han
 	if err != nil {
 		return nil, err
 	}
+	// The second result is the gradient of the head's parameters. It completes the shard, and is added to the step's sums.
 	if len(out) > 1 {
 		err = c.sum(f.blocks.Head, out[1], true)
 	}
@@ -281,6 +292,7 @@ func (l *lowering) linearPart(linear model.PoolTokens, x tensor) (tensor, back) 
 // argmax returns the maximum of floats over a dimension, and its first position. It needs only one reduction, over integer keys that are
 // ordered as the floats are, and that have the position in their lowest bits.
 func (b *builder) argmax(x tensor, over int) (largest, position tensor) {
+	// The position is stored as last minus its index, so that the first of equal values has the largest key.
 	const bits, last = 24, 1<<24 - 1
 	integer := func(like tensor, v int64) tensor { return b.fill(like, fmt.Sprint(v)) }
 	ordered := func(x tensor) tensor { // this mapping is its own inverse

@@ -21,9 +21,11 @@ type fusion struct {
 	left []handle      // buffers to free in end
 }
 
-// Fuse implements mixpool.Device.
+// Fuse implements mixpool.Device. It returns the gradient with respect to each shard's feature maps. finish waits for the shards'
+// losses, and returns them.
 func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	defer nameStage(&err, "fused step")
+	// Only a step without mixup of feature maps has Head, which gives the options of the head's forward pass for each shard.
 	if s.Head != nil {
 		return a.fuseLoss(s)
 	}
@@ -32,9 +34,11 @@ func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish fun
 
 func (a accelerator) newFusion(s mixpool.Step) *fusion {
 	f := &fusion{replica: a.replica, Step: s, n: s.Batch.Size() / a.training.Shards}
-	// A single worker checks the range of its gradients a step later, so that its devices need not wait (late.go).
+	// Gather exchanges rows with the other workers, so it is nil for a single worker. Such a worker checks the range of its gradients
+	// a step later, so that its devices need not wait (late.go).
 	f.checksLater = s.Gather == nil
 	f.Batch.Proxies = f.blocks.Proxies.Of(f.blocks.Weights)
+	// These vectors are copied to or from the devices in every step, so they stay page-locked.
 	keepLocked(f.gradients, "rows", s.Batch.Embeddings)
 	keepLocked(f.gradients, "gradients", s.Rows)
 	return f
@@ -47,6 +51,7 @@ func (f *fusion) deal(x *comparison, partners bool) {
 		c := *x
 		c.replica, c.sent = d.(accelerator).replica, map[string]vector{}
 		c.sums = []*sum{{part: engine.Part{Hi: len(f.Rows)}}}
+		// The method own reports that the loss has no proxies.
 		if !x.own() {
 			c.sums = append(c.sums, &sum{part: engine.Part{Hi: f.blocks.Proxies.Len()}})
 		}
@@ -64,6 +69,7 @@ func (f *fusion) end() {
 	for _, c := range f.own {
 		// The embeddings are in left, so they are not freed with the comparison's other vectors.
 		delete(c.sent, "rows")
+		// The buffers in copying are freed once the step's downloads have ended (late.go).
 		for _, v := range c.sent {
 			f.copying = append(f.copying, v.at)
 		}
@@ -130,6 +136,7 @@ func (f *fusion) gather(what string, own []handle, width int, home []float32) ([
 	if home == nil {
 		home = make([]float32, f.Batch.Size()*width)
 	}
+	// This sum only collects the events of the downloads, for which arrive waits.
 	arrived := new(sum)
 	var err error
 	for i, shard := range own {
@@ -176,12 +183,14 @@ func (f *fusion) sumProxies() (err error) {
 	}
 	all := make([]*sum, len(f.own))
 	for d, c := range f.own {
+		// Sum 1 is that of the proxies. Floats that are left in it become exact sums. Over a link, a device without a shard must add zeros.
 		if all[d] = c.sums[1]; all[d].shard != nil {
 			err = errors.Join(err, c.accumulate(all[d], f.training.Short))
 		} else if f.link != nil {
 			err = errors.Join(err, c.complement(all[d]))
 		}
 	}
+	// A link sums the proxies' gradients later, with the others. Without one, joined devices sum them now.
 	if err == nil && f.joined && f.link == nil {
 		err = f.add(all, f.training.Short)
 	}
@@ -195,6 +204,7 @@ func (f *fusion) sumProxies() (err error) {
 
 // finish waits for the losses and statistics that the step has computed before its backward pass, and returns each shard's loss.
 func (f *fusion) finish(values []shardValue) ([]engine.Value, error) {
+	// checkEarlier reports gradients of earlier steps that were out of range, and countInto adds up the batch statistics.
 	err := errors.Join(f.figures.arrive(), f.checkEarlier())
 	for _, c := range f.own {
 		err = errors.Join(err, c.countInto(f.blocks))

@@ -10,7 +10,8 @@ import (
 
 // groupIndex finds the optimizer's group of each trained weight, without storing a number for each weight. It counts only the groups
 // that are trained. A packed vector is divided into tiles, and the table has a column for each tile. The first row has the group of the
-// tile's first weight. The other rows have the positions in the tile at which further groups begin.
+// tile's first weight. The other rows have the positions in the packed vector at which further groups begin within the tile, padded
+// with math.MaxInt32.
 type groupIndex struct {
 	table       handle
 	rows, tiles int
@@ -43,6 +44,7 @@ func groupTable(groups []optim.Group, trained int) [][]int32 {
 	tiles := (trained-1)>>tileBits + 1
 	table := [][]int32{make([]int32, tiles)}
 	for tile := range tiles {
+		// starts[next:end] are the groups that begin in the tile after its first weight. That weight belongs to the group before them.
 		next, _ := slices.BinarySearch(starts, tile<<tileBits+1)
 		end, _ := slices.BinarySearch(starts, (tile+1)<<tileBits)
 		table[0][tile] = int32(next - 1)

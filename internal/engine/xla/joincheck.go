@@ -25,6 +25,7 @@ type verdict struct {
 func (g *gradients) checkJoint() error {
 	v := &g.compiled.verdict
 	v.checked.Do(func() {
+		// watch runs the check under time limits. If it gives up, the check is still hanging in the plugin, and Close must not call that.
 		v.err = g.patience.watch(g.checkSumsAndCopies)
 		g.abandoned.Store(errors.Is(v.err, multidevice.ErrHung))
 	})
@@ -38,6 +39,7 @@ func (g *gradients) checkSumsAndCopies(enter func(awaited)) error {
 	if errors.Is(ofSums, multidevice.ErrUnusable) {
 		return ofSums
 	}
+	// If only NCCL has failed, the GPUs still work one by one, so the failure must not stay recorded against them.
 	if ofSums != nil {
 		g.forgiveNCCL(ofSums)
 	}
@@ -47,6 +49,7 @@ func (g *gradients) checkSumsAndCopies(enter func(awaited)) error {
 		devices = append(devices, one.client)
 	}
 	err := errors.Join(ofSums, g.checkPeers(devices))
+	// An error with a code is shown to the user, and so gets the advice on transfers between GPUs.
 	if err != nil && event.OfError(err).Code != "" {
 		return fmt.Errorf("%w. %s", err, peerAdvice())
 	}
@@ -59,6 +62,8 @@ func (g *gradients) checkSums(enter func(awaited)) error {
 		return err
 	}
 	enter(compilation)
+	// Each device adds the pattern times its own factor, so the result must be the pattern times the total of the factors.
+	// checkSum returns the number of right elements.
 	factors := gpulink.Factors(len(g.all))
 	for _, n := range slices.Concat([]int{gpulink.ShortSum}, gpulink.LongSums()) {
 		p := trialSum(n, len(g.all))

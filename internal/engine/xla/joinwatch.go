@@ -43,7 +43,9 @@ func (c *client) SetPatience(timeout time.Duration, stop <-chan struct{}) {
 	c.patience = patience{timeout, stop}
 }
 
-// limit is how long a wait may last, or 0 for no limit.
+// limit is how long a wait may last, or 0 for no limit. NCCL's start and the compilation can be slow on a healthy machine, so they get
+// the worker's timeout, and the compilation at least leastCompilation. Sums and copies are quick unless they hang, so they never get
+// more than gpulink.HangLimit, even without a timeout.
 func (p patience) limit(a awaited) time.Duration {
 	switch {
 	case a == startOfNCCL, a == compilation && p.timeout == 0:

@@ -11,6 +11,8 @@ import (
 
 // late holds what a fused step (fusedhead.go) downloads without keeping a device waiting. The loss and the batch statistics, called
 // figures, are read once the backward pass is queued. The range of the gradients is checked a step later, or before the weights are fetched.
+// That check says whether any summand was too large for an exact sum. A value of the type sum serves here only to collect the events of
+// downloads, for which its method arrive waits.
 type late struct {
 	figures     sum         // tracks the downloads of loss and statistics
 	statistics  [][]float32 // batch statistics of each forward pass; later steps reuse the memory
@@ -34,10 +36,12 @@ func (t *tape) countLater(allFrozen bool) error {
 	p, values := t.stages[model.Backbone], t.statistics[t.passes]
 	t.passes++
 	clear(values)
+	// counted is the device's buffer with the batch statistics. Without one, the pass counts with zeros.
 	if p.counted == nil {
 		return nil
 	}
-	if allFrozen { // the backbone is not trained, so its stage is released at once
+	// The backbone is not trained, so its stage is released at once. The buffer is taken from it, to live until its download has ended.
+	if allFrozen {
 		t.copying = append(t.copying, p.counted)
 		t.stages[model.Backbone].counted = nil
 	}

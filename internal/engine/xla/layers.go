@@ -98,6 +98,7 @@ func (l *lowering) layers(layers []model.Layer, x tensor) (tensor, back, error) 
 	}, nil
 }
 
+// layer writes one layer. Layers that are wrapped in single or planar compute in single precision even if the stage is in bf16.
 func (l *lowering) layer(layer model.Layer, x tensor) (y tensor, b back, err error) {
 	switch layer := layer.(type) {
 	case *model.Conv:
@@ -186,6 +187,8 @@ func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, back) {
 	weight := l.as(x.kind, l.param(layer.W))
 	// missed returns the pixels at the end of an image that no window reaches. It is negative if the windows reach into the padding.
 	missed := func(n, windows int) int { return n - (windows-1)*layer.Stride - layer.Kernel + layer.Pad }
+	// The fields of windows are the stride, the padding before, the padding behind in height and in width, and the dilations of the image
+	// and of the kernel.
 	h, w := missed(in.H, out.H), missed(in.W, out.W)
 	y := l.convolve(x, weight, images+"x[o, i, 0, 1]->"+images,
 		windows{layer.Stride, layer.Pad, layer.Pad, layer.Pad, 1, 1}, x.dims[0], out.H, out.W, out.C)
@@ -274,6 +277,7 @@ func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, back, erro
 	}
 	return l.do("add", kept(main), short), func(dy tensor) tensor {
 		dMain, dShort := mainBack(kept(dy)), shortBack(dy)
+		// Nothing before the block is trained, so its input needs no gradient.
 		if before {
 			return tensor{}
 		}
@@ -310,6 +314,7 @@ func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, back) {
 		zero := l.number(dy, 0)
 		seen(func(v tensor, i, j int) {
 			here := l.compare("EQ", v, y)
+			// low and high, with s - 1 zeros between the pixels, put the gradients of all windows back at their places in the input.
 			low, high := []int{0, i - layer.Pad, j - layer.Pad, 0}, []int{0, 0, 0, 0}
 			high[1], high[2] = x.dims[1]-low[1]-reachH, x.dims[2]-low[2]-reachW
 			if i+j == 0 {
@@ -328,6 +333,7 @@ func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, back) {
 	}
 }
 
+// avgMaxPool is the sum of global average and max pooling, for a channels-first input. The maximum's gradient goes to its first position.
 func (l *lowering) avgMaxPool(x tensor) (tensor, back) {
 	n, channels, area := x.dims[0], x.dims[1], x.dims[2]*x.dims[3]
 	flat := l.reshape(x, n, channels, area)

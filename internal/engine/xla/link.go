@@ -28,6 +28,7 @@ type link struct {
 	comm    *nccl.Communicator
 	ranks   int // number of devices of all workers
 
+	// follower watches the events of the sums, and keeps the link's tally (linktally.go).
 	follower *follower
 
 	leased []*lease  // buffers that were lent to NCCL since the streams were last idle
@@ -65,6 +66,7 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 	}
 	l.comm = l.library.Open(options)
 	l.follower = newFollower()
+	// From now on, even a single device has collectives, from which the first runs of programs must be kept apart (firstrun.go).
 	l.firstRuns.linked.Store(true)
 	return l, nil
 }
@@ -166,6 +168,7 @@ func (l *link) bandwidth(ranks int) (float64, error) {
 			return 0, err
 		}
 	}
+	// In a ring, each rank sends 2 (ranks-1)/ranks times the vector, whose elements have 8 bytes.
 	return 2 * 8 * float64(n) * float64(ranks-1) / float64(ranks) / took.Seconds(), nil
 }
 
@@ -196,6 +199,7 @@ const (
 // allReduceOver queues the sum of vectors of n elements over all devices of all workers. own has a vector for each of the worker's
 // devices. Each is replaced by the sum, or by nil after an error. Floats are added as the integers of their bits.
 func allReduceOver[E float32 | int64](l *link, own []handle, n int, r role) error {
+	// Without arguments, endLeases only frees what earlier leases no longer need (views.go).
 	l.endLeases()
 	summands := slices.Clone(own)
 	leased := make([]*lease, len(own))
@@ -214,12 +218,14 @@ func allReduceOver[E float32 | int64](l *link, own []handle, n int, r role) erro
 		if err != nil {
 			return nil, err
 		}
+		// follow enters the sum in the tally. queued must then get its results, or nil if there are none.
 		queued, err := l.follow(summands, bytes, r)
 		if err != nil {
 			return nil, err
 		}
 		err = l.comm.AllReduce(addresses, n, integers)
 		for d := 0; d < len(own) && err == nil; d++ {
+			// NCCL overwrites the summand. A view is a new buffer on the same memory, which is ready once the stream has finished the sum.
 			own[d], err = l.streams[d].view(leased[d], kind, n)
 			results = append(results, own[d:d+1])
 		}
@@ -239,6 +245,7 @@ func (l *link) handOver(leased []*lease) (addresses []uintptr, err error) {
 		if err != nil {
 			return nil, s.blame(err)
 		}
+		// The host does not wait for a program that is still running. awaitInputs learns of its failure later.
 		if s.hasHappened(q.first) {
 			err = s.await(q.first)
 		} else {

@@ -31,6 +31,7 @@ func (l *link) Start(from int) (err error) {
 		if all[0].part.Lo < from {
 			return nil
 		}
+		// left counts the shards whose backward pass has yet to add to the sum.
 		if slices.ContainsFunc(all, func(x *sum) bool { return x.left > 0 }) {
 			return fmt.Errorf("the gradients %v are not complete", all[0].part)
 		}
@@ -61,6 +62,7 @@ func (l *link) add(all []*sum, r role) error {
 
 // complement makes x.whole all that this device adds to a sum, which is zeros if it had no shard.
 func (g *gradients) complement(x *sum) error {
+	// x.shard has the floats of the latest shard, which accumulate adds to the exact sum x.whole without rounding them first.
 	if x.shard != nil {
 		return g.accumulate(x, false)
 	}
@@ -78,6 +80,7 @@ func (g *gradients) complement(x *sum) error {
 // It returns exact.ErrRange if this worker's summands were out of range.
 func (l *link) Wait(computed func()) (err error) {
 	defer nameStage(&err, "summing gradients")
+	// The largest summand of a device is known only once its backward pass has ended, so the wait for it is also the wait for that pass.
 	ranges := make([]sum, len(l.devices))
 	for d := range ranges {
 		err = errors.Join(err, l.fetchRange(d, &ranges[d]))
@@ -100,6 +103,7 @@ func (l *link) Wait(computed func()) (err error) {
 
 // fetchRange starts the download of the largest magnitude among all summands of device d in this step.
 func (l *link) fetchRange(d int, x *sum) (err error) {
+	// l.largest has the magnitudes of the sums of row gradients. Those of the weights' sums are added to the list.
 	one, all := l.devices[d], l.largest[d]
 	l.largest[d] = nil
 	defer l.free(all...)

@@ -12,7 +12,8 @@ import (
 // mostFollowed is how many sums the host may be ahead before it waits.
 const mostFollowed = 1024
 
-// followed is a sum that the host has queued.
+// followed is a sum that the host has queued. summands has the events at which the devices have computed what they add, bytes is what
+// a device sends, and role says whether the devices can compute meanwhile.
 type followed struct {
 	summands []arrival
 	ends     chan []arrival // receives the sum's end events, or nil if it could not be queued
@@ -45,6 +46,7 @@ func newFollower() *follower {
 
 // follow counts one sum. It ignores the errors of the events, which the step reports.
 func (f *follower) follow(x followed) {
+	// The method arrive of a sum waits for the events in copies. The sum is made only for that.
 	_ = (&sum{copies: x.summands}).arrive()
 	f.count(func(t *gpulink.Tally) { t.Offered++ })
 	began := time.Now()

@@ -44,7 +44,7 @@ func (t terms) positives() (count, listed tensor) {
 	return t.total(t.label), t.as("f64", t.compare("GE", t.at, t.fill(t.at, "0")))
 }
 
-// smoothPrecision is 1 - (1/|P|) SUM_p r+_p / r_p, with the ranks r+ among positives and r among all candidates.
+// smoothPrecision is the loss Smooth-AP: 1 - (1/|P|) SUM_p r+_p / r_p, with the ranks r+ among the positives P and r among all candidates.
 func smoothPrecision(temperature float64) formula {
 	return func(t terms, factors [2]tensor) (tensor, back) {
 		count, listed := t.positives()
@@ -66,6 +66,7 @@ func boundedPrecision(c map[string]float64) formula {
 		count, listed := t.positives()
 		own, all, toTerms := t.own()
 		each := func(x tensor) tensor { return t.spread(x, all, 0, 2) }
+		// gap is s_x - s_p. among is r+_p, the exact rank among the positives, and rank adds the smooth count of the negatives ahead of p.
 		gap, negative := t.do("subtract", each(t.s), t.spread(own, all, 0, 1)), each(t.do("subtract", t.member, t.label))
 		step, slope := t.stepFromAbove(gap, c)
 		ahead := t.do("multiply", t.as("f32", t.compare("GE", gap, t.number(gap, 0))), each(t.label))
@@ -113,6 +114,8 @@ func smoothRecall(rank float64, byK bool, near float64, countsQuery bool) formul
 			if byK {
 				temperature *= k
 			}
+			// hit is the smooth test whether a positive is among the first k. The recall at k is min(hits, k) / min(k, |P|), so it has no
+			// gradient once hits reaches k. byRank collects the derivative of the loss with respect to the ranks.
 			hit := t.do("multiply", listed, t.do("logistic", t.scale(t.do("subtract", t.number(r, k), r), 1/temperature)))
 			hits, most := t.sum(hit, 1), t.number(count, k)
 			share := t.do("divide", t.number(count, 1/float64(len(levels))), t.do("maximum", t.do("minimum", most, count), t.number(count, 1)))

@@ -42,6 +42,7 @@ func (a *lockedArea) contains(data handle, size uintptr) bool {
 // lock page-locks a vector, unless it is part of a locked one. The memory stays locked until all its users have called unlock.
 // With a plugin that cannot lock memory, lock does nothing.
 func lock[E element](c *client, x []E) (unlock func()) {
+	// minor is the minor version of the plugin's PJRT interface.
 	if c.minor < lockingMinor || len(x) == 0 {
 		return func() {}
 	}
@@ -52,6 +53,7 @@ func lock[E element](c *client, x []E) (unlock func()) {
 	i := slices.IndexFunc(l.areas, func(a *lockedArea) bool { return a.contains(data, size) })
 	if i < 0 {
 		if err := call(c.plugin, lockMemory, &area{client: c.client, data: data, size: size}); err != nil {
+			// Memory that cannot be locked is still copied, only through a staging buffer.
 			return func() {}
 		}
 		i = len(l.areas)

@@ -52,8 +52,9 @@ func sums(f metrix.PairLoss, allInDenominator bool) formula {
 	}
 }
 
-// fold writes sigma(SUM w rho(slope (s - shift))) for each anchor, in double precision. The greatest exponent is factored out
-// of sums of exponentials, which keeps them in range.
+// fold writes sigma(SUM w rho(slope (s - shift))) for each anchor, in double precision. rho is f.Term: the identity, a hinge or an
+// exponential. With TermDistanceHinge, the distance takes the place of s. The greatest exponent is factored out of sums of
+// exponentials, which keeps them in range.
 func (t terms) fold(f metrix.PairSum, w tensor) (tensor, back) {
 	s, byDistance := t.s, t.number(t.s, 1)
 	if f.Term == metrix.TermDistanceHinge {
@@ -61,6 +62,7 @@ func (t terms) fold(f metrix.PairSum, w tensor) (tensor, back) {
 	}
 	x := t.scale(t.do("subtract", s, t.number(s, f.Shift)), f.Slope)
 	zero := t.number(x, 0)
+	// v is rho(x), slope is its derivative, and top is the exponent that was factored out. They start as those of the identity.
 	v, slope, top := x, t.number(x, 1), t.number(tensor{kind: "f64", dims: x.dims[:1]}, 0)
 	switch f.Term {
 	case metrix.TermHinge, metrix.TermDistanceHinge:
@@ -136,7 +138,8 @@ type adjust func(t terms) (tensor, back)
 func asTheyAre(t terms) (tensor, back) { return t.s, func(d tensor) tensor { return d } }
 
 // softmaxOfPositives is SUM_p y_p log(1 + SUM_n (1 - y_n) e^{(s_n - own(s_p))/t}). t is the temperature, and own applies a margin to
-// the similarities of the positives.
+// the similarities of the positives. The result has the formula, and in above the masks of the positive and the negative terms that are
+// above zero, which a mean over the non-zero terms counts.
 func softmaxOfPositives(t float64, own adjust) form {
 	// exponents returns the exponent x of each candidate as a positive, with its weight y.
 	exponents := func(of terms) (x, y tensor, toTerms back) {

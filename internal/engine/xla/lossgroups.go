@@ -7,7 +7,8 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 )
 
-// Grouped negatives (metrix.Form.GroupClasses). Each pair of an anchor and a group becomes a row of terms: the anchor's positives, and
+// Grouped negatives (metrix.Form.GroupClasses). The classes of a batch are divided into groups, and an anchor's loss is the mean of its
+// losses against the negatives of each group. Each pair of an anchor and a group becomes a row of terms: the anchor's positives, and
 // then the columns of that group. The program therefore holds each negative once, and only the positives once for each group.
 
 // groupShape is the dimensions of a table with a slot for each row of the batch. It is zero if the negatives are one group.
@@ -19,7 +20,8 @@ type groupShape struct {
 
 func (g groupShape) slots() int { return g.groups * g.classes * g.rows }
 
-// groupNegatives sets x.grouped and x.slotOf from the labels.
+// groupNegatives sets x.grouped and x.slotOf from the labels. The slots are laid out as [group][class within the group][row within the
+// class]. The first loop numbers classes and rows, and the second adds the offset of each class, once the table's shape is known.
 func (x *comparison) groupNegatives() {
 	labels := x.Batch.Labels
 	groupOf, groups := classorder.Groups(labels, x.loss.GroupClasses)
@@ -95,10 +97,12 @@ func (s *share) compareGroups() (value, dh tensor) {
 	similar := s.join(1, inEachGroup(h), byGroup(h))
 	positive := s.join(1, present, s.fill(byGroup(isNegative), "false"))
 	negative := s.join(1, s.fill(present, "false"), byGroup(isNegative))
+	// The loss may keep only the informative pairs, as the miner of multi-similarity does.
 	if s.of.loss.mine {
 		positive, negative = s.mine(similar, positive, negative)
 	}
 	t := terms{builder: s.builder, s: similar, label: s.as("f32", positive), member: s.as("f32", s.do("or", positive, negative))}
+	// false selects the factors of the clean loss, not those of the mixed loss.
 	value, d := s.evaluate(t, false)
 
 	// The gradient returns to the order of the batch by the inverse gather, because a scatter has no fixed order.
@@ -108,7 +112,7 @@ func (s *share) compareGroups() (value, dh tensor) {
 	return value, s.lookupColumns(s.reshape(d, n, g.slots()), slotOf)
 }
 
-// lookupColumns takes some columns of a matrix. A gather clamps its indices.
+// lookupColumns takes some columns of a matrix. A gather clamps its indices, so an empty slot (-1) gives column 0, and must be masked.
 func (s *share) lookupColumns(x, at tensor) tensor {
 	return s.transpose(s.lookup(s.transpose(x, 1, 0), at), 1, 0)
 }

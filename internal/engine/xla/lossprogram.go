@@ -83,6 +83,8 @@ func (s *share) write() []tensor {
 	s.columns = s.withMemory(candidates)
 	s.dAnchors, s.dCandidates = s.number(s.anchors.rows, 0), s.number(candidates.rows, 0)
 	s.compareClean()
+	// The mixed part is absent if its weight is 0. Otherwise the program makes the mixes itself (a fused step), or is given the embeddings
+	// of mixed images or feature maps, or mixes embeddings, if any anchor has a first row to mix.
 	switch {
 	case x.Mix.Weight == 0:
 	case s.mixes != nil:
@@ -130,6 +132,7 @@ func (s *share) write() []tensor {
 func (s *share) rows() (tensor, back) {
 	x, b := s.of, s.of.Batch
 	rows := s.reshape(kept(s, "rows", func(x *comparison) []float32 { return x.Batch.Embeddings }), len(b.Embeddings)/b.Dim, b.Dim)
+	// With an order, the program takes the rows class by class, and their gradients go back to the order of the batch.
 	if x.order != nil {
 		order, positions := s.orderOfRows()
 		return s.lookup(rows, order), func(d tensor) tensor { return s.lookup(d, positions) }
@@ -169,6 +172,7 @@ func (s *share) proxies() (side, back) {
 	unit, toRaw := s.l2Norm(s.reshape(raw, b.Proxies.Len()/s.of.Batch.Dim, s.of.Batch.Dim, 1, 1))
 	rows := s.reshape(unit, unit.dims[:2]...)
 	classes := s.numbering(tensor{dims: rows.dims[:1]}, 0)
+	// A class may have several proxies, which are consecutive.
 	if n := s.of.loss.Centers; n > 1 {
 		classes = s.do("divide", classes, s.fill(classes, fmt.Sprint(n)))
 	}
@@ -177,6 +181,7 @@ func (s *share) proxies() (side, back) {
 
 // labels returns the labels of the batch.
 func (s *share) labels() tensor {
+	// Classes that are numbered in order and equally large need no upload.
 	if k := s.of.classRows; k > 0 {
 		rows := s.numbering(tensor{dims: []int{s.of.Batch.Size()}}, 0)
 		return s.do("divide", rows, s.fill(rows, fmt.Sprint(k)))
@@ -251,6 +256,7 @@ func (s *share) compareClean() {
 		positive, negative = s.mine(s.h, positive, negative)
 	}
 	h := s.h
+	// Some losses count the anchor among its own positives, with the constant similarity 1.
 	if s.of.loss.self {
 		h, positive = s.do("select", itself, s.number(h, 1), h), s.do("or", positive, itself)
 	}
@@ -259,6 +265,7 @@ func (s *share) compareClean() {
 		h = s.do("select", s.compare("EQ", h, s.spread(self, h, 0)), s.number(h, 1), h)
 	}
 	t := terms{builder: s.builder, s: h, label: s.as("f32", positive), member: s.as("f32", s.do("or", positive, negative))}
+	// A loss that ranks the positives gets a list of their columns.
 	if s.of.loss.lists {
 		t.itself = itself
 		t.at = s.reshape(sent(s, (*share).pairs), s.n, s.of.firsts)
@@ -303,6 +310,7 @@ func (s *share) comparePairs() {
 	at = s.spread(s.reshape(at, s.n, x.firsts), g, 0, 1)
 	here, zero := s.compare("EQ", at, s.numbering(g, 2)), s.number(g, 0)
 	toSecond, toFirst := s.spread(s.leading(m, s.h, 1), g, 0, 2), s.number(g, 1)
+	// If anchors are themselves mixed with their negatives, h[a, p] is the constant 1. Otherwise it is selected from h.
 	if !x.withAnchor() {
 		toFirst = s.spread(s.sum(s.do("select", here, toSecond, zero), 2), g, 0, 1)
 	}
@@ -316,6 +324,7 @@ func (s *share) comparePairs() {
 	var c tensor
 	s.mixed, c = s.evaluate(terms{builder: s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, true)
 
+	// c is the gradient with respect to the mixes' similarities. It goes to h directly, and to the rows through the mixes' lengths (dg).
 	byFirst, bySecond := s.do("multiply", c, first), s.do("multiply", c, second)
 	dh := s.sum(bySecond, 1)
 	if !x.withAnchor() {
@@ -421,6 +430,7 @@ func (s *share) compareMixed(m mixedRows) {
 	similar := s.product(s.anchors.rows, m.rows, 1, 1)
 	class, other := s.spread(m.class, similar, 1), s.spread(m.other, similar, 1)
 	used := s.do("and", s.compare("EQ", s.spread(s.anchors.labels, similar, 0), class), s.compare("NE", class, other))
+	// If the anchors are rows and not proxies, the pair type says whether a mix must begin with the anchor or with one of its positives.
 	if s.of.loss.Anchors == metrix.Example {
 		used = s.do("and", used, s.suitsPairType(m.first, similar))
 	}

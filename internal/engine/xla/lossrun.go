@@ -51,7 +51,7 @@ func newTerm(l engine.Supervised, weight float64, term int) *loss {
 	return &loss{Form: l.Form(), form: formOf(l.Form()), host: l.Loss, weight: weight, term: term}
 }
 
-// Compare implements engine.Replica.
+// Compare implements engine.Replica. The devices evaluate the loss if it has a program and fits them, and otherwise the host does.
 func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	b := r.blocks
 	c.Batch.Proxies = b.Proxies.Of(b.Weights)
@@ -73,6 +73,7 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 		}
 	}
 	r.usedHost = true
+	// ahead says that the device has newer weights than the host, which needs the present proxies for the loss.
 	if r.ahead && b.Proxies.Len() > 0 {
 		if err := r.bringProxies(r.proxyBlocks()[0]); err != nil {
 			return nil, errprefix.XLA.Errorf("reading the proxies: %w", err)
@@ -463,6 +464,7 @@ func (x *comparison) share(shard int) (value handle, err error) {
 func (x *comparison) start(shard int) ([]handle, error) {
 	part, parts, evaluates := x.training.LossShard(shard)
 	lo, hi := x.anchors*part/parts, x.anchors*(part+1)/parts
+	// In an enlarged batch, the shards are still ranges of the original rows, each with its mixes.
 	if rows := len(x.starts) - 1; rows > 0 {
 		lo, hi = x.starts[rows*part/parts], x.starts[rows*(part+1)/parts]
 	}

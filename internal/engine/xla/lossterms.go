@@ -10,7 +10,8 @@ import (
 )
 
 // Each further term of a sum of losses is a comparison with programs of its own. It reads the embeddings that the first term has on the
-// device, and adds its gradient to the same exact sum.
+// device, and adds its gradient to the same exact sum. A comparison's factors scale the positive and the negative part of its loss, clean
+// and mixed. The host computes them from the labels, unless they depend on a count of non-zero summands (comparison.counting).
 
 // newComparison returns the comparison of the replica's loss, with the comparisons of its further terms.
 func newComparison(r *replica, c engine.Comparison) *comparison {
@@ -31,6 +32,7 @@ func sizeComparison(r *replica, c engine.Comparison) *comparison {
 	first.Batch = sum.FirstBatch(c.Batch)
 	x := compareTerm(r, r.loss, first)
 	for i, l := range r.loss.further {
+		// A term that waits for the cross-batch memory is left out until that is used.
 		if !sum.Counts(i) {
 			continue
 		}
@@ -48,6 +50,7 @@ func (x *comparison) dealFurther() {
 	x.further = nil
 	for _, term := range terms {
 		c := *term
+		// The terms share the device's uploaded vectors, and the first sum, that of the embeddings' gradients.
 		c.replica, c.sent, c.sums = x.replica, x.sent, x.sums[:1]
 		x.further = append(x.further, &c)
 	}
@@ -58,8 +61,8 @@ func (x *comparison) ofTerm(name string) string {
 	return [1 + engine.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
 }
 
-// countFurther counts the non-zero terms, and sets the factors from them (comparison.count), for each further term of the loss that is
-// a mean over these. own has each device's copy of the first term's comparison.
+// countFurther calls comparison.count for each further term that is a mean over its non-zero summands. That counts these summands, and
+// sets the factors from them. own has each device's copy of the first term's comparison.
 func countFurther(own []*comparison) error {
 	for i, term := range own[0].further {
 		if !term.counting {

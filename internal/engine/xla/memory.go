@@ -17,6 +17,7 @@ func (a accelerator) Memory() (run gpumemory.Run, limit int64) {
 		EMA: len(b.Averages) > 0, ClipNorm: t.ClipNorm > 0, GPUs: a.devices, ThroughHost: t.Short, ByteWire: t.Scaled, NCCL: a.budget.NCCL,
 	}
 	if len(a.trained) > 0 {
+		// A device that follows another (multidevice.Follower) has no moments in its own blocks, so they are counted in the leader's.
 		run.Moments = len(host.Moments(cmp.Or(a.leader, b))) / len(b.Weights)
 	}
 	return run, cmp.Or(a.budget.Limit, a.memoryFigure(limitBytes))
@@ -34,6 +35,7 @@ const spareShare = 0.15
 func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	run, limit := a.Memory()
 	run.Rows, run.Shards = rows, passes
+	// BatchBytes, the part that depends on mixup and loss, is left out of the estimate.
 	bytes += run.Bytes() - run.BatchBytes()
 	if gpumemory.ForcesRecomputing() || float64(bytes) > (1-spareShare)*float64(run.Usable(limit)) {
 		return false
@@ -41,6 +43,7 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	const piece = 1 << 28 // bytes
 	var pieces []handle
 	defer func() { a.free(pieces...) }()
+	// Only what is not in use yet is allocated. Each piece is the result of a program that broadcasts one float.
 	for bytes -= a.memoryFigure(usedBytes); bytes >= piece; bytes -= piece {
 		v := newInvocation(a.client)
 		results, err := v.run(v.spread(send(v, []float32{0}), tensor{dims: []int{piece / 4, 1}}, 1))

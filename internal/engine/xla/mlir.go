@@ -127,7 +127,8 @@ func (b *builder) value(kind string, dims []int) tensor {
 	return tensor{name: "%" + strconv.Itoa(b.count), kind: kind, dims: dims, from: b.function}
 }
 
-// local makes values of earlier functions available in this one.
+// local makes values of earlier functions available in this one. A cheap value is computed again. Any other becomes a further argument
+// of this function (saved), and a further result of the function that defines it (left).
 func (b *builder) local(operands []tensor) []tensor {
 	operands = slices.Clone(operands)
 	for i, o := range operands {
@@ -154,7 +155,8 @@ func (b *builder) op(operation, attributes, kind string, dims []int, operands ..
 	case "reshape", "convert", "slice", "transpose", "broadcast_in_dim", "constant":
 		out.stored = len(operands) == 0 || operands[0].stored
 		rounds := operation == "convert" && kind == "bf16"
-		if out.stored || !rounds && operation != "transpose" { // an activation is saved as its consumer reads it
+		// An activation that is transposed or rounded to bf16 is saved in that form, in which its consumer reads it.
+		if out.stored || !rounds && operation != "transpose" {
 			out.again = func() tensor { return b.op(operation, attributes, kind, dims, operands...) }
 		}
 	}

@@ -32,8 +32,10 @@ func (l *lowering) normaliseChannels(layer *model.BatchNorm, x tensor, live bool
 		first, second := l.scale(sum(away), 1/count), l.scale(sum(l.do("multiply", away, away)), 1/count)
 		mean = l.do("add", pivot, first)
 		variance = l.do("maximum", l.do("subtract", second, l.do("multiply", first, first)), l.number(first, 0))
+		// The running statistics take the unbiased variance.
 		l.statistics[layer.Mean], l.statistics[layer.Var] = mean, l.scale(variance, count/(count-1))
 	}
+	// slope is the inverse of the standard deviation, and xhat is (x - mean) slope.
 	slope := l.do("rsqrt", l.do("add", variance, l.number(variance, model.NormEps)))
 	factor := l.do("multiply", slope, l.param(layer.W))
 	centred := func() tensor { return l.do("subtract", x, all(mean)) }
@@ -53,6 +55,7 @@ func (l *lowering) normaliseChannels(layer *model.BatchNorm, x tensor, live bool
 func (l *lowering) groupNorm(layer *model.GroupNorm, x tensor) (tensor, back) {
 	groups := []int{x.dims[0], x.dims[1] * x.dims[2], layer.Groups, layer.Channels / layer.Groups}
 	y, b := l.single(l.reshape(x, groups...), func(x tensor) (tensor, back) {
+		// The dimensions are [rows][pixels][groups][channels of a group]. The statistics are over 1 and 3, and the weights span 2 and 3.
 		return l.normalise(x, layer.W, layer.B, model.NormEps, []int{1, 3}, []int{2, 3})
 	})
 	return l.reshape(y, x.dims...), func(dy tensor) tensor { return l.reshape(b(l.reshape(dy, groups...)), x.dims...) }

@@ -28,6 +28,7 @@ func appendMessage(b []byte, field protowire.Number, m []byte) []byte {
 
 // overridden returns compile options with a further setting of XLA. If a name is set several times, the last setting counts.
 func overridden(options []byte, name string, value []byte) []byte {
+	// An override is an entry of a map, whose key is field 1 and whose value is field 2.
 	return appendMessage(slices.Clip(options), overridesField, appendMessage(appendMessage(nil, 1, []byte(name)), 2, value))
 }
 
@@ -50,6 +51,7 @@ func compileOptions(platform string, devices []uint64, toolkit string) []byte {
 	)
 	anyDevice := number(nil, ordinal, math.MaxUint64) // -1. Left out it means GPU 0, which the process need not have.
 	options := number(message(nil, build, number(number(anyDevice, replicas, 1), partitions, 1)), portable, 1)
+	// A program for given devices is not portable. It has a replica on each device, so these options replace those above.
 	if count := uint64(len(devices)); count > 0 {
 		var list []byte
 		for _, id := range devices {

@@ -47,6 +47,7 @@ func (t *tape) Release() {
 	t.release(model.Head)
 }
 
+// release frees what the tape holds of a stage, and gives its copy of the programs back for other tapes.
 func (t *tape) release(s model.Stage) {
 	t.free(t.stages[s].counted)
 	t.free(slices.Collect(maps.Values(t.stages[s].values))...)
@@ -109,6 +110,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	if err := t.take(); err != nil {
 		return err
 	}
+	// temporary is the buffer that this function must free. It is set to nil below whenever a buffer passes to another owner.
 	values, temporary, err := x.floats()
 	if err != nil {
 		return err
@@ -127,6 +129,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 		if err != nil {
 			return err
 		}
+		// The results are the stage's output, the batch statistics if there are any, and the values that are saved for the backward pass.
 		t.stages[s] = stageTape{stage: p, slot: p.slots.take(), values: make(map[string]handle, len(p.left))}
 		results, err := t.run(p.forward.forShard(t.stages[s].slot), append([]handle{t.weights, t.buffers, values}, keep...)...)
 		if err != nil {
@@ -156,6 +159,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	} else if opt.Mode == engine.Train && opt.Stages == engine.BackboneOnly && !opt.Repeat {
 		err = t.countLater(opt.Still)
 	}
+	// No backward pass goes through a frozen backbone, so its saved values are freed at once.
 	if opt.Still {
 		t.release(model.Backbone)
 	}
@@ -247,6 +251,8 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 		}
 		t.release(s)
 	}
+	// Only a pass through the head alone gives the gradient with respect to the feature maps: on the device if the caller asks for that,
+	// or on the host if the forward pass had its feature maps there.
 	switch {
 	case opt.Stages != engine.HeadOnly:
 	case opt.DeviceMaps != nil:
@@ -264,6 +270,7 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 	p := t.stages[s]
 	atOnce := t.sumsAtOnce(p.stage, opt)
 	for i, leg := range p.legs {
+		// A leg takes the offset of its parameters as an argument, so that equal blocks can share one program.
 		first, err := t.resident(leg.part.Lo)
 		if err != nil {
 			return d, err
@@ -276,6 +283,7 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 			arguments = append(arguments, p.values[name])
 		}
 		results, err := t.run(leg.forShard(p.slot), arguments...)
+		// takes are the saved values that the leg reads, ends are those that no later leg reads, and leaves are new ones for later legs.
 		ended := make([]handle, len(leg.ends))
 		for i, name := range leg.ends {
 			ended[i] = p.values[name]
@@ -292,6 +300,7 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 		if leg.part.Len() == 0 {
 			continue
 		}
+		// The leg's gradients are added to the shard's. With atOnce, endLegs completes the shard for all legs together.
 		if err := t.sum(leg.part, results[0], opt.Whole && !atOnce); err != nil {
 			return d, err
 		}
@@ -317,6 +326,7 @@ const savedPerGradient = 16
 // sumsAtOnce reports whether one program adds the gradients of all legs to the exact sums, which saves launches. It does so unless other
 // devices or workers wait for the first legs, or the gradients would take much memory until then. The bits are the same either way.
 func (t *tape) sumsAtOnce(s *stage, opt engine.Backward) bool {
+	// wanted says that the host asked for the gradients in the step before, and so will probably ask again.
 	awaited := opt.Ready != nil && (t.several() || t.wanted || t.link != nil)
 	return opt.Whole && t.own > 1 && len(s.legs) > 1 && !awaited && s.saved >= savedPerGradient*t.blocks.Backbone.Len()
 }

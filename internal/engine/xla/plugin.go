@@ -102,6 +102,7 @@ func load(path string) (*plugin, error) {
 	if t.major != 0 || t.minor < oldest {
 		return nil, errprefix.XLA.Errorf("%s has interface %d.%d of PJRT, but this program needs 0.%d or newer: update the package", path, t.major, t.minor, oldest)
 	}
+	// An older plugin's table is shorter than the type table, so only the entries up to bufferReady are taken from it.
 	p := &plugin{path, t.minor, t.functions[:bufferReady+1], t.extensions}
 	if t.minor >= lockingMinor {
 		p.functions = t.functions[:]

@@ -79,6 +79,8 @@ func neededBy(path string) []string {
 // checkUnmixed returns an error if, despite Preload, another library takes the place of one of the libraries beside the plugin.
 func (p *Plugin) checkUnmixed() error {
 	pinned := p.pinned()
+	// First, a library beside the plugin that cannot be loaded is an error if the loader finds another of its name. Second, no other
+	// file of such a name may be mapped into the process.
 	for name, path := range pinned {
 		_, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL)
 		if err == nil {

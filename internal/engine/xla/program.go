@@ -42,6 +42,7 @@ func (c *client) compile(p program) (handle, error) {
 	if x.loaded != nil {
 		return x.loaded, nil
 	}
+	// A further copy of a program (copies.go) is loaded from the code of copy 0, which is therefore compiled first.
 	var original handle
 	if p.copy > 0 {
 		first := p
@@ -52,6 +53,7 @@ func (c *client) compile(p program) (handle, error) {
 			return nil, err
 		}
 	}
+	// Compiling must not overlap with a collective; see firstRuns.
 	end, err := c.beginCompiling()
 	defer end()
 	if err != nil {
@@ -186,6 +188,7 @@ func (c *client) withCode(loaded handle, use func(code []byte) error) error {
 
 // run starts a program. Its results can be used at once; the device computes them in the meantime.
 func (c *client) run(p program, arguments ...handle) ([]handle, error) {
+	// With one device, programs are compiled for it, and the launch names none.
 	var device handle
 	if c.several() {
 		device = c.device
@@ -203,6 +206,7 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 	if err != nil {
 		return nil, err
 	}
+	// Several lists of arguments make the launch a collective, which belongs to no single device.
 	l := launch{program: loaded}
 	if len(arguments) == 1 {
 		l.device = c.device
@@ -219,6 +223,7 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 		began := time.Now()
 		results, err := c.launch(loaded, p.results, device, arguments)
 		if err == nil {
+			// A launch that has taken long may have failed for lack of memory, which only its result shows.
 			err = c.failedSlowly(began, results[0][0])
 		}
 		return results, c.blame(err)
@@ -227,6 +232,7 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 
 // launchCollective is launch on all devices, unless one of them has failed.
 func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([][]handle, error) {
+	// On GPUs a failure shows only in the results, so watch tracks the arguments and the results for Failure (failure.go).
 	if err := c.watch(arguments...); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ func (g *gradients) adoptProxies(x *sum) error {
 	if len(trainedIn(g.training, g.blocks.Proxies)) == 0 {
 		return nil
 	}
+	// If the step has a sum of the proxies already, it comes from a comparison of other shards.
 	if earlier := g.sumOf(g.blocks.Proxies); earlier != nil {
 		return g.merge(earlier, x)
 	}
@@ -90,6 +91,8 @@ func (r *replica) proxyBlocks() []proxyBlock {
 
 // FetchProxies implements engine.ProxyHolder. It downloads the proxies and their moments, unless the host's are as new.
 func (r *replica) FetchProxies() (err error) {
+	// The host's values are as new if the device has made no update, if they were fetched since the last one, or if the caller has
+	// written to Blocks since the upload.
 	if !r.ahead || r.proxiesFetched || r.version != r.blocks.Version {
 		return nil
 	}
@@ -122,6 +125,7 @@ func (r *replica) SendProxies() error {
 		v.donate(all, 0)
 		results, err := v.run(v.overwrite(all, x.size-len(x.home), send(v, x.home)))
 		if err != nil {
+			// The vector was donated to the failed program, so the device's state is lost.
 			return r.lose(err)
 		}
 		r.free(*x.device)

@@ -102,6 +102,7 @@ func searchProgram(s gpurank.Shape) program {
 	same := func(own, others tensor) tensor {
 		return b.compare("EQ", b.spread(own, similarities, 0), b.spread(others, similarities, 1))
 	}
+	// Rows with the query's label, ID or group get the similarity -Inf, and so are not counted.
 	related := b.do("or", same(ownIDs, ids), same(ownGroups, groups))
 	similarities = b.do("select", b.do("or", same(ownLabels, labels), related), b.lowest(similarities), similarities)
 
@@ -116,6 +117,7 @@ func searchProgram(s gpurank.Shape) program {
 	}
 	tallies := b.join(0, fold("add", above, one, 0), fold("add", near, one, 0), fold("minimum", near, row, s.Gallery), fold("maximum", near, row, 0))
 	p := b.program(tallies, b.reshape(b.leading(gpurank.Shown, similarities, 0), gpurank.Shown*s.Gallery))
+	// A shared program is compiled without CUDA graphs, which would need the same addresses at each launch.
 	p.shared = true
 	return p
 }

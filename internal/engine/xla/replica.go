@@ -17,15 +17,17 @@ import (
 // replica is a network on a device with its weights, statistics and optimizer. The host computes those losses and updates for
 // which the device has no program.
 type replica struct {
+	// gradients has the device's client, the caller's blocks, and the sums of the step (sums.go).
 	*gradients
 	precision engine.Precision
 	network   *model.Network
 	threads   int
 	loss      *loss // nil if the host evaluates the loss
-	stages    map[key]*stage
-	scripts   map[outline]*script
-	updates   map[updateOutline]*updateScript
-	batches   []locked // the images of recent batches; see LockImages
+	// These three maps keep the programs that have been written: for the stages, for the loss, and for the update.
+	stages  map[key]*stage
+	scripts map[outline]*script
+	updates map[updateOutline]*updateScript
+	batches []locked // the images of recent batches; see LockImages
 
 	leader *engine.Blocks // if not nil, the moments are uploaded from these blocks and not from the replica's own
 
@@ -33,14 +35,15 @@ type replica struct {
 	trained          packing  // packing of moments, averages and groups; empty if the host updates the weights
 	moments          []handle // the optimizer's moments
 	averages         handle   // the EMA of the weights; see engine.Blocks
-	groups           groupIndex
-	xbm              storedMemory
-	version          uint64
-	ahead            bool  // the device has newer weights than Blocks
-	proxiesFetched   bool  // despite ahead, Blocks has the present proxies and their moments
-	lost             error // a failed update has destroyed the state on the device; only a new Blocks.Version replaces it
-	closed           bool
-	usedHost         bool // the host has computed the loss of some step
+	// groups finds each weight's group of the optimizer (groups.go), and xbm is the device's copy of the cross-batch memory.
+	groups         groupIndex
+	xbm            storedMemory
+	version        uint64
+	ahead          bool  // the device has newer weights than Blocks
+	proxiesFetched bool  // despite ahead, Blocks has the present proxies and their moments
+	lost           error // a failed update has destroyed the state on the device; only a new Blocks.Version replaces it
+	closed         bool
+	usedHost       bool // the host has computed the loss of some step
 }
 
 // Extensions implements engine.Extended.
@@ -96,7 +99,9 @@ func (r *replica) take() (err error) {
 	if r.training != nil { // the weights go back and forth throughout a run
 		keepLocked(r.gradients, "weights", b.Weights)
 	}
-	if len(r.trained) == 1 { // otherwise packed copies are transferred instead
+	// If the trained weights are contiguous, moments and averages are copied in place, and so are page-locked too. Otherwise packed
+	// copies are transferred instead.
+	if len(r.trained) == 1 {
 		keepLocked(r.gradients, "moments", host.Moments(state))
 		keepLocked(r.gradients, "averages", b.Averages)
 	}
@@ -131,6 +136,8 @@ func (r *replica) drop() {
 func (r *replica) Fetch() (err error) {
 	defer nameStage(&err, "fetching weights")
 	b := r.blocks
+	// Weights are not handed out after a failed update, or if checkEarlier finds that a step's gradients were out of range. There is
+	// nothing to download if the device has made no update, or if the caller has written to Blocks since the upload.
 	r.endStep()
 	if r.lost != nil && r.version == b.Version {
 		return r.lost

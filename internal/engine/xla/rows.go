@@ -48,7 +48,7 @@ type accelerator struct{ *replica }
 // Accelerators implements engine.Accelerated.
 func (r *replica) Accelerators() []engine.Accelerator { return []engine.Accelerator{accelerator{r}} }
 
-// Upload implements engine.Accelerator.
+// Upload implements engine.Accelerator. It starts to copy n rows of the given shape to the device. If x has fewer, it is padded.
 func (a accelerator) Upload(x engine.Input, n int, row model.Shape) (_ engine.DeviceRows, err error) {
 	x = fill(x, n-max(len(x.Floats), len(x.Pixels))/row.Size(), row.Size())
 	if err := x.Check(n, row); err != nil {
@@ -77,7 +77,8 @@ func (a accelerator) Download(dst []float32, x engine.DeviceRows) error {
 	return download(a.client, dst, values)
 }
 
-// Gather implements engine.Accelerator. Between GPUs, only the rows that at lists are transferred.
+// Gather implements engine.Accelerator. It joins the rows in from, which are all on one device, and takes those with the indices in at,
+// or all if at is nil. The result is on this device. Between GPUs, only the rows that at lists are transferred.
 func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.DeviceRows, error) {
 	first := from[0].(*rows)
 	v := newInvocation(first.on)
@@ -109,7 +110,8 @@ func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.Device
 // step to step.
 const termsAtOnce = 4
 
-// Combine implements engine.Accelerator.
+// Combine implements engine.Accelerator. Row i of the result is the sum of the terms c.Terms[i], added to row i of c.Base if there is
+// a base. A term is a row of c.From times a weight.
 func (a accelerator) Combine(c engine.Combination) (engine.DeviceRows, error) {
 	most := 1
 	for _, terms := range c.Terms {
@@ -120,6 +122,7 @@ func (a accelerator) Combine(c engine.Combination) (engine.DeviceRows, error) {
 	}
 	for lo := 0; lo < most; lo += termsAtOnce {
 		sums, err := a.addTerms(c, lo, lo+termsAtOnce)
+		// From the second round on, the base is an intermediate result, and not the caller's.
 		if lo > 0 {
 			c.Base.Release()
 		}
@@ -146,6 +149,7 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	}
 	shape, from, allNumbers, allWeights := c.From.(*rows).shape, v.rows(c.From), send(v, numbers), send(v, weights)
 	var sum tensor
+	// times needs the zero as an argument. It is sent here, because the function below runs only when the program is first written.
 	v.sendZero()
 	if c.Base != nil {
 		sum = v.rows(c.Base)

@@ -30,6 +30,7 @@ func (f *fusion) startTotal(what string, at int, home []int64) (x *rowSums, err 
 	if home == nil {
 		x.home = make([]int64, sums[0].size())
 	}
+	// Devices that cannot sum among themselves, or whose sum is too short to be split into shares, leave the addition to the host.
 	if !f.joined || len(x.home) < len(sums) {
 		return x, f.addOnHost(x.home, sums)
 	}
@@ -51,6 +52,7 @@ func (f *fusion) endTotals(all ...*rowSums) error {
 				return err
 			}
 		}
+		// Scatter adds the other workers' sums to this worker's rows. It is nil if the run has a single worker.
 		if f.Scatter == nil {
 			continue
 		}

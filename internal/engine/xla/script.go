@@ -19,7 +19,8 @@ type script struct {
 // request gives the program one argument. It must read the step from its parameter alone, because later steps call it too.
 type request func(s *share) tensor
 
-// outline is all that the program of a share may depend on, beside the replica's configuration.
+// outline is all that the program of a share may depend on, beside the replica's configuration. It is the key under which a script is
+// kept, so anything new that changes a program's text needs a field here. A share is the loss of one shard's anchors (lossprogram.go).
 type outline struct {
 	ownAnchors, anchors, rows, values, candidates int
 	memory, classRows, firsts, enlarged, term     int
@@ -63,6 +64,7 @@ func (s *share) perform(more any, write func() []tensor) ([]handle, error) {
 	s.script = &script{}
 	before := len(s.arguments)
 	results := write()
+	// An argument that was not declared through given would be missing in later steps.
 	if unrecorded := len(s.arguments) - before - len(s.script.requests); unrecorded != 0 {
 		s.err = errors.Join(s.err, fmt.Errorf("%d arguments of the loss were not recorded", unrecorded))
 	}

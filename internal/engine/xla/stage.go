@@ -84,11 +84,13 @@ func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage,
 	s := &stage{}
 	results := []tensor{l.flat(l.channelsFirst(y))}
 	if len(l.statistics) > 0 {
+		// Frozen batch norms get zeros, so that the stage's statistics form one contiguous vector.
 		l.zeros(m.Buffers, l.statistics, func(p model.Param) bool { return p.Stage == k.stage })
 		var block tensor
 		block, s.statistics = l.block(m.Buffers, l.statistics)
 		results = append(results, block)
 	}
+	// The forward program is finished only after the legs have been written, since they decide which values it must save (left).
 	forward := l.function
 	if k.mode != engine.Eval {
 		s.legs = l.backwardLegs(k.stage, y, sections)
@@ -101,6 +103,8 @@ func newStage(m *model.Network, p engine.Precision, k key, weights int) (*stage,
 	return s, nil
 }
 
+// newLowering begins the forward function of a stage. HIGHEST asks XLA for true float32 products, and DEFAULT allows TF32. Only the
+// backbone keeps its values in bf16. A backbone begins with allFrozen set, since images need no gradient, whereas a head's input does.
 func newLowering(m *model.Network, p engine.Precision, k key, weights int) *lowering {
 	l := &lowering{network: m, weights: weights, mode: k.mode, fused: k.fused, kind: "f32", allFrozen: k.stage == model.Backbone, gradients: map[model.Ref]tensor{}, statistics: map[model.Ref]tensor{}}
 	l.precision = "DEFAULT"

@@ -29,7 +29,7 @@ type gradients struct {
 
 	proxiesOnHost    bool // the sums of the proxies' gradients have been written to Blocks.Exact in this step
 	staleProxies     bool // Blocks.Exact still has the proxies' sums of an earlier step
-	follows          bool // the worker uses another device's blocks, so only tape.count writes to this device's
+	follows          bool // this device follows another (multidevice.Follower), so only tape.count writes to its blocks
 	statisticsOnHost bool // tape.count has written statistics to the blocks in this step
 
 	imageSlots map[imageSlot][]handle
@@ -112,6 +112,7 @@ func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights in
 // Begin implements engine.Replica.
 func (g *gradients) Begin(own int) error {
 	g.forget()
+	// The permanent buffers for images (copies.go) belong to the device's shards, whose number has changed.
 	if own != g.own {
 		g.freeImageSlots()
 	}
@@ -146,6 +147,7 @@ func (g *gradients) clearStaleProxies() {
 func (g *gradients) forget() {
 	g.endStep()
 	g.releaseSums()
+	// The proxies' sum exists only for one step (adoptProxies). The uploads that are still running must end before their memory is reused.
 	g.sums = slices.DeleteFunc(g.sums, func(x sum) bool { return x.part == g.blocks.Proxies })
 	for _, copied := range g.lent {
 		_ = copied.await(copied.event)
@@ -176,6 +178,7 @@ func (r *replica) sum(part engine.Part, gradients handle, whole bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	x := g.sumOf(part)
+	// All weights of the part are frozen.
 	if x == nil {
 		g.free(gradients)
 		return nil
@@ -221,7 +224,9 @@ func (r *replica) endShard(all ...*sum) error {
 			return err
 		}
 	}
-	if collective := g.joined && g.own == 1 && g.link == nil; !collective && (!g.single() || part.Lo >= g.blocks.Backbone.Hi) { // otherwise the collective or the host converts the floats
+	// The floats become integers here, except in two cases with a single shard. Joined devices without a link leave that to their
+	// collective. A worker's only device, again without a link, leaves the backbone's floats to the host, or to the update.
+	if collective := g.joined && g.own == 1 && g.link == nil; !collective && (!g.single() || part.Lo >= g.blocks.Backbone.Hi) {
 		if err := g.accumulateAll(all, g.rounds(part)); err != nil {
 			return err
 		}
@@ -229,6 +234,7 @@ func (r *replica) endShard(all ...*sum) error {
 	var err error
 	for _, x := range all {
 		x.left--
+		// If the host is already waiting, a sum is downloaded as soon as its last shard is in. Joined devices must first add up theirs.
 		if x.left == 0 && g.asked && !g.joined {
 			err = errors.Join(err, g.downloadSum(x))
 		}

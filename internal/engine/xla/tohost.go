@@ -34,9 +34,12 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 			return err
 		}
 	}
+	// The host's sums of the proxies may be left over from an earlier step.
 	if part.Lo < b.Proxies.Hi && part.Hi > b.Proxies.Lo {
 		g.clearStaleProxies()
 	}
+	// What follows the backbone has its exact sums in Blocks.Exact. The backbone's gradients have arrived as floats in Blocks.Sums if the
+	// worker has a single shard, and otherwise as exact sums in g.backbone.
 	switch {
 	case part.Lo >= b.Backbone.Hi:
 		return host.Reduce(b, t, part, b.ExactOf(part), nil, sum)
@@ -62,6 +65,7 @@ func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) err
 // bring waits until the sums of the network's gradients in a part have reached the host.
 func (g *gradients) bring(part engine.Part) (err error) {
 	defer nameStage(&err, "fetching gradients")
+	// Joined devices first add up their sums among themselves.
 	if g.joined && g.link == nil {
 		err = g.Total()
 	}
@@ -70,6 +74,7 @@ func (g *gradients) bring(part engine.Part) (err error) {
 	g.asked = true
 	keepLocked(g, "sums", g.blocks.Sums)
 	keepLocked(g, "exact sums", g.blocks.Exact)
+	// The sums with trained weights in the part are waited for. The download of any other sum starts too, if that sum is complete.
 	for i := range g.sums {
 		x := &g.sums[i]
 		common := engine.Part{Lo: max(x.part.Lo, part.Lo), Hi: min(x.part.Hi, part.Hi)}
@@ -139,7 +144,8 @@ func (g *gradients) carryFloats(x *sum) error {
 	return startDownload(x, g.client, values, x.shard)
 }
 
-// carry starts the download of the devices' shares of a sum. The sum all[0] tracks the copies of all devices.
+// carry starts the download of the devices' shares of a sum. The sum all[0] tracks the copies of all devices. It also gets the largest
+// magnitude among the summands, in top, for check.
 func (g *gradients) carry(to []int64, all []*sum) error {
 	x, n := all[0], len(to)/len(all)
 	x.top = make([]int32, 1)

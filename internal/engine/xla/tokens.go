@@ -9,6 +9,7 @@ import (
 
 // A sequence of tokens is an image of one column, so a token is a pixel: [rows][tokens][1][channels].
 
+// gelu multiplies x by the normal distribution function of x. A layer with a Slope uses a logistic approximation of that function.
 func (l *lowering) gelu(layer *model.GELU, x tensor) (tensor, back) {
 	if layer.Slope != 0 {
 		return l.logisticGELU(layer, x)
@@ -35,6 +36,7 @@ func (l *lowering) layerScale(layer *model.Scale, x tensor) (tensor, back) {
 
 // tokens puts class token and registers before the patches and adds positions.
 func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, back) {
+	// skip is the number of tokens before the patches, and class is 1 if there is a class token, and otherwise 0.
 	n, area, c, skip := x.dims[0], x.dims[1]*x.dims[2], x.dims[3], layer.Before()
 	class := skip - layer.Registers
 	vectors := func(r model.Ref, count int) tensor {
@@ -43,6 +45,7 @@ func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, back) {
 		}
 		return l.reshape(l.param(r), count, c)
 	}
+	// table is what is added to every row: the class token with its position, the registers, which have none, and the patches' positions.
 	positions := vectors(layer.Position, class+area)
 	var added []tensor
 	if class > 0 {

@@ -17,6 +17,8 @@ func tripletDistance(c map[string]float64) func(t terms, s tensor) (d, slope ten
 func triplets(c map[string]float64) form {
 	distance := tripletDistance(c)
 	margins := func(t terms) (x, kept tensor, toTerms back) {
+		// own has the similarities of the positives that t.at lists. t.label marks the positives among all candidates, and t.member the
+		// candidates that take part.
 		own, all, toOwn := t.own()
 		near, byNear := distance(t, own)
 		far, byFar := distance(t, t.s)
@@ -38,6 +40,7 @@ func triplets(c map[string]float64) form {
 		}
 	}
 	f := overTriplets(c, margins)
+	// The program needs the list of each anchor's positives, t.at.
 	f.lists = true
 	return f
 }
@@ -67,6 +70,7 @@ func hardestTriplets(c map[string]float64) form {
 			return t.do("subtract", place(atPositive, byNear), place(atNegative, byFar))
 		}
 	})
+	// The loss is not defined for mixes.
 	f.unmixed = true
 	return f
 }
@@ -86,6 +90,7 @@ func overTriplets(c map[string]float64, margins tripletMargins) form {
 				return toTerms(t.do("select", kept, t.do("multiply", d, slope), zero))
 			}
 		},
+		// above marks the triplets that a mean over the non-zero terms counts. All count as terms of the positive part.
 		above: func(t terms) (positive, negative tensor) {
 			x, kept, _ := margins(t)
 			above := t.compare("GT", x, t.number(x, 0))

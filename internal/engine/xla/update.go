@@ -20,6 +20,7 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	}
 	defer nameStage(&err, "update")
 	active := host.Active(b, headOnly)
+	// take uploads the weights if the host has changed them. checkOnDevice checks the range of sums that have not left the device.
 	if err := errors.Join(r.take(), r.indexGroups(), r.checkOnDevice()); err != nil {
 		return err
 	}
@@ -33,6 +34,7 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 			return err
 		}
 	}
+	// fetchTail uploads the last gradients, and unscaleGiven undoes the scaling of train.wire byte.
 	if err := r.fetchTail(active); err != nil {
 		return err
 	}
@@ -43,6 +45,8 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	if err != nil {
 		return err
 	}
+	// Package gradscale keeps a moving average of the clipping factor. NextMoves gives the hyperparameters of this update for each
+	// active group.
 	gradscale.Clipped(b, clip)
 	first, moves, err := host.NextMoves(b, t, lr, active)
 	if err != nil {
@@ -50,6 +54,7 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	}
 	u := &update{invocation: newInvocation(r.client), replica: r, first: first, moves: moves, clip: clip}
 	p := u.prepare(active)
+	// prepare has filled the table of hyperparameters, which only now can be uploaded as the first argument.
 	r.free(r.rates)
 	r.rates, err = upload(r.client, u.table)
 	u.arguments[0], u.err = r.rates, errors.Join(u.err, err)
@@ -57,6 +62,7 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	if err != nil {
 		return r.lose(err)
 	}
+	// The old buffers are replaced by the results, and the running statistics by takeStatistics.
 	r.free(append(r.moments, r.weights, r.buffers, r.averages)...)
 	r.forgetDelivery()
 	if r.averages != nil {
@@ -110,6 +116,7 @@ func (u *update) update(active engine.Part) []tensor {
 		u.table = make([]float32, mostKinds*len(u.training.Groups))
 		return u.argument("f32", len(u.table), nil)
 	})
+	// The zero is for times, which keeps products from being fused with additions; see invocation.rounded.
 	u.need(func(u *update) tensor {
 		u.sendZero()
 		return u.zero
@@ -178,6 +185,7 @@ func (u *update) gradients(active engine.Part) tensor {
 		parts = append(parts, u.clipValue(u.fromUnits(u.units(i)), u.training.ClipValue))
 	}
 	zeros(b.Head.Hi)
+	// If the host has computed the loss, the proxies' gradients come from there.
 	if u.onDevice() < b.Proxies.Hi && len(trainedIn(u.training, b.Proxies)) > 0 {
 		parts = append(parts, u.need(func(u *update) tensor { return send(u.invocation, b.Proxies.Of(u.blocks.Sums)) }))
 	}

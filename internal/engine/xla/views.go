@@ -30,6 +30,7 @@ type streamExtension struct {
 // streamExtension returns the plugin's extension for streams, or nil if it has none, as the plugin for CPUs has not.
 func (p *plugin) streamExtension() *streamExtension {
 	const kind = 3
+	// An old plugin's table ends before the function for views, without which a stream is of no use.
 	for e := p.extensions; e != nil && len(p.functions) > int(bufferView); e = e.next {
 		if e.kind == kind {
 			return (*streamExtension)(unsafe.Pointer(e))

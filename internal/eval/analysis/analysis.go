@@ -50,9 +50,12 @@ func (s *Scored) Analyse(ctx context.Context, threads int) (*history.Analysis, e
 		out.Queries += len(c.queries)
 		out.Errors += len(c.errors)
 	}
+	// The steps below only register the thumbnails that they want. album.draw decodes all images at the end.
 	out.ByClass = a.worstClasses()
 	out.Map = a.project()
+	// The framing shows what the transform makes of some images.
 	out.Framing = a.framing()
+	// To trace an error is to search again for the query's nearest image, which the results do not store. Only a sample is traced.
 	errors := a.errorsToTrace(out.Errors)
 	out.Traced = len(errors)
 	traced, err := a.trace(ctx, errors)
@@ -81,6 +84,7 @@ func (s *Scored) classOf(image int32) int { return s.Split.Images[image].Class }
 func (s *Scored) byClass() []class {
 	all := make([]class, len(s.Split.Classes))
 	for q, r := range s.Results {
+		// A result is not valid if the gallery has no match for the query. FirstHit is the rank of its first match, from 1.
 		if !r.Valid {
 			continue
 		}

@@ -28,6 +28,7 @@ func (a *analyser) search(ctx context.Context, some []int32, k int) ([][]retriev
 	found, err := retrieval.Search(ctx, queries.Select(some), gallery, 0, len(some), k, retrieval.Options{Threads: a.threads})
 	for _, nearest := range found {
 		for i := range nearest {
+			// The search numbers the gallery from 0, and Gallery() is the index of its first image in the split.
 			nearest[i].Index += int32(a.Split.Gallery())
 		}
 	}
@@ -48,6 +49,7 @@ func (a *analyser) errorsToTrace(total int) (traced []int32) {
 }
 
 // confusions returns the largest entries of the confusion matrix, each with its most confident error.
+// An error is a query whose nearest image is of another class. The more similar that image is, the more confident the error.
 func (a *analyser) confusions(errors []mistake) (most []history.Confusion) {
 	type pair struct {
 		count   int

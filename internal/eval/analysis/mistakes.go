@@ -44,11 +44,13 @@ func (a *analyser) trace(ctx context.Context, errors []int32) (all []mistake, er
 }
 
 // mistakes returns the errors that the report shows, sorted by class and then with the most confident first.
+// traced is a sample of the errors. out must already have ByClass and Confusions, whose errors are shown first.
 func (a *analyser) mistakes(ctx context.Context, traced []mistake, out *history.Analysis) (shown []history.Mistake, err error) {
 	name := func(image int32) string { return disk.Text(a.Split.Classes[a.classOf(image)]) }
 	pictured := func(q int32) bool {
 		return slices.ContainsFunc(first(out.ByClass, picturedClasses), func(c history.ClassScore) bool { return c.Class == name(q) })
 	}
+	// The sample may lack the classes that the report shows with an image, so their errors are traced separately.
 	var ofClasses []int32
 	for _, c := range a.classes {
 		if pictured(c.queries[0]) {
@@ -67,6 +69,7 @@ func (a *analyser) mistakes(ctx context.Context, traced []mistake, out *history.
 	}
 	var chosen []mistake
 	taken := map[int32]bool{}
+	// The wanted errors come first, and an even spread of the sample fills the remaining places.
 	for _, m := range slices.Concat(wanted, spread(traced, shownMistakes)) {
 		if !taken[m.query] && len(chosen) < shownMistakes {
 			taken[m.query] = true

@@ -63,6 +63,8 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 			return from.load(ctx, pixels, i)
 		})
 	}
+	// The cache holds the backbone's features, which are the input of the head. So each group of images first gets its features, and
+	// then, unless the features themselves are wanted, the head alone runs on them, block by block.
 	width := e.Network.Features.Size()
 	for lo := 0; lo < n; lo += CachedRows {
 		features := make([]float32, min(CachedRows, n-lo)*width)
@@ -115,6 +117,7 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 	}); err != nil {
 		return err
 	}
+	// The files are hashed a second time. Features are cached only if the file is still the same, and the image was no substitute.
 	defer from.PrefetchSums.announce(pick(images, missing))()
 	parallel.For(e.Threads, len(missing), func(_, k int) {
 		if i := missing[k]; sums[i] != "" && from.Intact(first+i) {
@@ -130,6 +133,7 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 			keep, kept = append(keep, rows[k*width:][:width]...), append(kept, sums[i])
 		}
 	}
+	// A cache that cannot be written costs only time, so it gets one warning and no error.
 	if err := e.Cache.Save(keep, kept); err != nil && !e.uncached {
 		slog.Warn("features cannot be cached for other commands", "error", err)
 		e.uncached = true

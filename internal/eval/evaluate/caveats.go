@@ -32,6 +32,7 @@ func warn(t *scoring.Tested, all ...caveat) {
 
 // leaks returns caveats about leaks between training and test, because of which the scores may not hold on new images.
 func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
+	// t.Related counts the test queries that have a related or identical training image.
 	if t.Related > 0 {
 		all = append(all, caveat{
 			code:   "related_images",
@@ -39,6 +40,7 @@ func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 			remedy: "Find them with `metrix audit`, and keep them in one split.",
 		})
 	}
+	// Ungrouped describes related images that the split could not keep on one side.
 	for _, text := range plan.Ungrouped {
 		all = append(all, caveat{
 			code:   "ungrouped",
@@ -46,6 +48,7 @@ func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 			remedy: "Add images from other recordings.",
 		})
 	}
+	// Files that look like consecutive frames matter only if the run has drawn the split, and may have put them on both sides.
 	if r := f.Related; r.Sequences() && !plan.Given {
 		const how = "the recording in a column `group`, or with --pattern '^(?P<label>[^/]+)/(?P<group>REGEXP)'"
 		all = append(all, caveat{
@@ -64,12 +67,14 @@ const fewUnits = 10
 
 // fewGroups returns a caveat if the queries are of few groups, or if a few large groups outweigh the others (Kish's effective number).
 func fewGroups(plan *split.Plan) []caveat {
+	// Only the queries of known classes count, if there are any. They come first.
 	queries, sizes, squares := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))], map[int32]int{}, 0
 	for _, q := range queries {
 		// squares is the sum of the squared group sizes. The effective number of groups is the squared number of queries divided by it.
 		squares += 2*sizes[plan.Groups[q]] + 1
 		sizes[plan.Groups[q]]++
 	}
+	// There is no caveat if every query is its own group, or if the effective number of groups is at least fewUnits.
 	if len(sizes) == len(queries) || len(queries)*len(queries) >= fewUnits*squares {
 		return nil
 	}
@@ -89,6 +94,7 @@ func fewGroups(plan *split.Plan) []caveat {
 func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
 	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
 	terms := map[string]string{recipe.ProtocolKnown: "seen", recipe.ProtocolNew: "unseen"}
+	// The scores are divided into Known and New only if there are queries of both kinds. Otherwise the protocol names their kind.
 	if e.Known == nil {
 		kinds[plan.Protocol] = &e.Metrics
 	}
@@ -113,6 +119,8 @@ func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
 }
 
 // thresholdCaveats returns caveats if a threshold does not do on the test images what it was calibrated for.
+// e.Lost is the share of correct matches that it rejects, e.Rejected the share of all images of known classes that it rejects, and
+// e.Accepted the share of impostors that it accepts. e is nil if there is no threshold.
 func thresholdCaveats(e *scoring.Effect) (all []caveat) {
 	if e == nil {
 		return nil

@@ -127,6 +127,8 @@ func (c *Classifier) nearestOf(class int32, near []retrieval.Neighbor) (rows []i
 	return rows
 }
 
+// chooseByBlend applies the rule Blend. near is sorted, so the first image of each class is its nearest. A class with a single image
+// keeps that image's score.
 func (c *Classifier) chooseByBlend(query []float32, near []retrieval.Neighbor, leftOut func(row int32) bool) retrieval.Neighbor {
 	best := retrieval.Neighbor{Index: near[0].Index, Score: float32(math.Inf(-1))}
 	sum := make([]float64, c.gallery.Dim)
@@ -189,7 +191,8 @@ func cosine(unit []float32, other []float64) float64 {
 	return dot / max(math.Sqrt(squares), 1e-12)
 }
 
-// classify fills in the outcome of a search for each query. Rows of the gallery are left out as retrieval.Search does.
+// classify searches for each query, predicts its class, and writes the outcome to dst. A query neither finds the rows that
+// retrieval.Excluded hides from it, such as those of its own group, nor are they part of a class's centroid.
 func (c *Classifier) classify(ctx context.Context, dst []search, queries retrieval.Rows, opt retrieval.Options) error {
 	g := c.gallery
 	near, err := retrieval.Search(ctx, queries, g, 0, queries.Len(), c.Candidates(), opt)

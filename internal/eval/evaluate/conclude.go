@@ -43,6 +43,8 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 		return nil
 	}
 	f.near = f.Related.Pairs
+	// The pairs index the queries and then the gallery, and images maps those indices to the pool. A query of a known class is a twin
+	// if its near-duplicate in the gallery is a training image.
 	images, _ := plan.Test.Scored()
 	for _, pair := range f.Related.Pairs {
 		query, other := min(pair[0], pair[1]), images[max(pair[0], pair[1])]
@@ -50,6 +52,8 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 			f.Twins = append(f.Twins, images[query])
 		}
 	}
+	// The gallery of a given split need not have the training images, so these are searched separately. That is skipped for a
+	// published benchmark, and if the recipe does not look for near-duplicates.
 	if set, r := plan.Source(); !plan.Given || set.IsPublished() || !r.GroupsNearDuplicates() {
 		return nil
 	}
@@ -84,6 +88,8 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	t.Prediction, t.Accuracy = r.Eval.Prediction, f.Searches.Accuracy()
 	source, _ := plan.Source()
 	t.Drawn = !plan.Given || source.Halved
+	// t.Threshold gets the effect on the test images of the threshold for "unknown": the recipe's own, or else that of validation.
+	// recalibrate replaces the latter if the test refutes it.
 	switch {
 	case f.Scores == nil: // No query was searched for.
 	case r.Eval.Threshold != 0:
@@ -99,6 +105,7 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	if best.Threshold == nil && r.Eval.Threshold == 0 {
 		t.NoThreshold = cmp.Or(best.NoThreshold, "the run had no validation images; data.validation holds some out")
 	}
+	// The trade-off lists the error rates of several thresholds. Those that validation has listed are measured on the test too.
 	t.TradeOff = f.Searches.TradeOff()
 	for i := 0; f.Scores != nil && i < len(best.TradeOff); i++ {
 		t.AtValidation = append(t.AtValidation, *f.Searches.Effect(best.TradeOff[i].Threshold))

@@ -38,6 +38,7 @@ func CopiesIn(test *dataset.Split, imageSums []uint64) string {
 	if first == nil {
 		return ""
 	}
+	// The copies are counted without the links between identical files, which would hide them all.
 	plain := *test
 	plain.Identical = nil
 	copied := countQueries(pairsWithin(&plain, func(i int) int { return first[i] }), test)
@@ -81,6 +82,7 @@ func pairsWithin(test *dataset.Split, key func(i int) int) (pairs [][2]int) {
 	members := map[[2]int][]int{}
 	for g := test.Gallery(); g < len(test.Images); g++ {
 		k := [2]int{key(g), test.Images[g].Class}
+		// An image is skipped if every query that finds it also finds one of those kept so far. That keeps each list short.
 		if own := members[k]; !relations.standFor(own, g) {
 			members[k] = append(own, g)
 		}
@@ -111,6 +113,7 @@ func countQueries(pairs [][2]int, test *dataset.Split) int {
 // of their own.
 func (f *Findings) copiesInTest(plan *split.Plan) []caveat {
 	test := plan.Split(plan.Test)
+	// sums has the content hashes of the test images only. Training images in the gallery keep 0, and so count as no copies.
 	images, _ := plan.Test.Scored()
 	roles, known := plan.Roles(), plan.KnownSums()
 	sums := make([]uint64, len(images))
@@ -124,6 +127,8 @@ func (f *Findings) copiesInTest(plan *split.Plan) []caveat {
 		{code: "copies", clause: Unscored(plan.Test.Copied, len(plan.Test.Queries)), remedy: remedy},
 		{code: "copies", clause: CopiesIn(test, split.ImageSums(test, sums)), remedy: remedy},
 	}
+	// A drawn split hides related images from each other. In a given split, a query may find them: the near-duplicates from Look, and
+	// the images of its group. Only pairs of two test images count here.
 	if set, _ := plan.Source(); plan.Given && !set.IsPublished() {
 		pairs := slices.Concat(f.near, pairsWithin(test, func(k int) int { return int(plan.Groups[images[k]]) }))
 		pairs = slices.DeleteFunc(pairs, func(pair [2]int) bool {

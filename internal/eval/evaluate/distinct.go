@@ -18,7 +18,9 @@ func DistinctOf(split *dataset.Split) Distinct {
 		return Every(split)
 	}
 	var d Distinct
-	var pool dataset.Set // stands for the set from which the split was selected
+	// A query that is also in the gallery appears twice in the split, but has one index in the pool of all images, which Place returns.
+	// For a split that is not its own, a Set only looks that index up in the split, so an empty one serves.
+	var pool dataset.Set
 	rowOf := map[int]int{}
 	for i := range split.Images {
 		place := pool.Place(split, i)

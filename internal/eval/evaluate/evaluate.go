@@ -138,6 +138,8 @@ func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes 
 		unlock := e.lock(memory)
 		defer unlock()
 	}
+	// Each round loads into one buffer while the previous round may still compute from the other. With a single buffer, the
+	// computation must end before the next round loads; its error is returned after the loop.
 	var computing errgroup.Group
 	for at := 0; at < n; at += together {
 		rows, pixels := min(together, n-at), buffers[at/together%len(buffers)]
@@ -259,6 +261,7 @@ func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
 // Geometry measures alignment, uniformity and utilisation, with and without mixes of the rows.
 func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe, threads int) (*retrieval.Geometry, error) {
 	train.IDs, train.Groups, train.Episodes = nil, nil, nil // These number other images than the IDs of test do.
+	// The last argument separates the random numbers of the two sets.
 	mixedTest, mixedTrain := mixEach(test, r, 1), mixEach(train, r, 0)
 	// Progress counts the rows of uniformity and of utilisation, without and with mixing, which doubles those of uniformity.
 	rows := 5 * test.Len()

@@ -41,6 +41,7 @@ func MeasureCrop(ctx context.Context, t *dataset.Transform, splits ...*dataset.S
 	if excess(median) < muchCropped {
 		return nil
 	}
+	// The crop keeps the ratio of the input to the resized image, divided by the factor by which the image is too long.
 	crop := &Crop{Side: "width", Discarded: 1 - float64(input.Y)/float64(t.Resized().Y)/excess(median)}
 	if median < 1 {
 		crop.Side = "height"
@@ -58,6 +59,7 @@ func sampleSizes(ctx context.Context, splits []*dataset.Split) []image.Point {
 	}
 	sizes := make([]image.Point, min(sample, images))
 	_ = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(sizes), func(k int) error { // An interrupted command reports that itself.
+		// i counts the images of all splits together, and is reduced to an index in one of them.
 		i, rest := k*images/len(sizes), splits
 		for i >= len(rest[0].Images) {
 			i, rest = i-len(rest[0].Images), rest[1:]

@@ -41,6 +41,7 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 	if err != nil {
 		return nil, err
 	}
+	// The sheet has a row for each query: the query, and then its neighbours. Small images get small tiles, judged by the first query.
 	side := min(history.Side, max(first.Bounds().Dx(), first.Bounds().Dy())+2*(gap+frame))
 	n := &history.Neighbours{Width: (1 + nearest) * side, Height: len(chosen) * side, Side: side}
 	sheet := image.NewRGBA(image.Rect(0, 0, n.Width, n.Height))
@@ -58,6 +59,7 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 			at := split.Gallery() + int(nb.Index)
 			same := rows.Labels[at] == rows.Labels[q]
 			found.Near = append(found.Near, history.Match{Class: disk.Text(split.Classes[rows.Labels[at]]), Same: same, Similarity: nb.Score})
+			// The frame is red for another class, and green for the query's own.
 			border := color.RGBA{224, 49, 49, 255}
 			if same {
 				border = color.RGBA{43, 138, 62, 255}

@@ -60,6 +60,8 @@ func Predictions(ctx context.Context, queries, gallery retrieval.Rows, names Nam
 		}
 		name := names.Queries[q]
 		line := []string{name.Path, name.Label, "", "", "", "", ""}
+		// A query that has found no image keeps empty cells. f.chosen is the nearest image of the predicted class, which need not be
+		// the nearest image of all.
 		if f.answered {
 			nearest := names.Gallery[f.nearest.Index]
 			copy(line[2:], []string{names.Gallery[f.chosen].Label, number(f.similarity), nearest.Path, nearest.Label, number(f.nearest.Score)})

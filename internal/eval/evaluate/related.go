@@ -33,6 +33,7 @@ type Related struct {
 
 // Sequences reports whether files with consecutive names are far more alike than chance explains, as the frames of a video are.
 func (r Related) Sequences() bool {
+	// The excess over chance must be above both 15 percentage points and four standard errors.
 	return r.Of > 0 && r.Consecutive-r.Chance > max(0.15, 4*math.Sqrt(r.Chance*(1-r.Chance)/float64(r.Of)))
 }
 
@@ -60,6 +61,7 @@ func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int
 		for k, i := range own {
 			rows, row := locate(i)
 			others, other := locate(own[(k+len(own)/2)%len(own)])
+			// A pair that a search would exclude, such as two images of one group, says nothing about the usual distance.
 			if retrieval.Excluded(rows, others, row, other) {
 				continue
 			}
@@ -75,6 +77,7 @@ func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int
 	if len(usual) == 0 {
 		return nil
 	}
+	// The limit is a share of the median distance of all classes, or of the class's own widest distance if that is smaller.
 	slices.Sort(usual)
 	for c := range classes {
 		classes[c].limit = nearDuplicate * usual[len(usual)/2]
@@ -98,6 +101,7 @@ func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retriev
 		}
 		return &gallery, i - first
 	}
+	// Few-shot episodes would restrict the search, but a near-duplicate counts in any episode.
 	queries.Episodes, gallery.Episodes = nil, nil
 	for _, class := range nearLimits(test, locate, nearDuplicate) {
 		var asked, searched []int32
@@ -127,6 +131,7 @@ func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retriev
 
 // FindRelated compares the images of each class with each other. rows has the split's embeddings, laid out by RowsOf.
 func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, nearDuplicate float32, threads int) (r Related, err error) {
+	// Each image is compared with its 8 nearest neighbours. A neighbour within window positions in the order of names is consecutive.
 	const neighbours, window = 8, 2
 	rows.Episodes = nil
 	locate := func(i int32) (*retrieval.Rows, int32) { return &rows, i }
@@ -141,6 +146,8 @@ func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows,
 			return r, err
 		}
 		for k, near := range found {
+			// The near-duplicates come first. The nearest image after them is the neighbour that Consecutive counts. Small classes are
+			// skipped, since most of their images are within the window anyway.
 			for ; len(near) > 0 && 1-near[0].Score < limit; near = near[1:] {
 				r.Pairs = append(r.Pairs, [2]int{int(own[k]), int(own[near[0].Index])})
 			}

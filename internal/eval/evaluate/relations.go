@@ -24,6 +24,8 @@ type Relations retrieval.Rows
 
 // RelationsOf returns the relations among the images of a split.
 func RelationsOf(split *dataset.Split) *Relations {
+	// A search hides a row that has the query's ID or the query's group. The ID stands for the camera where there is one, so Groups
+	// is needed only if the images have groups too. CamerasAlone says that those groups hide nothing.
 	grouped := dividesClasses(split)
 	r := &Relations{IDs: idsOf(split, true, grouped)}
 	if grouped && !split.CamerasAlone && split.HasGroupsBesideCameras() {
@@ -74,6 +76,7 @@ func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
 	ids, queries := make([]int64, n), map[dataset.Image]int{}
 	for i, im := range split.Images {
 		first, copied := queries[im]
+		// An image of the gallery that equals an earlier query gets that query's ID.
 		switch {
 		case im.Camera > 0 && cameras:
 			ids[i] = -(int64(im.Class)<<32 | int64(im.Camera))
@@ -88,6 +91,7 @@ func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
 			}
 		}
 	}
+	// Files with identical contents get one ID.
 	joinIdentical(ids, split)
 	return ids
 }

@@ -52,6 +52,7 @@ type Searches struct {
 // Add searches for the queries and records the outcomes. The first known queries are of classes that were trained on. If there are
 // none, every query is searched for twice: with its class in the gallery, and without.
 func (s *Searches) Add(ctx context.Context, queries, gallery retrieval.Rows, known, threads int) error {
+	// own are the queries of known classes, and others the rest. If known is 0, both are all queries.
 	own, others := Part(queries, 0, cmp.Or(known, queries.Len())), Part(queries, known, queries.Len())
 	found, err := s.predict(ctx, own, gallery, false, threads)
 	s.known = append(s.known, found...)
@@ -61,6 +62,7 @@ func (s *Searches) Add(ctx context.Context, queries, gallery retrieval.Rows, kno
 	if others.Len() > 0 {
 		return s.AddStrangers(ctx, others, gallery, threads)
 	}
+	// All queries are of known classes, so there are no real impostors. The same queries without their class stand in for them.
 	found, err = s.predict(ctx, own, gallery, true, threads)
 	s.standIns = append(s.standIns, found...)
 	return err
@@ -79,7 +81,8 @@ func (s *Searches) HasStrangers() bool { return len(s.strangers) > 0 }
 // mostSearches limits the queries of each kind, unless Searches.All is set.
 const mostSearches = 2000
 
-// MostThresholdPairs bounds the pairs of a query and a gallery image that Searches.Add ranks.
+// MostThresholdPairs bounds the pairs of a query and a gallery image that Searches.Add ranks to calibrate the threshold for
+// "unknown". It searches for known queries and for impostors, hence the factor 2. Cost estimates use it.
 func MostThresholdPairs(queries, gallery int) int64 {
 	return 2 * int64(min(queries, mostSearches)) * int64(gallery)
 }
@@ -130,6 +133,7 @@ func (s *Searches) Threshold() (threshold float64, enough bool) {
 	if float64(len(correct)) < 1/MostLost {
 		return 0, false
 	}
+	// The standard error counts groups and not images, since related images are not independent. The share stays at least MostLost/2.
 	return quantile(correct, max(MostLost/2, MostLost-math.Sqrt(MostLost*(1-MostLost)/float64(groups)))), true
 }
 
@@ -138,6 +142,7 @@ func (s *Searches) Threshold() (threshold float64, enough bool) {
 func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyNot string) {
 	threshold, enough := s.Threshold()
 	switch {
+	// Without real impostors, the stand-ins are used below, and they need at least three classes.
 	case !s.HasStrangers() && classes < 3:
 		return nil, "there are too few classes to hold any out as impostors"
 	case !enough:
@@ -180,6 +185,7 @@ func (s *Searches) Verify(v *retrieval.Verification) {
 		if k.correct {
 			v.Genuine = append(v.Genuine, k.similarity)
 		} else if !k.alone {
+			// A wrong prediction is an error at every threshold.
 			v.Genuine = append(v.Genuine, float32(math.Inf(-1)))
 		}
 	}
@@ -204,6 +210,7 @@ func (s *Searches) correct() (similarities []float32, groups int) {
 	return similarities, len(seen)
 }
 
+// quantile returns the value below which at most the given share of ascending values lies.
 func quantile(sorted []float32, share float64) float64 {
 	return float64(sorted[max(0, int(share*float64(len(sorted)+1))-1)])
 }

@@ -60,6 +60,7 @@ func JoinRows(folder string, r *recipe.Recipe, b *engine.Blocks, e engine.Engine
 	if _, err := os.Stat(folder); err != nil { // No run has cached anything, so the weights need not be hashed.
 		return nil
 	}
+	// The cache is looked up as a head search would open it: with cached features ("keep" is their stored name), and with a head.
 	searched := *r
 	searched.Model.Features = "keep"
 	searched.Model.Head = "residual" // It also fits the features with inner blocks.
@@ -100,6 +101,8 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	if r.Model.InnerBlocks == "yes" || engine.Has(e.Name(), engine.Compiles) { // A compiler may fuse the layers of another network otherwise.
 		return rows
 	}
+	// The wider cache is named by the weights that its network would have. Those are this network's weights, followed in a transformer
+	// by a weight and a bias for the norm of each inner block, so the hash is continued with them.
 	with := *r
 	with.Model.InnerBlocks = "yes"
 	wide, err := with.NewNetwork()
@@ -166,6 +169,7 @@ func (c *Rows) scan() {
 		paths = append(paths, filepath.Join(c.dir, e.Name()))
 	}
 	for _, file := range byLastUse(paths) {
+		// The file's size gives its number of images, since each has one entry and one row.
 		n := file.info.Size() / int64(entryBytes+4*c.width)
 		f, err := os.Open(file.path)
 		if err != nil {

@@ -61,6 +61,7 @@ func (s *Saved) Load(ctx context.Context, put func(block int, rows []float32)) e
 		if !strings.HasPrefix(file, s.prefix) || !strings.HasSuffix(file, savedSuffix) || ctx.Err() != nil {
 			continue
 		}
+		// A file is written once it reaches savedBytes, so it has at most one more block, its index and the checksum.
 		data, err := s.folder.ReadAll(ctx, file, int64(savedBytes+4*slices.Max(s.sizes)+8))
 		failed = errors.Join(failed, err)
 		if end := len(data) - 4; end > 0 && binary.LittleEndian.Uint32(data[end:]) == sum(data[:end]) {
@@ -112,6 +113,7 @@ func (s *Saved) write(ctx context.Context) error {
 	data := binary.LittleEndian.AppendUint32(s.pending, checksum)
 	s.pending = nil
 	s.written = time.Now()
+	// The name has the index of the first block and the checksum, so the files of different workers do not collide.
 	file := fmt.Sprintf("%s-%06d-%08x%s", s.prefix, binary.LittleEndian.Uint32(data), checksum, savedSuffix)
 	return s.folder.Write(ctx, file, func(f *os.File) error {
 		_, err := f.Write(data)

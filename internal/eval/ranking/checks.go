@@ -22,9 +22,11 @@ func marginOf(queries, gallery retrieval.Rows, threads int) (margin float32, bou
 		mostSquare = 1 << 20 // far from an overflow
 	)
 	square := largestSquare(gallery, threads)
+	// The queries need no pass of their own if they are the first rows of the gallery.
 	if len(queries.X) > len(gallery.X) || &queries.X[0] != &gallery.X[0] {
 		square = max(square, largestSquare(queries, threads))
 	}
+	// Two computations may err in opposite directions, hence 2^-23.
 	return slack * max(1, square) * float32(max(gallery.Dim+2, leastTerms)) / (1 << 23), square <= mostSquare
 }
 
@@ -98,6 +100,7 @@ func (s *search) checkSimilarities(ctx context.Context, held []gpurank.Gallery, 
 		}
 		most := sampledShare * s.margin
 		for i, v := range want {
+			// The first test lets two -Inf pass, and the second is written so that NaN fails.
 			if d := got[i] - v; got[i] != v && !(d <= most && d >= -most) {
 				return fmt.Errorf("the GPU's similarity of query %d and gallery row %d is %v, more than %.2g from the host's %v", sample[i/n], i%n, got[i], most, v)
 			}

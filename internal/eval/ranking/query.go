@@ -100,6 +100,8 @@ func (s *search) findMatches(ctx context.Context, block []query) error {
 }
 
 // takeTallies notes a device's counts for a query, and drops the matches that no score needs.
+// tallies has an entry for each window: the number of rows above it and in it, and the first and the last row in it. So the rows
+// of a window are known if there are at most two.
 func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
 	near := 0
 	for i, t := range tallies[:len(q.windows)] {
@@ -167,6 +169,7 @@ func (s *search) settle(ctx context.Context, block []query) error {
 	for i := range block {
 		q := &block[i]
 		q.done = !q.crowded && !slices.ContainsFunc(q.windows, func(w window) bool { return w.open })
+		// If more than half of all queries are crowded, the devices save little, and the search is given up.
 		if q.crowded && 2*s.crowded.Add(1) > int64(len(s.results)) {
 			return errCrowded
 		}
@@ -177,6 +180,7 @@ func (s *search) settle(ctx context.Context, block []query) error {
 		}
 		return rows
 	}
+	// The rows are visited in the order in which near has listed them, so each belongs to the first window that still has rows.
 	err := s.score(ctx, block, near, func(q *query, row int32, score float32) {
 		w := &q.windows[slices.IndexFunc(q.windows, func(w window) bool { return len(w.near) > 0 })]
 		w.near = w.near[1:]
@@ -200,6 +204,7 @@ func (s *search) settle(ctx context.Context, block []query) error {
 
 // result converts the settled windows into the query's scores. full is Options.MAP.
 func (q *query) result(full bool) retrieval.Result {
+	// between[i] counts the other rows between match i-1 and match i.
 	between := make([]int32, len(q.windows))
 	var before int32
 	for i, w := range q.windows {

@@ -48,6 +48,7 @@ func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
 
 // run returns the results, or the reason why the host must rank all queries.
 func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval.Result, error) {
+	// size is the number of queries in a block. No more devices are used than there are blocks.
 	size := s.shape.Queries()
 	devices = devices[:min(len(devices), (len(s.results)+size-1)/size)]
 	held, err := s.hold(ctx, devices)
@@ -59,6 +60,7 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	if err != nil {
 		return nil, err
 	}
+	// The devices' arithmetic is checked on a sample of queries now, and their results for that sample at the end.
 	sample := s.sample()
 	if err := s.checkSimilarities(ctx, held, sample); err != nil {
 		return nil, err
@@ -71,6 +73,8 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	for i := range open {
 		open[i].row = int32(s.lo + i)
 	}
+	// The first pass settles the queries whose windows have at most two rows. The second takes the others, gpurank.Shown at a time,
+	// except for the crowded ones, which the host ranks at the end.
 	open, err = s.pass(ctx, open, size, s.count)
 	if err != nil {
 		return nil, err

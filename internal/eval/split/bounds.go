@@ -25,6 +25,8 @@ func (p *Plan) holdOut(images, held []int) Fold {
 	if !exceeds(len(held), bound) {
 		return p.drawnFold(images, held)
 	}
+	// The bound is shared between known and new ("fresh") classes in the proportion that they have without it. What the new classes
+	// leave unused goes to the known ones. If no two units fit, the two smallest are held out, although they exceed the bound.
 	whole := p.fold(without(images, held), held)
 	known, fresh := p.units(whole)
 	forKnown := bound * whole.Known / len(held)
@@ -97,6 +99,8 @@ func (p *Plan) drawnFold(images, held []int) Fold {
 	if f.Known == 0 || !exceeds(len(f.Gallery), bounds.Gallery) {
 		return f
 	}
+	// The gallery is too large. It ends with the queries of new classes, which all stay. Of its training images, those of the queries'
+	// classes are sampled first, evenly over the classes, and images of other classes fill the remaining room.
 	fresh := f.Queries[f.Known:]
 	matches, distractors := p.ofClasses(f.Gallery[:len(f.Gallery)-len(fresh)], f.Queries[:f.Known])
 	room := max(bounds.Gallery-len(fresh), f.Known) // every query keeps a match
@@ -162,6 +166,7 @@ func union(lists ...[]int) []int {
 // skipsRefit reports whether data.refit auto leaves the refit out: the dataset is large, and at most an eighth of it was held out.
 func (p *Plan) skipsRefit(r *recipe.Recipe) bool {
 	const parts = 8
+	// trained has the images that the model has been trained on before a refit. A head search has been fitted on all validation folds.
 	trained := p.Test.Train
 	if !r.Searches() && len(p.Validation) > 0 {
 		trained = p.Validation[0].Train

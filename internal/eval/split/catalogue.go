@@ -18,11 +18,13 @@ const fewUnlabelled = 30
 
 // isCatalogue reports whether a recipe takes a set as a catalogue.
 func isCatalogue(set *dataset.Set, r *recipe.Recipe) bool {
+	// Only a head search takes a catalogue, and only under a protocol that keeps the set's splits, if it has any.
 	keepsSplits := slices.Contains([]string{recipe.ProtocolAuto, recipe.ProtocolKnown, recipe.ProtocolTrain}, r.Data.Protocol)
 	if !r.Searches() || !keepsSplits && !set.Halved {
 		return false
 	}
 	with := set.WithUnlabelled()
+	// WithUnlabelled returns the set itself if there are no unlabelled images.
 	if with == set {
 		return false
 	}
@@ -46,6 +48,7 @@ func classSizes(set *dataset.Set) []int {
 			sizes[im.Class]++
 		}
 	}
+	// The test half of a set without splits is no given split, so its classes count too.
 	if set.Halved {
 		for _, images := range set.Test.ByClass() {
 			sizes = append(sizes, len(images))

@@ -81,6 +81,7 @@ func (p *Plan) Sampled() (clauses []string) {
 	if galleries != nil {
 		clauses = append(clauses, "a gallery of "+strings.Join(galleries, " and ")+" (eval.gallery); an index of all images scores lower")
 	}
+	// Featured is set if a head search computes features only for a sample of the images.
 	if p.Featured != nil {
 		fitted := p.Pool.Select(p.Fitted(p.Test.Train))
 		clauses = append(clauses, fmt.Sprintf("%d images of %d classes for fitting the head (model.search_images)", len(fitted.Images), len(fitted.Classes)))

@@ -27,6 +27,7 @@ func (p *Plan) Divide() (*dataset.Set, error) {
 	case undivided:
 		return p.withCameraRule(p.set), nil
 	case byClasses:
+		// The held-out classes become the test split of the returned set. Their related images must not find each other.
 		train := p.Validation[0].Train
 		held := without(p.Test.Train, train)
 		set := p.set.HoldOutImages(train, held)
@@ -39,6 +40,7 @@ func (p *Plan) Divide() (*dataset.Set, error) {
 	if p.Folded {
 		fold = p.Validation[0]
 	}
+	// A run that delivers its last model selects nothing, so it trains on all images of Final.
 	if p.recipe.DeliversLast() {
 		fold.Train = p.Final
 	}
@@ -62,11 +64,14 @@ func (p *Plan) withCameraRule(set *dataset.Set) *dataset.Set {
 // chooseDivision decides on what a new run validates.
 func (p *Plan) chooseDivision() error {
 	r := p.recipe
+	// A head search validates on all folds itself, so its workers get the undivided set.
 	p.Folded, p.division = r.Searches(), undivided
 	if p.Folded {
 		p.sampleForSearch()
 		return nil
 	}
+	// The run validates if the recipe asks for it, if the set has a validation split, or if the split is inherited; but never with the
+	// protocol train.
 	validates := (r.AsksForValidation() || p.OwnValidation || p.Inherited) && r.Data.Protocol != recipe.ProtocolTrain
 	// The test split is given and shares no class with training, as in benchmarks. An empty case below falls to the division byFold.
 	if p.Given && len(p.set.ClassesInBoth()) == 0 && !p.Inherited {
@@ -86,6 +91,7 @@ func (p *Plan) chooseDivision() error {
 		}
 	}
 	p.division = byFold
+	// With a drawn test split, a run that selects a checkpoint validates even unasked, so that the test images do not select it.
 	p.Folded = (validates || !p.Given) && len(p.Validation) > 0 && !r.DeliversLast()
 	if !p.Folded {
 		p.Validation = nil

@@ -121,6 +121,7 @@ func (f fraction) folds() int {
 }
 
 // holds reports whether a fold holds out the class or group that is dealt in the given turn.
+// Of every f.of consecutive turns, f.held are held out, evenly spaced. Each fold shifts that pattern by one turn.
 func (f fraction) holds(turn, fold int) bool { return (turn+f.of-fold)*f.held%f.of < f.held }
 
 // deal returns the images that each fold of a cross-validation holds out. Classes, and the groups of each class, are shuffled and
@@ -129,6 +130,7 @@ func (f fraction) holds(turn, fold int) bool { return (turn+f.of-fold)*f.held%f.
 // ones and train on two, the folds have known classes. level separates the random numbers of the test and of validation.
 func (p *Plan) deal(images []int, protocol string, part fraction, level uint64) [][]int {
 	byClass, seed := p.groupsByClass(p.Groups, images), p.recipe.Seed
+	// classes has, for each class with two groups or more, its groups, each of which is a list of images.
 	var classes [][][]int
 	for _, c := range random.Of(seed, random.HoldOut, level).Perm(len(byClass)) {
 		if own := byClass[c]; len(own) > 1 {
@@ -152,6 +154,8 @@ func (p *Plan) deal(images []int, protocol string, part fraction, level uint64) 
 		// Classes and images are both held out, so each gets the share s for which 1 - (1-s)^2 is the total.
 		part = inTotal(1 - math.Sqrt(1-float64(part.held)/float64(part.of)))
 	}
+	// ranks has the turn of each class, which decides the fold that holds it out as a new class. Connected classes share a turn
+	// unless they are more than a fold's share of the classes, or more than a quarter.
 	ranks := p.ranks(classes, min(len(classes)*part.held/part.of, len(classes)/4))
 	turn, dealt := make([]int, len(p.Groups)), 0 // turn in which each group is dealt, from 1
 	for _, own := range classes {
@@ -203,6 +207,7 @@ func (p *Plan) ranks(classes [][][]int, most int) []int {
 		sizes[connected.Root(c)]++
 	}
 	for c := range classes {
+		// The root of a set is its first class, so its turn is known by now.
 		if root := connected.Root(c); int(root) < c && sizes[root] <= most {
 			ranks[c] = ranks[root]
 		} else {

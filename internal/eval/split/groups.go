@@ -14,6 +14,8 @@ import (
 func (p *Plan) groupByIndex() {
 	images := p.Pool.Images
 	p.Groups = unionfind.New(len(images))
+	// A group is a set of related images, which a split keeps on one side. Three things relate images here: the group that the dataset
+	// declares, a common file, and a name that marks them as augmented copies of one original.
 	if !p.join("of the group column or pattern", Equal(len(images), func(i int) (int, bool) { return images[i].Group, images[i].Group > 0 })) {
 		p.dropDeclaredGroups()
 	}
@@ -54,6 +56,7 @@ func (p Plan) WithNearDuplicates(pairs [][2]int) *Plan {
 // the pairs for the user.
 func (p Plan) WithRelated(kind string, pairs [][2]int) *Plan {
 	next := p
+	// If the draw fails with the new groups, the old plan stays, and the groups are only described in Ungrouped.
 	if next.join(kind, pairs) && next.draw() != nil {
 		p.Ungrouped = append(slices.Clone(p.Ungrouped), next.Grouped[len(next.Grouped)-1])
 		return &p
@@ -83,6 +86,7 @@ func (p *Plan) join(kind string, pairs [][2]int) bool {
 	if len(pairs) == 0 {
 		return false
 	}
+	// The groups are merged in a copy. images has the images of the pairs that join two groups, which the text counts.
 	groups, images := unionfind.Sets(slices.Clone(p.Groups)), map[int]bool{}
 	for _, pair := range pairs {
 		if p.Groups[pair[0]] != p.Groups[pair[1]] {
@@ -104,6 +108,7 @@ func (p *Plan) join(kind string, pairs [][2]int) bool {
 	if len(roots) == 1 {
 		text = fmt.Sprintf("%d images in one group, %s", len(images), kind)
 	}
+	// Only a class with two groups can give both a query and its match. Two such classes must remain, or as many as there were.
 	if p.divisible(groups) < min(2, p.divisible(p.Groups)) {
 		p.Ungrouped = append(slices.Clone(p.Ungrouped), text)
 		return false
@@ -158,6 +163,7 @@ func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
 		if len(held) == 0 || len(held) == len(p.Final) {
 			return nil, errors.New("the stored split leaves no image to test or none to train on")
 		}
+		// The fresh draw stays if it has the stored test images. Otherwise the test and the validation folds are made again.
 		if !slices.Equal(without(p.Final, held), p.Test.Train) {
 			p.Test = p.drawnFold(p.Final, held)
 			p.Protocol = p.Test.Protocol()

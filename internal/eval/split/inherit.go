@@ -16,6 +16,8 @@ func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head st
 	m = r.Model
 	switch {
 	case plan != nil && plan.Inherited:
+		// If the earlier run has refitted in a stage of its own, its checkpoint from before that is taken. Parent, the hash of the
+		// other checkpoint, is cleared.
 		if tested := rundir.BeforeRefit(m.Pretrained); tested != m.Pretrained {
 			m.Pretrained, m.Parent = tested, ""
 		}
@@ -43,6 +45,7 @@ func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 	if 2*found <= len(c.images) {
 		return plan, nil
 	}
+	// Images that were in one group in the earlier run are related here too.
 	own := *plan.WithRelated("as in the earlier run", Equal(len(was), func(i int) (uint64, bool) {
 		if was[i] == nil {
 			return 0, false
@@ -50,6 +53,7 @@ func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 		return was[i].group, true
 	}))
 	roles := c.roles(&own, was)
+	// The recorded split is of no use if none of its validation images is left, or none of the test images that it has drawn.
 	if !slices.Contains(roles, Validates) || !own.Given && !slices.Contains(roles, Tests) {
 		return plan, nil
 	}
@@ -111,6 +115,7 @@ func (c *Record) roles(plan *Plan, was []*recorded) []Role {
 		if im != nil {
 			roles[i] = im.role
 		} else {
+			// A new image is held out if all recorded images of its group, or of its class, are. An unknown group or class gives Trains.
 			roles[i] = max(ofGroup[plan.Groups[i]], ofClass[plan.Pool.Images[i].Class])
 		}
 	}

@@ -101,11 +101,13 @@ func (o *Opener) Compare(ctx context.Context, run *Inventory, path string, r *re
 		return Changes{}, err
 	}
 	var sums []uint64
+	// Identifies reports whether the set has the same index, that is, the same listing of images, as the run had.
 	if run.hasContents() && (depth == Contents || !run.file.Identifies(set)) {
 		if sums, err = o.hash(ctx, set); err != nil {
 			return Changes{}, err
 		}
 	}
+	// The inventory of a catalogue includes its unlabelled images. If the index is unchanged, the run's own decision counts.
 	catalogue := run.file.IsCatalogue() || !run.file.Identifies(set) && isCatalogue(set, r)
 	now := takeInventory(set, catalogue, sums)
 	if catalogue {

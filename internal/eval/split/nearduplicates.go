@@ -41,6 +41,7 @@ func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, 
 	if err != nil || !plan.usesThumbnails() {
 		return plan, err
 	}
+	// A plan that is only estimated decodes no image, and says that near-duplicates may still change it.
 	if from.Estimated {
 		plan.BeforeGrouping = true
 		return plan, nil
@@ -74,6 +75,7 @@ func (p *Plan) grouped(find finder, drawn *Plan, parent *Record) (*Plan, error) 
 // drawn, unless a head search will find their near-duplicates by its features.
 func (p *Plan) usesThumbnails() bool {
 	r := p.recipe
+	// An inherited split is already grouped, except for added images. A head search without Featured computes all features.
 	switch {
 	case !r.GroupsNearDuplicates():
 		return false
@@ -125,11 +127,13 @@ func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 			return &kept, nil
 		}
 		p.indexGroups = true
+		// Comparing the other classes would more than double the cost, so the near-duplicates are moved instead, if that works.
 	} else if countAll(others) > countAll(held) {
 		if moved := p.withMoved(pairs, roles); moved != nil {
 			return moved, nil
 		}
 	}
+	// The split is drawn again with the near-duplicates of all classes.
 	more, err := find(others)
 	if err != nil {
 		return nil, err
@@ -138,6 +142,7 @@ func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 	if slices.Equal(next.Groups, p.Groups) {
 		return next, nil
 	}
+	// The sample of a head search belongs to the old split. chooseDivision draws a new one.
 	next.Featured, next.fitted = nil, nil
 	if err := next.checkOthers(); err != nil {
 		return nil, err
@@ -156,6 +161,7 @@ func (p *Plan) comparable(wanted func(image int) bool) (classes, others [][]int)
 	}
 	for _, own := range byClass {
 		switch {
+		// Thumbnails can join nothing in a class with a single image, or in one whose groups the dataset declares throughout.
 		case len(own) < 2, !slices.ContainsFunc(own, func(i int) bool { return p.Pool.Images[i].Group == 0 }):
 		case slices.ContainsFunc(own, wanted):
 			classes = append(classes, own)
@@ -229,6 +235,8 @@ func (p *Plan) unite(pairs [][2]int, before []Role) []Role {
 		if !touched[class] {
 			continue
 		}
+		// least is an image of the class's group with the lowest role, in the order Trains, Validates, Tests. That group is trained on if
+		// the class had training images before, or if no other group has its role, which would leave it without a match.
 		least := slices.MinFunc(groups, func(a, b []int) int { return int(after(a[0])) - int(after(b[0])) })[0]
 		others := slices.ContainsFunc(groups, func(group []int) bool { return group[0] != least && after(group[0]) == after(least) })
 		if !others || len(having(before, Trains, slices.Concat(groups...))) > 0 {

@@ -150,6 +150,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if err := CheckDraw(set, r); err != nil {
 		return nil, err
 	}
+	// With the protocol of halves, the classes stay in the halves that they had in the earlier run.
 	set = o.halvedAsParent(ctx, set, from.Data, r)
 	plan, err := draw(set, r)
 	if err == nil {
@@ -159,6 +160,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 		return plan, err
 	}
 	plan.reading = readingOf(set, from.Data)
+	// copyMark lets another machine tell whether it sees the very same files.
 	plan.copyMark = copyMark(ctx, set)
 	var parent *Record
 	if from.Parent != nil {
@@ -167,6 +169,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 		}
 	}
 	recorded := parent != nil
+	// If the set's own test split is used and nothing is held out, the files need not be hashed to form groups.
 	drawsNothing := plan.Given && !plan.OwnValidation && !r.AsksForValidation() && !r.Searches() && !recorded
 	if drawsNothing && (!plan.copiesMatter() || from.Estimated || from.ForTraining) { // Identical files could only change the queries.
 		return plan, nil
@@ -175,6 +178,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if err != nil {
 		return nil, err
 	}
+	// byIndex is the plan from the index alone, without regard to the files' contents.
 	byIndex := plan
 	if plan, err = plan.WithSums(sums).withoutCopies(); err != nil {
 		return nil, err

@@ -40,6 +40,7 @@ func (p *Parent) MayBecome(ctx context.Context, address string, m checkpoint.Man
 	if !p.resumesAs(now) {
 		return false, nil
 	}
+	// The losses up to the recorded step tell this run from another one with the same recipe. Unknown losses do not count against it.
 	if p.Losses == "" {
 		return true, nil
 	}
@@ -69,6 +70,7 @@ func (c *Record) Digest() string {
 
 // resumesAs reports whether a resume can give the run the step, the classes and the recipe of now.
 func (p *Parent) resumesAs(now *Parent) bool {
+	// Within the same folder of checkpoints, a resume leads to a later step. It never changes the classes.
 	if now.Folder == p.Folder && now.Step <= p.Step || now.Classes != p.Classes && p.Classes != "" {
 		return false
 	}
@@ -82,6 +84,7 @@ func (p *Parent) MayHaveRecipe(text string) bool {
 		return true
 	}
 	is, err := recipe.ParseStored("the model's recipe", []byte(text))
+	// Hindrances are the changes of a recipe that a resume refuses.
 	return err != nil || len(is.Hindrances(was)) == 0
 }
 

@@ -118,6 +118,7 @@ func (p *Plan) draw() error {
 		p.drawCatalogue()
 		return nil
 	}
+	// The protocol train, and a bare catalogue, keep the set's splits as auto does.
 	if asked == recipe.ProtocolTrain || p.Bare {
 		asked = recipe.ProtocolAuto
 	}
@@ -147,6 +148,7 @@ func (p *Plan) draw() error {
 		p.Protocol = p.Test.Protocol()
 	}
 	if p.Given {
+		// Queries with an identical training file are not scored, which may change the kinds of classes that remain.
 		p.Final, p.Test.given = p.Test.Train, true
 		p.Test = p.unseen(p.Test)
 		p.Protocol = p.Test.Protocol()
@@ -168,6 +170,7 @@ func (p *Plan) draw() error {
 	return nil
 }
 
+// crossValidate sets the validation folds, which divide the training images of the test fold.
 func (p *Plan) crossValidate() {
 	part := oneOf(validationParts)
 	if p.parts > 0 {
@@ -240,6 +243,8 @@ func (p *Plan) given(set *dataset.Set) (f Fold, validation []int) {
 		}
 	}
 	train := span(0, n)
+	// The pool has the n training images first. A test split with separate queries has its own gallery after them. Otherwise the
+	// gallery is that of any fold, without the validation images.
 	if queries := set.Test.QueryImages; queries > 0 {
 		f = p.fold(train, span(n, n+queries))
 		f.Gallery = span(n+queries, all)

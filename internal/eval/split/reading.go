@@ -47,6 +47,7 @@ func (o *Opener) AsRun(ctx context.Context, run *Inventory, path string, r *reci
 // It is nil for most runs, and for other datasets. The caller closes it.
 func AsScored(ctx context.Context, out, path string, r *recipe.Recipe) *dataset.Set {
 	stored, _ := storedSplit(ctx, out, r) // A caller that needs the split meets the error itself.
+	// Only a split that an earlier release has stored can have been read differently.
 	if stored == nil || !earlier.Reads(stored) {
 		return nil
 	}
@@ -56,6 +57,7 @@ func AsScored(ctx context.Context, out, path string, r *recipe.Recipe) *dataset.
 	if !found.otherwise {
 		return nil
 	}
+	// The returned set is taken from the opener, so that the deferred Close leaves its files open.
 	maps.DeleteFunc(o.sets, func(_ opening, open *dataset.Set) bool { return open.SharesFiles(found.set) })
 	return found.set
 }
@@ -81,10 +83,12 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 		if err == nil {
 			found.own = f.Own(set)
 		}
+		// The recorded layout is tried if the run's images were not found, or if they were, but with other annotations, such as groups.
 		if found.own == nil || f.Identifies(set) && splitfile.AnnotationsOf(set) != f.Annotations {
 			found = o.findAsDetected(ctx, f, path, r, found)
 		}
-		if Halves(r) && found.own != nil && !f.Identifies(found.set) && countImages(found.own) == countImages(found.set) { // See halvedAsParent.
+		// The images are all the run's own, but in other halves, since the run has kept those of its parent (see halvedAsParent).
+		if Halves(r) && found.own != nil && !f.Identifies(found.set) && countImages(found.own) == countImages(found.set) {
 			found.set = found.own
 		}
 	}
@@ -115,6 +119,7 @@ func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path str
 		return failed
 	}
 	own := f.Own(set)
+	// If the first reading has found the run's images too, this one is better only if it also has the run's annotations.
 	if own == nil || failed.own != nil && splitfile.AnnotationsOf(set) != f.Annotations {
 		return failed
 	}

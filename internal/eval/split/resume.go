@@ -30,6 +30,7 @@ func (o *Opener) resume(ctx context.Context, f *splitfile.File, from Source, r *
 	if err != nil {
 		return nil, err
 	}
+	// found.own is the dataset with only the run's images, and found.set includes those that were added since.
 	if found.own == nil {
 		return nil, o.refuseChanges(ctx, f, found.set, from, r)
 	}
@@ -94,6 +95,7 @@ func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*P
 		p.takeAsCatalogue()
 	}
 	groups, roles, valid := p.loadImages(f)
+	// The stored folds are used if they were drawn with this run's settings, and if nobody has edited the roles in the file.
 	if valid && f.Folds != nil && how.Own {
 		if f.Folds.IgnoresCopies && p.Sums != nil {
 			p.imageSums = ImageSums(p.Pool, p.Sums)
@@ -121,6 +123,7 @@ func (p *Plan) loadImages(f *splitfile.File) (groups []int32, roles []Role, vali
 	sums, names := make([]uint64, n), roleNames()
 	for i, im := range f.Images {
 		role := slices.Index(names, im.Role)
+		// A group is named by its first image, so its number cannot be above i.
 		if role < 0 || im.Group < 0 || int(im.Group) > i {
 			return nil, nil, false
 		}
@@ -202,6 +205,8 @@ func (p *Plan) isConsistent() bool {
 func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, how earlier.Drawing) (*Plan, error) {
 	p.Featured, p.fitted = nil, nil
 	p.groupByIndex()
+	// A file that lists its images has their groups. Otherwise the groups are those of the index, or there are none if the earlier
+	// release that began the run did not group images (how.Ungrouped).
 	switch {
 	case groups != nil:
 		p.Grouped, p.Ungrouped = f.Grouped, f.Ungrouped
@@ -210,6 +215,8 @@ func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, how ear
 	default:
 		groups = p.Groups
 	}
+	// The other rules of that release stay too: its number of validation folds, and with Evenly, validation on whole classes whatever
+	// their groups.
 	p.Settled = p.Settled || how.Ungrouped && p.recipe.Searches()
 	p.parts, p.indexGroups = how.ValidationFolds, p.indexGroups && !how.Evenly
 	if !how.Own {
@@ -222,12 +229,14 @@ func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, how ear
 	if err != nil {
 		return nil, err
 	}
+	// The drawn folds need not hold out the stored validation images, so a single fold with exactly these replaces them.
 	if slices.Contains(roles, Validates) && !slices.Equal(roles, p.Roles()) && len(p.Validation) > 0 {
 		p.validateOn(roles)
 	}
 	if roles != nil && len(having(roles, Tests, p.Test.Train)) > 0 || !p.isConsistent() {
 		return nil, fmt.Errorf("the stored split does not fit the splits of %s; %s", p.set.Root, RestoreOrRestart)
 	}
+	// how.Refits says that the release followed every drawn test split with a refit, whatever data.refit said.
 	if how.Refits && !p.Given && !HasStage(RefitStage, p.recipe, p) {
 		p.stages, p.storedRefit = append(Stages(p.recipe, p), RefitStage), p.recipe.Data.Refit
 	}

@@ -21,6 +21,8 @@ func (p *Plan) checkTest() error {
 // checkOthers refuses the splits of a new run that give no score, and unlike checkTest takes their groups into account. Such a validation
 // split would select the first checkpoint.
 func (p *Plan) checkOthers() error {
+	// A fold gives no score if every model scores the same on it (see Flaw). In a given test split, only the groups that the dataset
+	// declares hide images from each other. In validation, all groups do.
 	if err := p.checkDrawn(); err != nil || !p.Given {
 		return err
 	}
@@ -100,6 +102,7 @@ func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bo
 	if len(ofClass) < 2 {
 		return "the " + name + " has a single class to search in", "give its images their true labels, of two classes or more"
 	}
+	// One query with a match is enough. Until then, the flags collect what has hidden the images of the queries' classes.
 	var inGallery, ofCamera, ofGroup bool
 	for _, q := range f.Queries {
 		query := images[q]

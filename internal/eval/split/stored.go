@@ -46,6 +46,7 @@ func Encode(plan *Plan) ([]byte, error) {
 		Grouped: plan.Grouped, Ungrouped: plan.Ungrouped, Settled: plan.Settled, Inherited: plan.Inherited, ByIndex: plan.Sums == nil,
 		Hashes: plan.Hashes, Unlabelled: plan.unlabelled, Copy: plan.copyMark, Parent: (*splitfile.Parent)(plan.Parent),
 	}
+	// The list is needed for a drawn split, and for one that has used the files' contents. Otherwise it serves only the inventory.
 	if !plan.Given || !f.ByIndex || len(plan.Pool.Images) <= mostListed {
 		f.Images = plan.list()
 	}

@@ -38,6 +38,7 @@ func (d *Plan) needs(r *recipe.Recipe, n *model.Network, form metrix.Form) sizes
 	needs.Checkpoint = 4*(weights+moments(r)*int64(d.trainable+d.Proxies)+buffers) + 4*int64(r.Memory.Size)*int64(n.Dim) + untrained
 	// The disk holds at most train.keep checkpoints and one more, and two copies of the best model, which has no optimizer.
 	needs.Disk = int64(r.Train.Keep+1)*needs.Checkpoint + 8*(weights+buffers) + 2*untrained
+	// Files is the part of mixup's data that the gradient cache keeps on disk, for all rows of the worker's shards.
 	needs.Files = int64(d.Batch.Rows/d.Batch.Shards*d.Batch.Own) * (mixedBytes(r, n) - mixedInMemory(r, n))
 	return needs
 }
@@ -64,7 +65,8 @@ func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
 	return mixedBytes(r, n)
 }
 
-// mixes returns the numbers of mixed images and of mixed feature maps for each row of the batch.
+// mixes returns the numbers of mixed images and of mixed feature maps for each row of the batch. Hardest is the number of the
+// hardest negatives that a row is mixed with. For 0, which means all negatives, see allNegatives.
 func mixes(r *recipe.Recipe) (images, maps int64) {
 	if level := r.Mix.Level; level == metrix.LevelInput || level == metrix.LevelRandom {
 		images = int64(r.Mix.Input.Hardest)
@@ -97,6 +99,7 @@ func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) i
 		return 0
 	}
 	rows := int64(d.Batch.Rows)
+	// partners is the number of rows whose packed maps the worker holds, and ofMix the bytes of one mix.
 	partners := rows
 	if r.Mix.Partners == "shard" {
 		partners = rows / int64(d.Batch.Shards) * int64(d.Batch.Own)
@@ -133,6 +136,7 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks in
 		all, packed, feature = 0, int64(n.Features.Size()), 8
 	}
 	d.mixesSent = max(images, maps, all)
+	// A step mixes at one level, so the largest of the three kinds of partners counts: images, feature maps, or packed feature maps.
 	partners = max(partners, feature*maps*int64(n.Features.Size()), (feature/2+8)*packed*workers)
 	if r.Mix.Partners == "shard" {
 		partners = 0
@@ -169,6 +173,7 @@ func (d *Plan) gradientBytes(r *recipe.Recipe, n *model.Network) int64 {
 	case "byte":
 		weight = byteWireBytes
 	}
+	// d.sampled is the number of proxy parameters that a step uses.
 	return weight*int64(d.trainable) + max(weight, shortWireBytes)*d.sampled + exactWireBytes*int64(n.NumBuffers())
 }
 

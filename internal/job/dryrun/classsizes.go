@@ -73,10 +73,12 @@ func (d *Plan) singleImages(r *recipe.Recipe, classes [][]int) []string {
 			single++
 		}
 	}
+	// The warning needs more than a quarter of such classes, and batches that take several images from each of them.
 	if r.Batch.Images == 1 || r.Batch.BySize == "drop" || 4*single <= len(classes) {
 		return nil
 	}
 	remedy := "leave them out, or take a loss with proxies and batch.images: 1"
+	// singleBySplit counts the classes whose other images the split has held out.
 	if 2*d.Data.singleBySplit > single {
 		remedy = "most have more images, which are held out; --protocol new holds out whole classes instead"
 	}

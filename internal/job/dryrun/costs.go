@@ -26,6 +26,7 @@ func pairSeconds(dim int) float64 { return (1 + 0.025*float64(dim)) * 1e-9 }
 // computes each similarity only once for both of its images.
 func (d *Plan) searchSeconds(pairs int64, dim int) float64 {
 	seconds := float64(pairs) * pairSeconds(dim)
+	// A worker that owns all shards is the only one. Data.queries is 0 if every test image is both a query and in the gallery.
 	if d.Batch.Own == d.Batch.Shards && d.Data.queries == 0 && d.Search.Sampled == d.Search.Queries {
 		return seconds / 2
 	}
@@ -62,6 +63,7 @@ func (d *Plan) costlyLoss(r *recipe.Recipe, form metrix.Form, dim int) (advice [
 	const many, fewRows = 100_000, 16 // many counts classes, and fewRows the anchors of a shard
 	candidates := int64(d.Batch.Rows)
 	if form.Candidates == metrix.Proxy {
+		// d.sampled is the number of proxy parameters that a step uses, dim for each proxy.
 		candidates = d.sampled / int64(dim)
 	}
 	if shards := r.LossShards(); candidates >= 4000 && d.Batch.Rows < fewRows*shards && shards > r.Workers && !d.mixup(r).Fused {

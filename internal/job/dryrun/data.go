@@ -53,14 +53,18 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 	data.pooled = len(plan.Pool.Images)
 	data.chosen = len(plan.Featured)
 	data.guessed = plan.Guessed
+	// The gallery begins at the index test.Gallery(). Its kind decides whether a GPU can rank against it.
 	data.kind = kindOf(test.Images[test.Gallery():])
 	if embedsOnce(r) {
+		// An image is in test twice if it is both a query and in the gallery. Such an engine embeds it only once.
 		data.duplicateImages = len(test.Images) - len(evaluate.DistinctOf(test).Images)
 	}
 	data.Sampled = plan.Sampled()
 	if !plan.Given && plan.Featured == nil {
 		data.singleBySplit = singleBySplit(plan.Pool, train)
 	}
+	// tested and validated count the images that are held out for the test and for validation. A head search cross-validates instead,
+	// on the images that folded counts.
 	data.tested = count(heldOut(plan, plan.Test))
 	if r.Searches() {
 		data.folded, data.queries, data.gallery = count(plan.Pool.Select(plan.Fitted(plan.Test.Train))), len(plan.Test.Queries), len(plan.Test.Gallery)
@@ -68,6 +72,7 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 		data.validated = count(heldOut(plan, plan.Validation[0]))
 	}
 	if _, packed := set.Packed(); !packed {
+		// decoded is the size of an image in the loader's cache, which a raw pack does not use.
 		data.decoded = decodedSize(train)
 	}
 	return data, train

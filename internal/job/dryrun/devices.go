@@ -73,6 +73,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 		return err
 	}
 	run := d.onGPU(r, n, gpus)
+	// whyTheRing is empty if the steps can use NCCL.
 	d.usesNCCL = d.AsksForNCCL && d.whyTheRing(r, n, run, largest) == ""
 	var ncclRanks int64
 	if d.usesNCCL {
@@ -114,6 +115,8 @@ const busyRows = 64
 // returns 0 if there is none. gpus is the run's total number of GPUs, and each is the number per worker.
 func (d *Plan) FewerShards(r *recipe.Recipe, gpus, each int, card gpumemory.Card) (fewest int) {
 	other := *r
+	// The search ends once a shard is large enough to keep a GPU busy. The shards must divide evenly among the GPUs, and the batch's
+	// classes and unlabelled images among the shards.
 	for shards := d.Batch.Shards - 1; shards >= gpus && d.Batch.Rows/other.Batch.Shards < busyRows; shards-- {
 		if shards%gpus != 0 || r.Batch.Classes%shards != 0 || r.Semi.Unlabelled%shards != 0 {
 			continue
@@ -158,6 +161,8 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 	alone := run
 	alone.Shards = (d.Batch.Shards + run.GPUs - 1) / run.GPUs
 	for _, card := range cards {
+		// fitsWithAll says that the run fits while all its workers take part, and fits that it does so even on one worker alone.
+		// fitsWithAll is enough for a run that waits for all its workers before it begins (BeginsTogether).
 		placed, fitsWithAll := run.Within(card.Limit)
 		smallest, fits := alone.Within(card.Limit)
 		text := plainFit

@@ -64,6 +64,7 @@ func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed) *Duration {
 		steps := float64(work.Trained) / float64(d.Batch.Rows)
 		return steps*d.stepSeconds(r, n, s) + float64(work.Embedded)*embedded + d.searchSeconds(work.Pairs, n.Dim)/float64(s.Cores)
 	}
+	// run and refit count the trained images, the embedded images and the ranked pairs. Runs includes the twin, which has no refit.
 	run, refit := d.work()
 	return &Duration{Seconds: seconds(run) * float64(len(d.Runs)), RefitSeconds: seconds(refit), remedy: remedy(r)}
 }
@@ -72,6 +73,7 @@ func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed) *Duration {
 func (d *Plan) stepSeconds(r *recipe.Recipe, n *model.Network, s Speed) float64 {
 	rows, dim := float64(d.Batch.Rows), float64(n.Dim)
 	images, _ := mixes(r)
+	// image is the time of one row. The gradient cache adds a forward pass for the share of the rows that it must repeat.
 	image := s.Trained
 	if r.Batch.GradientCache == "on" {
 		image += s.Embedded * repeatedShare(r, d.Batch.Own)
@@ -90,7 +92,9 @@ func (d *Plan) stepSeconds(r *recipe.Recipe, n *model.Network, s Speed) float64 
 			candidates += float64(r.Memory.Size)
 		}
 	}
+	// A pair takes one product in the forward pass and two in the backward pass, each of 2 FLOPs for each dimension.
 	flops := 6 * rows * candidates * dim
+	// In feature mixup with all negatives, all is the number of mixes for each row. Each mix is pooled and passed through the head.
 	if all, packed := allNegatives(r, n); all > 0 {
 		flops += rows * float64(all) * (4*float64(packed) + 3*multiplications(n.Head, n.Features))
 	}
@@ -111,6 +115,7 @@ func remedy(r *recipe.Recipe) string {
 	// Half the size is suggested only if it is a multiple of a usual patch size of transformers, 14 or 16.
 	if half := r.Data.Size / 2; r.Data.Width == 0 && half >= 64 && (half%14 == 0 || half%16 == 0) {
 		smaller := fmt.Sprint("--set data.size=", half)
+		// data.resize is halved too, unless it is likely to follow data.size by default.
 		if !r.KeepsFeatures() && r.Data.Resize != r.Data.Size*8/7 || r.Data.Resize == r.Data.Size {
 			smaller += fmt.Sprint(" --set data.resize=", r.Data.Resize/2)
 		}

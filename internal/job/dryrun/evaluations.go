@@ -41,7 +41,8 @@ func kindOf(gallery []dataset.Image) (kind galleryKind) {
 	return kind
 }
 
-// pairsForGPUs returns the number of query-gallery pairs of a search if GPUs would rank them, and otherwise 0.
+// pairsForGPUs returns the number of query-gallery pairs of a search if GPUs would rank them, and otherwise 0. The host ranks if the
+// engine cannot, if the gallery's kind is unknown, or if package gpurank finds the search unsuitable.
 func pairsForGPUs(r *recipe.Recipe, queries, gallery int, kind galleryKind) int64 {
 	wanted, _ := gpurank.Wanted() // a worker reports a wrong value
 	shape := gpurank.Shape{Gallery: gallery, Dim: r.Model.Dim, Matches: kind.largestClass}
@@ -59,6 +60,7 @@ func (p *placed) embedding(c card, images int64) (whole, busy float64) {
 	forward := 2 * multiplications(n.Backbone, n.Input) / c.flops
 	launch := blockSeconds * float64(len(n.Params)) / evaluate.BlockRows
 	upload := float64(n.Input.Size()) / throughput.Bus
+	// An image takes as long as the GPUs need for it, or as the cores need to load it and launch its kernels, whichever is slower.
 	each := max((upload+max(forward, launch))/gpus, (launch+p.loading.seconds(&p.recipe))/p.allCores())
 	return float64(images) * each, float64(images) * forward / gpus
 }

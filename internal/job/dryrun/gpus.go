@@ -42,18 +42,22 @@ func h100Flops(r *recipe.Recipe) float64 {
 // imageSeconds is a GPU's time for an image and its mixes. The backward pass has two products for each of the forward pass.
 func imageSeconds(r *recipe.Recipe, n *model.Network, flops float64) float64 {
 	images, _ := mixes(r)
+	// A multiplication counts as 2 FLOPs, with its addition.
 	return 3 * 2 * multiplications(n.Backbone, n.Input) * float64(1+images) / flops
 }
 
 // shardSeconds is the host's time to launch all passes of a shard.
 func shardSeconds(r *recipe.Recipe, n *model.Network) float64 {
 	images, _ := mixes(r)
+	// All mixed images of a shard are launched as one further pass.
 	return throughput.Launch(len(n.Params)) * float64(1+min(1, images))
 }
 
 // repeatedShare is the share of forward passes that a device with the given number of shards repeats, if it has room for only one shard.
 func repeatedShare(r *recipe.Recipe, shards int) float64 {
 	images, _ := mixes(r)
+	// With mixed images, every forward pass is repeated. A step that finishes each shard before the next repeats none. Any other step
+	// keeps only the activations of its last shard.
 	switch {
 	case images > 0:
 		return 1

@@ -138,6 +138,7 @@ func LoaderAdvice(cores int, runs ...Demand) []string {
 		needed += d.Cores()
 		images += d.images
 		gpus += float64(d.gpus)
+		// threads is the most that engine.threads lets all runs use together. A run without that limit may use all cores.
 		threads += cmp.Or(d.threads, cores)
 	}
 	cores = min(cores, threads)

@@ -55,6 +55,9 @@ func (d *Plan) lessMemory() (largest, remedy string) {
 
 // memory lists a worker's host memory at its peak. n is the network that the steps train, and gpus is 0 on CPUs.
 func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) []Bytes {
+	// A float32 has 4 bytes, and an exact gradient, which is an integer, has 8. moments is the number of values that the optimizer keeps
+	// for a weight. d.Proxies counts the parameters of all proxies, and d.sampled those that one step uses. d.Parameters exceeds n's
+	// only with cached features, where n is the head and the rest is the frozen backbone (the trunk).
 	held, dim := d.held(r), int64(n.Dim)
 	images, _ := mixes(r)
 	pixels, all := 4*int64(n.Input.Size()), int64(d.Data.indexed())
@@ -90,10 +93,13 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 	if r.KeepsFeatures() {
 		heap = append(heap, Bytes{"the trunk", 4 * int64(d.Parameters-n.NumParams())}, Bytes{"features of all images", int64(d.Data.featured()) * (pixels + innerFeatureBytes(r))})
 	} else if d.Data.decoded > 0 {
+		// The loader caches the decoded images that this worker sees, up to CacheBytes.
 		seen := min(int64(d.Data.Train.Images), d.Steps*int64(d.Batch.Rows)/int64(r.Workers))
 		heap = append(heap, Bytes{"decoded images", min(loader.CacheBytes, seen*d.Data.decoded) + decodedBytes*min(seen, loader.CacheBytes/d.Data.decoded)})
 	}
+	// Opening the dataset comes before all else, so it counts only as far as it exceeds the other parts.
 	heap = append(heap, Bytes{"opening the dataset", max(0, openingBytes*all-Total(heap))})
+	// evaluated is the bytes of an evaluation's images that are in transit: two blocks for each GPU.
 	evaluated := pixels * min(2*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))
 	reserved := int64(0) // allocated but not resident; it still raises the garbage collector's heap target
 	if gpus > 0 {
@@ -113,6 +119,8 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 // gradients of several shards are summed as integers.
 func (d *Plan) hostWeightBytes(r *recipe.Recipe, gpus int) int64 {
 	state := 4 + 4*moments(r) + averageBytes(r)
+	// The gradients stay on the GPUs of a single worker that no others can join. A worker with one shard has a float32 gradient, and
+	// one with several also has their sum.
 	switch {
 	case gpus > 0 && r.Workers == 1 && !d.elastic:
 		return state
@@ -158,6 +166,7 @@ func (d *Plan) loss(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
 	rows, memory, shards := int64(d.Batch.Rows), int64(r.Memory.Size), int64(r.LossShards())
 	images, maps := mixes(r)
 	anchors, candidates := rows/shards, rows+memory
+	// A loss with proxies has them either as its anchors or as its candidates. d.sampled is their number times dim.
 	if form.Anchors == metrix.Proxy {
 		anchors = d.sampled / dim / shards
 	} else if form.Candidates == metrix.Proxy {

@@ -74,6 +74,7 @@ func (d *Plan) OnNodes(r *recipe.Recipe, at Layout, loading Loading, alternative
 	if e.LoaderCores > e.LaunchCores {
 		e.FasterLoader = loading.faster()
 	}
+	// Fabrics compare the default transport with NCCL on InfiniBand or RoCE.
 	e.Fabrics = own.fabrics()
 	if at.NCCL {
 		e.NoNCCL = own.noNCCL
@@ -119,6 +120,7 @@ func (d *Plan) onHost(r *recipe.Recipe) string {
 // HasNewFlaw reports whether the plan other, of the recipe with, has a flaw that this plan lacks: too few steps, work left to the host,
 // or live batch norm over shards of whole classes.
 func (d *Plan) HasNewFlaw(r *recipe.Recipe, other *Plan, with *recipe.Recipe) bool {
+	// With batch.spread, each shard has images of many classes. Without it, a shard has a few whole classes, which skews its statistics.
 	if r.Batch.Spread == "yes" && with.Batch.Spread != "yes" && with.Model.BatchNorm == "live" && with.Batch.Shards > 1 {
 		return true
 	}

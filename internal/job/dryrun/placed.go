@@ -62,9 +62,11 @@ func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Load
 	run.Recompute = false // a worker skips the gradient cache if it has the room
 	cards := gpumemory.CommonCards()
 	h100 := cards[len(cards)-1]
+	// Whether the steps can use NCCL and must recompute activations is decided for an H100, the largest of the common cards.
 	p.noNCCL = d.whyTheRing(r, n, run, h100)
 	p.at.NCCL = at.NCCL && p.noNCCL == ""
 
+	// Within gives the fastest variant of the run that fits the card. A T4 is assumed to recompute with the gradient cache or mixed images.
 	run, _ = run.Within(h100.Limit)
 	mixed, _ := mixes(r)
 	p.h100 = p.card(h100Flops(r), run.Recompute)
@@ -72,9 +74,11 @@ func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Load
 	p.h100.rankingFlops = h100RankingFlops
 	p.t4.rankingFlops = t4RankingFlops
 
+	// engine.threads can limit a node to fewer cores than it has.
 	if threads := float64(at.Workers * r.Engine.Threads); threads > 0 {
 		p.given = min(cmp.Or(at.Cores, threads), threads)
 	}
+	// Each GPU that has a shard needs one core to launch its kernels. The all-reduce's cores are sized for the fastest link.
 	p.launchCores = min(at.Workers*at.GPUs, d.Batch.Shards)
 	p.loaderCores = loading.cores(r, n, p.launchCores)
 	if at.Nodes*at.Workers > 1 {

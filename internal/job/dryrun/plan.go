@@ -128,6 +128,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	d.Selection = selectionOf(r, data)
 	d.Steps = r.Steps(d.PerEpoch)
 	d.Rates = d.rates(r)
+	// Both samples are embedded outside the steps: one to fit a whitening, and one to start the proxies at the means of their classes.
 	d.whiteningImages = len(headsearch.WhiteningSample(train.ByClass()))
 	if headsearch.StartsAtClassMeans(r) {
 		d.classMeanImages = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
@@ -145,6 +146,7 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	if d.trainable, err = trainable(r, network); err != nil {
 		return nil, err
 	}
+	// With cached features the steps train only the head, so the sizes below are those of the head.
 	if r.KeepsFeatures() {
 		if network, err = r.NewHead(); err != nil {
 			return nil, err

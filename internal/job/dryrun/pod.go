@@ -94,6 +94,8 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 // requestedCores is the number of cores that a pod would request for each GPU, if nodes had no limit. One core launches the GPU's kernels.
 func requestedCores(r *recipe.Recipe, n *model.Network, packed bool) float64 {
 	mixed, _ := mixes(r)
+	// shard is the host's time to launch a shard, with a second pass if there are mixed images. The result is the launching core, and
+	// the cores that load the images as fast as an H100 trains on them.
 	shard := tensorSeconds * float64(len(n.Params)) * float64(1+min(1, mixed))
 	images := launchedPerSecond(r, n, float64(r.Batch.Shards)*shard+restSeconds)
 	loaded := float64(decodedPixels)

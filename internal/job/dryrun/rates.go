@@ -52,6 +52,7 @@ func (d *Plan) drops(s optim.Schedule) string {
 	}
 	steps := s.Decays(d.PerEpoch)
 	every := int64(s.EveryEpochs) * int64(d.PerEpoch)
+	// The schedule "step" drops for ever. One drop more than are listed shows whether the list would be too long.
 	for i := int64(1); s.Name == "step" && i <= mostDrops+1; i++ {
 		steps = append(steps, i*every)
 	}

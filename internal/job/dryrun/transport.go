@@ -38,6 +38,8 @@ func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 		return "the engine is not xla"
 	case r.Train.Wire != "exact":
 		return "train.wire is not exact"
+	// A fused mixup implies a fused step. Without one, the step is fused only if it mixes neither images nor feature maps nor on the
+	// host, trains the backbone, has no live batch norm in its head, and computes its loss on the GPUs.
 	case mixup.Fused:
 		return ""
 	case images > 0, maps > 0, mixup.OnHost():

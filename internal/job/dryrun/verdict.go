@@ -93,6 +93,7 @@ func (t *Duration) sentence() string {
 
 // faster is the sentence on what shortens the run most, if there is one.
 func (d *Plan) faster() []string {
+	// A long run on CPUs has its own remedy, and a short one needs none. On GPUs, a remedy for waiting comes before one for idle GPUs.
 	switch {
 	case d.Time == nil:
 		return nil

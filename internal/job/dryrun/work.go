@@ -22,6 +22,7 @@ func (d *Plan) stepOf(r *recipe.Recipe, n *model.Network, flops float64) through
 		Shards: d.Batch.Shards, Compute: rows * imageSeconds(r, n, flops), Launch: shardSeconds(r, n),
 		Proxies: float64(d.sampled), Wire: r.Train.Wire,
 	}
+	// sent also sets mixesSent, the number of mixed embeddings that are gathered for each row.
 	for _, sent := range d.sent(r, n, d.mixup(r).Fused, 0) {
 		if sent.What == partnersSent {
 			w.Exchanged = float64(sent.Bytes)
@@ -42,6 +43,7 @@ func (d *Plan) stepOf(r *recipe.Recipe, n *model.Network, flops float64) through
 // multiplications and of the activations.
 func legs(n *model.Network) (all []throughput.Leg) {
 	blocks, whole := blocksOf(n)
+	// The blocks are visited from the last to the first. The parameters of a block have the indices b.first to end.
 	end := len(n.Params)
 	var leg throughput.Leg
 	for i, b := range slices.Backward(blocks) {
@@ -53,6 +55,7 @@ func legs(n *model.Network) (all []throughput.Leg) {
 			}
 		}
 		last := n.Params[end-1]
+		// reachesFirstLayers says that this block contains the boundary of the first lastLeg parameters, so the leg ends with it.
 		reachesFirstLayers := n.Params[b.first].Offset <= lastLeg && last.Offset+last.Size > lastLeg
 		end = b.first
 		if i == 0 || leg.Gradients >= leastLeg || reachesFirstLayers {

@@ -24,6 +24,9 @@ func (s step) secondsWithNCCL() float64 {
 	// rows counts the values of all embeddings, and maps the bytes that all workers together exchange for mixup.
 	rows := float64(s.Shards) * s.Embeddings
 	maps := s.Exchanged * float64(s.world()) / float64(s.world()-1)
+	// e has three clocks: when the host has launched its programs, when the GPUs have computed them, and when NCCL has finished its sums.
+	// own is the number of shards of the busiest GPU. The costs whose names begin with Linked are the host's times with NCCL: between
+	// the passes, to queue one sum for one GPU, and before the update.
 	var e ends
 	// First come the forward passes of a GPU's own shards, the gathering of the embeddings, and the sum of their gradients. Then come
 	// the backward passes of all shards but the last, which the loop below follows leg by leg.
@@ -51,6 +54,7 @@ func (s step) secondsWithNCCL() float64 {
 		e.computed = max(besideSums(e.computed, leg.Compute*Backward*s.Compute, summing, e.summed), e.launched)
 		sum(leg.Gradients)
 	}
+	// After the sums, the workers exchange two messages, and the host does its serial work of the step.
 	const commit = 2 * message
 	return max(e.computed, e.summed) + commit + s.LinkedUpdate + s.Serial + s.Proxies*s.SerialPerProxy
 }

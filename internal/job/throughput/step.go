@@ -19,7 +19,8 @@ const (
 // wireBytes is the bytes that a value takes to the rank that sums it and back, for each train.wire.
 var wireBytes = map[string]float64{"exact": 9, "short": 5, "byte": 2.1}
 
-// step is a training step on a cluster: all inputs of the model.
+// step is a training step on a cluster: all inputs of the model. Costs has the measured times of metrix's own code, Work describes
+// the batch and the network, and Cluster the hardware. world is the number of workers, and the wire is train.wire.
 type step struct {
 	Costs
 	Work
@@ -34,6 +35,8 @@ func (s step) seconds() float64 {
 	if s.usesNCCL() {
 		return s.secondsWithNCCL()
 	}
+	// A shard takes as long as its computation or its launch, whichever is slower. host is the time in which the GPUs' queues are empty
+	// while the host works: in each GPU's thread, in the step's own goroutine, and there for the proxies.
 	pass := max(s.Compute, s.Launch)
 	host := s.Exposed + s.Serial + s.Proxies*s.SerialPerProxy
 	// All passes of the busiest GPU count in full, except the last backward pass, which update includes.
@@ -49,6 +52,7 @@ func (s step) loss() float64 {
 	// An embedding's value has 4 bytes, and its gradient is an integer of 8.
 	copies := (4*all + 8*own*s.UploadedGradients) / Bus
 	network := s.across(all, "exact") + 2*s.latency() + s.Exchanged*float64(s.Workers)/s.bandwidth()
+	// Among the GPUs of a worker, the embeddings and the proxies each cost half an all-reduce.
 	return copies + network + s.within(all)/2 + s.within(s.Proxies)/2
 }
 
@@ -61,6 +65,8 @@ type ends struct {
 
 // lastBackward simulates the last shard's backward pass leg by leg, and the all-reduce that overlaps with it.
 func (s step) lastBackward() (e ends) {
+	// The proxies' gradients are summed before those of the first leg (EarlyProxies), or else after the last. The head's gradients
+	// go with the first leg.
 	proxies := s.across(s.Proxies, s.proxyWire())
 	if s.EarlyProxies {
 		e.summed = proxies
@@ -72,6 +78,7 @@ func (s step) lastBackward() (e ends) {
 		if s.Wire == "byte" {
 			e.launched += scaling
 		}
+		// A leg is summed among the worker's GPUs, copied to the host as integers of 8 bytes, and then summed across the workers.
 		e.computed = max(e.computed+leg.Compute*Backward*s.Compute, e.launched) + s.within(leg.Gradients)/2
 		onHost := e.computed + 8*leg.Gradients/float64(s.GPUs)/Bus
 		e.summed = max(e.summed, onHost) + s.across(leg.Gradients+head, s.Wire)
@@ -140,6 +147,7 @@ func (s step) collective() float64 {
 func (s step) across(values float64, wire string) float64 {
 	const sentOfFour = 3. / 4 // the share of the values that each of the four measured ranks sends
 	sent := values * float64(s.world()-1) / float64(s.world())
+	// AllReduce is a node's measured CPU time for each value. It is scaled to the share of the values that a worker sends here.
 	cpu := sent / sentOfFour * s.AllReduce[wire]
 	if s.Nodes > 1 && s.stripes() > 1 {
 		cpu *= striping

@@ -73,6 +73,7 @@ func (k Costs) Seconds(w Work, c Cluster) float64 { return step{k, w, c}.seconds
 func (k Costs) Loaded(w Work, c Cluster, loading float64) float64 {
 	const bisections = 40
 	all := c.Cores
+	// other is a node's CPU seconds for loading and launching. With NCCL, they get the cores that NCCL's threads leave, but at least half.
 	other := (loading + float64(w.Shards)*w.Launch) / float64(c.Nodes)
 	if c.Nodes*c.Workers == 1 {
 		return max(k.Seconds(w, c), other/all)
@@ -80,7 +81,9 @@ func (k Costs) Loaded(w Work, c Cluster, loading float64) float64 {
 	if (step{k, w, c}).usesNCCL() {
 		return max(k.Seconds(w, c), other/max(all/2, all-float64(c.proxyCores())))
 	}
-	few, many := 0.0, all // bounds on the cores for the all-reduce
+	// A bisection finds the division of the cores at which the step and the other work take equally long. few and many are its bounds
+	// on the cores for the all-reduce.
+	few, many := 0.0, all
 	for range bisections {
 		c.Cores = (few + many) / 2
 		c.OtherCores = all - c.Cores

@@ -68,6 +68,8 @@ func IsOwn(ip net.IP) bool {
 const mostLayers = 4
 
 // speed returns the Mbit/s of a physical interface or a bond, or of the fastest one below a VLAN or a bridge.
+// sys is /sys/class/net. There, a physical interface has the entry "device", a bond has "bonding", and a stacked interface has
+// an entry "lower_NAME" for each one below it. layers bounds the recursion.
 func speed(sys fs.FS, name string, layers int) (mbit int) {
 	has := func(entry string) bool {
 		_, err := fs.Stat(sys, path.Join(name, entry))
@@ -81,6 +83,7 @@ func speed(sys fs.FS, name string, layers int) (mbit int) {
 			}
 		}
 	}
+	// A bond's own speed is trusted only if there is hardware of a known speed below it.
 	if has("device") || has("bonding") && mbit > 0 {
 		text, _ := fs.ReadFile(sys, path.Join(name, "speed")) // a driver may not know the speed
 		mbit, _ = strconv.Atoi(strings.TrimSpace(string(text)))

@@ -117,6 +117,8 @@ func wrapCommands(commands []string, width int) (lines []string) {
 			lines = append(lines, command)
 			continue
 		}
+		// A command that was continued already keeps its last backslash. Its further lines are indented, unless this line is itself
+		// the continuation of the one before.
 		command, continued := strings.CutSuffix(command, continuation)
 		line := command[:len(command)-len(strings.TrimLeft(command, " "))]
 		indent := line

@@ -54,6 +54,8 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 	var code []string
 	for line := range strings.SplitSeq(strings.TrimSuffix(markdown, "\n"), "\n") {
 		isFence := strings.HasPrefix(strings.TrimSpace(line), "```")
+		// The cases are, in order: a line within a block of code; its closing fence; an opening fence; an empty line, or an indented
+		// one outside a paragraph, which stays as it is; the start of a paragraph, item, row or heading; and a line that continues one.
 		switch {
 		case fence != "" && !isFence:
 			code = append(code, line)
@@ -75,6 +77,7 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 		}
 	}
 	flush()
+	// code is empty unless the last fence was never closed.
 	return append(lines, code...)
 }
 

@@ -13,6 +13,7 @@ import (
 // Terminal returns the renderer for a person at a terminal.
 func Terminal(c *console.Console) Renderer { return &terminal{console: c} }
 
+// terminal is the Renderer that draws on a console.
 type terminal struct {
 	console *console.Console
 	shown   sync.Map // It has the keys of the lines that are shown once.
@@ -20,8 +21,10 @@ type terminal struct {
 
 func (*terminal) Shows(a Audience) bool { return a != Detail }
 
+// Terms says that a terminal uses the words of the glossary.
 func (*terminal) Terms() Terms { return GlossaryTerms }
 
+// Show draws the lines that a terminal shows, sorted by section. It skips a line that is shown once and has come before.
 func (t *terminal) Show(lines ...Line) error {
 	lines = Report(lines).Only(Summary)
 	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.Section, b.Section) })
@@ -46,6 +49,7 @@ func (t *terminal) repeats(l Line) bool {
 	return again
 }
 
+// draw draws one line, abridged if it has a short form. A label that is too long for the margin goes before the text instead.
 func (t *terminal) draw(l Line) {
 	style, text := cmp.Or(l.Style, console.Plain), cmp.Or(l.Short, l.Text)
 	switch {

@@ -103,6 +103,8 @@ func showFunc(ctx context.Context) func(Status) {
 	return show
 }
 
+// begin returns the counting function of a phase whose first status is s. Even if show is nil, that function calls advanceBy,
+// which records for the whole process that work has advanced.
 func begin(show func(Status), s Status) (add func(n int)) {
 	if show == nil {
 		return advanceBy

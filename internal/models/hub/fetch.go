@@ -94,6 +94,8 @@ func (c *Client) headRequest(ctx context.Context, file string) (a metadata, err 
 	for r := answer; r != nil && a.commit == ""; r = r.Request.Response { // goes back through the redirects
 		a.commit = r.Header.Get("X-Repo-Commit")
 	}
+	// For a large file, the answer is a redirect, and the headers X-Linked-* have the hash and the size of the file itself. If the
+	// size is missing there, it is unknown, since Content-Length is that of the redirect.
 	a.etag = answer.Header.Get("X-Linked-Etag")
 	if _, err := fmt.Sscan(answer.Header.Get("X-Linked-Size"), &a.size); err != nil && a.etag != "" {
 		a.size = -1
@@ -145,12 +147,14 @@ func (c *Client) fetch(ctx context.Context, file string, a metadata) error {
 	if err != nil {
 		return err
 	}
+	// The download goes into a partial file, which a later attempt on this machine resumes.
 	partial := partialOfHost(blob)
 	if release == nil { // without a lock, other processes may be downloading the same file
 		partial = private(blob)
 		release = func() { _ = os.Remove(partial) }
 	}
 	defer release()
+	// If the disk is full, WithRoom empties metrix's cache there and tries again. obtain downloads the blob unless it exists by now.
 	err = scratch.WithRoom(blob, func() error { return c.obtain(ctx, file, a, partial, blob) })
 	if scratch.Full(err) {
 		return fmt.Errorf("%s of %s does not fit into the cache of Hugging Face: %w; free space there, or set HF_HOME to a larger disk", file, c.name, err)
@@ -191,6 +195,7 @@ func (c *Client) download(ctx context.Context, file string, a metadata, partial,
 			err = c.receive(ctx, file, a, part, begin)
 		}
 		end, seek := part.Seek(0, io.SeekEnd)
+		// After an error, the loop tries again only if this attempt has delivered some bytes.
 		switch {
 		case seek != nil:
 			return seek

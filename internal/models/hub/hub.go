@@ -74,6 +74,7 @@ func (c *Client) File(ctx context.Context, file string) (string, error) {
 
 // Recheck is like File, but asks the server again if the cache says that there is no such file. A faulty mirror may have said so.
 func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
+	// why is the reason that the server has not delivered the file. After one failure, or offline, the server is not asked.
 	why := c.failed
 	if c.offline {
 		why = fmt.Errorf("%s of %s is not in %s, and HF_HUB_OFFLINE forbids to fetch it; unset it, or give a folder that has the files", file, c.name, c.cache)
@@ -91,6 +92,7 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 	if why != nil && ctx.Err() != nil {
 		return "", why
 	}
+	// Whatever the server has done, the answer comes from the cache: the file, the record that it does not exist, or neither.
 	commit := c.lastCommit()
 	path, err := c.cached(commit, file)
 	switch {

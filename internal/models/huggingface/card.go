@@ -44,6 +44,7 @@ func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error)
 		facts["Architecture"] = t.args["backbone"]
 		facts["Code"] = timmCodeFile
 	}
+	// The card names a base model only if that is on the Hub, and not a local folder with such a name.
 	if name, ok := hub.Parse(r.Model.Pretrained); ok && pretrained.Shared(r.Model.Pretrained) && name.Revision != "" {
 		facts["Base"] = name.Repo
 	}
@@ -97,11 +98,14 @@ func parameterHash(n *trained.Network) (string, error) {
 // scores returns a table of scores in percent, and a text that says what was scored. A refitted model was scored on its
 // training images, so the scores of the run before the refit are used instead.
 func scores(ctx context.Context, n *trained.Network) (table [][]string, of string) {
+	// A checkpoint lies two levels below its run's output folder. That of a refit is itself a folder in the run's.
 	out := filepath.Dir(filepath.Dir(n.Path))
 	refit := out == rundir.Refit(filepath.Dir(out))
 	if refit {
 		out = filepath.Dir(out)
 	}
+	// The run's report describes this checkpoint only if it is the run's best one or its refit. Otherwise the checkpoint's own
+	// metrics are used below.
 	if run, err := report.Read(ctx, "", out); err == nil && (refit || n.Path == filepath.Join(rundir.Best(out), filepath.Base(n.Path))) {
 		run.Name = report.Title(run.Recipe)
 		run.HideCalibrationPaths()

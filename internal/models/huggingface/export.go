@@ -51,6 +51,7 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 			return nil, fmt.Errorf("%s has a NaN or Inf value: the training has diverged", x.Name)
 		}
 	}
+	// m.Extra has the tensors from before LoRA was merged, which only metrix loads.
 	t.originals = append(t.originals, m.Extra...)
 	folder = filepath.Clean(folder)
 	release, err := disk.Claim(folder)
@@ -59,6 +60,7 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 	}
 	defer release()
 	entries, err := os.ReadDir(folder)
+	// The files are first written to a temporary folder on the same file system, inside the target or beside it, and then moved.
 	parent := folder
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -43,6 +43,7 @@ func pretrainedConfig(d *recipe.Data, t *timmModel, dim int) (map[string]any, er
 // processorConfig returns the configuration of a transformers image processor, for a crop that timm's transform cannot
 // reproduce. It returns nil if timm's transform suffices.
 func processorConfig(d *recipe.Data) map[string]any {
+	// FitCropDown rounds the offset of the centre crop down, as transformers does. timm rounds a half to the even number.
 	if d.Fit != dataset.FitCropDown {
 		return nil
 	}

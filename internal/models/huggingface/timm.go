@@ -48,6 +48,7 @@ func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
 	default:
 		return nil, fmt.Errorf("timm does not have the architecture %s", r.Arch)
 	}
+	// A ConvNeXt has renamed this norm by now, since timm's has one in that place.
 	if err == nil && t.has("embedding_norm.weight") {
 		err = errors.New("timm has no layer norm before the classifier of this model, as model.head norm_linear needs")
 	}
@@ -55,6 +56,7 @@ func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
 		return nil, err
 	}
 	t.args["global_pool"] = t.pool
+	// The features that a network without inner blocks would lack are the means of those blocks.
 	if r.InnerBlocks == "yes" {
 		plain := model.Spec{Arch: r.Arch, Side: m.Network.Input.H, Norm: r.Norm, Width: r.Width, Registers: r.Registers, Pool: r.Pool}
 		t.takeInnerBlocks(m.Network.Features.Size() - plain.Pooled())
@@ -89,6 +91,7 @@ func (t *timmModel) resnet(r recipe.Model) error {
 func (t *timmModel) convnext(r recipe.Model) error {
 	t.architecture, t.firstConv, t.classifier = r.Arch, "stem.0", "head.fc"
 	t.args["dims"] = []int{r.Width, 2 * r.Width, 4 * r.Width, 8 * r.Width}
+	// With the pooling mean or max, the backbone ends without ConvNeXt's layer norm, and the norm of the head takes its place.
 	if r.Pool != "mean" && r.Pool != "max" {
 		return nil
 	}
@@ -117,6 +120,7 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": r.Width, "depth": depth, "num_heads": heads(slices.Concat(n.Backbone, n.Head)),
 		"reg_tokens": r.Registers, "fc_norm": false,
 	}
+	// own is timm's name for the family's own pooling: by the class token, or by attention ("map") for SigLIP.
 	own := "token"
 	switch family {
 	case "clip":
@@ -146,6 +150,7 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 		if t.has("cls_token") {
 			class = r.Width
 		}
+		// Zeros are inserted for the registers, between the positions of the class token and of the patches.
 		t.add("pos_embed", slices.Concat(p.Data[:class], make([]float32, r.Registers*r.Width), p.Data[class:]), 1, p.Shape[1]+r.Registers, r.Width)
 	}
 }

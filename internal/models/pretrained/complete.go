@@ -21,9 +21,11 @@ func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A gap is a refused part of the configuration. A user's recipe could set those keys itself, but there is none here.
 	if len(m.Gaps) > 0 {
 		return nil, m.Gaps[0].Err
 	}
+	// Hash fetches the weights and sets n.SHA256, which the recipe records.
 	if _, err := m.Hash(); err != nil {
 		return nil, err
 	}
@@ -77,18 +79,21 @@ func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 		err := n.fetch(ctx)
 		return n.SHA256, err
 	}
+	// An export carries its own recipe, which says everything.
 	if m.Recipe != nil {
 		return m, nil
 	}
 	for _, text := range n.notes {
 		n.note("%s", text)
 	}
+	// badModel and badPixels say why the architecture or the preprocessing in the configuration is refused.
 	if n.badModel != nil {
 		m.Gaps = append(m.Gaps, n.gap(n.badModel, "'metrix help docs/guides/models.md' lists the models that work", "model.arch"))
 	}
 	if n.badPixels != nil {
 		m.Gaps = append(m.Gaps, n.gap(n.badPixels, "'metrix help docs/guides/models.md' says how to set the preprocessing yourself", "data.size", "data.mean", "data.std"))
 	}
+	// No configuration names an architecture, so it is recognised by the names and shapes of the weights.
 	if n.spec.Arch == "" && n.badModel == nil {
 		if err := n.fetch(ctx); err != nil {
 			return nil, err
@@ -103,7 +108,8 @@ func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 		}
 	}
 	maps.Copy(m.Settings, n.backboneSettings())
-	if arch, known := model.Find(n.spec.Arch); known && arch.Patch == 0 && arch.Pool == nil { // as timm and transformers pool
+	// A convolutional network without a pooling of its own is pooled by the mean, as timm and transformers do.
+	if arch, known := model.Find(n.spec.Arch); known && arch.Patch == 0 && arch.Pool == nil {
 		m.OwnPool = "mean"
 	}
 	if n.pixels != nil && n.badPixels == nil {

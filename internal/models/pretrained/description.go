@@ -29,6 +29,8 @@ func (n *Network) loadConfig(ctx context.Context) error {
 	if !n.configLoaded {
 		n.configLoaded = true
 		n.description, n.err = n.describe(ctx)
+		// An exported file has all that is needed. An exported folder also has a file of originals: metrix's tensors as they were before
+		// their conversion for timm. Any other model may have its preprocessing in the file of an image processor.
 		switch {
 		case n.err != nil, n.OwnPixels():
 		case n.export != nil:
@@ -60,7 +62,9 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	if config != nil {
 		d, described = describeConfig(config)
 	}
-	if n.single != "" || config == nil && n.client == nil { // the config.json of a folder has the last word
+	// A file of weights may describe itself in its metadata, if metrix has exported it. That counts if the user has named the file, or
+	// if a folder has no config.json. Otherwise the folder's config.json has the last word.
+	if n.single != "" || config == nil && n.client == nil {
 		export, err := n.fileExport(ctx)
 		if err != nil || export != nil {
 			n.export = export
@@ -76,6 +80,8 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 			return d, cmp.Or(err, other)
 		}
 	}
+	// An error in fetching config.json was put off above, in case another file would do. A model on the Hub needs that file. One
+	// beside a named file of weights may have nothing to do with them.
 	switch {
 	case err != nil:
 		return d, err

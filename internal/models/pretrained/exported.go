@@ -124,6 +124,7 @@ func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
 	if err := n.fetch(ctx); err != nil {
 		return "", err
 	}
+	// An export without originals has an empty hash for them, and so has a missing file.
 	if sum, _ := hash(path); n.SHA256 != n.export.Weights || sum != n.export.Originals {
 		return "", fmt.Errorf("the weights in %s have changed since metrix exported them, or %s is missing; export the run again, "+
 			"or remove the key %s from config.json to load the backbone without its head", n.Name, name, ExportKey)
@@ -154,6 +155,7 @@ func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 			keys = append(keys, key.Path)
 		}
 	}
+	// Only the keys that decide the embedding are taken from the run's recipe.
 	settings := begun.Settings(slices.DeleteFunc(keys, func(key string) bool { return recipe.RoleOf(key) != recipe.RoleEmbedding })...)
 	if n.export.Arithmetic { // Cached features take other kernels, and features may be rounded at the cut.
 		settings = append(settings, begun.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)

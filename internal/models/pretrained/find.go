@@ -86,6 +86,7 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 	if n.single == "" && n.has(ctx, "manifest.json") { // a checkpoint of metrix
 		return nil, nil
 	}
+	// A folder with neither weights nor a configuration is no pretrained model. cacheFolder then returns nil, unless it has advice.
 	switch err := n.fetch(ctx); {
 	case errors.Is(err, errNoWeights) && n.single != "":
 		return nil, missing(text)

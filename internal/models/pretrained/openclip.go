@@ -6,6 +6,7 @@ import (
 )
 
 // describeOpenCLIP reads open_clip_config.json. Missing fields have OpenCLIP's defaults.
+// A field that metrix cannot honour is refused by name; the first such refusal becomes d.badModel or d.badPixels.
 func describeOpenCLIP(text []byte) (d description) {
 	f, err := parseFields("open_clip_config.json", text)
 	if err != nil {
@@ -59,6 +60,7 @@ func openCLIPTower(m, v fields) model.Spec {
 	v.expect("pool_type", "tok")
 	v.expect("pos_embed_type", "learnable")
 	v.expect("block_type", "default")
+	// Any field that has not been read must be unset, except for these, which do not affect the embedding or are read elsewhere.
 	v.unset(v.unread("image_size", "image_seq_len", "patch_dropout", "output_tokens", "final_ln_after_pool", "attn_pooler_queries", "attn_pooler_heads",
 		"timm_model_pretrained", "timm_pool", "timm_proj", "timm_proj_bias", "timm_drop", "timm_drop_path")...)
 	return s
@@ -70,6 +72,7 @@ func timmTower(v fields) model.Spec {
 	if isCLIP(s.Arch) { // metrix's CLIP has a projection
 		return known(model.Spec{}, v, "timm_model_name")
 	}
+	// As above, the first value is OpenCLIP's default, and the second is what metrix supports.
 	v.expectOr("timm_pool", "avg", timmPool(s.Arch))
 	v.expectOr("timm_proj", "linear", "none")
 	v.unset("naflex_patch_interp")

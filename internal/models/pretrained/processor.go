@@ -58,6 +58,7 @@ type processorClass struct {
 
 // classOf returns the defaults of a processor class by its lower-case name, without a suffix such as ImageProcessor.
 func classOf(name string) (c processorClass, ok bool) {
+	// Each case changes only what differs from SigLIP's defaults. An unknown class gets those of ViT, and ok is false.
 	c = processorClass{pixels: siglipPixels, square: true}
 	switch name {
 	case "siglip":
@@ -98,6 +99,8 @@ func processorPixels(f fields, modelType string, input int) *pixels {
 	p := &pixels{fit: dataset.FitCropDown, filter: filterOf(f, "resample", class.filter)}
 	side, square := processorSize(f, "size", class.resize, f.flag("default_to_square", class.square) && name != "convnext")
 	p.size, p.resize = side, side
+	// side is the size that images are resized to, and the network's input unless a crop follows. Without a crop, the resize must
+	// give a square.
 	switch crops := f.flag("do_center_crop", class.crops); {
 	case name == "convnext" && !square: // ConvNeXt crops nothing at 384 pixels or more
 		if square = side >= 384; !square {

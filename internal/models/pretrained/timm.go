@@ -34,6 +34,7 @@ func describeTimm(f fields) (d description) {
 	}
 	d.badModel = f.err()
 	if slices.ContainsFunc([]string{"input_size", "mean", "std"}, cfg.has) {
+		// The preprocessing is refused separately from the model, so from here on cfg and args report to a new refusal.
 		cfg = cfg.fresh()
 		args.refusal = cfg.refusal
 		d.pixels = timmPixels(cfg, args)
@@ -58,6 +59,7 @@ func isCLIP(arch string) bool { return strings.Contains(arch, "clip_") }
 func timmModel(f fields, key string, args fields, quick bool) (s model.Spec) {
 	name, _, _ := strings.Cut(f.text(key, ""), ".") // without its tag
 	vit, other := timmTransformer.FindStringSubmatch(strings.ToLower(name)), timmFamily.FindStringSubmatch(name)
+	// The groups of vit are the size, the patch, the registers and the suffix. Those of other are the size, the patch and the family.
 	activation, patch := "gelu", 0
 	switch {
 	// metrix's ViTs with patches of 14 pixels are those of DINOv2, so the name must have both or neither.
@@ -135,6 +137,7 @@ func timmPixels(cfg, args fields) *pixels {
 	if p.size = shape[1]; shape[0] != 3 || shape[1] != shape[2] || p.size == 0 {
 		cfg.refuse("input_size", "metrix takes only squares of three channels from this file")
 	}
+	// A model of a fixed size takes only the size that it was built for, which img_size may have changed.
 	if cfg.flag("fixed_input_size", false) && !args.flag("dynamic_img_size", false) && args.flag("strict_img_size", true) {
 		p.size = args.side("img_size", p.size)
 	}

@@ -26,6 +26,7 @@ func describeTransformers(f fields) (d description) {
 	case "siglip2", "siglip2_vision_model":
 		f.refuse("model_type", "that is SigLIP 2 NaFlex, and metrix computes the SigLIP 2 models of a fixed resolution")
 	default:
+		// The spec is empty, so this refuses the model type.
 		known(d.spec, f, "model_type")
 	}
 	v.expect("num_channels", 3)
@@ -84,6 +85,7 @@ func transformer(f, v fields, kind string) model.Spec {
 	s = known(s, v, "patch_size")
 	v.expect("hidden_act", activation)
 	v.expect("layer_norm_eps", eps...)
+	// expectOr takes the library's default for a missing field, and then the value that metrix supports.
 	v.expectOr("num_hidden_layers", 12, depth(width))
 	v.expectOr("num_attention_heads", heads, width/64)
 	if family == "dinov2" {

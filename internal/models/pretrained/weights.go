@@ -66,6 +66,7 @@ func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 	}
 	for _, name := range wanted {
 		switch path, err := n.file(ctx, name); {
+		// A file that may exist but cannot be fetched is skipped, and its error is kept in case no other file will do.
 		case unavailable(err):
 			n.skipped = cmp.Or(n.skipped, err)
 		case errors.Is(err, fs.ErrNotExist):

@@ -26,6 +26,7 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 	if n.address != n.Path {
 		rundir.CopyAmendment(ctx, n.Path, stored)
 	}
+	// Without a file, the amendment has the checkpoint's own threshold. OfRun is the run's threshold, by which Follow notices a change.
 	if stored == nil {
 		n.amendment = scoring.Amendment{Threshold: n.Threshold(), OfRun: n.Threshold()}
 		return nil
@@ -42,6 +43,7 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 // apply changes the recipe and the manifest in memory according to an amendment.
 func (n *Network) apply(a scoring.Amendment) {
 	n.amendment = a
+	// The amendment's threshold replaces both the one calibrated in validation and the recipe's, even if it is nil.
 	delete(n.Manifest.Extra, thresholdKey)
 	n.Recipe.Eval.Threshold = 0
 	if a.Threshold != nil {

@@ -46,6 +46,7 @@ const ProxiesName = "proxies"
 // and notes that in the report. Otherwise it returns nil. Both runs must have the same classes, loss and embedding layer. A
 // head search leaves no trained proxies, and takes none. After a final whitening, new class means fit the head better.
 func (s *Loaded) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []float32 {
+	// Report.Kept says that the embedding layer is new, so the old proxies would not fit it.
 	if size == 0 || len(s.proxies) != size || s.Report.Kept || r.Searches() || s.From.Manifest.Extra[checkpoint.TrainedOn] != classes.ClassDigest() {
 		return nil
 	}
@@ -68,6 +69,7 @@ func (s *Loaded) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []f
 func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head string) (s Loaded, err error) {
 	path := m.Pretrained
 	from, tensors, err := loadInitial(m)
+	// A server that does not deliver is no ErrPretrained, since another worker or a later attempt may succeed.
 	if errors.Is(err, hub.ErrAway) || errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
 		return s, fmt.Errorf("model.pretrained: %w", err)
 	}
@@ -89,6 +91,7 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 	if s.Report, err = weights.Apply(n, params, buffers, stored); err != nil {
 		return s, fmt.Errorf("%w: %s: %w", ErrPretrained, path, err)
 	}
+	// Position embeddings of a grid that is not square replace what Apply has made of them. If positions is nil, nothing is copied.
 	if i := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == positionsName }); i >= 0 {
 		copy(n.Params[i].Slice(params), positions)
 	}

@@ -104,6 +104,8 @@ func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Cont
 	defer stop(nil)
 	replicas := len(e.Embedders)
 	var starts []int
+	// The size changes only at the start of a round, in which each replica gets one range. Towards the end, an accelerator gets fewer
+	// blocks at once, and with e.evenly the remaining images are shared equally.
 	for lo, size := 0, evaluate.BlockRows; lo < n; lo += size {
 		if e.accelerated && len(starts)%replicas == 0 {
 			size = evaluate.BlockRows * min(handedBlocks, max(1, (n-lo)/evaluate.BlockRows/replicas))

@@ -58,6 +58,8 @@ func (n *Network) PrepareAs(network, preprocessing string) {
 	if asPillow.Filter == dataset.FilterBilinear {
 		asPillow.Filter = dataset.FilterExact
 	}
+	// A hash cannot be inverted, so each candidate is hashed in turn. The fit says whether images are cropped or squeezed; both are
+	// tried unless the user has chosen one.
 	forms := []recipe.Data{asPillow, asTrained}
 	if n.chosenFit == "" {
 		for _, form := range []recipe.Data{n.Recipe.Data, asPillow, asTrained} {

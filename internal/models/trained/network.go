@@ -75,6 +75,7 @@ func (n *Network) describe(ctx context.Context) (err error) {
 	if n.Recipe, err = found.Recipe(ctx); err != nil {
 		return fmt.Errorf("no checkpoint, and no pretrained model that metrix can use: %w", err)
 	}
+	// A published model gets the best JPEG decoder of this machine. Only an exported file (OwnPixels) keeps the decoder of its run.
 	switch {
 	case !dataset.HasTurbo():
 		n.Recipe.Data.Decoder = dataset.DecoderGo
@@ -85,6 +86,7 @@ func (n *Network) describe(ctx context.Context) (err error) {
 	if n.FromExport {
 		n.export, n.origin = found.Exported(), found.Export().Origin
 	}
+	// Only an exported file that stands for its run must hash the decoder, as the indexes of that run do.
 	n.anyDecoder = n.origin == nil || !found.OwnPixels()
 	n.Manifest = checkpoint.Manifest{
 		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
@@ -122,6 +124,8 @@ func (n *Network) EmbedSplit(ctx context.Context, engines []engine.Engine, split
 // EmbedSplit embeds a whole split.
 func (e *Encoder) EmbedSplit(ctx context.Context, split *dataset.Split) (retrieval.Rows, error) {
 	rows := evaluate.RowsOf(split, e.Dim)
+	// An image that occurs twice, as a query and in the gallery, is embedded once if its batch does not matter. Expand then copies the
+	// embeddings to all rows.
 	distinct := evaluate.Every(split)
 	if e.BatchInvariant {
 		distinct = evaluate.DistinctOf(split)

@@ -47,6 +47,7 @@ func (n *Network) readManifest() (err error) {
 	if err := n.Recipe.ValidateModel(); err != nil {
 		return fmt.Errorf("recipe in checkpoint %s: %w", n.Path, err)
 	}
+	// With auto, a head search has chosen whether the means of inner blocks are features too. The recipe gets that choice.
 	if n.Recipe.Model.InnerBlocks != "auto" {
 		return nil
 	}

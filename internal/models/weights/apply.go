@@ -45,6 +45,7 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	switch {
 	case network == nil:
 		return Report{}, fmt.Errorf("weights: %w", errNoNetwork)
+	// The tensors first get metrix's names, by the kind of network. A network with tokens is a vision transformer.
 	case network.Tokens:
 		var err error
 		if tensors, err = transformer(network, tensors); err != nil {
@@ -116,7 +117,9 @@ func wrapper(network *model.Network, tensors []checkpoint.Tensor) (string, error
 		}
 	}
 	best, rival := "", ""
-	most := max(found[""], len(network.Params)/2) // a stage of another network has some matching names, too
+	// A prefix must match more parameters than no prefix does, and more than half of all: one stage of another network has some
+	// matching names too. rival is a second prefix that matches as many as the best.
+	most := max(found[""], len(network.Params)/2)
 	for _, prefix := range slices.Sorted(maps.Keys(found)) {
 		switch n := found[prefix]; {
 		case n > most:
@@ -165,6 +168,7 @@ func (a *applier) matchInnerBlocks(network *model.Network) {
 		}
 	}
 	for _, p := range network.Params {
+		// The weight or bias of an inner norm is that of the final norm, norm.weight or norm.bias.
 		final, found := a.byName["norm"+p.Name[max(0, strings.LastIndex(p.Name, ".")):]]
 		if found && root(p.Name) == innerNorm {
 			a.byName[p.Name] = final

@@ -30,6 +30,7 @@ func writeONNX(w io.Writer, m Model) error {
 		}
 	}
 	g.flatten(v)
+	// The last node produces the embeddings, so its output gets the graph's output name.
 	g.nodes[len(g.nodes)-1].Output[0] = outputName
 	return g.write(w, m.Metadata)
 }
@@ -41,6 +42,7 @@ type value struct {
 	flat  bool
 }
 
+// layers writes a sequence of layers. g.last records which values have their channels last; a layer keeps the layout of its input.
 func (g *graph) layers(layers []model.Layer, v value) (value, error) {
 	for _, l := range layers {
 		var err error

@@ -26,6 +26,7 @@ func (g *graph) transpose(name, from string, order ...int) string {
 // tokens turns a feature map into tokens. It pads the patches in front for the class token and the registers, and then adds
 // a table that has those tokens and the position embeddings.
 func (g *graph) tokens(l *model.Tokens, v value) string {
+	// skip is the number of tokens before the patches, and class is 1 if one of them is a class token, or else 0.
 	skip, patches := l.Before(), v.shape.H*v.shape.W
 	class := skip - l.Registers
 	var parts []string
@@ -60,6 +61,7 @@ func (g *graph) each(l *model.Linear, v value) string {
 
 // gelu writes x (1/2 + erf(x / sqrt 2) / 2), or its approximation. ONNX has a Gelu operation only since opset 20.
 func (g *graph) gelu(l *model.GELU, v value) string {
+	// The approximation is x sigmoid(x (Slope + Cube x^2)).
 	if l.Slope != 0 {
 		y := g.node("Mul", "", []string{g.node("Mul", "", []string{v.name, v.name}), g.floats("gelu.cube", []float32{float32(l.Cube)}, 1)})
 		y = g.node("Add", "", []string{y, g.floats("gelu.slope", []float32{float32(l.Slope)}, 1)})
@@ -74,6 +76,8 @@ func (g *graph) gelu(l *model.GELU, v value) string {
 
 // rotary applies rotary position embeddings to queries and keys. It views tokens as N x tokens x heads x halves x points.
 func (g *graph) rotary(l *model.Rotary, v value) string {
+	// The channels are the queries, the keys and the values. heads counts the heads of the first two, which are rotated, and half is
+	// half of a head's channels.
 	tokens, heads, half := v.shape.H, 2*l.Heads, v.shape.C/3/l.Heads/2
 	angles := l.Angles(tokens, 2*half)
 	// table returns f of the angle for each token and point. The tokens in front of the patches are not rotated, and get before.
@@ -91,6 +95,7 @@ func (g *graph) rotary(l *model.Rotary, v value) string {
 	back := table("rope.back", func(x float64) float64 { return -math.Sin(x) }, 0)
 	x := g.reshape(l.Name+".heads", v.name, 0, tokens, 3*l.Heads, 2, half)
 	both := g.slice(l.Name+".asked", x, 2, 0, heads)
+	// The halves a and b of each head become a cos - b sin and a sin + b cos.
 	a, b := g.slice(l.Name+".first", both, 3, 0, 1), g.slice(l.Name+".second", both, 3, 1, 2)
 	sum := func(by, and string) string {
 		return g.node("Add", "", []string{g.node("Mul", "", []string{a, by}), g.node("Mul", "", []string{b, and})})

@@ -97,6 +97,7 @@ func (t *tensor) elements() (int, error) {
 	if slices.Contains(t.shape, 0) {
 		return 0, nil
 	}
+	// last is the index of the tensor's last value in the storage. The tests divide, so that no product can overflow.
 	n, last := 1, t.start
 	for i, d := range t.shape {
 		if d > t.size/n {
@@ -125,6 +126,7 @@ func (t *tensor) floats(n int) []float32 {
 	}
 	width := t.kind.width
 	index := make([]int, len(t.shape))
+	// index counts like an odometer, the last axis fastest, and at follows it through the storage.
 	for at := t.start; ; {
 		out = append(out, t.kind.value(t.data[at*width:]))
 		axis := len(index) - 1

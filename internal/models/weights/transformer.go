@@ -96,6 +96,9 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 	}
 	_, biased := own["blocks.0.attn.qkv.bias"]
 	for _, t := range tensors {
+		// The cases, in order: a bias that the network lacks is dropped if it is zero; a query's tensor takes in those of its keys and
+		// values, which are then skipped; SigLIP's pooling is split up; CLIP's projection is renamed; positions are resized; and register
+		// tokens are refused if the network has none.
 		switch before, after, joint := strings.Cut(t.Name, ".attn.q."); {
 		case !biased && qkvBias.MatchString(t.Name):
 			if slices.ContainsFunc(t.Data, func(v float32) bool { return v != 0 }) {
@@ -159,6 +162,7 @@ func resizePositions(t checkpoint.Tensor, shape []int, class bool, grid model.Sh
 	if class {
 		first = make([]float32, channels)
 	}
+	// If the number of positions is no square, the first one is the class token's.
 	if side(patches) == 0 && class {
 		patches--
 		first, data = data[:channels], data[channels:]

@@ -34,14 +34,17 @@ const passFloats = 1 << 12
 // Add adds x to acc element by element, x being one of n summands. After ErrRange acc is undefined.
 func Add(acc []int64, x []float32, n int) error { return addBlocks(acc, x, n, passFloats, false) }
 
-// addBlocks adds x, one of n summands, to acc in blocks of block elements. With round, it rounds each block as AddRounded says.
+// addBlocks adds x, one of n summands, to acc in blocks of block elements. With round, it first rounds each block to a precision
+// relative to the block's largest magnitude, as AddRounded says.
 func addBlocks(acc []int64, x []float32, n, block int, round bool) error {
+	// Magnitudes are compared as their float32 bits. These have the same order, and put NaN and infinity above all finite numbers.
 	most := math.Float32bits(float32(Max(n)))
 	for len(x) > 0 {
 		part := x[:min(len(x), block)]
 		var found uint32
 		if round {
 			found = largest(part)
+			// rounder returns the constant that add adds to each element and subtracts again, which rounds the element.
 			add(acc, part, rounder(found), found)
 		} else {
 			found = addAndMeasure(acc, part)

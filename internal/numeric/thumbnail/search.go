@@ -28,6 +28,7 @@ func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
 		images[i] = measure(&all[i])
 	}
 	forest, size := make([]tree, trees), leafSize
+	// A small set gets one tree with a single leaf, which compares all pairs.
 	if len(all) <= trees*leafSize {
 		forest = forest[:1]
 		size = len(all)
@@ -44,6 +45,7 @@ func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
 	if err != nil {
 		return nil, err
 	}
+	// Merge the groups of all trees into those of the first.
 	groups := forest[0].groups
 	for _, t := range forest[1:] {
 		for i := range all {
@@ -113,6 +115,7 @@ type line struct {
 }
 
 // lineThrough returns the direction from b to a. The pattern of an image is the brightness of its cells less their mean.
+// A measured is a thumbnail with statistics such as that mean.
 func lineThrough(a, b *measured) (l line) {
 	for cell := range l.pattern {
 		l.pattern[cell] = a.pattern(cell) - b.pattern(cell)
@@ -133,5 +136,6 @@ func (l *line) project(m *measured) int64 {
 	for cell, value := range m.chroma() {
 		chroma += l.chroma[cell] * int64(value)
 	}
+	// A cell's pattern is its stored value times the step, less the mean. The mean is taken out of the sum over the cells.
 	return luma*m.step() - l.sum*m.mean + chroma*level
 }

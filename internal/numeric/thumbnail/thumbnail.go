@@ -50,11 +50,13 @@ func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 		chroma[coarse] += 128*b - 43*r - 85*g
 		chroma[colourCells+coarse] += 128*r - 107*g - 21*b
 	}
+	// Store the least brightness, and the smallest step with which the range above it fits into a byte.
 	t[1] = uint8(slices.Min(luma[:]) / level)
 	t[0] = uint8(max(1, (slices.Max(luma[:])-t.least()+254)/255))
 	for cell, value := range luma {
 		t.luma()[cell] = uint8((value - t.least() + t.step()/2) / t.step())
 	}
+	// A sum of chroma covers 4 cells, has weights times 256, and is in 1/level of a grey level. 128 is the chroma of grey.
 	const unit = 4 * 256 * level
 	for cell, sum := range chroma {
 		t.chroma()[cell] = uint8(min((sum+128*unit+unit/2)/unit, 255))

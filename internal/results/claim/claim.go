@@ -159,6 +159,7 @@ func (c *Claim) renew() {
 			return
 		case <-tick.C:
 		}
+		// If the claim's file is gone, another run may have taken the folder. That is checked before the write restores the file.
 		_, err := c.folder.read(c.ended, c.me.Name)
 		if errors.Is(err, fs.ErrNotExist) { // the claim has expired, or the folder was deleted
 			c.lapsed.Store(true)
@@ -168,6 +169,7 @@ func (c *Claim) renew() {
 			return
 		}
 		_ = c.write(c.ended)
+		// After a lapse, rivals are looked for again once the claim is written, and then at every renewal until there is certainly none.
 		if c.lapsed.Swap(false) && !c.lookForRivals(observer) {
 			c.lapsed.Store(true)
 		}
@@ -183,6 +185,7 @@ func (c *Claim) lookForRivals(observer *Observer) (alone bool) {
 	others, err := observer.All(c.ended)
 	alone = err == nil
 	for _, other := range others {
+		// A claim that had expired before this one was granted is no rival: its holder has to give way.
 		_, givesWay := c.expired.Load(other.Name)
 		if givesWay || c.shares(other.Holder) {
 			continue

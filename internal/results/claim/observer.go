@@ -64,6 +64,7 @@ func (o *Observer) One(ctx context.Context, name string) (_ Seen, ok bool) {
 		s.Silent += min(time.Since(s.looked), o.folder.Renewal)
 	}
 	if h, invalid := parse(text); err == nil && invalid == nil {
+		// A changed time of renewal proves that the holder is alive. The times are only compared for equality.
 		if !s.Renewed.IsZero() && !h.Renewed.Equal(s.Renewed) {
 			s.Alive, s.Silent = true, 0
 		}
@@ -71,6 +72,7 @@ func (o *Observer) One(ctx context.Context, name string) (_ Seen, ok bool) {
 	}
 	s.Name, s.looked = name, time.Now()
 	o.seen[name] = s
+	// Where this machine can tell whether the process runs, that decides. Otherwise the length of the claim's silence does.
 	if runs, certain := s.Process.runs(); certain {
 		s.Alive = runs
 		return s, runs

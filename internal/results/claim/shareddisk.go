@@ -19,7 +19,8 @@ import (
 // sharedDisk is an output folder on a disk, in which the claims of several users must see each other. Dir exists only while it has claims.
 type sharedDisk struct{ vfs.Folder }
 
-// ReadFile makes up the text of a claim that its user has made unreadable, since the time of its file still shows each renewal.
+// ReadFile reads a claim. If another user has made the file unreadable, ReadFile makes up a granted claim of an unknown owner,
+// whose time of renewal is the file's modification time.
 func (d sharedDisk) ReadFile(ctx context.Context, name string, limit int64) (text []byte, version string, err error) {
 	text, version, err = d.Folder.ReadFile(ctx, name, limit)
 	if !errors.Is(err, fs.ErrPermission) {
@@ -37,6 +38,7 @@ func (d sharedDisk) ReadFile(ctx context.Context, name string, limit int64) (tex
 // WriteFile writes a claim that other users can read. It does not sync the file, since no claim needs to outlast a power cut.
 func (d sharedDisk) WriteFile(_ context.Context, name string, text []byte) (err error) {
 	for range 3 { // The last holder may remove Dir just then.
+		// WithRoom frees the cache and tries again if the disk is full.
 		err = scratch.WithRoom(d.Address(Dir), d.makeDir)
 		if err == nil {
 			err = disk.Rewrite(d.Address(name), func(f *os.File) error {

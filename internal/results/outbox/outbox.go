@@ -125,12 +125,15 @@ func (b *Box) Next(now time.Time, compared bool) Writes {
 		batch &^= Checkpoint
 	}
 	switch {
+	// A batch is in flight, or the pause after a failure is not over.
 	case b.flying != 0 || b.Pauses(now):
 		return 0
 	case b.failed.Has(Log): // the cheapest write finds out whether the folder is back
 		return Log
+	// Anything but the step log goes out at once, and takes the log with it.
 	case batch.Urgent():
 		return batch | Log
+	// Only the step log could go. It waits for a checkpoint that is due but not yet compared, and otherwise for logEvery.
 	case b.due.Urgent() || now.Sub(b.began) < logEvery:
 		return 0
 	}

@@ -42,7 +42,7 @@ type column struct {
 	in       form
 	isText   bool // The cells are words, not numbers.
 	isMean   bool // The cells can have deviations.
-	// ranks names the images whose Recall@1 the column has, if that score can choose the best row.
+	// ranks names the kind of images (test, validation or training) if the column has a Recall@1 that can choose the best row.
 	ranks  string
 	always bool // The column is shown even if all cells are empty.
 	of     func(r *tableRow) cell
@@ -81,6 +81,7 @@ func (t *Table) images() string { return cmp.Or(t.DeliveredScoresOf, onTest) }
 func (t *Table) nameColumns() []column {
 	runs := column{title: "runs", in: inText, of: func(r *tableRow) cell { return cell{value: fmt.Sprintf("%d of %d", r.Finished, len(r.Runs))} }}
 	seeds := column{title: "seeds", in: inCSV, of: func(r *tableRow) cell { return cell{value: strconv.Itoa(r.scores().Runs)} }}
+	// A number of seeds that all rows share is in the LaTeX caption. Otherwise it needs a column there.
 	if t.commonSeeds() == 0 {
 		seeds.in |= inLaTeX
 	}
@@ -112,7 +113,8 @@ func (t *Table) scoreColumn(title string, in form, of func(*delivered) *figure) 
 
 // scoreColumns returns the columns of the recalls, mAP, MAP@R and the validation score.
 func (t *Table) scoreColumns() []column {
-	beside := everywhere // The paper's gains leave a terminal no room for other scores.
+	// beside has the outputs that show further scores beside Recall@1. The paper's gains leave a terminal no room for them.
+	beside := everywhere
 	if t.hasGains() {
 		beside = inFiles
 	}
@@ -127,6 +129,7 @@ func (t *Table) scoreColumns() []column {
 	mapAtR := t.scoreColumn("MAP@R", beside, func(d *delivered) *figure { return d.MAPAtR })
 	mapAtR.always = true
 	all = append(all, t.scoreColumn("mAP", beside, func(d *delivered) *figure { return d.MAP }), mapAtR)
+	// If the table's own scores are of the validation images, a further validation column would repeat them.
 	if t.images() == onValidation {
 		return all
 	}
@@ -202,7 +205,8 @@ func (t *Table) saturated(k int) bool {
 	return slices.Equal(slices.Compact(values), []string{Percent(1)})
 }
 
-// shownComparison returns the row's Comparison if the table shows it. The baselines of the paper are compared with nothing.
+// shownComparison returns the row's Comparison if the table shows it. A row of the paper without a gain is a baseline, and is
+// compared with nothing.
 func (r *tableRow) shownComparison() *scoring.Comparison {
 	if r.Delivered == nil || r.Gain == nil && r.ofPaper {
 		return nil
@@ -212,6 +216,7 @@ func (r *tableRow) shownComparison() *scoring.Comparison {
 
 // differenceColumns returns the columns of each row's difference from its baseline, or else from the first row.
 func (t *Table) differenceColumns() []column {
+	// pair returns two columns for a metric: the difference, and its standard error.
 	pair := func(metric string, in form, of func(*tableRow) *scoring.Comparison) []column {
 		cells := func(r *tableRow) (difference, standardError cell) {
 			if c := of(r); c != nil && r.shownComparison() != nil {

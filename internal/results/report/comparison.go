@@ -14,7 +14,7 @@ type method struct {
 	Dimensions int            `json:"dimensions"`
 	ImageSize  int            `json:"image_size"`
 	ImageWidth int            `json:"image_width,omitempty"` // set only if the images are not square
-	Settings   string         `json:"settings,omitempty"`    // Row.Fidelity
+	Settings   string         `json:"settings,omitempty"`    // how closely the recipe follows its source paper; see Row.Fidelity
 	TestRecall []recallFigure `json:"test_recall,omitempty"` // test recalls of the best models
 }
 

@@ -81,9 +81,12 @@ type mismatch struct {
 func mismatchOf(base, row *Row) mismatch {
 	m := mismatch{base: base}
 	a, b := base.Runs[0].Recipe, row.Runs[0].Recipe
-	if row.ofRuns && differOnlyInConfounds(a, b) { // then the confounds are what the user compares
+	// Runs that the user has named (ofRuns) do not say which keys were chosen. If they differ in nothing else, the confounds are what
+	// the user compares.
+	if row.ofRuns && differOnlyInConfounds(a, b) {
 		return m
 	}
+	// Chosen has the values that the user has stated for a row, so a key is varied if the user has stated it differently.
 	varied := func(key string) bool { return base.Chosen[key] != row.Chosen[key] }
 	kept := slices.DeleteFunc(slices.Concat(base.Kept, row.Kept), varied)
 	for _, c := range confounds() {
@@ -95,6 +98,7 @@ func mismatchOf(base, row *Row) mismatch {
 		if was != is && was != "" && is != "" && !slices.ContainsFunc(keys, varied) {
 			m.names = append(m.names, c.name)
 			m.values = append(m.values, is+" instead of "+was)
+			// The confound already reports its keys, so they are not reported again as kept keys.
 			kept = slices.DeleteFunc(kept, func(key string) bool { return slices.Contains(c.keys, key) })
 		}
 	}
@@ -104,6 +108,7 @@ func mismatchOf(base, row *Row) mismatch {
 	return m
 }
 
+// differOnlyInConfounds reports whether two recipes differ in nothing but their names, seeds, versions and the keys of confounds.
 func differOnlyInConfounds(a, b *recipe.Recipe) bool {
 	known := []string{"name", "seed", "version"}
 	for _, c := range confounds() {
@@ -180,7 +185,8 @@ func Confounds(rows []*Row) []string {
 	return texts
 }
 
-// namesIn lists the names that occur in any of the mismatches, the confounds first.
+// namesIn lists the names that occur in any of the mismatches, the confounds first. It joins them with "and" if every mismatch has
+// all of them, and otherwise with "or".
 func namesIn(all []mismatch) string {
 	var candidates, names []string
 	for _, c := range confounds() {

@@ -102,9 +102,11 @@ func deliveredBy(runs []*Run) *delivered {
 		for _, recall := range e.Metrics.Recall {
 			ks = append(ks, recall.K)
 		}
+		// This is the standard error over the queries. The last run's stands for all.
 		d.RecallError = e.Metrics.StandardError()
 	}
 	for _, k := range slices.Compact(slices.Sorted(slices.Values(ks))) {
+		// A recall is averaged only if every run has measured it.
 		if values := recalls(all, k); len(values) == len(runs) {
 			d.Recall = append(d.Recall, recallFigure{k, *figureOf(values)})
 		}
@@ -114,7 +116,8 @@ func deliveredBy(runs []*Run) *delivered {
 	if len(validation) == len(runs) {
 		d.ValidationRecallAt1 = figureOf(validation)
 	}
-	if deviation := d.recallAt1().Deviation; deviation != nil { // More seeds do not reduce the error of the queries.
+	// More seeds do not reduce the error of the queries. So the error is the larger of that and the standard error over the seeds.
+	if deviation := d.recallAt1().Deviation; deviation != nil {
 		d.RecallError = max(d.RecallError, *deviation/math.Sqrt(float64(len(runs))))
 	}
 	return d
@@ -136,6 +139,7 @@ func compareRows(base, row *Row) (c contest) {
 	images := deliveredImages(base, row)
 	var ofBase, ofRow []*Run
 	var queries [][2]*scoring.Queries
+	// pairs matches the finished runs of the two rows by seed. Two single runs are a pair whatever their seeds.
 	for _, pair := range pairs(base, row) {
 		if len(scoredOn(images, pair[:])) < 2 {
 			continue
@@ -147,6 +151,7 @@ func compareRows(base, row *Row) (c contest) {
 		ofRow = append(ofRow, pair[1])
 		queries = append(queries, [2]*scoring.Queries{pair[0].deliveredQueries(), pair[1].deliveredQueries()})
 	}
+	// Without a scored pair, all scored runs of both rows are compared as independent samples.
 	if queries == nil {
 		ofBase = scoredOn(images, base.Runs)
 		ofRow = scoredOn(images, row.Runs)

@@ -60,6 +60,7 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 		d.Sample = &samples[0]
 	}
 	d.readAnalysis(runs[len(runs)-1])
+	// A run on a catalogue without test images has no queries, and so no table of scores.
 	if (summary.Source{Result: runs[len(runs)-1].result}).Unscored() {
 		d.AllScores = nil
 	}
@@ -91,6 +92,7 @@ func (d *document) readAnalysis(r Ran) {
 	if r.result.Best != nil {
 		best = r.result.Best.Step
 	}
+	// The analysis must be of the best or of the last model. Any other is left from before the run was extended.
 	if a.Step == int64(best) || a.Step == int64(r.result.Steps) {
 		d.Analysis = a
 		d.AnalysesLast = a.Step != int64(best)

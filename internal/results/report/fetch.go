@@ -34,6 +34,7 @@ func FetchWith(ctx context.Context, address, to string, copyTo func(folder strin
 	if err := rundir.Make(filepath.Dir(to)); err != nil {
 		return nil, err
 	}
+	// The copy is made in a temporary folder beside to, so that to appears only when it is complete.
 	temp, err := os.MkdirTemp(filepath.Dir(to), ".fetching-")
 	if err != nil {
 		return nil, err
@@ -44,6 +45,7 @@ func FetchWith(ctx context.Context, address, to string, copyTo func(folder strin
 		return nil, err
 	}
 	if runs, err = completeRuns(ctx, copied); err != nil {
+		// The error names the address in place of the temporary folder.
 		return nil, errors.New(strings.ReplaceAll(err.Error(), copied, address))
 	}
 	if len(runs) == 0 {

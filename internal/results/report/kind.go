@@ -30,8 +30,8 @@ func kinds(rows []*Row) (all []string) {
 	return all
 }
 
-// shown has the scores of a run that the figures of a tableRow average. They are nil if the run has no scores on the table's
-// kind of images.
+// shown has the evaluations of a run's last and best model that a row of the table averages. They are nil if the run has no
+// scores on the table's kind of images.
 type shown struct {
 	last, best *scoring.Evaluation
 	file       string // the file with the per-query scores of last
@@ -42,6 +42,7 @@ type view func(*Run) shown
 
 // evaluations is the view of a table whose runs all evaluate the same kind of images.
 func evaluations(r *Run) shown {
+	// A run on a catalogue without test images has no queries.
 	if (summary.Source{Result: r.Result}).Unscored() {
 		return shown{}
 	}
@@ -54,7 +55,8 @@ func bestOnTest(r *Run) shown {
 	return shown{test, test, rundir.TestedQueries}
 }
 
-// onlyTest is the view of a table whose runs evaluate different kinds of images.
+// onlyTest is the view of a table whose runs evaluate different kinds of images. It shows only scores on test images, the one
+// kind that the runs can have in common.
 func onlyTest(r *Run) shown {
 	switch r.kind() {
 	case onTest:

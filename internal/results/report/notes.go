@@ -39,11 +39,13 @@ func (t *Table) captionOf(in form) []string {
 	return append(all, t.differenceCaption(in)...)
 }
 
+// differenceCaption returns the sentences that explain the columns of differences, or nil if the table shows none.
 func (t *Table) differenceCaption(in form) (all []string) {
 	if !t.anyRow(func(r *tableRow) bool { return r.shownComparison() != nil }) {
 		return nil
 	}
 	first := "the first row"
+	// t.from has the rows from which the table was made. Rows whose runs have all failed do not count as the first.
 	if firstOf(t.from) != t.from[0] {
 		first += " that has not failed"
 	}
@@ -83,6 +85,7 @@ func refitted(r *Run) bool {
 	if r.State != Finished {
 		return false
 	}
+	// A refit is a run of its own, finished or pending. A head search instead refits its head after the test.
 	return r.Result.Refit != nil || r.Result.Pending != "" || r.Result.Tested != nil && r.Result.Tested.Refitted
 }
 
@@ -116,6 +119,7 @@ func (t *Table) Notes() []string {
 func (t *Table) differenceNote(i int) string {
 	row := &t.Rows[i]
 	base := &t.Rows[slices.Index(t.from, baseOf(t.from[i], t.from))]
+	// The first and the third case need no note: there is nothing to compare, or the row is a baseline of the paper.
 	switch c := row.shownComparison(); {
 	case base == row || row.Delivered == nil || base.Delivered == nil:
 		return ""

@@ -28,6 +28,8 @@ type OtherTable struct {
 }
 
 // FindOtherTable returns the table in out if replacing it with a table of rows would lose finished runs, and otherwise nil.
+// stored is nil unless out is the local copy of a folder in an object store. The table's files are then downloaded, read and
+// removed again.
 func FindOtherTable(ctx context.Context, stored *rundir.Mirror, out string, rows []*Row) (*OtherTable, error) {
 	t := &OtherTable{out: out, stored: stored, files: map[string][]byte{}}
 	for _, file := range TableFiles(out) {

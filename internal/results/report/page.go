@@ -25,11 +25,12 @@ type Ran struct {
 
 	// The caller that compares runs sets the following fields from the runs' splits.
 	Data      string   // names the dataset, if the runs have different ones
-	Validates bool     // see Run
-	Warnings  []string // see Row
+	Validates bool     // the run evaluates validation images; used only if the result does not tell
+	Warnings  []string // clauses about the run's data
 }
 
 // RefitsHead reports whether the run is a head search whose delivered model has seen the images that it held out.
+// With data.refit auto, the test stage has recorded whether the head was refitted. Otherwise the recipe decides.
 func (r Ran) RefitsHead() bool {
 	if r.result != nil && r.result.Tested != nil && r.Recipe.Data.Refit == "auto" {
 		return r.result.Tested.Refitted
@@ -65,7 +66,8 @@ var errNoStep = errors.New("has not done a step yet")
 // Read reads the recipe and the result so far from a run's output folder.
 func Read(ctx context.Context, name, out string) (Ran, error) { return read(ctx, name, out, nil) }
 
-// read is Read for a folder that may be the local part of a mirror. That part has no checkpoints.
+// read is Read for a folder that may be the local copy of one in an object store (stored, otherwise nil). Such a copy has no
+// checkpoints, so those are read at the store's address.
 func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, err error) {
 	r = Ran{Name: name, out: out}
 	if bucket.Is(out) {
@@ -119,6 +121,7 @@ func (r *Ran) show() (*watch.Run, error) {
 	out := &watch.Run{Name: r.Name, Finished: r.result.Ended(), History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
 	out.SizesCaption, out.Sizes = SizeTable(r.result, output.GlossaryTerms)
 	out.TradeOffCaption, out.TradeOff = TradeOff(r.result)
+	// The table of thresholds starts expanded if its caption warns that validation and the test disagree.
 	out.TradeOffIsOpen = rateGap(r.result) != ""
 	switch n, err := rundir.ReadNeighbours(r.out); {
 	case err == nil:

@@ -62,7 +62,7 @@ type gain struct {
 	Last *scoring.Difference `json:"last,omitempty"`
 }
 
-// gainOf returns the gain of a row of the paper, or nil if the row has no baseline.
+// gainOf returns the gain of a row of the paper, or nil if the row has no baseline. The Memo caches comparisons of rows.
 func (m *Memo) gainOf(row *Row) *gain {
 	if row.Baseline == nil {
 		return nil
@@ -73,6 +73,7 @@ func (m *Memo) gainOf(row *Row) *gain {
 	}
 	var gains []float64
 	onTestImages := true
+	// pairs matches the finished runs of the baseline and of the row by seed.
 	for _, pair := range pairs(row.Baseline, row) {
 		without, with := pair[0].Result.TestScores(), pair[1].Result.TestScores()
 		if without != nil && with != nil {
@@ -82,6 +83,7 @@ func (m *Memo) gainOf(row *Row) *gain {
 	}
 	g := &gain{Baseline: row.Baseline.Name, Published: published(row) - published(row.Baseline), Test: figureOf(gains)}
 	if onTestImages {
+		// The view evaluations chooses each run's last evaluation, and the string is that view's key in the cache.
 		g.Last = m.difference(row.Baseline, row, "evaluations", evaluations)
 	}
 	return g

@@ -78,11 +78,14 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	add(first, runs[0].result.Untrained)
 	for _, r := range runs {
 		switch best, last := r.result.Best, r.result.Final; {
+		// A head search has one row, for the chosen head.
 		case last != nil && last.Chosen() != nil:
 			add("chosen: "+last.Chosen().String(), last)
+		// The last model is the delivered one, or there is no other.
 		case last == nil || best == nil || best.Step == last.Step || r.Recipe.DeliversLast():
 			add(r.Name, last)
 		default:
+			// A best model of step 0 is already the first row.
 			if best.Step > 0 {
 				add(fmt.Sprintf("%s (best, step %d)", r.Name, best.Step), best)
 			}
@@ -99,14 +102,17 @@ func (r Ran) initial() string { return summary.Baseline(r.Recipe, r.result) }
 // Here and in the other tables, terms has the words for seen and unseen classes, which differ between pages and piped output.
 func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	for _, r := range runs {
+		// Tested is never nil if there are test scores.
 		if test := r.result.TestScores(); test != nil && r.result.Tested.Validated {
 			if table.Rows == nil {
 				table.Columns = test.Metrics
 			}
+			// The first run with test scores gives the table its row of the initial model.
 			if initial := r.result.Tested.Initial; initial != nil && table.Rows == nil {
 				table.Rows = append(table.Rows, Rows(r.initial(), initial, terms)...)
 			}
 			name := r.Name
+			// A single run that has kept its initial model is named after that model.
 			if best := r.result.Best; best != nil && best.Step == 0 && len(runs) == 1 && !r.Recipe.DeliversLast() {
 				name = r.initial()
 			}
@@ -119,6 +125,8 @@ func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 // AllScores returns ResultTable and TestTable as one table, and sentences that say which images were scored.
 func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, of []string) {
 	own := runs[len(runs)-1]
+	// The last run is the one that the report is about; any other is its twin. tested is nil if it has had no test stage. The table
+	// then has only the evaluations during training, and the first matching case says what images those were.
 	table, test, tested, kind := ResultTable(runs, terms), TestTable(runs, terms), own.result.Tested, "test: "
 	switch {
 	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
@@ -191,6 +199,7 @@ func Scores(title string, m retrieval.Metrics) []string {
 		row = append(row, Percent(m.MAP))
 	}
 	row = append(row, Percent(m.MAPAtR), Percent(m.RPrecision), strconv.Itoa(m.Queries), Percent(m.StandardError()))
+	// Classes is 0 in metrics that were stored without the standard error of MAP@R.
 	if m.Classes == 0 {
 		return append(row, "-")
 	}

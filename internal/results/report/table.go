@@ -26,6 +26,7 @@ type Table struct {
 	BestBy     string              `json:"best_by,omitempty"`
 	Result     string              `json:"result"` // the verdict in words
 
+	// from has the Row from which each of Rows was made, at the same index.
 	from   []*Row
 	spared []string // warnings about the files that Save has not written
 }
@@ -99,6 +100,8 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 	t := &Table{from: rows, DeliveredScoresOf: deliveredImages(rows...)}
 	// scores is the view that chooses which evaluations of a run the figures average, and name is its key in the cache.
 	scores, name := evaluations, "evaluations"
+	// evaluated lists the kinds of images (test, validation, training) that the runs evaluate while they train. If these differ, only
+	// test scores can be compared.
 	evaluated := kinds(rows)
 	mixed := len(evaluated) > 1
 	if mixed {
@@ -116,6 +119,7 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		out.SelectedOnTest = slices.ContainsFunc(scored, func(r *Run) bool { return r.Result.SelectedOnTest(r.Recipe) })
 		out.unfinished = slices.ContainsFunc(scored, func(r *Run) bool { return !r.Result.Ended() })
 		t.SelectedOnTest = t.SelectedOnTest || out.SelectedOnTest
+		// Comparison is of the delivered models, against the row's baseline. Difference, below, is always against the first row.
 		var c contest
 		if base := baseOf(row, rows); base != row {
 			c = m.compare(base, row)
@@ -136,6 +140,7 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		t.Seeds = len(row.Runs)
 		t.Rows = append(t.Rows, out)
 	}
+	// These need all rows. They mark the rows of the paper, describe the models with published scores, and choose the best row.
 	t.markPapersRows()
 	t.addMethods()
 	t.conclude(m)

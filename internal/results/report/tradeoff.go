@@ -14,6 +14,7 @@ func TradeOff(r *scoring.Result) (caption string, rows [][]string) {
 	const use = " To use one, pass it as --threshold to search or serve."
 	t := cmp.Or(r.Tested, new(scoring.Tested))
 	points, images := validationPoints(r), "validation"
+	// AtValidation has the test's rates at validation's thresholds. If it has one for each, the table shows both side by side.
 	if len(points) > 0 && len(t.AtValidation) == len(points) {
 		return `Thresholds for "unknown" on the validation images and on the test images, with the percentages of correct matches that they reject and of impostors that they accept.` + use + rateGap(r), bothTable(points, t)
 	}
@@ -28,6 +29,7 @@ func TradeOff(r *scoring.Result) (caption string, rows [][]string) {
 
 // validationPoints returns the thresholds that validation has measured, unless the model now has another prediction rule.
 func validationPoints(r *scoring.Result) []scoring.Effect {
+	// Rule is set only if the model's prediction rule has changed since the test.
 	if r.Tested != nil && r.Tested.Rule != "" {
 		return nil
 	}
@@ -42,7 +44,9 @@ func rateGap(r *scoring.Result) string {
 	if len(points) == 0 || r.Tested == nil || len(r.Tested.AtValidation) != len(points) {
 		return ""
 	}
-	at := min(2, len(points)-1) // near the threshold that training stores
+	// The thresholds ascend, and the third rejects about 10 % of the correct matches, which is near the one that training stores.
+	at := min(2, len(points)-1)
+	// Lost is the rate of correct matches that a threshold rejects.
 	validation, test := points[at].Lost, r.Tested.AtValidation[at].Lost
 	if test.Share()-validation.Share() <= max(large, 2*(validation.StandardError+test.StandardError)) {
 		return ""

@@ -38,6 +38,7 @@ func (t *Table) conclude(m *Memo) {
 }
 
 // ranked returns the indices of the rows that have scores, the best first, and the images whose Recall@1 has ordered them.
+// Validation scores order the rows wherever they are comparable, so that the test images do not choose the best row.
 func (t *Table) ranked() (order []int, by string) {
 	for i, row := range t.Rows {
 		if row.Delivered != nil {

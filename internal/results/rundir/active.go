@@ -18,7 +18,8 @@ import (
 )
 
 // Claim checks that an output folder can store checkpoints, and claims it for a run. If another run has the folder, the error
-// names its holder. out is the folder's name in messages.
+// names its holder. out is the folder's name in messages. shares, if not nil, says which holders of another owner may use the
+// folder too.
 func Claim(ctx context.Context, folder *claim.Folder, out string, me claim.Holder, shares func(claim.Holder) bool) (*claim.Claim, error) {
 	if err := folder.Probe(ctx); err != nil {
 		return nil, err

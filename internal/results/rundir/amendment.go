@@ -80,10 +80,11 @@ func PartOf(address string) string {
 
 var partOfRun = regexp.MustCompile("(/" + refitName + ")?(/(" + bestName + "|" + checkpointsName + ")(/step-[0-9]+)?)?$")
 
+// inRun matches the end of the address of a checkpoint or best model, of a run or of its refit. What precedes it is the run's folder.
 var inRun = regexp.MustCompile("(/" + refitName + ")?/(" + bestName + "|" + checkpointsName + ")/[^/]+/?$")
 
-// CopyAmendment gives the local copy of a bucket's checkpoint the same amendment, a, which may be nil. Indexes and the Python
-// package know the model by that copy.
+// CopyAmendment gives the local copy of a checkpoint from an object store the amendment a of the original, which may be nil.
+// Search indexes and the Python package know the model by that copy.
 func CopyAmendment(ctx context.Context, local string, a *scoring.Amendment) {
 	old, err := ReadAmendment(ctx, local)
 	switch {
@@ -107,6 +108,7 @@ func CheckpointAddress(ctx context.Context, name, local string) (string, error) 
 	if err != nil {
 		return "", err
 	}
+	// The local copy lies below store.Copies() at the same relative path as the checkpoint in the store.
 	address := store.Address(bucket.Name(local, store.Copies()))
 	return address, store.Close()
 }

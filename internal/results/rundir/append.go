@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Additions are what a step or an evaluation adds to the files that people follow.
+// Additions are what a step or an evaluation adds to the files that people follow. Progress has the worker's step and all its
+// lines of the step log, so a later one replaces an earlier one.
 type Additions struct {
 	Progress
 	Events []byte // for TensorBoard
@@ -48,6 +49,7 @@ func (w *Writer) Append(a Additions) {
 		b.Split = a.Split
 	}
 	b.news = true
+	// remote is set if the output is in an object store, which cannot be appended to.
 	if !b.writing && w.remote == nil {
 		b.writing = true
 		go w.appendAll()
@@ -110,6 +112,7 @@ func (w *Writer) withLog(do func() error) error {
 // inside withLog.
 func (w *Writer) writeAdditions(p Progress, r *Receipt) (err error) {
 	defer func() { w.appendFails.Store(err != nil) }()
+	// reachDisk does nothing, except in simulations of disk faults.
 	if err := w.reachDisk(); err != nil {
 		return err
 	}
@@ -122,6 +125,7 @@ func (w *Writer) writeAdditions(p Progress, r *Receipt) (err error) {
 	err = w.log.write(p) // before the events, which may take all the room that a disk has left
 	if err := w.events.Append(a.Events); err != nil {
 		r.Warning = errors.Join(r.Warning, fmt.Errorf("the TensorBoard events could not be written: %w", err))
+		// The events stay in the backlog for the next attempt.
 		a.Events = nil
 	}
 	w.backlog.remove(a)

@@ -57,6 +57,9 @@ type Receipt struct {
 }
 
 // Store writes a batch, and any additions that are not written yet. One goroutine at a time may call it.
+//
+// In this file, w.remote is the object store that has the output, and is nil if the output is on a disk. reachDisk does nothing,
+// except in simulations of disk faults.
 func (w *Writer) Store(b Batch) (r Receipt, err error) {
 	stages := []func(*Batch, *Receipt) error{w.stageModels, w.storeLog, w.lookAhead, w.writeFiles, w.storeModels, w.compactLog, w.deliver}
 	for _, stage := range stages {
@@ -64,6 +67,7 @@ func (w *Writer) Store(b Batch) (r Receipt, err error) {
 		if err == nil {
 			err = stage(&b, &r)
 		}
+		// No upload is under way between two stages.
 		w.remote.rest()
 		if err != nil || r.Ahead > 0 {
 			break
@@ -96,6 +100,7 @@ func (w *Writer) compactLog(b *Batch, r *Receipt) error {
 		}
 		return nil
 	})
+	// mayHaveCut says that an upload of the whole log may have overwritten a longer one. lookAhead repairs that.
 	if err == nil && w.remote != nil && w.remote.mayHaveCut.Load() {
 		err = w.lookAhead(b, r)
 	}
@@ -118,12 +123,14 @@ func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
 func (w *Writer) writeFiles(b *Batch, r *Receipt) error {
 	for _, f := range b.Files {
 		err := w.writeFile(f, b.Progress)
+		// On a disk, the failure to write a file that the run can do without is only a warning.
 		if w.remote == nil && f.isForPeople() {
 			r.Warning = errors.Join(r.Warning, err)
 		} else if err != nil {
 			return err
 		}
 	}
+	// The split and TensorBoard's events have so far been written only to the local folder.
 	return w.remote.uploadLocalFiles()
 }
 
@@ -147,6 +154,7 @@ func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
 // resumes from the previous checkpoint may have to deliver one of them.
 func (w *Writer) saveCheckpoint(b *Batch, keep int) (path string, err error) {
 	m := b.Checkpoint.Manifest
+	// The manifest carries the last lines of the step log, so that a resumed run does not depend on that file.
 	if err := writeExcerpt(&m, b.Lines, run.Step(b.BestAt)); err != nil {
 		return "", err
 	}
@@ -180,6 +188,7 @@ func (w *Writer) storeBest(b *Batch) error {
 	if w.remote == nil || b.Best == nil {
 		return w.saveBest(b.Best)
 	}
+	// math.MaxInt keeps all earlier best models, which are deleted only after the checkpoint.
 	return w.remote.publish(bestName, b.BestAt, math.MaxInt)
 }
 

@@ -93,6 +93,7 @@ func (w *Writer) keepBest(step int64, r *Receipt) error {
 
 // secureBest makes sure that both this machine and the output have the best model of a step. The error is ErrBestLost if it is gone.
 func (w *Writer) secureBest(step int64) error {
+	// w.remote is the object store that has the output, and is nil for a disk, where this machine's folder is the output.
 	_, err := w.FindBest(step)
 	lost := errors.Is(err, ErrBestLost)
 	if lost {
@@ -101,6 +102,7 @@ func (w *Writer) secureBest(step int64) error {
 	if err != nil || w.remote == nil {
 		return err
 	}
+	// The model is uploaded if the store lacks it, or if it had to be restored. math.MaxInt keeps all other best models.
 	steps, err := w.steps(bestName)
 	if err != nil || !lost && slices.Contains(steps, step) {
 		return err
@@ -119,9 +121,11 @@ func (w *Writer) recoverBest(step int64) error {
 		return lost
 	}
 	m, files, err := checkpoint.Load(path)
+	// A checkpoint without the scores of an evaluation (Metrics) cannot stand for a best model.
 	if err != nil || m.Metrics == nil {
 		return lost
 	}
+	// A best model is a checkpoint without the log's excerpt, the optimiser's state and the hashes of the images.
 	delete(m.Extra, excerptKey)
 	delete(files, OptimizerFile)
 	delete(files, ImagesFile)

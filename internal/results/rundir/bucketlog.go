@@ -48,6 +48,7 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	b.known = false
 	text = new(logText)
 	text.segments, err = readSegments(k.ctx, names, func(name string) ([]byte, error) {
+		// move records progress, so that reading many segments does not look like a store that hangs.
 		k.move()
 		segment, _, err := k.ReadVersion(k.ctx, name, math.MaxInt64)
 		return segment, err
@@ -69,8 +70,10 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 // whole log is replaced.
 func (b *bucketLog) write(all Lines, stored int, whole bool) error {
 	size := b.seen.Size + b.segmentBytes
+	// The whole log is also written if all of it has changed (stored is 0), or if it is short.
 	whole = whole || stored == 0 || size <= tinyLog || size <= shortLog && time.Since(b.replaced) >= shortLogAge
 	switch {
+	// Nothing is new, and there are no segments to merge.
 	case stored == len(all) && (!whole || len(b.segments) == 0):
 		return nil
 	case whole:
@@ -100,7 +103,8 @@ func (b *bucketLog) replace(text []byte) error {
 		return err
 	}
 	b.seen, err = k.look(logName)
-	if err != nil || b.seen.Size != int64(len(text)) { // another writer's log may lack the segments
+	// Another size means that another writer has replaced the log since. Its log may lack the segments' lines, so they stay.
+	if err != nil || b.seen.Size != int64(len(text)) {
 		return err
 	}
 	err = parallel.Each(k.ctx, segmentRequests, len(b.segments), func(i int) error {
@@ -157,5 +161,6 @@ func (w *Writer) RepairLog(limit time.Duration) error {
 	again := NewWriter(ctx, w.out, k.Folder, k.name)
 	defer again.Close()
 	again.remote.mayHaveCut.Store(true)
+	// An empty batch is of step 0, so any checkpoint counts as ahead, and the repair takes the newest.
 	return again.lookAhead(&Batch{}, &Receipt{})
 }

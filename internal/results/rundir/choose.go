@@ -96,6 +96,7 @@ func Check(out string, r *recipe.Recipe, resume bool) error {
 	case !resume:
 		return fmt.Errorf("the output folder %s already contains a run; continue it with --resume, choose another folder with --out, or delete it%s", out, inScripts)
 	}
+	// Hindrances lists the differences between two recipes that forbid a resume.
 	return CheckRecipe(out, r, (*recipe.Recipe).Hindrances, mayChange)
 }
 

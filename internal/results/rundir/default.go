@@ -104,6 +104,7 @@ func numbered(name string, n int) string {
 // free reports whether this user can begin a run in a folder.
 func free(out string) bool {
 	info, err := os.Stat(out)
+	// A vacant folder is not free if it belongs to another user and this one may not write it. Make reports any other problem.
 	return Vacant(out) && (err != nil || !info.IsDir() || owner.CanWrite(out) || owner.Mine(out))
 }
 

@@ -84,6 +84,7 @@ func (d *diskLog) read(bool) (text *logText, err error) {
 // write implements logFile. The first `stored` lines of all are in the file already; 0 for a file that is not empty means that
 // it has to be rewritten. The other lines are appended only if this writer has created the file, and there are no segments.
 func (d *diskLog) write(all Lines, stored int, _ bool) (err error) {
+	// inPlace says that the file that was read needs at most further lines. Segments have to be merged into a new file.
 	inPlace := d.seen != nil && len(d.segments) == 0 && (stored > 0 || d.seen.Size() == 0)
 	switch {
 	case inPlace && stored == len(all) && d.isSeen(d.path):
@@ -93,6 +94,7 @@ func (d *diskLog) write(all Lines, stored int, _ bool) (err error) {
 	default:
 		err = d.replace(all.Text())
 	}
+	// Another writer may have replaced the log meanwhile, and the lines are then not in it.
 	if err == nil && !d.isSeen(d.path) {
 		err = errChanged
 	}
@@ -153,6 +155,7 @@ func (d *diskLog) replace(text []byte) error {
 	}
 	_ = draft.Close()
 	_ = os.Remove(draft.Name()) // if this fails, the next writer deletes the draft
+	// Another writer has deleted the draft or moved the log, so the merge has to be repeated.
 	if errors.Is(err, fs.ErrNotExist) {
 		return errChanged
 	}

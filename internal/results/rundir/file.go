@@ -46,7 +46,7 @@ func describedStep(text []byte) int64 {
 }
 
 // writeResult stores the result, unless another worker has stored the same result since this worker started. A refit may have
-// completed the stored result meanwhile.
+// completed the stored result meanwhile. w.earlierResult is the text of result.json from when this worker started.
 func (w *Writer) writeResult(r *scoring.Result) error {
 	w.keepTimings(r)
 	text, err := encodeResult(r)
@@ -79,6 +79,7 @@ func encodeResult(r *scoring.Result) ([]byte, error) {
 
 // replace stores a file, unless the stored file is equal or stays returns true for it.
 func (w *Writer) replace(f File, stays func(stored []byte) bool) (err error) {
+	// In an object store (w.remote), the write is conditional on the version that was read, and is repeated if another writer was faster.
 	for range writeTries {
 		stored, version, unread := w.read(f.Name)
 		if unread != nil || string(stored) == string(f.Text) || stays(stored) {

@@ -111,6 +111,7 @@ func (j *journal) merge(p Progress, whole bool) error {
 		if behind || err != nil {
 			return err
 		}
+		// The stored lines are kept up to the writer's last line: that of its step or, if it has one, of that step's evaluation.
 		last := position(p.Step, p.Lines.Has(p.Step, true))
 		all = stored[:stored.from(last+1)].With(news)
 		all = slices.DeleteFunc(all, func(l line) bool { return slices.Contains(skipped, l.position) })
@@ -151,6 +152,7 @@ func (l Lines) lacking(others Lines) (news Lines, conflicts bool) {
 	for _, other := range others {
 		i, found := l.find(other.position)
 		differs := found && l[i].values != other.values
+		// begins marks a line that says why a generation of workers began.
 		if !found || differs || other.begins && !l[i].begins {
 			news = append(news, other)
 		}
@@ -168,6 +170,7 @@ func (l Lines) Merged(own Lines) Lines {
 // skippedBy returns the positions of the evaluations in l that others lacks between two consecutive steps.
 func (l Lines) skippedBy(others Lines) (positions []int64) {
 	for i := 1; i < len(others); i++ {
+		// An evaluation's position lies between those of its step and the next. Only two adjacent steps show that it was skipped.
 		between := others[i].position - 1
 		if others[i].isEvaluation() || others[i-1].position != between-1 {
 			continue
@@ -182,6 +185,7 @@ func (l Lines) skippedBy(others Lines) (positions []int64) {
 // since returns the last line that l shares with an earlier copy of itself, and the lines after it. If l has changed other than
 // by appending, it returns all lines.
 func (l Lines) since(earlier Lines) Lines {
+	// Lines.Add moves the lines to a new array whenever it drops any, so the same first element means that l has only grown.
 	if len(earlier) > 0 && len(l) > 0 && &l[0] == &earlier[0] {
 		return l[min(len(l), len(earlier))-1:]
 	}

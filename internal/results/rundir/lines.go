@@ -24,6 +24,7 @@ type line struct {
 
 func newLine(rec *scoring.StepRecord, text []byte) line {
 	l := line{position: position(rec.Step, rec.Evaluation != nil), begins: rec.Reason != "", speed: rec.ImagesPerSecond, text: text}
+	// Replaced counts the images of a step that took the place of broken ones.
 	l.notable = l.begins || rec.Evaluation != nil || rec.Loss == nil || rec.Replaced > 0
 	switch {
 	case rec.Evaluation != nil:
@@ -57,6 +58,7 @@ func (l *Lines) Add(rec scoring.StepRecord) error {
 	}
 	added := newLine(&rec, append(text, '\n'))
 	if n := l.from(added.position); n < len(*l) {
+		// Without spare capacity the append copies the lines, so that earlier copies of the slice do not change.
 		*l = (*l)[:n:n]
 	}
 	*l = append(*l, added)
@@ -164,6 +166,7 @@ func ParseLines(text []byte) (Lines, error) {
 
 // parseLog returns the complete lines of a log, which share its memory, and the number of damaged lines.
 func parseLog(log []byte, name string) (l Lines, damaged int, err error) {
+	// log always begins at the current line, which is sliced from it. A last line without a newline was cut off, and is left out.
 	err = eachLine(bytes.NewReader(log), name, func(text []byte, rec *scoring.StepRecord) {
 		if rec == nil {
 			damaged++

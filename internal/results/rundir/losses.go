@@ -25,12 +25,16 @@ import (
 // that has not reached the step, it hashes the losses up to the run's end. The digest is empty if the log has a gap there, or
 // cannot be read. Only a bucket that does not answer is an error, since it may have the log.
 func LossDigest(ctx context.Context, address string, m checkpoint.Manifest, step run.Step) (string, error) {
-	excerpt, _ := readExcerpt(m) // a best model has no excerpt, nor has a checkpoint of an earlier release
+	// The excerpt is the end of the step log, which a checkpoint carries in its manifest. A best model has none, nor has a checkpoint
+	// of an earlier release.
+	excerpt, _ := readExcerpt(m)
 	recent := excerpt.Records()
 	digest := digestLosses(recent, step)
+	// The stored log is needed only if the excerpt lacks some of the steps. A checkpoint outside a run's folder has no such log.
 	if digest != "" || RunOf(address) == "" {
 		return digest, nil
 	}
+	// The folder of the run, or of its refit, is two levels above the checkpoint.
 	parts := strings.Split(strings.TrimRight(vfs.Abs(address), "/"), "/")
 	stored, err := fetchJournal(ctx, strings.Join(parts[:len(parts)-2], "/"))
 	if errors.Is(err, bucket.ErrAway) {

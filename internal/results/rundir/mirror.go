@@ -96,6 +96,7 @@ func (m *Mirror) Push(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
+	// others are the names that are not uploaded. runFiles[2:] begins with logName, and has the files that only workers write.
 	others := append([]string{coordinatorName, clusterName, segmentsName}, runFiles[2:]...)
 	return filepath.WalkDir(m.local, func(file string, d fs.DirEntry, err error) error {
 		switch {
@@ -123,6 +124,7 @@ func (m *Mirror) After(ctx context.Context, out string, step int64) (address str
 // ResumeFrom returns the newest checkpoint that can be used, if there is one. Resuming from an older checkpoint leads to the
 // same result.
 func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, skipped []checkpoint.Skipped, err error) {
+	// With a mirror, the local folder has no checkpoints. The newest in the store counts instead, and is not verified here.
 	address, skipped, err = checkpoint.Find(Checkpoints(out))
 	if m != nil {
 		address, err = m.After(ctx, out, -1)
@@ -177,7 +179,8 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	m := &Mirror{Folder: f, local: f.Copies()}
-	for _, name := range append([]string{NotesName}, runFiles...) { // which may be gone
+	// The local folder is kept between calls. Old copies are deleted first, because their files may be gone from the store.
+	for _, name := range append([]string{NotesName}, runFiles...) {
 		if err := os.RemoveAll(filepath.Join(m.local, name)); err != nil {
 			return "", err
 		}

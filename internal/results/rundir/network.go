@@ -25,12 +25,14 @@ func FindCheckpoint(folder string) (local string, err error) {
 	if bucket.Is(folder) {
 		return fetchCheckpoint(folder)
 	}
+	// Hash succeeds only if the folder is itself a checkpoint.
 	if _, err := checkpoint.Hash(folder); err == nil {
 		return folder, nil
 	}
 	return firstOf(folder, []string{folder, Best(Refit(folder)), Best(folder), Checkpoints(folder)}, checkpoint.Find)
 }
 
+// fetchCheckpoint is FindCheckpoint for an object store. An address that ends in the folder of a step restricts it to that step.
 func fetchCheckpoint(address string) (local string, err error) {
 	ctx, folder := context.Background(), address
 	first, last := int64(0), int64(math.MaxInt64)
@@ -87,6 +89,7 @@ func StoredRecipe(out string) (r *recipe.Recipe, err error) {
 // BeforeRefit takes a name that stands for a refitted model, and returns the name of the model that was tested before the refit.
 // Any other name is returned unchanged.
 func BeforeRefit(name string) string {
+	// In an object store, the name is replaced if its run has both a refit and a best model.
 	if bucket.Is(name) {
 		run := inRefit.ReplaceAllString(name, "")
 		for _, part := range []string{refitName, bestName} {
@@ -96,7 +99,8 @@ func BeforeRefit(name string) string {
 		}
 		return vfs.Join(run, bestName)
 	}
-	found, _ := FindCheckpoint(name) // RUN/refit/best/STEP
+	// On a disk, the name counts if the checkpoint that it stands for lies in a refit. found is then like RUN/refit/best/STEP.
+	found, _ := FindCheckpoint(name)
 	real, err := filepath.EvalSymlinks(found)
 	tested := Best(filepath.Join(real, "..", "..", ".."))
 	if found == "" || err != nil || !inRefit.MatchString(vfs.Abs(real)) || Vacant(tested) {
@@ -105,4 +109,5 @@ func BeforeRefit(name string) string {
 	return tested
 }
 
+// inRefit matches the end of an address from the refit's folder on.
 var inRefit = regexp.MustCompile("/" + refitName + "(/(" + bestName + "|" + checkpointsName + ")(/[^/]+)?)?/?$")

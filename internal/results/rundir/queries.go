@@ -23,6 +23,7 @@ const (
 func NewQueries(step run.Step, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result) *scoring.Queries {
 	q := &scoring.Queries{Format: queriesFormat, Step: step, Digest: SearchDigest(split)}
 	for i, r := range results {
+		// FirstHit is the rank of the first match, so o.Value is the query's Recall@1. Observe adds its group of related images.
 		if o := scoring.Observe(rows, i).Is(r.FirstHit == 1); r.Valid {
 			q.Class = append(q.Class, int32(crc32.ChecksumIEEE([]byte(split.Classes[split.Images[i].Class]))))
 			q.Group, q.Hit, q.AP = append(q.Group, o.Group), append(q.Hit, float32(o.Value)), append(q.AP, r.AP)

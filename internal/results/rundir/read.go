@@ -54,6 +54,7 @@ func eachLine(log io.Reader, path string, do func(text []byte, rec *scoring.Step
 		if invalid != nil {
 			rec = nil
 		}
+		// A line that cannot be decoded is damaged only if it is complete. At the end of the file it was cut off.
 		if rec != nil || end == nil {
 			do(text, rec)
 		}
@@ -194,6 +195,7 @@ func ResultSoFar(out string) (*scoring.Result, error) {
 	if begun == nil { // on a cluster only the checkpoints have the recipe
 		begun, _ = StoredRecipe(out)
 	}
+	// The selection of the best model is replayed over the logged evaluations. Best -1 says that there is none yet.
 	r, best, begun := new(scoring.Result), scoring.Selection{Best: -1}, cmp.Or(begun, recipe.Default())
 	scoring.TakeEvaluations(r, Best(out), records, func(e *scoring.Evaluation) bool { return best.Offer(begun, e) })
 	if n := len(records); n > 0 {

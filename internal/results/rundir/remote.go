@@ -24,10 +24,11 @@ type remote struct {
 	cancel  context.CancelFunc
 	name    string // this worker's name
 
+	// patience is the timeout of small requests, which adapts to the store's speed.
 	patience patience
 	moved    atomic.Pointer[time.Time] // when the store last took bytes; nil between the stages of a batch
 	fetching atomic.Int32              // downloads in progress; the client ends a download that stalls
-	uploaded map[string]fs.FileInfo    // see uploadLocalFiles
+	uploaded map[string]fs.FileInfo    // size and time of each file at its last upload by uploadLocalFiles
 
 	mayHaveCut atomic.Bool // this writer may have overwritten a longer step log, see repairLog
 }

@@ -68,6 +68,8 @@ func (m *Mirror) pullSegments(ctx context.Context, objects []string) error {
 			missing[object] = true
 		}
 	}
+	// Each step log marks the folder of a run. A local segment there that the store no longer has is deleted, and any other need
+	// not be downloaded again.
 	for _, object := range objects {
 		if path.Base(object) != logName {
 			continue

@@ -19,10 +19,11 @@ import (
 // they may resume the run, and by then the folder has the new recipe, and has lost its result. The caller must hold the folder's
 // claim throughout.
 type Undo struct {
-	out      string
-	stored   *Mirror
-	files    map[string]keptFile // the earlier contents, by path
-	logs     map[string]int64    // the sizes of the workers' logs
+	out    string
+	stored *Mirror
+	files  map[string]keptFile // the earlier contents, by path
+	logs   map[string]int64    // the sizes of the workers' logs
+	// progress is progressNow from before the command. stored is nil unless the output folder is in an object store.
 	progress string
 }
 
@@ -101,6 +102,7 @@ func (u *Undo) After(ctx context.Context, cause error) error {
 	}
 	refused := usererror.Is(cause)
 	_, finished := u.files[ResultFile(u.out)]
+	// Nothing is undone if a worker has trained meanwhile, or if that is unknown because the store's files cannot be fetched.
 	if !refused && !finished || u.stored.Pull(ctx) != nil || u.progressNow() != u.progress {
 		return cause
 	}
@@ -114,6 +116,7 @@ func (u *Undo) After(ctx context.Context, cause error) error {
 	return Undone{cause}
 }
 
+// restoreFiles deletes the replaceable files that are new, and writes the saved ones back, also to the object store.
 func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 	for path := range u.replaceable() {
 		if _, was := u.files[path]; !was {
@@ -134,6 +137,7 @@ func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 	return err
 }
 
+// restoreLogs deletes the workers' logs that are new, and cuts the others back to their earlier sizes.
 func (u *Undo) restoreLogs() (err error) {
 	for path, size := range u.find(workerLogs) {
 		switch before, was := u.logs[path]; {

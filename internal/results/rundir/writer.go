@@ -132,7 +132,9 @@ func (w *Writer) find(dir string, step int64) (path string, err error) {
 			return "", err
 		}
 	}
-	if w.remote == nil { // an unreachable network share is an error, not a lost checkpoint
+	// On a disk there is nowhere else to look. An unreachable network share must be an error, and not a lost checkpoint, so the
+	// checkpoint counts as missing only if its folder can be listed or is absent, and the step log is there.
+	if w.remote == nil {
 		if _, err := os.ReadDir(filepath.Join(w.out, dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}

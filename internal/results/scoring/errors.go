@@ -25,12 +25,14 @@ func summarize(results []retrieval.Result, queries retrieval.Rows, first int, re
 	for i, r := range results {
 		if r.Valid {
 			o := Observe(queries, first+i)
+			// FirstHit is the rank of the query's first match, and AP its average precision at R.
 			hits, precisions = append(hits, o.Is(r.FirstHit == 1)), append(precisions, Observation{o.Class, o.Group, float64(r.AP)})
 		}
 	}
 	m.RecallError, m.MAPAtRError = NewRate(hits).StandardError, standardError(precisions)
 	classes := clusters(hits, func(o Observation) int64 { return int64(o.Class) })
 	for _, c := range classes {
+		// LargestClass is the largest class's share of the queries, and MacroRecall the mean over the classes of their Recall@1.
 		m.LargestClass, m.MacroRecall = max(m.LargestClass, c.n/float64(len(hits))), m.MacroRecall+c.sum/c.n/float64(len(classes))
 	}
 	m.Classes = len(classes)
@@ -44,7 +46,8 @@ type Observation struct {
 	Value float64
 }
 
-// Observe returns the observation of a row, without a value.
+// Observe returns the observation of a row, without a value. Its group is the row's group of related images, or else its ID, which
+// related images can share too. Without either, each row is a group of its own.
 func Observe(queries retrieval.Rows, i int) Observation {
 	o := Observation{Class: queries.Labels[i], Group: int64(i)}
 	switch {
@@ -104,6 +107,7 @@ func standardError(all []Observation) (worst float64) {
 	}
 	n := float64(len(all))
 	for _, unit := range []func(Observation) int64{
+		// The counter makes each query a unit of its own.
 		func(Observation) int64 { query++; return query },
 		func(o Observation) int64 { return o.Group },
 		func(o Observation) int64 { return int64(o.Class) },

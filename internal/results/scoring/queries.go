@@ -76,6 +76,7 @@ func Paired(pairs [][2]*Queries) *Difference {
 	}) {
 		return nil
 	}
+	// of returns the mean difference in one score, and its standard error. means has the mean difference of each pair of runs.
 	of := func(score func(*Queries) []float32) (mean, se float64) {
 		var all []Observation
 		means := make([]float64, len(pairs))

@@ -100,6 +100,8 @@ func (t *Tested) amend(a *Amendment) {
 	if a == nil {
 		return
 	}
+	// source says where the amendment's threshold is from, and for which rule. If the amendment only repeats what was tested, the
+	// test's measurements stay.
 	source := a.Source(tested)
 	sameRule := source.Prediction == tested
 	sameValue := a.Threshold == nil && t.Threshold == nil || a.Threshold != nil && t.Threshold != nil && *a.Threshold == t.Threshold.Threshold
@@ -107,6 +109,7 @@ func (t *Tested) amend(a *Amendment) {
 		return
 	}
 	t.dropThresholdWarnings()
+	// All rates of the test were measured under the old rule, and say nothing about the new one.
 	if !sameRule {
 		t.Rule = source.Prediction
 		t.TradeOff = nil
@@ -148,8 +151,10 @@ func (e *Effect) Describe(source *ThresholdSource) string {
 		text += ", which was " + source.String()
 	}
 	switch c := source.Calibration; {
+	// No rates are known for this threshold.
 	case e.Rejected.Of == 0:
 		return text + ". `metrix eval RUN QUERIES --index INDEX` measures its error rates."
+	// Without a calibration, the rates are those of the test images. With one, they are those of its queries.
 	case c == nil:
 		return text + ". On the test images " + e.String()
 	case c.Simulated:

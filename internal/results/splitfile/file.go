@@ -29,7 +29,7 @@ type File struct {
 	// DrawnBy has the recipe's settings from which the folds follow. A run with other settings, such as the refit, takes only the
 	// images and groups.
 	DrawnBy   string   `json:"drawn_by"`
-	FirstHalf int      `json:"first_half"` // FirstHalf counts the images of dataset.Set.Train.
+	FirstHalf int      `json:"first_half"` // FirstHalf counts the images of dataset.Set.Train, which come first in Images.
 	Reading   *Reading `json:"reading,omitempty"`
 	// Grouped describes which related images were grouped, and Ungrouped which could not be.
 	Grouped   []string `json:"grouped,omitempty"`
@@ -87,6 +87,7 @@ type Identity struct {
 // Identify returns the identity of image i of a split.
 func Identify(s *dataset.Split, i int) Identity {
 	im := s.Images[i]
+	// A negative class marks an unlabelled image. disk.Text makes a name valid UTF-8, as JSON needs.
 	if im.Class < 0 {
 		return Identity{Path: disk.Text(im.Path), Box: im.Box}
 	}

@@ -75,6 +75,7 @@ func (p Places) List(images int) (list []int, valid bool) {
 	end := 0
 	for ; len(p) >= 2; p = p[2:] {
 		distance, length := p[0], p[1]
+		// The run must lie within 0 to images, and the list must not grow longer than images. The terms are arranged not to overflow.
 		if distance < -end || distance > images-end || length < 1 || length > images-end-distance || length > images-len(list) {
 			return nil, false
 		}

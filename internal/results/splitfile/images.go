@@ -42,6 +42,7 @@ func (f *File) Own(set *dataset.Set) *dataset.Set {
 	if !f.Identifies(set) {
 		set = f.restrict(set)
 	}
+	// A large dataset with given splits stores no images, so there is nothing to copy into it.
 	if set == nil || len(f.Images) != len(set.Train.Images)+len(set.Test.Images) {
 		return set
 	}
@@ -50,6 +51,7 @@ func (f *File) Own(set *dataset.Set) *dataset.Set {
 	own.Train = f.annotate(set.Train, 0, pool)
 	own.Test = f.annotate(set.Test, len(set.Train.Images), pool)
 	if f.Reading != nil {
+		// Halved says that the dataset has no splits of its own.
 		own.Halved = f.Reading.Halved
 	}
 	if own.Train == set.Train && own.Test == set.Test && own.Halved == set.Halved {
@@ -64,6 +66,7 @@ func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split)
 	own := s
 	for i, im := range s.Images {
 		stored := f.Images[first+i]
+		// Files of earlier releases, which lack Reading, did not store these fields.
 		if f.Reading != nil {
 			im.Group, im.Camera, im.Super, im.Episode = stored.DeclaredGroup, stored.Camera, stored.Super, stored.Episode
 		}

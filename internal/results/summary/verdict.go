@@ -7,6 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
+// verdict states the result of a run in words. run must already have its State, ScoresOf and Scores.
 func (s Source) verdict(run *Run) string {
 	when := fmt.Sprint("after step ", s.Result.Steps)
 	switch {
@@ -15,6 +16,7 @@ func (s Source) verdict(run *Run) string {
 	case s.Result.Steps == 0:
 		when = "before training began"
 	}
+	// The first matching case ends the verdict. Unscored is a run on a catalogue without test images.
 	switch {
 	case run.State == Failed:
 		return "The run failed " + when + "."
@@ -37,6 +39,7 @@ func (s Source) verdict(run *Run) string {
 		}
 		clauses = append(clauses, clause)
 	}
+	// A clause about chance ends with a comma, which the last clause does not need.
 	return "Recall@1 " + strings.TrimSuffix(strings.Join(clauses, " and "), ",") + "." + mixupGains(run.Scores)
 }
 

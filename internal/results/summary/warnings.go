@@ -21,7 +21,8 @@ func (r *Run) addNotes(notes []event.Event) {
 	for _, e := range notes {
 		text := usertext.Sentence(e.Text)
 		switch {
-		case e.Code == event.Calibrated, e.Code == event.CalibrationLost && calibrated: // these notes are about an earlier threshold
+		// These notes of a resumed run are about an earlier threshold. The loss of a calibration is moot once there is a new one.
+		case e.Code == event.Calibrated, e.Code == event.CalibrationLost && calibrated:
 		case slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Text == text }):
 		case e.Kind == event.Warning:
 			warnings = append(warnings, warn(string(e.Code), text, e.Remedy))
@@ -89,6 +90,8 @@ func (s Source) MixupMayHelp() bool {
 func (s Source) testWarnings() (all []Warning) {
 	const scoreOthers = "Score other images with `metrix eval RUN IMAGES`."
 	t := s.Result.Tested
+	// t is nil if the run has had no test stage, and after is the delivered model's evaluation. At most one case says what limits
+	// the scores. The last is left out if the test has stored the same warning.
 	switch images, _, after := s.evaluations(); {
 	case s.Unscored():
 		all = append(all, warn("unscored", "Nothing has validated the guessed labels.",
@@ -112,6 +115,7 @@ func (s Source) testWarnings() (all []Warning) {
 			all = append(all, Warning{Text: usertext.Sentence(clause)})
 		}
 	}
+	// Rule is set if the model's prediction rule has changed since the test. TradeOff is the report's table of other thresholds.
 	if t.NoThreshold != "" && t.Rule != "" {
 		all = append(all, warn("no_threshold", `No threshold is stored for the rule `+t.Rule+`, so search never answers "unknown".`, "Calibrate one: `"+scoring.CalibrateCommand+"`"))
 	} else if t.NoThreshold != "" && len(t.TradeOff) > 0 {

@@ -53,6 +53,7 @@ func (f *File) Append(events []byte) error {
 	if err != nil {
 		return err
 	}
+	// TensorBoard expects a file to begin with an event that names the version of the format.
 	if f.size == 0 {
 		events = append(event(0, message(nil, eventVersion, []byte("brain.Event:2"))), events...)
 	}
@@ -65,6 +66,7 @@ func (f *File) Append(events []byte) error {
 	return nil
 }
 
+// open opens the event file, or creates a new one if there is none yet or it was deleted.
 func (f *File) open() (*os.File, error) {
 	file, err := os.OpenFile(f.path, os.O_WRONLY, 0)
 	if !errors.Is(err, fs.ErrNotExist) {

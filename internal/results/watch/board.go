@@ -85,11 +85,13 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	// The answer to a hidden tab is delayed, since such a tab asks again at once.
 	hold(r)
+	// Once the command has ended, an open dashboard gets one last page: the run's report, or else the dashboard marked as ended.
 	ended, report := b.ending.visit(r)
 	if report != nil {
 		b.ending.serveLast(w, r, report)
 		return
 	}
+	// The clock is read before the coordinators are asked, so that a run which appears meanwhile is not forgotten as removed.
 	b.mu.Lock()
 	asked := b.heard
 	b.mu.Unlock()
@@ -151,6 +153,7 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	status := map[*entry]*api.RunStatus{}
+	// find also creates the entries of runs that have published nothing, in the order of their creation.
 	for group, s := range known {
 		byAge := func(x, y api.RunStatus) int { return x.Created.Compare(y.Created) }
 		for _, run := range slices.SortedStableFunc(slices.Values(s.Runs), byAge) {
@@ -171,6 +174,7 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 		run := &Run{Name: e.id, History: e.history, Status: status[e], Losses: e.losses, Ended: !slices.Contains(b.groups, e.group)}
 		run.Finished = e.finished
 		p.addWarnings(run.Status)
+		// Runs of different groups may share an id, and are then named after their folders.
 		if names[e.id] > 1 && e.history.Folder != "" {
 			run.Name = filepath.Base(e.history.Folder)
 		}
@@ -180,6 +184,7 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 		p.Runs = append(p.Runs, run)
 		p.Title, p.Note = run.Name, ""
 	}
+	// Older runs that are not active move to a table.
 	p.shorten()
 	return p
 }

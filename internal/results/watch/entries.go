@@ -18,13 +18,14 @@ const (
 
 // entry is what the board knows of one run. Runs of different groups may share an id.
 type entry struct {
-	group    *api.Client
-	id       string
-	number   int   // identifies the run in the URLs of its images
-	heard    int64 // Board.heard at the run's last message
-	history  history.Run
-	samples  []sample     // the newest first
-	members  []api.Member // the workers of the last plan
+	group   *api.Client
+	id      string
+	number  int   // identifies the run in the URLs of its images
+	heard   int64 // Board.heard at the run's last message
+	history history.Run
+	samples []sample     // the newest first
+	members []api.Member // the workers of the last plan
+	// losses has the workers that have left the run before its end.
 	losses   []Loss
 	finished bool // the last plan says that the run is finished
 }
@@ -41,6 +42,7 @@ func (b *Board) hear(group *api.Client, news string, data []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch news {
+	// The course is the run's whole history so far.
 	case api.NewsCourse:
 		var c history.Run
 		if json.Unmarshal(data, &c) == nil {
@@ -57,6 +59,7 @@ func (b *Board) hear(group *api.Client, news string, data []byte) {
 		}
 		if json.Unmarshal(data, &n) == nil {
 			e := b.hearOf(group, n.Run)
+			// A sample replaces those of its own and of later steps, which the run has lost and is repeating.
 			e.samples = slices.DeleteFunc(e.samples, func(s sample) bool { return s.Step >= n.Step })
 			e.samples = slices.Insert(e.samples, 0, sample{&n.Neighbours, e.heard, len(data)})
 			e.samples = slices.Delete(e.samples, min(len(e.samples), samplesKept), len(e.samples))

@@ -82,6 +82,7 @@ func (e *ending) visit(r *http.Request) (ended bool, report []byte) {
 		return true, e.report
 	}
 	e.forgetClosed()
+	// An open dashboard sends its random name in the parameter refresh.
 	if r.URL.Query().Has("refresh") && len(e.viewers) < viewersKept {
 		if e.viewers == nil {
 			e.viewers = map[string]time.Time{}

@@ -36,11 +36,12 @@ type Page struct {
 
 // Run is a run on a page. Only Name and History must be there.
 type Run struct {
-	Name       string
-	History    history.Run
-	Status     *api.RunStatus // the coordinators' status of the run; nil if they give none
-	Ended      bool           // the board no longer follows the run's coordinators
-	Finished   bool           // the run has done all of its steps
+	Name     string
+	History  history.Run
+	Status   *api.RunStatus // the coordinators' status of the run; nil if they give none
+	Ended    bool           // the board no longer follows the run's coordinators
+	Finished bool           // the run has done all of its steps
+	// Losses are the workers that have left the run before its end, and Phases the seconds spent in each phase of a step.
 	Losses     []Loss
 	Phases     map[string]float64
 	Facts      []string
@@ -55,7 +56,7 @@ type Run struct {
 }
 
 // Sample has the sample neighbours of an evaluation, and the URL of their sheet of images. With an empty URL the sheet is embedded
-// in the page.
+// in the page. The sheet is one JPEG of square tiles, Side pixels wide, with a row for each query.
 type Sample struct {
 	*history.Neighbours
 	URL string
@@ -83,6 +84,7 @@ type Chart struct {
 
 // Charts returns the page's charts, without those that have no curve to show.
 func (p *Page) Charts() (list []Chart) {
+	// points turns a field of a point into a function that returns that field's curve over the steps.
 	points := func(value func(history.Point) float64) func(*history.Run) (x, y []float64) {
 		return func(c *history.Run) (x, y []float64) {
 			for _, point := range c.Points {

@@ -49,9 +49,11 @@ func (p *Page) stageOf(r *Run) Stage {
 	if r.Status == nil {
 		return s
 	}
+	// The run had begun, and has lost all its workers.
 	if r.isDeserted() {
 		return p.deserted(s)
 	}
+	// now is the progress of the work that rank 0 reports in its beats. Its Stage is empty once the run is over.
 	now := stage.Of(r.Status)
 	s.Title = usertext.Capital(cmp.Or(now.Stage, string(r.Status.Phase)))
 	s.Active = now.Stage != ""
@@ -76,7 +78,8 @@ func (p *Page) stageOf(r *Run) Stage {
 
 // deserted completes the stage of a run without workers.
 func (p *Page) deserted(s Stage) Stage {
-	if p.Continuation != nil { // The command restarts its workers, or ends.
+	// A Continuation marks the dashboard of a command, which restarts its workers or ends. A coordinator does neither.
+	if p.Continuation != nil {
 		s.Title = "Waiting for workers"
 		s.Active = true
 		return s

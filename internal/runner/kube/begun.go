@@ -52,6 +52,7 @@ func (all Recipes) parse(folder string) *recipe.Recipe {
 // FindRecipes reads the stored recipes of the runs in some folders. It stops at the first folder that this process cannot reach.
 func (o *Order) FindRecipes(ctx context.Context, folders []string) Recipes {
 	found := Recipes{}
+	// A bucket is tried only if something shows that this process can reach it. ReachesBucket says so, and so does an input in a bucket.
 	if bucket.Is(o.Out) && !o.ReachesBucket && !slices.ContainsFunc(o.inputs(), bucket.Is) {
 		return found
 	}
@@ -92,6 +93,7 @@ func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error)
 	}
 	silent := q
 	silent.Events = nil // Prepare resolves it again.
+	// CheckOmitted refuses a command that omits a setting with which the user began the run.
 	resolved, err := job.ResolveStored(ctx, silent, nil, stored, o.folder(name))
 	if err == nil {
 		err = job.CheckOmitted(ctx, silent, nil, resolved, o.folder(name), nil)
@@ -157,6 +159,7 @@ func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 	if err != nil || claim == nil || !claim.bound() || claim.Metadata.DeletionTimestamp != "" {
 		return nil // addClaim reports the error
 	}
+	// Commands on this machine that use the same claim take turns.
 	end, err := s.takeTurn(ctx, keyOf(name))
 	if err != nil {
 		return err
@@ -166,6 +169,7 @@ func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 		s.Order.learn(s.Order.FindRecipes(ctx, folders))
 		return nil
 	}
+	// The pod mounts only the claim. Unused allows it an fsGroup, since the claim has no files of other users.
 	pods := s.Pods
 	pods.Volumes = []Volume{{Claim: name, Path: ownMount, OneNode: !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")}}
 	pods.Unused = true

@@ -48,6 +48,7 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 		return ctx, cli.Usage(err)
 	}
 	s.named = s.Namespace != ""
+	// Identify sets Caller, a hash that the repeated command computes again. It names the bookmark.
 	s.Identify(o.Paths, o.Set, o.Grid, o.Seeds, o.Data, o.From, o.Out, s.More, s.Namespace)
 	if s.DryRun && (s.isLocal(o.Out) || s.namesLocalInput()) { // only a command with --wait can use local files, so plan that one
 		s.Wait = true
@@ -60,6 +61,7 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	if !s.named {
 		s.Namespace = FindNamespace(ctx)
 	}
+	// A dry run goes on without a cluster that does not answer. Only a command with --wait makes objects, and so has a bookmark.
 	if s.DryRun && Configured(ctx) && controlPlane(ctx, s.Namespace) == unknown {
 		s.Events.Noticef("kubectl cannot look at the namespace %s, so this plan is made without the cluster.", s.Namespace)
 		return offline(ctx), nil
@@ -118,6 +120,7 @@ func (s *Submission) saveBookmark(ctx context.Context) {
 // A bookmark that cannot be deleted does no harm.
 func (s *Submission) dropBookmark(ctx context.Context) {
 	_ = os.Remove(s.bookmarkFile())
+	// claim is the name of the command's own claim, and claimed says that it is still in the cluster.
 	if s.claim == "" || s.claimed {
 		return
 	}

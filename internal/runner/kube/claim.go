@@ -44,9 +44,11 @@ func (s *Submission) addClaim(ctx context.Context) error {
 	if err := s.Mount(s.claim + ":" + ownMount); err != nil {
 		return fmt.Errorf("%s is where pods have the files of this machine; give each --volume another path", ownMount)
 	}
+	// OneNode stands for ReadWriteOnce. An existing claim overrides it in adopt.
 	s.volumeOf(ownMount).OneNode = s.StorageClass == ""
 	// The claim has no files of other users, so Kubernetes may give it to the pods' group.
 	s.Unused = true
+	// Without a cluster to ask, there is no existing claim to adopt.
 	if !s.configured {
 		return nil
 	}
@@ -130,6 +132,7 @@ func (s *Submission) claimSize(ctx context.Context) (string, error) {
 func (s *Submission) sizeFor(bytes int64) string {
 	for _, r := range s.Runs {
 		if s.fetches && !r.Finished {
+			// Needs.Disk is what one run writes. It counts twice, to leave room for the refit.
 			bytes += 2 * r.Needs.Disk
 		}
 	}

@@ -63,6 +63,7 @@ func stateOfRun(runs []api.RunStatus, name, run string, started time.Time) jobSt
 	ours := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, name+"-") }
 	ended := slices.ContainsFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == of && r.Phase == api.Finished })
 	for _, r := range runs { // a refit has only the beginning of a long name, so its workers identify it
+		// Under a short name, the first refit with the prefix is this run's. ours recognises a worker by the name of its Job.
 		if ended && strings.HasPrefix(string(r.Run), refit) && (len(of) < 48 && run == of || slices.ContainsFunc(r.Members, ours)) {
 			run, stage = string(r.Run), "refitting"
 		}
@@ -79,6 +80,7 @@ func stateOfRun(runs []api.RunStatus, name, run string, started time.Time) jobSt
 				return jobState{faulty: true, text: "FAULT: " + m.Worker + ": " + m.Progress.Fault}
 			}
 		}
+		// The run does counted work other than training steps, such as an evaluation.
 		if now := runstage.Of(&r); now.Stage != progress.Starting && now.Total > 0 && now.What != progress.Steps {
 			return jobState{text: fmt.Sprintf("%s on %d worker(s)", stage, len(r.Members)), figures: fmt.Sprintf(", %s: %v", now.Stage, now)}
 		}

@@ -26,6 +26,7 @@ func (s *Submission) emptyClaim(ctx context.Context) error {
 	if err != nil || claim == nil || !claim.bound() {
 		return err
 	}
+	// fetcher is the temporary pod that has fetched the runs, if there was any to fetch.
 	if s.fetcher == nil {
 		s.fetcher = s.temporary(ctx, s.key(), Visit{Writes: ownMount})
 		if err := s.fetcher.start(ctx); err != nil {
@@ -36,6 +37,7 @@ func (s *Submission) emptyClaim(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the files on the claim %s cannot be deleted: %w", s.claim, err)
 	}
+	// An older container image ignores the request, and leaves the files. The command's last lines then say so.
 	s.retained = !a.Emptied
 	return nil
 }

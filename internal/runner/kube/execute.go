@@ -35,9 +35,11 @@ func (s *Submission) Execute(ctx context.Context, out io.Writer) error {
 
 // sayRemedy adds to the failure of a Job what its pods cannot know.
 func (s *Submission) sayRemedy(ctx context.Context, failure string) {
+	// A pod could not download its initial model.
 	if _, missing := missingModel(failure); missing {
 		s.Events.Noticef("%s.", hubRemedy)
 	}
+	// The pods have found another run in their output folder, which is on the command's own claim.
 	if s.fetches && event.Parse(failure).Code == event.OtherRun {
 		s.Events.Noticef("that run is on the claim %s, from an earlier command; %s", s.claim, s.anotherRun(ctx))
 	}
@@ -58,6 +60,7 @@ func (s *Submission) train(ctx context.Context, out io.Writer) error {
 		attached = found != nil
 	}
 	if attached {
+		// The claim and the copies of the inputs exist already, and are recorded for the clean-up.
 		s.claimed, s.copied = s.claim != "", len(s.inputs) > 0
 	} else if err := s.copyIn(ctx); err != nil {
 		return err
@@ -85,6 +88,7 @@ func (s *Submission) Summarize(ctx context.Context, out io.Writer) error {
 	if s.Order.Sweeps() {
 		visit.Writes = s.Order.Out
 	}
+	// Caller names the temporary pod, so a second command like this one must wait for its turn.
 	end, err := s.takeTurn(ctx, s.Caller)
 	if err != nil {
 		return err

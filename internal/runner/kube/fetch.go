@@ -35,6 +35,7 @@ func (s *Submission) collect(ctx context.Context) error {
 	}
 	s.claimed = found != nil
 	s.sayBound(found)
+	// A claim that holds only inputs has nothing to fetch.
 	if !s.fetches {
 		return nil
 	}
@@ -44,6 +45,7 @@ func (s *Submission) collect(ctx context.Context) error {
 		}
 	}
 	allFailed := len(s.Jobs) > 0 && !slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure == "" })
+	// No pod is needed. fetch then only recognises the runs that another command has fetched already.
 	if !s.claimed || allFailed {
 		return s.fetch(ctx, nil)
 	}
@@ -66,6 +68,8 @@ func (s *Submission) collect(ctx context.Context) error {
 // fetch copies the stored run of each Job that has not failed to its local folder. pod is nil if no run is stored.
 func (s *Submission) fetch(ctx context.Context, pod *Temporary) (err error) {
 	for _, j := range s.Jobs {
+		// run describes the run's folder on the claim. Its Hash, like here for the local folder, is the parameter hash of a finished run, and
+		// otherwise empty. A failed Job has nothing to fetch.
 		run, to := s.stored[j.Folder], filepath.Join(s.Order.Out, j.Folder)
 		switch here := finishedHash(to); {
 		case here != "" && (here == run.Hash || !s.claimed): // the same command in another terminal was quicker
@@ -92,6 +96,7 @@ func (p Pods) Fetch(ctx context.Context, from, to string) (runs []string, err er
 		return nil, err
 	}
 	from, to = path.Clean(from), filepath.Clean(to)
+	// The destination identifies the command, so that a repeated one has the same temporary pod.
 	p.Identify(vfs.Abs(to))
 	err = p.read(ctx, from, Visit{}, p.readFrom, func(pod *Temporary) error {
 		there, err := pod.entries(ctx, from)

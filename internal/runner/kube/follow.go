@@ -46,6 +46,7 @@ func (f *Follower) Follow(ctx context.Context, jobs []*Job) error {
 	defer f.showLive(nil)
 	tick := time.NewTicker(f.Every)
 	defer tick.Stop()
+	// active is when a worker was last seen to run, or a Job to end. Timeout counts from then.
 	for active := time.Now(); ; {
 		left, running := f.look(ctx, jobs)
 		if running || len(left) < len(jobs) {
@@ -88,6 +89,7 @@ func (f *Follower) reset() {
 func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running bool) {
 	objects, err := f.list(ctx, "jobs,pods", "worker")
 	f.unreachable = err
+	// runs asks the coordinators for their runs, and obstacles lists the events that can explain a pending pod.
 	f.runs = sync.OnceValues(func() ([]api.RunStatus, error) { return f.ask(ctx) })
 	f.obstacles = sync.OnceValue(func() []object { return obstacles(ctx, f.Namespace) })
 	var live []string
@@ -107,6 +109,7 @@ func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running 
 		job.Failure = s.failure
 		running = running || s.running
 		if s.figures != "" {
+			// A Job that trains goes first, since the live line shows only one.
 			live = slices.Insert(live, 0, job.Name+": "+s.text+s.figures)
 		} else if !s.over {
 			live = append(live, job.Name+": "+s.text)
@@ -147,6 +150,7 @@ func (f *Follower) tell(name string, s jobState) {
 		return
 	}
 	newFigures := s.figures != "" && s.figures != f.figures[name]
+	// New figures are written at most at every second look.
 	if s.text == f.last[name] && (!newFigures || time.Since(f.saidAt[name]) < 3*f.Every/2) {
 		return
 	}
@@ -229,6 +233,8 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 			waits = why
 		}
 	}
+	// The best news comes first, since a Job goes on despite pending or failed pods. The progress of a self-contained Job is read from
+	// its logs, and that of any other Job from the coordinators.
 	switch {
 	case phases["Running"] > 0 && job.SelfContained:
 		return f.logged(ctx, job, slices.DeleteFunc(pods, func(o object) bool { return o.Status.Phase != "Running" }))
@@ -243,6 +249,7 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 	case len(pods) > 0:
 		return jobState{text: starting}
 	}
+	// The Job has no pod at all. If Kubernetes has refused to create one, an event says why.
 	why, err := query(ctx, f.Namespace, "get", "events", "--field-selector", "reason=FailedCreate,involvedObject.name="+job.Name, "-o", "jsonpath={.items[-1:].message}")
 	if err != nil || why == "" {
 		why = starting

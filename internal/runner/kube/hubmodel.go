@@ -51,6 +51,7 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 	if err != nil {
 		return tree{}, err
 	}
+	// Hugging Face's cache has a model's files in MODEL/snapshots/COMMIT. The tree's root is MODEL.
 	snapshot := filepath.Dir(config)
 	commit := filepath.Base(snapshot)
 	t := tree{root: filepath.Dir(filepath.Dir(snapshot))}
@@ -91,6 +92,7 @@ func neededOfModel(root, file, hash string) bool {
 		return true
 	case path.Ext(name) != ".safetensors" && path.Ext(name) != ".bin":
 		return false
+	// The shards of a model have names such as model-00001-of-00002.safetensors.
 	case strings.Contains(name, "-of-") || hash == "":
 		return true
 	}
@@ -126,6 +128,7 @@ func (s *Submission) askForPlan(ctx context.Context, pod *Temporary, order Order
 		if !missing {
 			return a, err
 		}
+		// A model is lent only with --wait, and only once, so that the loop ends if the copy does not help.
 		if !s.Wait || slices.Contains(s.lent, name) || len(s.lent) >= mostModels {
 			return a, fmt.Errorf("in the cluster, %w; %s", err, hubRemedy)
 		}
@@ -143,6 +146,7 @@ func (s *Submission) lend(ctx context.Context, pod *Temporary, name hub.Name) er
 	if err != nil {
 		return err
 	}
+	// Find returns nil if the name is that of a local folder.
 	if n == nil {
 		return errors.New("a folder of that name is in the way; run the command in another directory")
 	}

@@ -59,6 +59,7 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		if err != nil {
 			return r, err
 		}
+		// A pack may leave out broken images without a label. That is refused for a run that trains on such images.
 		in.needsUnlabelled = in.needsUnlabelled || split.TrainsOnUnlabelledRows(full) || r.Outline.Catalogue
 		r.Data = path.Join(folder, in.name)
 		r.NearDuplicates = "" // The pack has the thumbnails.
@@ -72,7 +73,9 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		r.Recipe, err = setPretrained(r, full)
 		return r, err
 	}
-	if name, named := hubName(r); named && (!s.plannedInPod || len(s.lent) > 0) { // otherwise the pods have shown that they can download it
+	// A model of huggingface.co is copied too, unless a pod has planned the runs without being lent any model. The pods have then
+	// shown that they can download it.
+	if name, named := hubName(r); named && (!s.plannedInPod || len(s.lent) > 0) {
 		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findHubModel(ctx, name, full.Model.Parent) })
 		if err != nil {
 			return r, err
@@ -113,6 +116,8 @@ func (in *input) findData(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// The hash covers the images' names, labels and contents, how a raw pack was made, each image's group and part, and the images
+	// outside the two splits.
 	made, raw := set.Packed()
 	h := sha256.New()
 	fmt.Fprintln(h, set.Digest(), sums, made, raw)
@@ -151,6 +156,7 @@ func (in *input) findModel(m recipe.Model) error {
 		in.files.names = append(in.files.names, companions(source)...)
 	}
 	in.inside = in.files.names[0]
+	// m.Parent is the hash of the model's weights.
 	in.name = fmt.Sprintf("model-%.8x", sha256.Sum256(fmt.Append(nil, m.Parent, in.files.names)))
 	return nil
 }

@@ -116,6 +116,7 @@ func (j *Job) ServesMetrics() bool {
 // Job returns the Job of a run. It fails if pods cannot read what the run needs, or have no room for it.
 func (p Pods) Job(ctx context.Context, r Planned) (*Job, error) {
 	j := &Job{Pods: &p, Planned: r, Output: r.Out}
+	// The names are chosen as for an empty namespace. A Submission chooses them again, given the existing Jobs.
 	j.name(nil)
 	j.useSmallStore(ctx, r.usesSmallStore())
 	switch {
@@ -130,6 +131,7 @@ func (p Pods) Job(ctx context.Context, r Planned) (*Job, error) {
 		p.Events.Warnf("the recipe and the resources are not fitted to the data, so the result can differ from that of metrix train: %s", r.Unreadable)
 	}
 	j.warnOfEngine()
+	// size chooses the pods' cores, memory and disk, and oneStore refuses a Job that would need two object stores.
 	return j, cmp.Or(checkUnicode(j.Data, j.Out, j.Pretrained), j.oneStore(ctx), j.size())
 }
 
@@ -139,6 +141,7 @@ func (j *Job) warnOfEngine() {
 	if err != nil || j.GPUs == 0 || devices.MayTakeXLA(r.Engine.Name) {
 		return
 	}
+	// There is no warning if the patch can choose the engine: by its own arguments in a self-contained Job, or else by METRIX_ENGINE.
 	_, ownArguments := j.Patch.worker()["args"]
 	if j.SelfContained && ownArguments || !j.SelfContained && j.Patch.variable("METRIX_ENGINE") != "" {
 		return

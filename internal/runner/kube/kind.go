@@ -39,6 +39,8 @@ const planeGuide = "metrix help docs/guides/control-plane.md"
 // chooseKind decides whether the Jobs are self-contained, or their workers use the control plane. local says that files of this machine
 // are involved.
 func (s *Submission) chooseKind(ctx context.Context, local bool) error {
+	// plane says whether the namespace has the control plane: installed, absent or unknown. The flag decides first. Without it, the Jobs
+	// use the control plane if there is a reason to and no file is local, and are otherwise self-contained if they can be.
 	obstacle := s.obstacleToSelfContained(ctx)
 	switch {
 	case s.ControlPlane == WithPlane && local:
@@ -88,6 +90,7 @@ func (s *Submission) needOfRuns() string {
 // reasonForPlane says why Jobs without local files should use the control plane. If it is empty, they use it only if they cannot be
 // self-contained.
 func (s *Submission) reasonForPlane() string {
+	// choseSeveral says that the user, and not a built-in recipe, has asked for several workers.
 	choseSeveral := func(r Planned) bool { return r.Workers > 1 && slices.Contains(strings.Fields(r.OwnKeys), "workers") }
 	switch {
 	case s.plane == installed:

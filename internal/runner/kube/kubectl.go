@@ -73,6 +73,7 @@ func command(ctx context.Context, limit *time.Timer, namespace string, args ...s
 
 // Configured reports whether there is a kubectl that knows a cluster.
 func Configured(ctx context.Context) bool {
+	// An offline context stands for a command that must not ask the cluster.
 	if ctx.Value(offlineKey{}) != nil {
 		return false
 	}
@@ -80,6 +81,7 @@ func Configured(ctx context.Context) bool {
 		return true
 	}
 	_, err := kubectl(ctx, "", "", "config", "current-context")
+	// In a pod, kubectl has no context, and uses the pod's own credentials.
 	return err == nil || errors.As(err, new(refusal)) && os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 }
 

@@ -81,6 +81,8 @@ func (s *Submission) compareJobs(ctx context.Context) (attached bool, stale []st
 		}
 		ended, failure := old.outcome()
 		same := old.Metadata.Annotations["metrix.dev/settings"] == j.Settings()
+		// A Job's pods cannot change. So an ended Job is replaced if it has failed or has other settings, and a running one with other
+		// settings is refused.
 		switch {
 		case ended && (failure != "" || !same):
 			stale = append(stale, j.Name)
@@ -102,6 +104,7 @@ func (s *Submission) compareJobs(ctx context.Context) (attached bool, stale []st
 
 // hindrance says why j could not resume the run of an existing Job, or is empty. Deleting that Job would then not be enough.
 func (s *Submission) hindrance(old *object, j *Job) string {
+	// The folder of a copied dataset is named after its contents, so another path means other images.
 	if strings.HasPrefix(j.Data, s.inputFolder()) && old.variable("METRIX_DATA") != literal(j.Data) {
 		return "the images have changed"
 	}
@@ -113,6 +116,7 @@ func (s *Submission) hindrance(old *object, j *Job) string {
 	if err != nil {
 		return ""
 	}
+	// Hindrances are the changes of a recipe with which its run cannot resume.
 	changes := r.Hindrances(begun)
 	return strings.Join(changes[:min(3, len(changes))], ", ")
 }

@@ -37,6 +37,8 @@ func (o *Order) ReadFiles() (err error) {
 	o.Files = map[string][]byte{}
 	o.Dir, err = os.Getwd()
 	for _, path := range o.Paths {
+		// The loop follows the chain of "extends", whose paths are relative to the file that has them. It ends at a file that was read
+		// already, and at anything that is no recipe file, such as a built-in recipe or images.
 		for dir := o.Dir; path != ""; {
 			if !filepath.IsAbs(path) {
 				path = filepath.Join(dir, path)

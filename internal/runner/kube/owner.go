@@ -66,6 +66,7 @@ func (p Permissions) allows(u User) bool {
 	case u.GID == p.Owner.GID:
 		bits >>= 3
 	}
+	// Creating a file needs the permissions to write to the folder and to enter it.
 	return bits&0o3 == 0o3
 }
 
@@ -73,6 +74,8 @@ func (p Permissions) allows(u User) bool {
 func (p *Pods) writeTo(out Permissions) error {
 	// Unused lets the pods have an fsGroup: it has been applied before, or the volume is empty and root's, and they could not write otherwise.
 	p.Unused = out.Given || out.Empty && out.Owner.UID == 0 && !out.allows(p.User())
+	// Nothing changes if the user has chosen the pods' identity, if they may write already, or if an fsGroup gives them the empty volume.
+	// Otherwise they become the folder's owner, unless that is root.
 	switch {
 	case !p.choosesUser(), out.allows(p.User()), out.Empty && p.Unused:
 	case out.Owner.UID != 0 && out.allows(out.Owner):

@@ -49,6 +49,8 @@ func whyPending(pod *object, volumes []Volume, obstacles func() []object) (why s
 	if pod.Status.Phase != "Pending" {
 		return "", false
 	}
+	// The reasons are tried from the most specific on: a container that cannot start, the most informative event about the pod or about
+	// a claim that it waits for, and last the scheduler's message.
 	for _, c := range pod.Status.ContainerStatuses {
 		if w := c.State.Waiting; w.Message != "" {
 			return w.Reason + ": " + w.Message, true

@@ -107,9 +107,11 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	switch {
 	case j.Data == "" && r.Data.Synth.Classes == 0:
 		return p, fmt.Errorf("recipe %s names no dataset; give its URL with --data", r.Name)
+	// A pod would have more GPUs than the batch has shards.
 	case o.GPUs > r.Batch.Shards && !isResized(&r):
 		gpuNotes := o.gpuAdvice(j, &r)
 		return p, fmt.Errorf("%s. As it is, %s runs with --devices %d", gpuNotes[len(gpuNotes)-1], r.Name, r.Batch.Shards)
+	// The dataset could be read here. If it could not, Fault says why, and the expected numbers stay.
 	case j.Images != nil:
 		data, train = dryrun.Describe(j.Data, j.Images, j.Split, &r)
 		_, packed = j.Images.Packed()
@@ -159,7 +161,8 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 	if bucket.Is(p.Out) && (j.Images == nil || !bucket.Is(j.Data)) { // nothing shows that this machine reaches the object store
 		return nil
 	}
-	if j.Data == "" { // generated images follow from the recipe
+	// Generated images follow from the recipe, so only the recipe is compared.
+	if j.Data == "" {
 		p.compare(ctx, j, r, finishedHash(p.Out) != "")
 	}
 	if j.Images == nil {
@@ -167,6 +170,7 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 	}
 	reaching, cancel := context.WithTimeout(ctx, recallTimeout)
 	defer cancel()
+	// This first request only tests, within the timeout, whether the output folder can be reached.
 	if _, err := rundir.FetchResult(reaching, p.Out); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -179,6 +183,7 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 	case earlier.Changes.None():
 	case earlier.Result == nil && earlier.Changes.OnlyAdded():
 		j.Events.Noticef("since the run in %s began, %v; it cannot train on them.", p.Out, earlier.Changes)
+		// The run leaves out the added images, so its summary cannot name the number of its images.
 		p.Outline.All = "all"
 	default:
 		return earlier.Changes.Refusal(j.Data, p.Out, job.AnotherName)
@@ -218,6 +223,7 @@ func (p *Planned) changes(j *job.Job, r, old *recipe.Recipe) string {
 		old.Model.Pretrained = r.Model.Pretrained
 	}
 	if gpus, _ := j.Target(r); gpus {
+		// Workers on GPUs replace the recipe's engine, and the stored recipe has their choice.
 		old.Engine.Name = devices.UndoGPUChoice(old.Engine.Name, r.Engine.Name)
 	}
 	if p.AnyPrecision {

@@ -19,6 +19,7 @@ type logState struct {
 // read takes lines of kubectl logs --timestamps, of several pods.
 func (s *logState) read(log string) {
 	lines := strings.Split(log, "\n")
+	// Each line begins with its timestamp, so sorting merges the pods' logs in the order of time.
 	slices.Sort(lines)
 	s.notes = nil
 	for _, line := range lines {

@@ -75,6 +75,7 @@ func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, e
 			return nil
 		}
 		pods := s.all[slices.IndexFunc(s.all, func(own *Job) bool { return own.Folder == r.Out })]
+		// The last argument asks to time a pod without GPUs on this machine. The rows of a sweep are not timed.
 		plan, err := j.PlanForPods(ctx, pods.Workers, amount(pods.CPU), row == nil)
 		name := r.Recipe.Name
 		if row != nil {
@@ -91,6 +92,7 @@ func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
 	add := func(label, format string, args ...any) {
 		steps = append(steps, [2]string{label, fmt.Sprintf(format, args...)})
 	}
+	// attached says that all Jobs exist already. stale names those that have ended, and would be replaced.
 	attached, stale, err := s.compareJobs(ctx)
 	if err != nil {
 		return nil, err

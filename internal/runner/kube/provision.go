@@ -44,6 +44,7 @@ func (s *Submission) provideClaim(ctx context.Context) (created bool, err error)
 		own := s.volumeOf(ownMount)
 		own.OneNode = true // this also changes the Jobs, which share the slice of volumes
 		s.sayOneNode(*own)
+		// The empty claim is replaced by one with ReadWriteOnce.
 		err = s.provision(ctx, true)
 	}
 	if errors.Is(err, errNoClass) {
@@ -96,6 +97,8 @@ func (s *Submission) claimDeleted() error {
 // bind waits until the claim has a volume, if its access mode is in doubt or its location matters. Most classes make the volume only for
 // the first pod, in that pod's zone or on its node. So bind starts a pod that requests a worker's GPUs, and gives them back at once.
 func (s *Submission) bind(ctx context.Context) error {
+	// The default class is asked only for ReadWriteOnce, so its mode is not in doubt. Its location matters only if the pod that copies
+	// the inputs would bind the claim before workers that need GPUs. With a queue, no temporary pod takes GPUs, so bind would not help.
 	if s.StorageClass == "" && (s.GPUs == 0 || s.Queue != "" || len(s.inputs) == 0) {
 		return nil
 	}
@@ -142,6 +145,7 @@ func refusalOf(claim, pod *object, events []object) error {
 		case e.Reason != "ProvisioningFailed":
 		case missingClass.MatchString(e.Message):
 			return fmt.Errorf("the cluster has no storage class %s; %w", claim.Spec.StorageClassName, errNoClass)
+		// The class's name is removed from the message first, so that only the provisioner's own words are matched.
 		case shared && refusedMode.MatchString(strings.ReplaceAll(e.Message, strconv.Quote(claim.Spec.StorageClassName), "")):
 			return unshared(e.Message)
 		}
@@ -166,6 +170,7 @@ func (s *Submission) checkVolume(ctx context.Context, pod *Temporary) error {
 		claim, _ := getClaim(ctx, s.Namespace, s.claim) // collect looks again
 		s.sayBound(claim)
 	}
+	// A Put without files only makes the folder.
 	a, err := pod.Ask(ctx, Question{Put: ownRuns})
 	if a.Error != "" && a.Protocol != copyProtocol {
 		return errOtherVersion

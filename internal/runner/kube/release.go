@@ -44,6 +44,7 @@ func (s *Submission) releaseClaim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// done has this command's ended Jobs on the claim. others has all further Jobs that mount it.
 	var done []string
 	var others []object
 	for _, o := range jobs {
@@ -127,6 +128,8 @@ func (s *Submission) Left(ctx context.Context) []event.Event {
 	case jobs > 0:
 		sentences = append(sentences, fmt.Sprintf("%d Job(s), which Kubernetes deletes a day after their end", jobs))
 	}
+	// claimed says that the command's own claim still exists. retained says that it was deleted without being emptied, and copied that
+	// inputs were copied.
 	if s.claimed {
 		sentences = append(sentences, "the claim "+strings.TrimSuffix(s.claim+" of "+s.capacity, " of ")+", from which a repeated command continues")
 	} else if s.retained {

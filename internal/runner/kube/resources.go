@@ -71,6 +71,7 @@ func (j *Job) size() error {
 	if bucket.Is(j.Data) {
 		j.DiskGiB = 10 // the most that GKE Autopilot gives an ordinary pod
 	}
+	// The cache gets at least half of the disk. Without --disk, the disk grows to hold the pack, up to bucket.CacheBytes, and the rest.
 	j.CacheGiB = max(j.DiskGiB/2, min(pack, gib(bucket.CacheBytes)))
 	j.DiskGiB = max(j.DiskGiB, j.CacheGiB+rest)
 	if j.Disk > 0 {

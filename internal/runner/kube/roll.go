@@ -111,6 +111,8 @@ func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []objec
 	for _, o := range pods {
 		own := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, o.Spec.Hostname+"-") }
 		a := r.pods[o.Metadata.Name]
+		// The pod that has answered is in contact, and so is each pod whose worker is a member. The latter keeps its failures, so that
+		// choose still prefers other pods.
 		switch {
 		case o.Metadata.Name == name:
 			*a = attendance{}

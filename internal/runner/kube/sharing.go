@@ -18,6 +18,7 @@ func (s *Submission) share(runs []Planned) error {
 		s.pods += runs[i].Workers
 	}
 	for _, v := range s.Volumes {
+		// OneNode says that only one node can mount a volume at a time, and OnePod that only one pod can.
 		switch {
 		case s.pods == 1 || !v.OneNode:
 		case v.OnePod && slices.ContainsFunc(runs, func(r Planned) bool { return r.Workers > 1 }):

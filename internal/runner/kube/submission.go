@@ -94,6 +94,7 @@ func (s *Submission) Locate(ctx context.Context) error {
 
 // Plan completes the recipes where their inputs can be read: in a temporary pod, or else by calling here.
 func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (err error) {
+	// With volumes, a pod plans the runs, unless an input is on this machine. A pod is also needed to check an output folder on a volume.
 	s.plannedInPod = len(s.Volumes) > 0 && s.configured && !s.namesLocalInput()
 	s.Order.ReachesBucket = s.plannedInPod || s.Wait && s.namesLocalInput() && !InSmallStore(s.Order.Out)
 	s.readsVolumes = s.plannedInPod || s.configured && s.Mounted(s.Order.Out)
@@ -104,6 +105,7 @@ func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (
 	if s.readsVolumes && !s.DryRun {
 		s.Events.Infof("Reading the volumes in a temporary pod.")
 		visit := Visit{Small: s.Order.ReadsSmallStore() || InSmallStore(s.Order.Out), Computes: s.plannedInPod}
+		// writeTo gets the permissions of the output folder, and chooses the user as which the pods write there.
 		err = s.read(ctx, s.Order.Out, visit, s.writeTo, func(pod *Temporary) error {
 			if err := s.findBegun(ctx, pod); err != nil || !s.plannedInPod {
 				return err
@@ -193,6 +195,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 	if s.SelfContained { // metrix train trains the twin, too
 		runs = s.own()
 	}
+	// share limits the pods of each run to what can share its storage.
 	if err := s.share(runs); err != nil {
 		return err
 	}
@@ -202,6 +205,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 			return err
 		}
 		s.all = append(s.all, j)
+		// A finished run gets no self-contained Job with --wait. Its result is only reported.
 		if !s.Wait || !s.SelfContained || !r.Finished {
 			s.Jobs = append(s.Jobs, j)
 		}
@@ -228,6 +232,7 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 	if s.DryRun && r.Unreadable == "" { // The dry run's plan already shows these estimates.
 		r.Needs.GPU, r.Needs.GPUFit, r.Nodes, r.Time = 0, nil, nil, nil
 	}
+	// Unreadable says why the dataset could not be read for the plan. If that is only because it is on a volume, the text says so.
 	switch {
 	case r.Unreadable == "" || !s.isUnread(r.Data):
 	case s.DryRun && s.readsVolumes: // The real command would read the dataset.

@@ -22,7 +22,8 @@ type Row struct {
 	Warnings             []string
 	Seed                 uint64
 
-	// These are the fields of report.Row.
+	// These are the fields of report.Row. OfTable says that a built-in table has named the recipe, and Fidelity how closely the recipe
+	// follows its paper. Overridden has the keys in which the row differs from its recipe, and Chosen the values that the user has stated.
 	OfTable    bool     `json:",omitempty"`
 	Fidelity   string   `json:",omitempty"`
 	Overridden []string `json:",omitempty"`
@@ -77,6 +78,7 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 		if err != nil {
 			return nil, err
 		}
+		// AnyPrecision says that the pods have chosen the precision, so it is no difference from the plan.
 		if p.AnyPrecision {
 			planned.Engine.Precision = r.Recipe.Engine.Precision
 		}
@@ -92,6 +94,7 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 			row.Warn("the runs had GPUs or processors of several kinds, so some trained in bf16 and others in f32")
 		}
 	}
+	// other is an earlier table in the folder with finished runs that the new table would lose. Keep copies it aside.
 	other, err := report.FindOtherTable(ctx, stored, out, rows)
 	if other != nil {
 		events.Noticef("%s", other.Note())

@@ -160,6 +160,7 @@ func (p *Pods) read(ctx context.Context, folder string, v Visit, decide func(Per
 			return use(t)
 		}
 		a, err := t.Ask(ctx, Question{Volume: p.volumeOf(folder), Order: Order{Out: folder}})
+		// Only an older container image answers without a folder.
 		if err == nil && a.Permissions.Folder == "" {
 			err = errOtherVersion
 		}

@@ -30,6 +30,7 @@ func (t *Temporary) put(ctx context.Context, source tree, to string) error {
 		return err
 	}
 	fewest := remainder(math.MaxInt64)
+	// Each attempt is one round: the pod says which pieces of the files it lacks, and then gets them. persist repeats the rounds.
 	return t.persist(ctx, func() (bool, error) {
 		a, err := t.ask(ctx, Question{Put: to, Files: files}, nil)
 		if err != nil || len(a.Lacking) == 0 {

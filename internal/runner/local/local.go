@@ -54,6 +54,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	if !j.Resume {
 		j.Recipe.Engine.Used = devices.Expected(j.Recipe)
 	}
+	// Prepare has only chosen a free folder. Take reserves it, or the next free one, and GiveBack removes it if it stays empty.
 	if j.Unnamed {
 		if j.Out, err = rundir.Take(j.Out, j.Recipe.Name); err != nil {
 			return nil, err
@@ -83,6 +84,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 			}
 		}()
 	}
+	// With several tasks, Assemble waits until they have arrived. workers counts those of all tasks.
 	waiting, release := cli.Until(ctx, stop)
 	defer release()
 	workers, err := o.Cluster.Assemble(waiting, j.Recipe, stageOf(&j), func(text string) { show.Send(event.About("job", text)) })
@@ -141,7 +143,8 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 			defer end()
 			result, err = t.Train(ctx, stop, o.Cluster, bar)
 		}
-		if err == nil && (r.Out != j.Out || result.Pending != "") { // The job has more to write.
+		// The job has more to write after its twin or its refit, and after a run whose refit is pending.
+		if err == nil && (r.Out != j.Out || result.Pending != "") {
 			err = o.awaitFolder(ctx, stop, j.Out, show)
 		}
 		if err != nil {
@@ -159,6 +162,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		repeat += " with --resume"
 	}
 	switch {
+	// ErrStopped follows the user's request to stop. The other two errors have a cause that the user can fix.
 	case errors.Is(err, launch.ErrStopped):
 		show.Send(event.About("next", "Stopped. To continue, "+repeat+"."))
 		err = cli.ErrInterrupted

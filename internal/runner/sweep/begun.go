@@ -71,6 +71,7 @@ func (o Grid) resolveSeeds(ctx context.Context, path string, point []report.Sett
 			continue
 		}
 		r.Resolved, r.refusal = o.resolveSeed(ctx, path, point, r, stored)
+		// Differs says that the stored run keeps other values than a new run would have.
 		if reference == nil && r.refusal == nil && r.Differs {
 			reference = r
 			reference.SayKept(stored.Address(o.folderOf(r)))
@@ -102,6 +103,7 @@ func (o Grid) resolveSeed(ctx context.Context, path string, point []report.Setti
 	}
 	q := o.requestAt(path, point)
 	q.Set = append(q.Set, "compare=none", fmt.Sprint("seed=", r.seed)) // Rows are what a sweep compares, so no run has a twin.
+	// defaults are the overrides that a built-in table gives a new run.
 	defaults, err := o.withShards(ctx, q, point, stored)
 	if err != nil {
 		return job.Resolved{}, err
@@ -113,6 +115,7 @@ func (o Grid) resolveSeed(ctx context.Context, path string, point []report.Setti
 	if err != nil {
 		return resolved, err
 	}
+	// CheckOmitted refuses a command that omits a setting with which the user began the run.
 	return resolved, job.CheckOmitted(ctx, q, defaults, resolved, o.folderOf(r), stored)
 }
 

@@ -29,6 +29,7 @@ func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The row loses its published scores if they are not for this dataset.
 	MatchPublished(row, j)
 	if j.Split != nil { // A dry run may lack its dataset.
 		row.Warn(j.Split.NotComparable()...)
@@ -44,6 +45,7 @@ func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 	}
 	j = j.WithoutImages()
 	row.Steps = j.Needs.Steps
+	// The schedule orders the runs by Length, a rough time, and gives a run several GPUs by LengthOn, its time on a number of them.
 	row.Length = j.Length()
 	row.LengthOn = j.LengthsOnGPUs()
 	return j, nil

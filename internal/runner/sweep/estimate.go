@@ -53,6 +53,7 @@ type Estimate struct {
 
 // Estimate simulates how Train would schedule the remaining runs on the GPUs. jobs has what Check has returned for each row.
 func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job) *Estimate {
+	// slots is the number of runs that train at the same time, in all tasks. GPUFit, below, is nil if the plan is for CPUs.
 	slots := max(1, min(o.Parallel*max(1, o.Tasks.Size), o.Left(rows)))
 	sharing := max(1, min(o.Parallel, o.Left(rows))) // number of runs that share a task's cores
 	e := &Estimate{Data: jobs[0].Needs.Data, GPUFit: gpuFit(rows, jobs), Total: Needs{Name: fmt.Sprintf("all, %d at a time", slots)}}
@@ -85,7 +86,7 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	runs := o.leftOnGPUs(rows, e.GPUFit != nil)
 	e.Total.GPUs = slots * mostWorkers(runs)
 	gpus := float64(e.Total.GPUs)
-	var taken, busy float64 // GPU hours
+	var taken, busy float64 // GPU hours that the runs take; busy has the same, weighted by the percentage in which the GPUs compute
 	for _, r := range runs {
 		one := of(r.row)
 		one.Runs++
@@ -102,6 +103,7 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	e.Total.Runs = len(runs)
 	e.Total.H100 = dealt.end()
 	e.Total.T4 = simulateSchedule(runs, models, wide, func(row *report.Row) float64 { return of(row).T4 }).end()
+	// Runs on cached features have no hours, and so nothing to summarise.
 	if e.Total.H100 == 0 {
 		return e
 	}

@@ -48,7 +48,8 @@ type Grid struct {
 	RunEvents event.Sink
 }
 
-// Rows lists what the command line asks for, with every recipe checked. No two runs share a folder.
+// Rows lists what the command line asks for, with every recipe checked. No two runs share a folder. stored mirrors an Out in an
+// object store, and is nil for a local folder.
 func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) ([]*report.Row, error) {
 	if err := o.CheckSize(paths); err != nil {
 		return nil, err
@@ -65,6 +66,7 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 		return nil, err
 	}
 	rows, err := o.rowsOfFiles(ctx, paths, points, ofTable, stored)
+	// If a stored row has kept f32, all rows are resolved again so that the new ones take f32 too.
 	if err == nil && hasBegunInF32(rows) {
 		o.keepsF32 = true
 		rows, err = o.silent().rowsOfFiles(ctx, paths, points, ofTable, stored)
@@ -210,6 +212,7 @@ func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job
 	o.LeavesDecoder = r.LeavesDecoder
 	o.Likely = r.Likely
 	o.NamedModel = job.ModelIn(row.Chosen)
+	// A run that trains resumes whatever its folder holds. prepareNew passes a run without a folder.
 	o.Repeated = o.Purpose == job.Train && r.Place != ""
 	isNew := func(run *report.Run) bool { return !job.HasBegun(run.Out) }
 	if o.Purpose == job.Train && !slices.ContainsFunc(row.Runs, isNew) { // The row no longer needs its initial model.

@@ -96,6 +96,7 @@ func (o Grid) hasSeveralDevices() bool {
 // and then at the benchmark's other rows at the same point.
 func (o Grid) begunWithLiveNorm(ctx context.Context, file string, point []report.Setting, stored *rundir.Mirror) (*recipe.Recipe, error) {
 	for _, row := range slices.Concat([]string{file}, paperRows(path.Dir(file))) {
+		// A built-in recipe such as sop/NAME has the name sop_NAME.
 		name := strings.ReplaceAll(row, "/", "_")
 		for i := range o.Seeds {
 			r, err := o.storedRecipe(ctx, folderName(name, settingsOf(point), uint64(i+1)), stored)

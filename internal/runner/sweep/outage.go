@@ -151,9 +151,11 @@ func (p *outageWaiter) do(ctx context.Context, row *report.Row, try func() error
 			}
 			return nil
 		}
+		// An interruption is no outage, and neither is a folder that another process has claimed.
 		if ctx.Err() != nil || errors.Is(err, cli.ErrInterrupted) || errors.As(err, new(*claim.Taken)) {
 			return err
 		}
+		// away is the error of the first failing probe. If all succeed, the failure is the run's own, unless a server may have been away briefly.
 		away := p.away(ctx, row)
 		if away == nil && !p.mayPass(err) {
 			p.reset()
@@ -163,6 +165,7 @@ func (p *outageWaiter) do(ctx context.Context, row *report.Row, try func() error
 			outages++
 			p.reset()
 		}
+		// The loop pauses at least once, and then until all probes succeed.
 		for waited := false; away != nil || !waited; waited = true {
 			cause := err
 			if away != nil {

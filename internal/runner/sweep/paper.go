@@ -141,6 +141,7 @@ func (o Grid) withFittingModel(path string) (_ Grid, warning string) {
 	if slices.Contains(keys, "model.arch") && !slices.Contains(keys, "model.frozen") && stated.Model.Frozen != "" {
 		needed = append(needed, "model.frozen=")
 	}
+	// projecting is the same head with a linear layer, whose size model.dim can set.
 	projecting := map[string]string{"none": "linear", "plain_norm": "plain_norm_linear"}[stated.Model.Head]
 	if slices.Contains(keys, "model.dim") && !slices.Contains(keys, "model.head") && projecting != "" {
 		needed = append(needed, "model.head="+projecting)
@@ -157,7 +158,9 @@ func (o Grid) withFittingModel(path string) (_ Grid, warning string) {
 // A raw pack has already been decoded with its own decoder; the warning says if its pixels differ from the authors'.
 func (o Grid) withAuthorsPixels(ctx context.Context, path string) (_ Grid, warning string) {
 	made, raw := o.rawPack(ctx, path)
-	if stated, err := recipe.Load(path); err == nil && stated.Data.Filter == "bilinear" { // the other filters have Pillow's pixels
+	// The authors' code reads images with Pillow. The filter exact gives the pixels of its bilinear filter, as the other filters do
+	// already, and the decoder turbo those of its JPEG decoder.
+	if stated, err := recipe.Load(path); err == nil && stated.Data.Filter == "bilinear" {
 		o.defaults = append([]string{"data.filter=exact"}, o.defaults...)
 	}
 	if !raw {

@@ -95,6 +95,7 @@ func (q *queue) take(ctx context.Context) (_ *assignedRun, left int, err error) 
 		}
 		t := &assignedRun{pending: r}
 		t.lease, err = q.acquire(ctx, r)
+		// Another task has got the lease first.
 		if errors.As(err, new(*claim.Taken)) {
 			continue
 		}
@@ -102,6 +103,7 @@ func (q *queue) take(ctx context.Context) (_ *assignedRun, left int, err error) 
 			return nil, 0, fmt.Errorf("the tasks cannot divide the runs in %s: %w", q.stored.Address(q.out), err)
 		}
 		q.drop(r)
+		// acquire may have found that another task has finished the run.
 		if r.State != report.Finished {
 			return t, len(q.waiting), nil
 		}
@@ -145,6 +147,7 @@ func (q *queue) observe(ctx context.Context) map[string]bool {
 		}
 		held[lease.Worker] = true
 		i := slices.IndexFunc(q.waiting, func(r pending) bool { return filepath.Base(r.Out) == lease.Worker })
+		// A live lease with a Fault belongs to a task in which the run has failed.
 		if i >= 0 && lease.Fault != "" && lease.Alive {
 			q.waiting[i].State, q.waiting[i].Failure = report.Failed, lease.Fault
 			q.drop(q.waiting[i])

@@ -72,6 +72,7 @@ func (s *schedule) all(ctx, waiting context.Context, slots []launch.Settings) er
 	if d.err != nil || s.working.Load() > 0 {
 		return d.err
 	}
+	// All slots are retired. Other tasks may still train the remaining runs.
 	left := s.queue.awaitOthers(waiting)
 	switch {
 	case left == 0:
@@ -143,6 +144,7 @@ func (s *schedule) one(ctx, waiting context.Context, r *assignedRun, slots []int
 	}
 	result, err := s.train(r, share)
 	var taken *claim.Taken
+	// The run has not failed if another process has claimed its folder, or if an outage has outlasted the timeout. It returns to the queue.
 	switch {
 	case errors.As(err, &taken):
 		s.Events.Infof("Run %d is left to %s, which trains it.", r.number, taken.By)
@@ -152,6 +154,7 @@ func (s *schedule) one(ctx, waiting context.Context, r *assignedRun, slots []int
 		s.queue.giveBack(r)
 		return runOutcome{err: err}
 	}
+	// failure is why the run has failed, and fault is what is wrong with its GPUs. Without a fault, the run is to blame.
 	failure, fault := "", ""
 	if err != nil && !errors.Is(err, cli.ErrInterrupted) && waiting.Err() == nil {
 		failure = usererror.Sentence(err)
@@ -162,6 +165,8 @@ func (s *schedule) one(ctx, waiting context.Context, r *assignedRun, slots []int
 	if failure != "" && len(slots) == 1 {
 		fault = s.faultOfGPUs(waiting, r, share.Cards, s.crashes[slots[0]])
 	}
+	// An interrupted run is not recorded. A run that has failed on several slots, or through its GPUs, returns to the queue; in the second
+	// case its slot is retired. Only a success or the run's own failure gets into the table.
 	switch {
 	case err == nil:
 	case errors.Is(err, cli.ErrInterrupted) || waiting.Err() != nil:

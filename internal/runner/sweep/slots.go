@@ -56,6 +56,8 @@ func mostWorkers(runs []pending) int {
 func (o Grid) slots(all launch.Settings, runs []pending, machine gpus) []launch.Settings {
 	count, workers := min(o.Parallel, len(runs)), mostWorkers(runs)
 	all.Cores = o.taskCores(all)
+	// cards lists the GPUs to divide. Beside tells a run that others have workers on this machine, and FirstRank is the local rank of its
+	// first worker, which keeps their ports apart.
 	var cards []int
 	switch {
 	case o.Tasks.Size > 1: // the launcher has divided the GPUs
@@ -78,6 +80,7 @@ func (o Grid) slots(all launch.Settings, runs []pending, machine gpus) []launch.
 		}
 		if count > 1 {
 			slots[i].Beside, slots[i].FirstRank = true, all.FirstRank+i*workers
+			// Adding i spreads the remainder of the division over the slots.
 			slots[i].Cores = max(1, (cmp.Or(all.Cores, runtime.GOMAXPROCS(0))+i)/count)
 		}
 	}
@@ -145,6 +148,8 @@ func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (
 	if machine.count == 0 {
 		return all
 	}
+	// The data loader is judged at the moment when the runs that train together need the most cores. Later adds each row without any
+	// demand, so that a remedy is named only if it suits all rows.
 	demands := map[*report.Row]dryrun.Demand{}
 	var together []dryrun.Demand
 	for i, j := range jobs {

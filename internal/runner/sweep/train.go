@@ -22,6 +22,7 @@ type Execute func(j *job.Job, name string, share launch.Settings) error
 // Train trains the remaining runs, and stores the table after each run and at the end. It returns an error if it is interrupted, if an
 // outage outlasts machine.Timeout, or if no working GPU is left.
 func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Row, stored *rundir.Mirror, machine launch.Settings, execute Execute) (*report.Table, error) {
+	// ctx ends the work at once, and waiting ends when the user asks to stop.
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
 	q, quiet := o.newQueue(rows, stored), o
@@ -40,6 +41,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 	s.train = func(r *assignedRun, share launch.Settings) (result *scoring.Result, err error) {
 		o.Events.Infof("\nRun %d of %d: %s, seed %d, in %s", r.number, len(rows)*o.Seeds, r.row.Name, r.Seed, r.Place)
 		share.Cores = coresOf(r.Recipe, share, o.taskCores(machine))
+		// do retries its function across outages of the output folder, the data or the servers. An earlier attempt may have left its claim.
 		err = s.outageWaiter.do(waiting, r.row, func() error {
 			if err := removeOwnClaims(waiting, stored.Claims(r.Out)); err != nil {
 				return err
@@ -63,6 +65,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 	if text := s.widths.sentence(rows); text != "" {
 		o.Events.Noticef("%s.", text)
 	}
+	// While the runs train, a table that could not be stored is tried again in the background.
 	stopRetrying := q.retryTable(ctx)
 	err := s.all(ctx, waiting, slots)
 	stopRetrying()
@@ -72,6 +75,7 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 		table, err = q.lastTable(context.WithoutCancel(ctx))
 		return err
 	})
+	// err is the error of the runs, and unsaved that of storing the last table. An outage of either is reported with its remedy.
 	switch {
 	case errors.Is(err, errOutage) || err == nil && errors.Is(unsaved, errOutage):
 		return nil, fmt.Errorf("%v %w; repeat the command to resume", errOutage, cmp.Or(err, unsaved))

@@ -40,7 +40,9 @@ func (o Grid) widen(runs []pending, models []string) widths {
 	tried := widths{}
 	var best widths
 	toBeat := (1 - leastGain) * simulateSchedule(runs, models, tried, tried.length).end()
-	for tried.work(runs)/float64(len(models)) < toBeat { // the widths only grow, and with them the work
+	// No timetable ends before its work, spread evenly over all slots. The widths only grow, and with them the work, so the search can
+	// stop once that bound reaches toBeat.
+	for tried.work(runs)/float64(len(models)) < toBeat {
 		longest := slices.MaxFunc(runs, func(a, b pending) int { return cmp.Compare(tried.length(a.row), tried.length(b.row)) }).row
 		width := nextWidth(longest, tried.of(longest), most)
 		if width == 0 {
@@ -67,6 +69,7 @@ func (o Grid) mayWiden(runs []pending) bool {
 
 // nextWidth returns the smallest number of GPUs above width, up to most, on which a row is clearly faster. It is 0 if there is none.
 func nextWidth(row *report.Row, width, most int) int {
+	// A row whose workers the user has stated is not widened.
 	if row.Chosen["workers"] != "" {
 		return 0
 	}

@@ -32,11 +32,12 @@ func (t *Tree) FileOrder(n int, name func(i int) string) [][]int {
 		return cmp.Or(strings.Compare(a.table.mount.path, b.table.mount.path), a.row-b.row)
 	})
 
-	// A batch has one large page, or as many small ones as stay in the cache.
+	// A batch has one large page, or as many small ones as fit into half of the page cache, whose size is keptBytes.
 	batches := [][]int{others}
 	var last *page
 	var bytes int64
 	for _, r := range rows {
+		// p is the page with the bytes of the row's image, and p.memory() is what decoding that page takes.
 		p := r.table.chunkOf(r.row).holder(r.row)
 		if p != last {
 			if last == nil || bytes+p.memory() > keptBytes/2 {
@@ -54,6 +55,7 @@ func (t *Tree) FileOrder(n int, name func(i int) string) [][]int {
 // rowOf returns the Parquet file and the row that a path leads to. The table is nil for any other path, and if the file cannot
 // be opened, which its reader will report. tables remembers the files.
 func (t *Tree) rowOf(name string, tables map[string]*Table) (*Table, int) {
+	// The path of an image in a Parquet file is FILE.parquet/ROW/NAME.
 	file := filepath.Dir(filepath.Dir(name))
 	if t == nil || !IsParquet(file) {
 		return nil, 0
@@ -63,6 +65,7 @@ func (t *Tree) rowOf(name string, tables map[string]*Table) (*Table, int) {
 		table, _ = t.Table(file)
 		tables[file] = table
 	}
+	// A table that comes from a Listing has no pages to decode.
 	if table == nil || table.listed != nil {
 		return nil, 0
 	}
@@ -88,7 +91,9 @@ func (t *Tree) SlowCodec() string {
 		}
 		for _, c := range table.chunks {
 			for _, p := range c.pages {
+				// The images of a dictionary-encoded page lie in the dictionary page, which is then the one that counts.
 				p = c.holder(p.first)
+				// An image can be read alone from an uncompressed page or a Snappy page. Any other codec must decode the whole page.
 				if p.codec != format.Uncompressed && p.codec != format.Snappy && p.size > large && p.rows > 1 {
 					codecs = append(codecs, strings.ToLower(p.codec.String()))
 				}
@@ -98,5 +103,6 @@ func (t *Tree) SlowCodec() string {
 	if len(codecs) == 0 {
 		return ""
 	}
+	// The mounts come in no fixed order, so the first name in the alphabet keeps the result the same.
 	return slices.Min(codecs)
 }

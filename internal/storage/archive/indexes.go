@@ -24,6 +24,7 @@ func (t *Tree) Indexes(stamp Stamp) []byte {
 	}
 	lists := map[string]*memberList{}
 	for _, value := range t.mounts.Range {
+		// A mount is an opened archive. Only that of an uncompressed tar file has members.
 		if m := value.(*mount); m.members.Load() != nil {
 			lists[m.info.Name()+stamp(m.info)] = m.members.Load()
 		}
@@ -46,6 +47,7 @@ func (t *Tree) Indexes(stamp Stamp) []byte {
 // indexes, since the tree can read the tar files themselves.
 func (t *Tree) Adopt(indexes []byte, stamp Stamp) {
 	r := record.NewReader(bytes.NewReader(indexes))
+	// UpTo reads a number, and makes r fail if it is above the limit. So a newer format is ignored like a damaged one.
 	r.UpTo(indexesFormat)
 	lists := map[string]*memberList{}
 	for left := r.UpTo(maxRows); left > 0 && r.OK(); left-- {

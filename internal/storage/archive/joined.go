@@ -56,6 +56,7 @@ func (j *Joined) ReadAt(dst []byte, offset int64) (n int, err error) {
 	return n, err
 }
 
+// readFile reads from file i. The file stays open while there is room; otherwise it is opened for each read.
 func (j *Joined) readFile(i int, dst []byte, offset int64) (int, error) {
 	if file := j.files[i].Load(); file != nil {
 		return file.ReadAt(dst, offset)

@@ -18,9 +18,11 @@ type Listing struct {
 
 // listedTable holds the data from which a Table answers when it has only a Listing, and not its Parquet file.
 type listedTable struct {
-	about  Table // Only its exported fields are set.
+	about Table // Only its exported fields are set.
+	// cells has the text of each column, by the column's name.
 	cells  map[string][]string
 	faults map[string]string // faults says why a column cannot be read.
+	// nulls are the rows without an image, and images has the text that stands for the image of each row.
 	nulls  []int
 	images *memberList
 }
@@ -43,6 +45,7 @@ func (t *Tree) Show(file string, l *Listing) error {
 	if l == nil || IsParquet(file) != (l.table != nil) {
 		return fmt.Errorf("the listing of %s is that of another format", file)
 	}
+	// A mount is an opened archive. Its once is used up here, so that the tree never indexes the file itself.
 	m := &mount{path: file, info: info}
 	m.once.Do(func() { m.contents, m.err = l.contents() })
 	t.mounts.Store(t.keyOf(file), m)
@@ -53,6 +56,7 @@ func (l *Listing) contents() (contents, error) {
 	if l.table != nil {
 		return l.Table(), nil
 	}
+	// There is no archive to read from, so only the members whose text is in the listing can be opened.
 	return l.members.contents(nil)
 }
 

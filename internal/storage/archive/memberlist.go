@@ -117,6 +117,8 @@ func decodeMembers(r *record.Reader) *memberList {
 }
 
 // contents checks the names, and returns the members as a folder. archive may be nil, as in listed.opener.
+// Adding each member to a map refuses names that are too long, repeated or outside the archive. That map is the result only if
+// a name is unclean or not UTF-8. Otherwise it is dropped for a sortedMembers, which needs less memory.
 func (l *memberList) contents(archive io.ReaderAt) (contents, error) {
 	all := newMembers()
 	sorted := &sortedMembers{list: l, archive: archive, order: make([]int32, len(l.entries))}
@@ -178,6 +180,7 @@ func (s *sortedMembers) file(k int) *member {
 func (s *sortedMembers) children(prefix string, first, end int) (all []*member) {
 	for k := first; k < end; {
 		folder, _, deeper := strings.Cut(s.name(k)[len(prefix):], "/")
+		// A subfolder is listed once, and the search then skips all that lies in it.
 		if deeper {
 			all = append(all, &member{path: prefix + folder})
 			k = s.from(prefix + folder + pastSlash)

@@ -67,6 +67,8 @@ func (all members) add(name string, size int64, open opener) error {
 		open = failing(errTooLarge(size))
 	}
 	m := &member{path: path.Clean(name), size: size, open: open}
+	// The loop registers the file, and then each missing folder above it, until it reaches a folder that exists. If it meets a
+	// name that is taken, also by a file where a folder is needed, it ends in the error below.
 	for all[m.path] == nil && all[disk.Text(m.path)] == nil {
 		all[m.path] = m
 		all[disk.Text(m.path)] = m

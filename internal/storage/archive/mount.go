@@ -18,7 +18,7 @@ import (
 type mount struct {
 	path  string
 	info  fs.FileInfo
-	gauge *prefetch.Gauge // gauge may be nil.
+	gauge *prefetch.Gauge // gauge is told how long each read takes. It may be nil.
 
 	once     sync.Once // once guards the indexing, which sets the following fields.
 	file     *os.File  // file is nil if the archive is opened for each read.
@@ -60,11 +60,13 @@ func (m *mount) unchanged(now fs.FileInfo) bool {
 	return m.info == now || os.SameFile(m.info, now) && m.info.Size() == now.Size() && m.info.ModTime().Equal(now.ModTime())
 }
 
-// index reads the contents of the archive, and leaves it open unless the tree has too many open files.
+// index reads the contents of the archive, and leaves it open unless the tree has too many open files. A remote tree has its
+// files in a bucket.
 func (m *mount) index(t *Tree) (err error) {
 	if t.remote != nil {
 		return m.indexRemote(t)
 	}
+	// A Git LFS pointer is a short text in place of the real file. For such a file, CheckPlain always returns an error with advice.
 	if disk.IsLFSPointer(disk.Head(m.path)) {
 		return disk.CheckPlain(m.path)
 	}
@@ -74,7 +76,8 @@ func (m *mount) index(t *Tree) (err error) {
 	}
 	m.contents, err = formatOf(m.path)(t, m)
 
-	// The temporary file of a gzip archive has no name by which it could be opened again.
+	// For a gzip archive, the call above has replaced m.file by a temporary file with the decompressed tar. That file has no
+	// name by which it could be opened again, so it stays open even beyond the limit.
 	if err != nil || t.openFiles.Add(1) > maxOpenFiles() && !IsGzip(m.path) {
 		_ = m.file.Close() // The file was only read.
 		m.file = nil
@@ -85,7 +88,8 @@ func (m *mount) index(t *Tree) (err error) {
 	return err
 }
 
-// ReadAt reads from the archive as it was indexed.
+// ReadAt reads from the archive as it was indexed. It uses the file that was left open, or else the reader of a remote file,
+// or else opens the file again and checks that it is unchanged.
 func (m *mount) ReadAt(dst []byte, offset int64) (int, error) {
 	defer m.gauge.Observe(time.Now(), len(dst))
 	if m.file != nil {
@@ -109,4 +113,5 @@ func (m *mount) ReadAt(dst []byte, offset int64) (int, error) {
 	return file.ReadAt(dst, offset)
 }
 
+// isDiskError reports whether an error comes from the file system, and not from the content of an archive.
 func isDiskError(err error) bool { return errors.As(err, new(*fs.PathError)) }

@@ -19,6 +19,7 @@ func (t *Tree) zipNames(files []*zip.File) ([]string, error) {
 	for i, file := range files {
 		names[i] = unicodePath(&file.FileHeader)
 	}
+	// The caller may supply its own conversion of the names, which replaces the check below.
 	if t.ZipNames != nil {
 		return t.ZipNames(names), nil
 	}
@@ -46,6 +47,7 @@ func isAmbiguous(name string) bool {
 		return false
 	}
 	for i := 0; i+1 < len(name); i++ {
+		// A byte above 0x80 is taken to begin a character of two bytes.
 		if name[i] > 0x80 {
 			i++
 			if name[i] == '\\' {
@@ -60,6 +62,7 @@ func isAmbiguous(name string) bool {
 // version, the CRC-32 of the plain name for which it was written, and the name in UTF-8.
 func unicodePath(h *zip.FileHeader) string {
 	const tag, version = 0x7075, 1
+	// Each extra field has a tag of 2 bytes, a length of 2 bytes, and then its data.
 	for extra := h.Extra; len(extra) >= 4; {
 		end := 4 + int(binary.LittleEndian.Uint16(extra[2:]))
 		if end > len(extra) {

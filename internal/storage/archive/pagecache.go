@@ -23,7 +23,8 @@ type pageCache struct {
 
 // slot holds a decoded page.
 type slot struct {
-	page    *page
+	page *page
+	// bytes is the memory that the slot counts for. ready says that the decoding has succeeded.
 	bytes   int64
 	readers int
 	ready   bool
@@ -63,6 +64,8 @@ func (c *pageCache) acquire(p *page) (s *slot, mustDecode bool) {
 		c.changed = sync.NewCond(&c.mu)
 	}
 	for {
+		// If p is decoded, its slot is shared. If p has no slot, it gets one once there is room, or once no page is in use.
+		// Otherwise, and while another reader decodes p, the caller waits.
 		at := slices.IndexFunc(c.slots, func(s *slot) bool { return s.page == p })
 		if at >= 0 && c.slots[at].ready {
 			s = c.slots[at]

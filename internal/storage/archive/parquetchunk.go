@@ -32,6 +32,7 @@ type chunk struct {
 // index reads the headers of the pages.
 func (c *chunk) index(about *format.ColumnMetaData, rows int) error {
 	c.hasNulls = about.Statistics.NullCount > 0
+	// The chunk begins with its dictionary page, if it has one. An offset of 0 means that it has none.
 	at := min(cmp.Or(about.DictionaryPageOffset, about.DataPageOffset), about.DataPageOffset)
 	end := c.first + rows
 	for row := c.first; row < end; {
@@ -45,6 +46,7 @@ func (c *chunk) index(about *format.ColumnMetaData, rows int) error {
 			c.dictionary = p
 		case p.rows > end-row:
 			return errors.New("a page does not fit its row group")
+		// An indexed page holds positions in the dictionary in place of images.
 		case p.isIndexed() && c.dictionary == nil:
 			return errors.New("a dictionary page is missing")
 		default:
@@ -68,6 +70,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 	read, _ := rest.Seek(0, io.SeekCurrent) // The position is valid.
 	// A page has only one of the headers, and the others are zero, so max picks the one that is there.
 	v1, v2 := h.DataPageHeader.V, h.DataPageHeaderV2.V
+	// A version 2 page begins with its definition levels, uncompressed. The fields at, stored and size describe what follows them.
 	levels := int64(v2.DefinitionLevelsByteLength)
 	p := &page{
 		chunk:    c,
@@ -114,6 +117,7 @@ func (c *chunk) holder(row int) *page {
 func (c *chunk) value(row int) (data []byte, err error) {
 	defer explain(&err)
 	p := c.pageOf(row)
+	// v is the byte range lo to hi of the value in the decoded page.
 	v, err := p.locate(row - p.first)
 	// An indexed page holds only positions in the dictionary, which has the bytes.
 	if err == nil && !v.isNull() && p.isIndexed() {
@@ -152,6 +156,8 @@ func (c *chunk) read(at, n int64) ([]byte, error) {
 func (c *chunk) nullRows() (rows []int, err error) {
 	defer explain(&err)
 	for _, p := range c.pages {
+		// The header of a version 2 page counts its nulls. A version 1 page (DataPage) has no such count, so it is searched if the
+		// chunk's statistics count nulls, or if it holds only positions in the dictionary and is therefore small.
 		mayHaveNulls := p.nulls > 0 || p.kind == format.DataPage && (c.hasNulls || p.isIndexed())
 		for n := 0; mayHaveNulls && n < p.rows; n++ {
 			v, err := p.locate(n)

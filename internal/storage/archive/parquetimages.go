@@ -35,6 +35,8 @@ func (t *Table) chooseImages() error {
 			binary = append(binary, c.Name())
 		}
 	}
+	// likely are the columns that may become Table.Image, and all are those that count as images. Binary columns are examined
+	// only if no declared column is likely; the choice is then a guess.
 	likely := slices.DeleteFunc(slices.Clone(declared), IsAuxiliary)
 	all := declared
 	if len(likely) == 0 {
@@ -71,7 +73,7 @@ func (t *Table) storesBytes(c *parquet.Column) bool {
 	return false
 }
 
-// indexColumn returns the chunks of a binary column.
+// indexColumn returns the chunks of a binary column. A chunk is the column's pages in one row group.
 func (t *Table) indexColumn(leaf *parquet.Column) (chunks []*chunk, err error) {
 	row := 0
 	for _, group := range t.file.Metadata().RowGroups {
@@ -100,6 +102,7 @@ func (t *Table) beginsWithImage(leaf *parquet.Column) bool {
 	if err != nil || len(chunks) == 0 {
 		return false
 	}
+	// Only the first row group is probed. Its last page tells how many rows it has.
 	last := chunks[0].pages[len(chunks[0].pages)-1]
 	for row := range min(probedRows, last.first+last.rows) {
 		data, err := chunks[0].value(row)

@@ -78,7 +78,7 @@ func (p *page) memoryToRead() int64 {
 	return p.memory()
 }
 
-// locate returns where value n of a page lies.
+// locate returns where value n of a page lies. The first call decodes the page, and keeps the positions of all its values.
 func (p *page) locate(n int) (span, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,6 +94,7 @@ func (p *page) locate(n int) (span, error) {
 		p.spans = d.spans
 		return p.spans[n], nil
 	}
+	// pages is the tree's cache of decoded pages. It decodes p unless it has it, and lends it to the function.
 	err := p.chunk.tree.pages.use(p, func(d *decoded) {
 		p.spans = d.spans
 		p.verbatim = d.verbatim
@@ -117,6 +118,7 @@ func (p *page) decode(d *decoded) error {
 	// page at the beginning of that part.
 	levels := d.stored[:p.levels]
 	start := 0
+	// chunk.defined is the definition level of a value that is not null. If it is 0, the column has no nulls and no levels.
 	if p.kind == format.DataPage && p.chunk.defined > 0 {
 		at := lengthPrefixed(data, 0)
 		levels = data[at.lo:at.hi]
@@ -151,6 +153,7 @@ func (p *page) decompress(d *decoded) ([]byte, error) {
 		return nil, err
 	}
 	data := d.stored[p.levels:]
+	// Snappy data begins with its decoded size. A checksum of 0 means that the page has none.
 	snappySize, _ := binary.Uvarint(data)
 	if p.codec == format.Snappy && snappySize != uint64(p.size) || p.crc != 0 && p.crc != crc32.ChecksumIEEE(d.stored) {
 		return nil, errors.New("a page has the wrong size or checksum")
@@ -174,6 +177,8 @@ func resized(buffer []byte, n int64) []byte {
 func (p *page) findValues(d *decoded, data []byte, start int) (present []span, err error) {
 	d.values = data
 	d.verbatim = true
+	// A page without values has only nulls. An indexed page has positions in the dictionary. In the plain encoding, each value
+	// follows its length in 4 bytes.
 	switch {
 	case start == len(data):
 		return nil, nil

@@ -27,6 +27,8 @@ func text(v parquet.Value, logical *format.LogicalType, classes []string) string
 			return decimalText(v, int(decimal.Scale))
 		}
 	}
+	// NaN is a missing value, and gives an empty cell. Bytes that are not text are written in hexadecimal. Whatever no case
+	// returns is left to Value.String.
 	switch v.Kind() {
 	case parquet.Float:
 		if math.IsNaN(float64(v.Float())) {
@@ -121,6 +123,7 @@ func typedText(v parquet.Value, logical *format.LogicalType, classes []string) s
 		}
 	case *format.IntType:
 		if !kind.IsSigned && classes == nil {
+			// Parquet stores an unsigned number in a signed one. The mask removes the sign extension.
 			return strconv.FormatUint(v.Uint64()&(1<<uint8(kind.BitWidth)-1), 10)
 		}
 	}

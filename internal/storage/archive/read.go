@@ -24,6 +24,7 @@ func anyFits(int64) bool { return true }
 // open is like Open, but also returns the metadata of a file on disk (nil for a member). If it must decode a Parquet page, it
 // first asks fits whether the page fits in memory.
 func (t *Tree) open(name string, fits func(bytes int64) bool) (io.ReadCloser, int64, fs.FileInfo, error) {
+	// A path that may lead into an archive is looked up. If it turns out to be no member, it is opened on disk below.
 	if !t.isOnDisk(name) {
 		info, err := t.Stat(name)
 		if err != nil {
@@ -37,6 +38,7 @@ func (t *Tree) open(name string, fits func(bytes int64) bool) (io.ReadCloser, in
 			return f, size, nil, err
 		}
 	}
+	// While folders are being scanned, their cached listings may show that the file is missing, or the scan may be cancelled.
 	if err := t.knownError("open", name); err != nil {
 		return nil, 0, nil, err
 	}
@@ -47,7 +49,8 @@ func (t *Tree) open(name string, fits func(bytes int64) bool) (io.ReadCloser, in
 	return f, info.Size(), info, nil
 }
 
-// isOnDisk reports whether a path's text already shows that it leads neither to an archive nor into one.
+// isOnDisk reports whether a path's text already shows that it leads neither to an archive nor into one. It is false for
+// every path of a tree in a bucket (remote), and of a view of merged archives.
 func (t *Tree) isOnDisk(name string) bool {
 	for end := range len(name) + 1 {
 		if (end == len(name) || os.IsPathSeparator(name[end])) && Is(name[:end]) {
@@ -117,6 +120,7 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 		return nil, nil, damage{fmt.Errorf("it has %d bytes, more than the limit of %d", size, limit)}
 	case !fits(size):
 		return nil, nil, ErrNoRoom
+	// Only a member of an archive has no info.
 	case info == nil:
 		data, err := readToChecksum(f, size)
 		return data, nil, err

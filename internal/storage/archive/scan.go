@@ -67,6 +67,7 @@ func scanGzip(in io.Reader, size int64, wanted Wanted, standIn StandIn) (*Listin
 	if err != nil {
 		return nil, damaged(err)
 	}
+	// The limit stops a decompression bomb, which is a small file that expands without bounds.
 	limited := &io.LimitedReader{R: z, N: MaxBytes + maxExpansion*size}
 	l, err := scanTar(limited, wanted, standIn)
 	if err == nil {
@@ -112,6 +113,8 @@ func readMember(in io.Reader, m listed, wanted Wanted, standIn StandIn) (listed,
 	return listed{text: text}, err
 }
 
+// scanParquet lists a Parquet file: the text of standIn for each image, and the cells of the other columns. A damaged image or
+// column does not end the scan; the Listing stores its error instead.
 func scanParquet(f *mount, standIn StandIn) (*Listing, error) {
 	opened, err := openParquet(new(Tree), f)
 	if err != nil {
@@ -136,6 +139,7 @@ func scanParquet(f *mount, standIn StandIn) (*Listing, error) {
 		}
 		table.images.add(image)
 	}
+	// The cells of the image column are the paths of the images. A table without images needs no cells.
 	for _, name := range append([]string{t.Image}, t.Columns...) {
 		if t.Image == "" || slices.Contains(t.OtherImages, name) {
 			continue
@@ -146,6 +150,7 @@ func scanParquet(f *mount, standIn StandIn) (*Listing, error) {
 		}
 		table.faults[name] = fmt.Sprint(cmp.Or[any](err, ""))
 	}
+	// The Listing also records which columns are lists, and which are the fields of a struct.
 	table.keepNested(t.Nested())
 	table.nulls, err = t.NullImages()
 	return &Listing{members: table.images, table: table}, err

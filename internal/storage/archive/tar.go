@@ -52,6 +52,7 @@ func openTar(t *Tree, f *mount) (_ contents, err error) {
 		list = t.adopted(f.info)
 	}
 	if list == nil {
+		// skimming reads the headers and seeks past the contents. keepLabel stores short label files in the index itself.
 		in := &skimming{file: f.file, scan: t.Folders(), passed: progress.Logged("KiB of "+usertext.Line(f.info.Name())+" listed", int(f.info.Size()>>10))}
 		defer in.passed(int(f.info.Size() >> 10)) // The padding at its end is not read.
 		list, err = listTar(in, in.position, keepLabel)
@@ -59,6 +60,7 @@ func openTar(t *Tree, f *mount) (_ contents, err error) {
 	if err != nil {
 		return nil, err
 	}
+	// The list is kept so that Tree.Indexes can pass it to other processes.
 	f.members.Store(list)
 	return list.contents(f)
 }
@@ -73,6 +75,7 @@ func openGzip(_ *Tree, f *mount) (contents, error) {
 	if err != nil {
 		return nil, damaged(err)
 	}
+	// The temporary file goes to the user's cache folder, or else to TMPDIR.
 	f.file, err = os.CreateTemp(bucket.Cache(), "tar-")
 	if err != nil {
 		f.file, err = os.CreateTemp("", "metrix-tar-")
@@ -85,6 +88,7 @@ func openGzip(_ *Tree, f *mount) (contents, error) {
 	}
 	_ = os.Remove(f.file.Name()) // The file's space is then freed however the process ends.
 	in := &io.LimitedReader{R: z, N: MaxBytes + maxExpansion*f.info.Size()}
+	// Whatever is read while the members are listed is also written to the temporary file.
 	copied := &counting{Reader: io.TeeReader(in, scratch.Writer{File: f.file})}
 	list, err := listTar(copied, copied.position, keepLabel)
 	if err == nil {

@@ -29,6 +29,9 @@ func listTar(in io.Reader, position func() int64, take func(m listed, content io
 		name := strings.TrimPrefix(withSlashes(h.Name), "./")
 		target, linked := places[path.Clean(h.Linkname)]
 		var m listed
+		// Folders and global headers get no entry. A plain member is a regular file that is not sparse. A hard link to an earlier
+		// member repeats that member's entry. A member that is too large, or of any other kind, gets an entry with an error, so
+		// that only reading it fails.
 		switch {
 		case h.Typeflag == tar.TypeDir || h.Typeflag == tar.TypeXGlobalHeader:
 			continue
@@ -82,7 +85,7 @@ func (c *counting) position() int64 { return c.bytes }
 // skimming is a reader for the headers of a tar file, which seeks past the contents. One read of its buffer covers the end of an
 // image, a label file and the header of the next image.
 type skimming struct {
-	scan   *dircache.Scan // scan may be nil.
+	scan   *dircache.Scan // scan is the running scan of folders, whose cancellation ends the reading. It may be nil.
 	file   io.ReaderAt
 	at     int64
 	unread []byte // unread is the part of the buffer from at on.

@@ -30,6 +30,7 @@ func (f *Folder) PutIf(ctx context.Context, name string, content io.ReaderAt, si
 	if now.Version != version {
 		return f.explain("write", name, ErrChanged)
 	}
+	// observed makes the upload report its progress; see WithUploadProgress.
 	content = observed(ctx, content)
 	store, isS3 := f.store.(*s3Store)
 	if !isS3 {
@@ -49,11 +50,14 @@ func (f *Folder) WriteIf(ctx context.Context, name string, content []byte, versi
 func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err error) {
 	u.replaces = version
 	u.conditional = true
+	// The first try uses the dialect that last worked for this kind of write: creating or replacing, in one request or in parts.
 	d := s.dialectOf(u.kind())
 	passing := false // passing says that the refusal may have been a transient fault, so the new dialect is not kept at once.
 	for try := range s.tries {
 		var unexplained bool
 		unexplained, err = s.tryCondition(ctx, u, d)
+		// A success ends the loop, as does an error that is not about the condition. A store that does not know the header gets no
+		// condition from then on. A first conflict is simply tried again. After any other refusal, the dialect is searched for.
 		switch {
 		case err == nil:
 			s.keepDialect(u.kind(), d, passing)
@@ -89,6 +93,8 @@ func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexp
 	if status < http.StatusMultipleChoices || busy || d == noConditions {
 		return false, err
 	}
+	// The store has refused the write. The object's present state tells whether this upload has arrived all the same, whether
+	// another writer has changed the object, or whether the condition holds and the refusal is unexplained.
 	o, failure := s.head(ctx, u.name)
 	switch {
 	case refused(failure): // The error of the write says more, since its response has a body.

@@ -24,6 +24,7 @@ const (
 // writeKind tells apart the conditional writes for which one store may have different dialects.
 type writeKind struct{ creates, inParts bool }
 
+// kind classifies an upload. u.replaces is the version that it expects, and u.inParts says that it is a multipart upload.
 func (u *upload) kind() writeKind { return writeKind{u.replaces == Absent, u.inParts} }
 
 // condition has the headers of a conditional write. The zero condition always holds.
@@ -55,6 +56,7 @@ func (s *s3Store) dialectOf(kind writeKind) dialect {
 // change of dialect, so it is kept only after several such writes in a row.
 func (s *s3Store) keepDialect(kind writeKind, d dialect, passing bool) {
 	const convincing = 3
+	// doubts counts those writes. The standard dialect is kept at once.
 	if !passing || d == quotedETags {
 		s.doubts.Store(0)
 	} else if s.doubts.Add(1) < convincing {
@@ -79,11 +81,13 @@ func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, err
 	folder, _ := path.Split(failed.name)
 	name := folder + ProbePrefix + rand.Text()
 	defer s.Delete(ctx, name) //nolint:errcheck // a tiny, hidden object does no harm
+	// probe is written with a condition. plain is written without one, to see whether the store accepts writes at all.
 	probe := newProbe(name, failed.inParts)
 	probe.conditional = true
 	plain := newProbe(name+"-plain", failed.inParts)
 	defer s.Delete(ctx, plain.name) //nolint:errcheck // a tiny, hidden object does no harm
 	candidates := []dialect{quotedETags}
+	// To test a replacement, the probe must exist first. Only then is an ETag sent, so only then can its quotes matter.
 	if failed.replaces != Absent {
 		if err := s.put(ctx, newProbe(name, false), condition{}); err != nil {
 			return 0, err
@@ -99,6 +103,7 @@ func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, err
 	const rounds = 3
 	for round := range rounds {
 		for _, d := range candidates {
+			// An unexplained error is the refusal of a condition that holds. Success, or any other error, ends the search.
 			unexplained, err := s.tryCondition(ctx, probe, d)
 			if !unexplained {
 				return d, err
@@ -141,6 +146,7 @@ func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
 	}
 	name := f.prefix + ProbePrefix + rand.Text()
 	defer s.Delete(ctx, name) //nolint:errcheck // a tiny, hidden object does no harm
+	// enforces writes the probe twice: expecting the version right, which must succeed, and then wrong, which must fail with 412.
 	enforces := func(right, wrong string) bool {
 		probe := newProbe(name, false)
 		if s.writeIf(ctx, probe, right) != nil {
@@ -148,6 +154,8 @@ func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
 		}
 		return statusOf(s.put(ctx, probe, s.dialectOf(probe.kind()).condition(wrong))) == http.StatusPreconditionFailed
 	}
+	// The condition Absent holds for the first write, which creates the probe, and so not for the second. If-Match is tested next,
+	// with the probe's real ETag and then a made-up one.
 	if !enforces(Absent, Absent) {
 		return false
 	}

@@ -50,11 +50,14 @@ func (f *Folder) explain(doing, name string, err error) error {
 	var answer smithy.APIError
 	var request *url.Error
 	var timeout net.Error
+	// said is the store's own code and message, or "" if it has not answered. kind is ErrRefused unless a case changes it.
 	said, reason, kind := "", err.Error(), ErrRefused
 	if errors.As(err, &answer) {
 		said = strings.TrimRight(answer.ErrorCode()+": "+answer.ErrorMessage(), ": ")
 	}
 	status := statusOf(err)
+	// The first case that matches wins. Causes with a known remedy come first, since their errors match the general cases too:
+	// a missing bucket is also a 404, and an untrusted certificate is also a failed request.
 	switch {
 	case strings.HasPrefix(said, "NoSuchBucket"):
 		reason = "the bucket does not exist; create it, or correct its name"
@@ -69,6 +72,7 @@ func (f *Folder) explain(doing, name string, err error) error {
 			"if a private certificate authority has issued it, set AWS_CA_BUNDLE to that authority's PEM file"
 	case errors.Is(err, fs.ErrNotExist):
 		reason, kind = "it does not exist", nil
+	// These two cases recognise failures of the SDK before any request to the store, by their text.
 	case strings.Contains(reason, "get credentials"), strings.Contains(reason, "refresh cached credentials"):
 		reason = "there are no credentials; " + credentials
 	case strings.Contains(reason, "Invalid region"):

@@ -56,6 +56,7 @@ func (r *Reader) Ahead(spans []Span) {
 	p := &r.ahead
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// The spans that are new join the queue, adjacent ones in one request. A span that is still wanted only expects one more read.
 	p.dropRead()
 	var q *request
 	var call []*wanted
@@ -72,6 +73,7 @@ func (r *Reader) Ahead(spans []Span) {
 		}
 		w.reads, w.calls, call = w.reads+1, w.calls+1, append(call, w)
 	}
+	// The oldest call then expires. An unread span that no later call lists is dropped, so that it does not hold memory for ever.
 	if p.calls = append(p.calls, call); len(p.calls) > maxAge {
 		for _, w := range p.calls[0] {
 			if w.calls--; w.calls == 0 && w.reads > 0 {
@@ -104,6 +106,7 @@ func (p *prefetcher) forget(w *wanted) {
 // advance starts requests while there is room. The caller holds the lock.
 func (r *Reader) advance() {
 	p := &r.ahead
+	// A request that nobody wants any more leaves the queue even if there is no room.
 	for len(p.queue) > 0 && r.ctx.Err() == nil && (p.queue[0].wanted == 0 || p.running < transfers && p.held < prefetchBytes) {
 		q := p.queue[0]
 		p.queue[0], p.queue = nil, p.queue[1:]
@@ -126,6 +129,7 @@ func (r *Reader) advance() {
 func (r *Reader) serve(q *request) []byte {
 	q.once.Do(func() {
 		q.data = make([]byte, q.size)
+		// kept is the cache file, which may lack any of the bytes. One request fetches all from the first invalid span to the last.
 		_, _ = r.kept.ReadAt(q.data, q.offset)
 		if missing := slices.DeleteFunc(q.spans, func(s Span) bool { return s.Valid(q.data[s.Offset-q.offset:][:s.Length]) }); len(missing) > 0 {
 			first, last := missing[0], missing[len(missing)-1]

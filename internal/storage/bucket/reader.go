@@ -38,14 +38,16 @@ func CacheLimit() (int64, error) {
 // cache. Spans that Ahead has announced wait in memory until they are used, and adjacent spans share a request. So even without
 // a cache, an image is fetched once per use.
 type Reader struct {
-	folder  *Folder
-	name    string
-	size    int64
-	limit   int64
-	kept    *os.File // kept is the cache file. It is nil if it cannot be opened; its reads and writes then fail.
-	budget  scratch.Budget
-	ctx     context.Context
-	cancel  context.CancelFunc
+	folder *Folder
+	name   string
+	size   int64
+	limit  int64
+	kept   *os.File // kept is the cache file. It is nil if it cannot be opened; its reads and writes then fail.
+	// budget allows writes to the cache file while its disk keeps a reserve of free space.
+	budget scratch.Budget
+	ctx    context.Context
+	cancel context.CancelFunc
+	// fetches lets concurrent reads of one block share a request.
 	fetches singleflight.Group
 	misses  atomic.Int64 // misses counts the reads that neither the prefetcher nor the cache could serve.
 	ahead   prefetcher
@@ -112,6 +114,7 @@ func (r *Reader) ReadAt(p []byte, offset int64) (int, error) {
 // Read reads len(p) bytes at an offset. It uses the prefetched or cached bytes if valid accepts them, and otherwise reads from
 // the store.
 func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
+	// take copies the bytes from the prefetcher, if Ahead has announced them.
 	if r.take(p, offset) && valid(p) {
 		return nil
 	}
@@ -149,6 +152,7 @@ func (r *Reader) keep(p []byte, offset int64) {
 		return
 	}
 	_, err := r.kept.WriteAt(p, offset)
+	// End stops all further caching, whatever the error. It is true only for its first caller, so the file is halved once.
 	if err == nil || !r.budget.End() || !scratch.Full(err) {
 		return
 	}

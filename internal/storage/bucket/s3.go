@@ -60,6 +60,7 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	// keys and renewing together reload the credentials when the store refuses a request, and then retry it.
 	k := &keys{found: cfg.Credentials}
 	cfg.Credentials = k
 	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
@@ -67,6 +68,7 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 		if r, ok := o.Retryer.(aws.RetryerV2); ok {
 			o.Retryer = renewing{r, k}
 		}
+		// Without an endpoint, the store is Amazon's. The remaining options are for other stores.
 		if o.BaseEndpoint == nil {
 			return
 		}
@@ -181,6 +183,7 @@ func (s *s3Store) List(ctx context.Context, prefix string) (names []string, err 
 // entries lists objects, sorted by name. It skips names that end in a slash, which web consoles create for empty folders.
 func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err error) {
 	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: s.bucket, Prefix: &prefix})
+	// A truncated page whose token is empty or was seen before would cut the listing short, or repeat it for ever.
 	for seen := map[string]bool{"": true}; pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
 		if err != nil {

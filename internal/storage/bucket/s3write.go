@@ -36,6 +36,7 @@ type upload struct {
 	name    string
 	content io.ReaderAt
 	size    int64
+	// notes is the object's user metadata, and inParts says that the upload is a multipart one.
 	notes   map[string]string
 	inParts bool
 
@@ -60,6 +61,7 @@ func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, s
 	if owner != "" {
 		u.notes[ownerKey] = url.PathEscape(owner)
 	}
+	// The present version is noted, so that complete can recognise the object of another upload.
 	if u.inParts {
 		before, err := s.head(ctx, name)
 		if err != nil && !refused(err) { // The upload explains a refusal better.
@@ -70,6 +72,7 @@ func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, s
 	return s.write(ctx, u, condition{})
 }
 
+// write sends an upload, in one request or in parts. c has the headers of a conditional write, or is zero.
 func (s *s3Store) write(ctx context.Context, u *upload, c condition) error {
 	if !u.inParts {
 		return s.put(ctx, u, c)
@@ -152,7 +155,9 @@ func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []t
 		IfMatch: c.ifMatch, IfNoneMatch: c.ifNoneMatch,
 	}
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
+		// s.slow is an HTTP client that waits long for a response. The SDK must not retry, since this loop does.
 		_, failure := s.client.CompleteMultipartUpload(ctx, in, func(o *s3.Options) { o.HTTPClient, o.Retryer = s.slow, aws.NopRetryer{} })
+		// failure is the error of the completion, and err that of the look at the object. o is empty if there is no object.
 		o, err := s.head(ctx, u.name)
 		_, noted := o.Metadata[uploadKey] // Not all stores keep user metadata.
 		replaced := o.ETag != nil && *o.ETag != u.replaces

@@ -56,7 +56,8 @@ func (f *Folder) Get(ctx context.Context, name, path string) error {
 	return f.oneVersion(ctx, name, func(o Object) error { return f.download(ctx, name, o, path) })
 }
 
-// oneVersion reads an object, and starts again if it is replaced meanwhile, as the log and the result of a run are.
+// oneVersion reads an object, and starts again if it is replaced meanwhile, as the log and the result of a run are. read must
+// ask for the version that it is given, so that the store answers 412 once that has changed.
 func (f *Folder) oneVersion(ctx context.Context, name string, read func(Object) error) error {
 	for tries := 5; ; tries-- {
 		o, err := f.Look(ctx, name)
@@ -69,6 +70,7 @@ func (f *Folder) oneVersion(ctx context.Context, name string, read func(Object) 
 	}
 }
 
+// download writes the version o of an object to a local file, in concurrent ranges.
 func (f *Folder) download(ctx context.Context, name string, o Object, path string) error {
 	return disk.Rewrite(path, func(file *os.File) error {
 		g, ctx := errgroup.WithContext(ctx)
@@ -77,6 +79,7 @@ func (f *Folder) download(ctx context.Context, name string, o Object, path strin
 			g.Go(func() error {
 				err := f.fetch(ctx, name, o.Version, io.NewOffsetWriter(file, at), at, min(fetchedPart, o.Size-at))
 				if err == nil && at > 0 { // Small objects are no progress: a run that only polls them has stalled.
+					// Advance signals that the process is still making progress.
 					progress.Advance()
 				}
 				return err
@@ -114,6 +117,7 @@ func (d *filling) Write(b []byte) (int, error) {
 }
 
 // fetch copies length bytes of an object from an offset on. If a connection breaks, it resumes at the first missing byte.
+// It gives up when a request delivers nothing. An empty version accepts any version of the object.
 func (f *Folder) fetch(ctx context.Context, name, version string, dst io.Writer, offset, length int64) error {
 	for length > 0 {
 		r, err := f.store.Read(ctx, f.prefix+name, version, offset, length)

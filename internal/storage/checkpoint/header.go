@@ -45,6 +45,7 @@ func decodeHeader(header []byte, dataSize int64) ([]entry, error) {
 		if err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", e.name, err)
 		}
+		// width is the bytes of one value, or 0 for an unknown type.
 		width, _ := dtype.Of(e.DType)
 		switch end := next + n*int64(width); {
 		case width == 0:

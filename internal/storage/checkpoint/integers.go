@@ -40,6 +40,7 @@ func readIntegers(r io.Reader, size int64, name string) ([]int64, error) {
 	width, decode := dtype.Of(e.DType)
 	raw := make([]byte, max(width, 8))
 	out := make([]int64, (e.Offsets[1]-e.Offsets[0])/int64(width))
+	// r stands at the end of the header, from which the offsets count. The tensors before this one are skipped.
 	_, err = io.CopyN(io.Discard, r, e.Offsets[0])
 	for i := range out {
 		if err == nil {
@@ -48,6 +49,8 @@ func readIntegers(r io.Reader, size int64, name string) ([]int64, error) {
 		if err != nil {
 			return nil, fmt.Errorf("tensor %q: the file ends inside its values", name)
 		}
+		// v is the value as decode gives it, rounded to float32, and u is its raw bits. Integer types of 32 and 64 bits are taken
+		// from u, which is exact. F64, a U64 beyond int64 and all other types go through the checks below.
 		v, u := float64(decode(raw)), binary.LittleEndian.Uint64(raw)
 		switch {
 		case e.DType == "I32":

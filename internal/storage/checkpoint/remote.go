@@ -36,6 +36,8 @@ func Publish(ctx context.Context, to *bucket.Folder, dir, folder string, keep in
 	if err != nil {
 		return err
 	}
+	// Later steps neither count nor are deleted. Of the others, steps[keep-1] is the oldest that stays. files lists the
+	// manifests first, so an interrupted deletion leaves no manifest without its files.
 	steps = slices.DeleteFunc(steps, func(step int64) bool { return step > m.Step })
 	if len(steps) <= keep {
 		return nil

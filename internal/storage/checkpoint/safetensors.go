@@ -151,6 +151,7 @@ func elements[T int | int64](shape []T) (int64, error) {
 	}
 	n := int64(1)
 	for _, d := range shape {
+		// The factor 16 leaves room to multiply the count by the size of a value without overflow.
 		if d < 0 || d > 0 && n > math.MaxInt64/16/int64(d) {
 			return 0, fmt.Errorf("shape %v describes no array that fits in memory", shape)
 		}

@@ -38,6 +38,7 @@ const (
 // A checkpoint of another recipe is an error, unless m.Continues accepts that recipe. Only one
 // process at a time may save to dir.
 func Save(dir string, m Manifest, files map[string][]Tensor, keep int) (path string, err error) {
+	// If the disk is full, WithRoom frees space in the cache and saves once more.
 	err = scratch.WithRoom(dir, func() (err error) {
 		path, err = creator(createFile).save(dir, m, files, keep)
 		return err
@@ -194,6 +195,8 @@ func prune(dir string, step int64, keep int) error {
 		if s.step >= step {
 			continue
 		}
+		// found is sorted newest first. Everything stays until keep-1 whole checkpoints were seen. Of the older ones, only those
+		// of a newer release stay.
 		if room > 0 {
 			if complete(s) {
 				room--

@@ -14,7 +14,8 @@ import (
 
 // folder is the listing of a folder. An entry takes 12 bytes besides its name.
 type folder struct {
-	id      ID
+	id ID
+	// names has the names of all entries, one after the other.
 	names   string
 	entries []entry      // entries are sorted by compareFolded.
 	asked   atomic.Int32 // asked counts the subfolders that a caller has had to wait for.
@@ -51,6 +52,7 @@ func (f *folder) name(i int) string {
 // that is not listed may still exist: some file systems ignore case or the encoding of accents, and some hide folders such as
 // .snapshot.
 func (f *folder) find(name string) (place int, absent bool) {
+	// So only an ASCII name without a leading dot can be absent, and only if no entry has it in another case.
 	absent = !strings.HasPrefix(name, ".") && utf8.RuneCountInString(name) == len(name)
 	i := sort.Search(len(f.entries), func(i int) bool { return compareFolded(f.name(i), name) >= 0 })
 	for ; i < len(f.entries) && compareFolded(f.name(i), name) == 0; i++ {

@@ -30,6 +30,8 @@ func (s *Scan) Lacks(name string) bool {
 		return false
 	}
 	name = s.absolute(name)
+	// The nearest folder above the path that has a cached listing decides. The path cannot exist if that folder certainly lacks
+	// the next name on the way to it.
 	for above := filepath.Dir(name); above != name; above = filepath.Dir(name) {
 		if parent := s.cache.get(above); parent != nil {
 			_, absent := parent.find(filepath.Base(name))
@@ -41,6 +43,7 @@ func (s *Scan) Lacks(name string) bool {
 }
 
 // The memo of an entry has the type bits of a link's target, the result of Sniff in its lowest byte, and these flags.
+// followed says that the type bits are set, and sniffed says the same of the lowest byte.
 const (
 	followed = 1 << (8 + iota)
 	sniffed
@@ -49,6 +52,7 @@ const (
 // Type returns the type bits of what a path leads to, if a listing has the path. It follows each link only once.
 func (s *Scan) Type(name string) (kind fs.FileMode, known bool) {
 	parent, place := s.entry(name)
+	// A path that no listing has is still known to be a folder if it was listed itself.
 	if parent == nil {
 		return fs.ModeDir, s != nil && s.cache.get(s.absolute(name)) != nil
 	}

@@ -23,6 +23,7 @@ type Scan struct {
 	ctx   context.Context
 	cache *Cache
 	open  func(dir string) (fs.ReadDirFile, error)
+	// phase displays the progress. Its Add takes the items that are newly done, and those that are newly expected.
 	phase *progress.Growing
 
 	working, resolved string // These are the working folder, with its links and without.
@@ -31,6 +32,7 @@ type Scan struct {
 // Begin begins a scan with the cache of a context, or else with a new cache. The caller must call End.
 func Begin(ctx context.Context) *Scan {
 	s := &Scan{ctx: ctx, phase: progress.LoggedGrowing("folders listed or files identified")}
+	// With keeps a cache that the context already has.
 	s.cache = With(ctx, new(Cache)).Value(contextKey{}).(*Cache)
 	s.open = func(dir string) (fs.ReadDirFile, error) { return os.OpenFile(dir, os.O_RDONLY|onlyFolders, 0) }
 	s.working, _ = os.Getwd() // Without a working folder, relative paths will do.
@@ -109,6 +111,7 @@ func (s *Scan) withNextSiblings(dir string) []string {
 	const splits = 4 // A caller that asks for at most this many subfolders may want only those.
 	dirs := []string{dir}
 	parent, place := s.entry(dir)
+	// parent.asked counts the subfolders of the parent that were asked for before they were cached.
 	if parent == nil || parent.asked.Add(1) <= splits {
 		return dirs
 	}

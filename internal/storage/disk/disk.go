@@ -59,6 +59,7 @@ func WriteLike(path, model string, fill func(f *os.File) error) error {
 	if isStream(path) {
 		return writeStream(path, fill)
 	}
+	// If the new file is to inherit the permissions of model, it is created private, and gets them before it is filled.
 	if !replaces(model) {
 		return write(path, modeInPlaceOf(model), fill)
 	}
@@ -71,6 +72,8 @@ func WriteLike(path, model string, fill func(f *os.File) error) error {
 // WritePrivate is like Write, but only the user may read the file, whatever it replaces.
 func WritePrivate(path string, fill func(f *os.File) error) error { return write(path, 0o600, fill) }
 
+// write fills a temporary file with the given mode beside path, and renames it to path. Its errors name path, since the
+// temporary name would mean nothing to the user.
 func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err error) {
 	defer func() {
 		var p *fs.PathError
@@ -143,6 +146,7 @@ const Discarded = ".old-"
 // NFS and SMB keep files that are open. Those files stay in the renamed folder, which is not an error.
 func Discard(path string) error {
 	aside := filepath.Join(filepath.Dir(path), Discarded+filepath.Base(path))
+	// An earlier deletion may have left a folder of that name. If it cannot be removed, another name is used.
 	if os.RemoveAll(aside) != nil {
 		aside += "-" + rand.Text()
 	}

@@ -58,6 +58,7 @@ func isReadOnly(path string) bool {
 func followLinks(path string) (string, error) {
 	for range mostLinks {
 		to, err := os.Readlink(path)
+		// The walk ends at what is no link, at another user's link in a shared folder, and at a descriptor such as /proc/123/fd/1.
 		if err != nil || owner.Stranger(path) || descriptorAt(path) != nil {
 			return path, nil
 		}

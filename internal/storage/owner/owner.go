@@ -53,10 +53,13 @@ func Private(path string) bool {
 	if info.Mode().Perm() == 0o700 {
 		return true
 	}
+	// Some file systems give every folder the same mode. The folder is as closed as it can be if a new private one has its mode.
 	made := sample(filepath.Dir(path))
 	if made != nil && made.Mode().Perm() == info.Mode().Perm() {
 		return true
 	}
+	// All bits of the group are cleared, and those by which others read and enter. If others may write, that bit stays, and the
+	// folder is refused.
 	closed := info.Mode() &^ 0o075
 	if closed.Perm() != 0o700 || !hasOneOwner(path) || os.Chmod(path, closed) != nil {
 		return false
@@ -145,6 +148,7 @@ func Inherit(f *os.File, path string) {
 	}
 	user, group := ids(old)
 	nowUser, nowGroup := ids(now)
+	// Each step is only attempted, so its error is ignored. An ID of -1 leaves the owner or the group as it is.
 	if group != nowGroup {
 		_ = f.Chown(-1, group) // Only a member of the group may do this.
 	}

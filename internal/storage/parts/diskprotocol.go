@@ -15,7 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// diskProtocol is the protocol of the folder dir on a disk.
+// diskProtocol is the protocol of the folder dir on a disk: the operations that a disk does with links and renames.
 type diskProtocol struct {
 	files vfs.Folder
 	dir   string
@@ -27,6 +27,7 @@ func (d diskProtocol) writeMark(_ context.Context, name, content string) error {
 		return err
 	}
 	path := d.files.Address(name)
+	// If the mark is a link to a file of another result, Unshare first replaces it by a copy, so that the write leaves that alone.
 	if err := disk.Unshare(path); err != nil {
 		return err
 	}
@@ -44,6 +45,7 @@ func (d diskProtocol) look(ctx context.Context, name string) (bucket.Object, err
 	return bucket.Object{Size: int64(len(content)), Version: version}, err
 }
 
+// create fills the file draft, and gives it the name of a part by a hard link. Unlike a rename, a link fails if the name exists.
 func (d diskProtocol) create(ctx context.Context, name, draft string, fill func(*os.File) error) error {
 	from, to := d.files.Address(draft), d.files.Address(name)
 	defer os.Remove(from)
@@ -58,7 +60,7 @@ func (d diskProtocol) create(ctx context.Context, name, draft string, fill func(
 	return err
 }
 
-// commit starts again with a new intent while rivals delete its own.
+// commit replaces the manifest. It starts again with a new intent, after a random pause, while rival tasks delete its own.
 func (d diskProtocol) commit(ctx context.Context, c commit) (err error) {
 	const tries = 20
 	for try := range tries {
@@ -73,8 +75,8 @@ func (d diskProtocol) commit(ctx context.Context, c commit) (err error) {
 	return err
 }
 
-// tryCommit writes the new manifest as its intent, and renames that. It deletes all other intents before it checks the base. Of two tasks,
-// one therefore sees the other's manifest or has lost its own.
+// tryCommit writes the new manifest as its intent, and renames that. It deletes all other intents before it checks that the base
+// is still current. Of two tasks, one therefore sees the other's manifest, or has lost its intent and cannot rename it.
 func (d diskProtocol) tryCommit(ctx context.Context, c commit) error {
 	intent := c.plan.newIntent()
 	defer os.Remove(d.files.Address(intent)) // After the rename it is not there.
@@ -125,6 +127,7 @@ func (d diskProtocol) fillFile(name string, fill func(*os.File) error) error {
 	return errors.Join(err, file.Close())
 }
 
+// refusesLateCommits is true, because the task that commits first has deleted the intent that a late one would rename.
 func (diskProtocol) refusesLateCommits(context.Context) bool { return true }
 
 func (d diskProtocol) removeIfEmpty() {

@@ -68,6 +68,7 @@ func (f *Folder) Names(ctx context.Context) ([]string, error) {
 
 // Write makes a file of what fill writes, whole or not at all, and so that it outlasts a power cut. fill may seek, and must not close the file.
 func (f *Folder) Write(ctx context.Context, name string, fill func(*os.File) error) error {
+	// On a disk, the new file gets the permissions of the manifest, if there is one.
 	return f.files.Write(ctx, name, ManifestName, func(file *os.File) error {
 		if err := fill(file); err != nil || f.guard == nil {
 			return err

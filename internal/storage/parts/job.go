@@ -53,6 +53,7 @@ type Outcome struct {
 // work is the state of one task while it runs a job.
 type work struct {
 	Job
+	// turn chooses which step this task does next. plan has the hash and the number of parts, which are in the names of the files.
 	turn    *turn
 	plan    plan
 	folder  *Folder
@@ -75,6 +76,7 @@ func (j Job) note(format string, args ...any) {
 // Do writes parts until the result is published, also if the other tasks have died, start later or write elsewhere.
 func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	w := &work{Job: j, plan: plan{j.hash(), j.Parts}, turn: newTurn(t, cmp.Or(j.Patience, defaultPatience), time.Now())}
+	// If the name of a part cannot be parsed back, Parts or Ext is invalid.
 	if _, ok := parseEntry(w.plan.part(0, j.Ext)); !ok {
 		return Outcome{}, fmt.Errorf("%s cannot have %d parts of the kind %q; the limit is %d", j.Address, j.Parts, j.Ext, MaxParts)
 	}
@@ -111,6 +113,7 @@ func (w *work) choosePlan(ctx context.Context) (err error) {
 	if w.Published == nil {
 		w.base, err = w.folder.Current(ctx)
 	}
+	// Same is also true if both are nil. Without a base, the plan keeps the job's hash.
 	replaces := w.base.Same(w.Replaces)
 	switch {
 	case err != nil:
@@ -212,7 +215,8 @@ func (w *work) checkFiles(s *state) error {
 	return nil
 }
 
-// checkOthers refuses a folder with the parts of other jobs, or warns if their number grows.
+// checkOthers refuses a folder with the parts of other jobs, or warns if their number grows. It refuses only if the folder has no
+// result yet, this job still lacks parts, and Supersede is not set.
 func (w *work) checkOthers(s *state) error {
 	for hash, parts := range s.others {
 		switch {

@@ -40,6 +40,7 @@ type Manifest struct {
 
 func (m *Manifest) plan() plan { return plan{m.ID, len(m.Parts)} }
 
+// isOf reports whether the manifest is the result of a job. One of an earlier release has no Job, and the job's hash as its ID.
 func (m *Manifest) isOf(j Job) bool {
 	return cmp.Or(m.Job, m.ID) == j.hash() && len(m.Parts) == j.Parts
 }
@@ -73,6 +74,8 @@ func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 		if m == nil {
 			return nil, cmp.Or(err, f.withoutManifest(nil))
 		}
+		// The listing is older than the manifest, so it may lack the parts of a result that was committed in between. Parts count as
+		// missing only once the same manifest has been read twice, or the tries are used up.
 		s := m.plan().stateOf(files)
 		if s.missing == 0 {
 			return m, nil
@@ -86,6 +89,7 @@ func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 // withoutManifest returns the error for a folder that has these files and no manifest.
 func (f *Folder) withoutManifest(files []vfs.Entry) error {
 	for _, file := range slices.Backward(files) { // In a listing, parts sort after marks.
+		// Only the names of parts and marks have the number of parts. The last such file tells which plan to report on.
 		if e, _ := parseEntry(file.Name); e.parts > 0 {
 			return f.unfinished(e.stateOf(files))
 		}

@@ -73,6 +73,8 @@ func parseEntry(name string) (entry, bool) {
 		e.parts, _ = strconv.Atoi(count)
 	}
 	e.hash, rest, _ = strings.Cut(rest, ".")
+	// rest is now what follows the hash: the extension of a part, the rank of a mark, or a random text. The index of a mark may
+	// equal the number of parts, which stands for the finish.
 	ok := false
 	switch e.kind {
 	case partFile:

@@ -94,6 +94,7 @@ func (o Once) await(ctx context.Context) (own bool, err error) {
 		case o.Seen != nil:
 			o.Seen(state)
 		}
+		// The pause is at least settling, so that the next read shows whose mark has stayed. It grows with each round.
 		if err := clock.Sleep(ctx, min(settling+time.Duration(round)*firstPause, longestPause)); err != nil {
 			return false, err
 		}

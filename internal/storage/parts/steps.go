@@ -84,10 +84,12 @@ func (w *work) write(ctx context.Context, part int, unmarked bool) error {
 	if err != nil {
 		return err
 	}
+	// recent lists the files that this task must tidy itself if another task publishes the job meanwhile.
 	name, start := w.plan.part(part, w.Ext), time.Now()
 	w.recent = append(w.recent, name)
 	writing, cancel := context.WithCancel(ctx)
 	defer cancel()
+	// With each heartbeat, the task gives up if another one has delivered the part, or if the job is published or overtaken.
 	stop := w.beat(ctx, part, func(ctx context.Context) {
 		if exists(ctx, w.folder.files, name) || isClosed(w.checkOpen(ctx)) {
 			cancel()
@@ -105,6 +107,7 @@ func (w *work) write(ctx context.Context, part int, unmarked bool) error {
 		w.giveUp(ctx, part, err)
 		return err
 	}
+	// The longest time of a part sets how long another task may take before it seems to hang.
 	w.turn.longest = max(w.turn.longest, time.Since(start))
 	return nil
 }
@@ -119,6 +122,7 @@ func (w *work) finish(ctx context.Context) error {
 		return w.folder.unfinished(s)
 	}
 	m := w.outcome.Manifest
+	// The other plans that have files now can no longer be published once this one is, so tidy may delete them.
 	m.Obsolete = slices.Sorted(maps.Keys(s.others))
 	m.Unshared = !slices.ContainsFunc(s.marks, func(k mark) bool { return k.rank != w.turn.Rank })
 	stop := w.beat(ctx, w.Parts, func(context.Context) {})
@@ -136,6 +140,7 @@ func (w *work) finish(ctx context.Context) error {
 // publish calls Job.Finish, and commits the manifest unless the parts are temporary.
 func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 	switch {
+	// The job was published before, and has only rewritten parts that somebody removed. Finish is not repeated.
 	case w.repairs():
 		m.About = w.base.About
 	case w.Finish != nil:
@@ -147,6 +152,7 @@ func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 	if err != nil || w.Published != nil {
 		return err
 	}
+	// A random ID tells this commit from the manifest that it replaces, even if both have the same plan.
 	if w.base != nil {
 		m.Commit = rand.Text()
 	}

@@ -24,6 +24,7 @@ func (j Job) Tidy(ctx context.Context) {
 
 // published returns the manifest that says what is garbage, or nil if it cannot be read.
 func (j Job) published(ctx context.Context, f *Folder) *Manifest {
+	// Such a job publishes its result elsewhere and writes no manifest, so a stand-in names its plan.
 	if j.Published != nil {
 		return &Manifest{ID: j.hash()}
 	}
@@ -88,11 +89,13 @@ func (f *Folder) checkNoLateCommit(ctx context.Context, m *Manifest, names []str
 	if at >= 0 && !f.protocol.refusesLateCommits(ctx) {
 		return fmt.Errorf("a task may still be publishing; if none runs any more, delete %s and repeat the command", f.Address(names[at]))
 	}
+	// versionOf fails if m is no longer the current manifest.
 	_, err := f.versionOf(ctx, m)
 	return err
 }
 
-// tidyRecent deletes this task's last files, which the task that has published may have missed.
+// tidyRecent deletes this task's last files, which the task that has published may have missed. Marks and temporary parts always
+// go. Any other part goes only if it is obsolete, since it may belong to the result.
 func (w *work) tidyRecent(ctx context.Context) {
 	var garbage []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(w.recent))) {
@@ -105,6 +108,7 @@ func (w *work) tidyRecent(ctx context.Context) {
 	}
 }
 
+// isObsolete reports whether another plan has been published, and has made a part of this plan garbage.
 func (w *work) isObsolete(ctx context.Context, part string) bool {
 	m := w.published(ctx, w.folder)
 	if m == nil || m.ID == w.plan.hash {

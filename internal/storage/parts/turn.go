@@ -80,6 +80,7 @@ func (t *turn) observe(s *state, start, end time.Time) {
 	t.live = map[int][]pulse{}
 	for _, m := range s.marks {
 		t.highest = max(t.highest, m.rank)
+		// Only a mark of the size of one beat says that its task is working. A step is due if it is not done and can begin.
 		if m.rank == t.Rank || m.Size != beatBytes || !s.due(m.step) {
 			continue
 		}
@@ -98,7 +99,8 @@ func (t *turn) observe(s *state, start, end time.Time) {
 	}
 }
 
-// rivals returns the ranks of the other tasks that hold a step.
+// rivals returns the ranks of the other tasks that hold a step. A task that seems to hang in a part does not count, unless a
+// second task already works on that part.
 func (t *turn) rivals(s *state, step int, now time.Time) (ranks []int) {
 	live := t.live[step]
 	for _, p := range live {
@@ -112,6 +114,8 @@ func (t *turn) rivals(s *state, step int, now time.Time) (ranks []int) {
 
 // next returns the task's next action, and the step that it applies to.
 func (t *turn) next(s *state, now time.Time) (action, int) {
+	// A task that is alone takes the first missing part, and then the finish, whose number follows those of the parts.
+	// A pending bid is settled before anything new is begun.
 	switch {
 	case t.Alone() && s.missing == 0:
 		return proceed, len(s.finished)
@@ -121,6 +125,7 @@ func (t *turn) next(s *state, now time.Time) (action, int) {
 		return t.settleBid(s, now), t.bidFor
 	}
 	count, counted := t.count(now)
+	// The task takes the first part of its own share that is due and has no rival. free collects the other steps of that kind.
 	var free []int
 	for step := range len(s.finished) + 1 {
 		switch {
@@ -135,6 +140,8 @@ func (t *turn) next(s *state, now time.Time) (action, int) {
 	if counted && t.shareDone.IsZero() {
 		t.shareDone = now
 	}
+	// It is too early to bid for another task's part until the number of tasks is known, and the patience has passed since this
+	// task ran out of its own parts. The finish needs no such wait.
 	early := s.missing > 0 && (!counted || now.Sub(t.shareDone) < t.patience)
 	if early || len(free) == 0 {
 		return wait, 0

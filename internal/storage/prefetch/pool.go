@@ -136,6 +136,7 @@ func (p *Pool[K, V]) claim(key K) *read[V] {
 		p.begin(it)
 	}
 	r := it.read
+	// The item is dropped at its last take, or at once if no read has begun, since the consumer then reads it itself.
 	if r == nil || it.takes == 1 {
 		p.drop(it)
 	} else {
@@ -160,6 +161,7 @@ func (p *Pool[K, V]) Close() {
 
 // advance begins reads while there is room. Its caller holds the lock, as do the callers of begin, drop and dropList.
 func (p *Pool[K, V]) advance() {
+	// Slow is false while reads come from memory, where prefetching gains nothing.
 	if !p.gauge.Slow() {
 		return
 	}
@@ -178,6 +180,7 @@ func (p *Pool[K, V]) advance() {
 	}
 }
 
+// begin starts the read of an item, and reserves the usual size for it.
 func (p *Pool[K, V]) begin(it *item[K, V]) {
 	r := &read[V]{done: make(chan struct{})}
 	it.read = r
@@ -202,7 +205,9 @@ func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
 	defer p.mu.Unlock()
 	// The new size has the weight 1/8 in the moving average.
 	p.usual += (min(bytes, waitingBytes) - p.usual) / 8
-	if it.takes == 0 { // Only a consumer that waits for the item still needs it, and would allocate it anyway.
+	// An item without takes was dropped while it was read. Only a consumer that waits for it still needs it, and would allocate
+	// it anyway. Once its list is released, the read is refused.
+	if it.takes == 0 {
 		return !it.list.released
 	}
 	p.held -= it.bytes
@@ -215,6 +220,7 @@ func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
 	return true
 }
 
+// drop forgets an item and frees its share of the memory limit. A read in flight goes on. A list without items is removed.
 func (p *Pool[K, V]) drop(it *item[K, V]) {
 	it.takes = 0
 	it.read = nil

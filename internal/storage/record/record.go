@@ -177,7 +177,8 @@ func (r *Reader) Int64() int64 {
 	if r.err != nil {
 		return 0
 	}
-	if len(r.unread) > 0 && r.unread[0]&0x81 == 0 { // Most numbers are from 0 to 63.
+	// Most numbers are from 0 to 63. Their varint is one byte, in which bit 7 (more follows) and bit 0 (negative) are clear.
+	if len(r.unread) > 0 && r.unread[0]&0x81 == 0 {
 		n := int64(r.unread[0] >> 1)
 		r.unread = r.unread[1:]
 		return n
@@ -246,6 +247,7 @@ func (r *Reader) Texts() []string {
 
 // Fixed fills dst.
 func (r *Reader) Fixed(dst []byte) {
+	// take cannot return more than the buffer holds, and runBytes is the size of the smallest buffer, that of a Spill's reader.
 	for piece := range slices.Chunk(dst, runBytes) {
 		copy(piece, r.take(len(piece)))
 	}

@@ -56,6 +56,7 @@ func (s *Spill[T]) AddSorted(values iter.Seq[T]) {
 	s.runs = append(s.runs, s.write(values))
 }
 
+// flush ends the open run, and writes the buffered values as another, sorted run.
 func (s *Spill[T]) flush() {
 	if s.open != nil {
 		s.runs = append(s.runs, s.endRun())
@@ -117,12 +118,14 @@ func (s *Spill[T]) endRun() run {
 // All iterates over the values in their order. It may be called more than once.
 func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 	return func(yield func(T) bool) {
+		// Nothing has been written to the file, so all values are in memory.
 		if len(s.runs) == 0 && s.open == nil {
 			s.sorted()(yield)
 			return
 		}
 		s.flush()
 		s.buffered = nil
+		// Too many runs are merged into longer ones, which are appended to the file, until one merge can read them all.
 		for s.Compare != nil && len(s.runs) > fanIn {
 			var longer []run
 			for group := range slices.Chunk(s.runs, fanIn) {
@@ -130,6 +133,7 @@ func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 			}
 			s.runs = longer
 		}
+		// Without Compare, the runs are read one after the other. A merge of one run compares nothing.
 		together := fanIn
 		if s.Compare == nil {
 			together = 1

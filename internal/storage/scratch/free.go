@@ -17,6 +17,7 @@ const PackFile = "images.pack"
 
 // Free deletes what this user can fetch or compute again from the cache, if that is on the file system of a path. Running commands
 // do not depend on any of it. Pretrained models, generated datasets, the oneDNN shim and the notes of metrix job stay.
+// It first removes the temporary folders of dead processes (Tidy).
 func Free(path string) {
 	path = nearest(path)
 	Tidy()
@@ -30,6 +31,7 @@ func Free(path string) {
 		}
 		objects := filepath.Join(cache, Objects)
 		var bytes int64
+		// Each bucket folder has one folder of copies. Its packs are emptied, and its shards are deleted unless a process reads them.
 		for _, copies := range entriesNamed(objects, bucketName, fs.ModeDir) {
 			if sameDisk(copies, path) {
 				bytes += emptyPacks(copies) + freeUnread(copies)
@@ -58,6 +60,7 @@ func emptyPacks(copies string) (bytes int64) {
 			return nil
 		}
 		info, err := d.Info()
+		// A file with other hard links is left alone, since truncating it would empty those too.
 		if err == nil && !HasOtherNames(info) && os.Truncate(file, 0) == nil {
 			bytes += allocated(info)
 		}

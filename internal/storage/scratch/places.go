@@ -74,6 +74,7 @@ func closeCache(dir string) (usable bool) {
 		return false
 	}
 	info, err := os.Stat(target)
+	// A folder that is already closed, or a team's, is usable as it is. An open one is closed if it is this user's, else refused.
 	switch {
 	case err != nil || !info.IsDir():
 		return false
@@ -168,6 +169,7 @@ func makePrivate(name string) (path string, err error) {
 		if err == nil && owner.Private(private) && owner.Private(path) {
 			return path, nil
 		}
+		// The loop repeats if the private folder has just been removed, or if either folder is not private to this user.
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}
@@ -175,6 +177,8 @@ func makePrivate(name string) (path string, err error) {
 	return "", fmt.Errorf("%s does not stay a private folder of this user", path)
 }
 
+// privateFolder returns the user's private folder in TMPDIR, and makes it if there is none. If something else has the usual
+// name, it uses or makes one with a random suffix.
 func privateFolder() (string, error) {
 	usual := privateName()
 	if err := os.MkdirAll(filepath.Dir(usual), 0o777); err != nil {

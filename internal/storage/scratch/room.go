@@ -38,7 +38,8 @@ func CheckRoom(dir string, bytes int64) error {
 type Budget struct {
 	Dir string
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// granted is how many more bytes may be written before the free space is checked again.
 	granted int64
 	ended   bool
 }
@@ -85,6 +86,7 @@ func WithRoom(path string, write func() error) error {
 // MakeRoom calls Free if the quota of a folder is full, or most of its disk's reserve is gone. It precedes writes that cannot be repeated.
 func MakeRoom(dir string) {
 	s, known := spaceOf(dir)
+	// A quota need not show in the free space, so Probe tries a write.
 	if known && s.free < s.reserve()/4 || Full(Probe(dir)) {
 		Free(dir)
 	}

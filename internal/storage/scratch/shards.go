@@ -55,6 +55,7 @@ func readerName() string { return readerPrefix + url.PathEscape(hostName()) }
 // locks of this host are certain to be seen.
 func freeUnread(copies string) (bytes int64) {
 	readers, _ := fs.Glob(os.DirFS(copies), readerPrefix+"*") // the pattern is valid
+	// Another host's lock file means that it may be reading. Without any lock file, nothing proves that nobody reads.
 	if len(readers) != 1 || readers[0] != readerName() || !owner.Mine(copies) {
 		return 0
 	}
@@ -63,9 +64,11 @@ func freeUnread(copies string) (bytes int64) {
 		return 0
 	}
 	defer f.Close()
+	// The exclusive lock succeeds only if no process of this host holds the shared one.
 	if locked, _ := flock.Try(f); !locked {
 		return 0
 	}
+	// Each dataset's folder has links to its shards. The targets are deleted if they lie among the copies, and then the folder.
 	for _, dataset := range entriesNamed(copies, shardsName, fs.ModeDir) {
 		_ = filepath.WalkDir(dataset, func(link string, _ fs.DirEntry, _ error) error { // The callback returns no error.
 			shard, err := os.Readlink(link)

@@ -101,6 +101,7 @@ func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 		if !passing || try == bucket.Tries || r.Verb == Complete { // Package bucket repeats a completion itself.
 			return err
 		}
+		// As in Amazon's client, the pause is random, and its bound doubles with each try.
 		pause := c.store.upTo(time.Second << try)
 		if throttled {
 			pause = max(pause, time.Second)
@@ -111,6 +112,8 @@ func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 	}
 }
 
+// try makes one attempt at a request, under the faults that last at that moment. Frozen holds the request back, Silent loses
+// it, and Unavailable answers 503 without effect. Unanswered lets it take effect, and loses the answer.
 func (c *Client) try(ctx context.Context, r Request, effect func() int) (status int, err error) {
 	s := c.store
 	err = clock.Sleep(ctx, c.outward(r))
@@ -154,6 +157,7 @@ func (c *Client) outward(r Request) time.Duration {
 	return d
 }
 
+// serve runs effect under the store's lock, unless the request exceeds a rate limit. It returns the status.
 func (s *Store) serve(r Request, effect func() int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

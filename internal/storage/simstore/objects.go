@@ -36,6 +36,9 @@ type object struct {
 // write stores an object if the conditions hold, and returns the status.
 func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 	old := s.objects[o.name]
+	// s.Conditions says how the simulated service treats conditional writes: it ignores them, rejects them, or is Broken, which
+	// fails every If-Match and ignores If-None-Match. Otherwise they are enforced, and with s.Conflicts an overtaken upload fails
+	// too. An empty case lets the write go ahead.
 	switch {
 	case ifMatch == nil && ifNoneMatch == nil, s.Conditions == Ignored:
 	case s.Conditions == Rejected:
@@ -56,6 +59,7 @@ func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 		at, _ := slices.BinarySearch(s.names, o.name)
 		s.names = slices.Insert(s.names, at, o.name)
 	}
+	// With LastBegunWins, an upload that began before that of the stored object reports success, but does not replace it.
 	if old == nil || !s.LastBegunWins || old.begun < o.begun {
 		o.size = int64(len(o.data))
 		o.etag = fmt.Sprintf(`"%08x%x"`, crc32.ChecksumIEEE(o.data), o.size)

@@ -118,6 +118,7 @@ func UploadIf(ctx context.Context, to *bucket.Folder, name, version string, fill
 // upload fills an unnamed temporary file, of which a kill leaves nothing, and passes it to send.
 func upload(fill func(*os.File) error, send func(file *os.File, size int64) error) error {
 	cache := scratch.Cache()
+	// fill is called only once, so space is freed beforehand if the cache's disk is nearly full.
 	scratch.MakeRoom(cache)
 	file, err := os.CreateTemp(cache, "part")
 	if err != nil {

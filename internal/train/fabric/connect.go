@@ -52,7 +52,7 @@ type declined struct{ reason string }
 func (d declined) Error() string { return d.reason }
 
 // connect sets r.link if all workers have a link that works, and otherwise leaves it nil. It returns an error only if the ring fails,
-// or if the devices hang.
+// or if the devices hang. obstacle, if not empty, is this worker's reason against the fabric.
 func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accelerator, obstacle string) error {
 	m := &handshake{Ring: r, at: at, own: report{Devices: int32(len(devices)), Measures: r.cfg.Measures}}
 	err := m.open(ctx, devices, cmp.Or(r.cfg.Obstacle, obstacle))
@@ -67,6 +67,8 @@ func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accele
 		r.cfg.Connected(m.trials())
 		return nil
 	}
+	// After a problem that a worker has reported, all agree to use the ring. That counts as a failure of the fabric only if all
+	// links had been opened. Any other error is the ring's.
 	var d declined
 	agreed := errors.As(err, &d)
 	if agreed && opened {
@@ -172,6 +174,8 @@ func (m *handshake) await(ctx context.Context, member gpulink.Member) (gpulink.T
 		case <-time.After(statusEvery):
 			m.own.Pending = true
 		}
+		// asking tells the worker's watchdog that the ring only carries status, and whether this worker has done its part (Watched).
+		// The marks count the link's sums that have their summands and that have ended, from which checkFirstSums detects a hang.
 		m.asking.Store(&asking{ctx: ctx, link: link, done: !m.own.Pending})
 		m.own.marks = marksOf(link.Tally())
 		err := m.exchange(ctx, problem)

@@ -44,7 +44,8 @@ type record struct {
 // Trained adds the duration of a generation that has made steps.
 func (h *History) Trained(d time.Duration) { h.own.Calm += d }
 
-// Ended notes how a generation has ended at a step.
+// Ended notes how a generation has ended at a step. A hang makes this worker give the fabric up at once. A failure of the link is
+// only recorded, and judged by Pool.
 func (h *History) Ended(r *Ring, at run.Step) {
 	h.own.Step = at
 	switch {
@@ -72,7 +73,7 @@ func (h *History) Pool(ctx context.Context, ring *allreduce.Ring, rank run.Rank)
 	return news, nil
 }
 
-// Meet notes the workers of a new generation.
+// Meet notes the workers of a new generation, and whether any worker of the last one is missing.
 func (h *History) Meet(workers []string) {
 	if slices.ContainsFunc(h.workers, func(w string) bool { return !slices.Contains(workers, w) }) {
 		h.own.Lost = true
@@ -95,6 +96,7 @@ func pool(all []record) (merged record, news string) {
 		merged.Failures = 0
 	}
 	rank := slices.IndexFunc(all, func(r record) bool { return r.Failure[0] != 0 })
+	// A failure does not count if a worker was lost, which explains it, or if the fabric has been given up already.
 	if rank < 0 || lost || merged.GivenUp[0] != 0 {
 		return merged, ""
 	}

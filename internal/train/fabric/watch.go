@@ -51,8 +51,10 @@ func (s *stall) observe(all []marks, pause time.Duration) time.Duration {
 		least = marks{min(least.Offered, m.Offered), min(least.Ended, m.Ended)}
 	}
 	switch oldest := least.Ended + 1; {
+	// Some rank is still computing the summands of the oldest open sum, so that sum cannot be said to hang.
 	case least.Offered < oldest:
 		*s = stall{}
+	// This is the first round in which all ranks have that sum's summands, so its time starts now.
 	case s.number != oldest:
 		*s = stall{number: oldest}
 	default:
@@ -88,6 +90,7 @@ func (r *Ring) Watched() (watched, waits bool) {
 		return false, false
 	}
 	t := a.link.Tally()
+	// The worker waits if a sum with its summands is open, or if the host is done and all the sums that it has queued have ended.
 	return true, t.Offered > t.Ended || a.done && t.Ended == t.Queued
 }
 

@@ -166,6 +166,7 @@ func (s *scatter) whitening(shrinkage float64) Head {
 // whitener returns the head that subtracts a mean and whitens S = weight within + shrinkage I.
 func whitener(within, mean []float64, weight, shrinkage float64) Head {
 	dim := len(mean)
+	// l becomes the Cholesky factor L of S, row by row.
 	l := make([]float64, dim*dim)
 	for i := range dim {
 		row := l[i*dim:]
@@ -178,6 +179,7 @@ func whitener(within, mean []float64, weight, shrinkage float64) Head {
 			}
 		}
 	}
+	// The head's matrix is the inverse of L, by forward substitution for each column. Its bias is minus that matrix times the mean.
 	h, column, bias := make(Head, dim*dim+dim), make([]float64, dim), make([]float64, dim)
 	for j := range dim {
 		for i := j; i < dim; i++ {

@@ -60,6 +60,7 @@ func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrink
 // best is the index of the best other candidate. If the plan trusts the guesses, they are chosen unless they validate worse by more
 // than chance.
 func (s *Search) addGuesses(ctx context.Context, r *Result, best int, folds []split.Fold) (chosen int, err error) {
+	// r.Candidates begins with the pretrained model and the best plain whitening, whose shrinkage is also tried with guesses.
 	all, err := s.validateGuesses(ctx, folds, r.Candidates[1].Shrinkage)
 	if err != nil {
 		return 0, err
@@ -67,6 +68,7 @@ func (s *Search) addGuesses(ctx context.Context, r *Result, best int, folds []sp
 	base := r.Candidates[0]
 	guessed := all[1+s.choose(all[1:], base)]
 	r.Candidates = append(r.Candidates, guessed)
+	// Merit is the score by which heads are selected, here without the penalty for a trained head. Margin is a standard error.
 	behind := r.Candidates[best].Merit(false, base.Jobs) - guessed.Merit(false, base.Jobs)
 	if s.Plan.TrustsGuesses() && behind <= guessed.Margin() {
 		return len(r.Candidates) - 1, nil
@@ -104,6 +106,7 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 		if kept, err = s.guessLabels(ctx, h, features, labelled, kept); err != nil {
 			return nil, err
 		}
+		// both is a search whose pool has the labelled images and then the kept guesses, so that the ordinary whitening can be fitted on it.
 		pool := &dataset.Split{Images: slices.Clone(labelled.Images)}
 		both := Search{Plan: &split.Plan{Pool: pool}, Features: slices.Clone(features), Dim: s.Dim, Inner: s.Inner, fits: newInnerFits()}
 		for _, g := range kept {
@@ -114,6 +117,7 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 		for i := range all {
 			all[i] = i
 		}
+		// Only the last round takes the inner blocks, because guessLabels applies a head to the pooled features alone.
 		h, err = both.whitening(ctx, scoring.Candidate{InnerBlocks: c.InnerBlocks && round == guessRounds-1, Shrinkage: c.Shrinkage}, all)
 		if err != nil {
 			return nil, err

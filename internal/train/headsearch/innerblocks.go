@@ -101,6 +101,7 @@ func (s *Search) equalScales(x []float32) []float32 {
 }
 
 // whitening is scatter.whitening, but the head takes the unscaled features.
+// The matrix is the inverse Cholesky factor, as in whitener. The scales of the features are multiplied into its columns.
 func (s *innerScatter) whitening(a *algebra, shrinkage float64) Head {
 	width := len(s.mean)
 	within, mean := make([]float32, width*width), make([]float32, width)
@@ -131,6 +132,7 @@ func (s *Search) reduced(a *algebra, h Head, images []int) (Head, error) {
 	}
 	unit := unitRows(y, width)
 	byFeature := transpose(unit, width)
+	// The first argument is the matrix of second moments of the unit embeddings. The axes are then applied to h's matrix and to its bias.
 	axes := a.principalSubspace(a.products(byFeature, byFeature, len(unit)/width), width, s.Dim)
 	out := slices.Concat(a.products(axes, transpose(h[:width*width], width), width), a.products(axes, h[width*width:], width))
 	return out, a.err
@@ -170,6 +172,7 @@ func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, ba
 	for _, shrinkage := range innerShrinkages {
 		all = append(all, scoring.Candidate{InnerBlocks: true, Shrinkage: shrinkage})
 	}
+	// Each fit scores all shrinkages on one fold, with heads that keep all features. The best is then scored again, with the projection.
 	sums, err := s.Share(ctx, "inner blocks", len(folds), len(all)*sumWidth, func(ctx context.Context, f int, dst []float32) error {
 		spread, err := s.innerScatter(ctx, folds[f].Train)
 		a := &algebra{ctx: ctx}

@@ -51,6 +51,8 @@ func (a *algebra) inverseFactor(s []float32, n int, shift float64) []float32 {
 		}
 		return whitener(wide, make([]float64, n), 1, shift)[:n*n]
 	}
+	// With s cut into 2 x 2 blocks, first and second are the inverses of the diagonal blocks of L, and second comes from the Schur
+	// complement. The lower left block of the inverse is minus corner, where corner = second below first.
 	top := n / 2
 	bottom := n - top
 	first := a.inverseFactor(columns(s[:top*n], n, 0, top), top, shift)
@@ -109,6 +111,7 @@ func (a *algebra) principalSubspace(moments []float32, n, size int) []float32 {
 	for i := range n {
 		moments[i*n+i] += shift
 	}
+	// The iteration begins with evenly spaced rows of the matrix.
 	var rows []float32
 	for i := range size {
 		rows = append(rows, moments[i*n/size*n:][:n]...)

@@ -53,6 +53,7 @@ func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Ro
 		if q >= known {
 			sums = dst[sumWidth/2:]
 		}
+		// A query counts only if it is valid. FirstHit is the rank of its first match, from 1.
 		if r.Valid {
 			sums[0]++
 			sums[2] += r.AP
@@ -81,6 +82,7 @@ func tally(all []scoring.Candidate, sums []float32) {
 // ranks below all that are not.
 func (s *Search) best(all []scoring.Candidate, base scoring.Candidate) (at int) {
 	merit := func(c scoring.Candidate) float64 {
+		// Merit's first argument subtracts the margin for a trained head. With inner blocks, recallError is subtracted instead.
 		if c.InnerBlocks && c.Steps > 0 {
 			return c.Merit(false, base.Jobs) - recallError(c.Jobs)
 		}
@@ -102,7 +104,7 @@ func recallError(j scoring.Jobs) float64 {
 	return math.Sqrt(max(0, recall*(1-recall))/queries) + 1/queries
 }
 
-// choose is best among the candidates that the run can deliver.
+// choose is best among the candidates that the run can deliver: with OnlyInner, those with inner blocks. It returns an index in all.
 func (s *Search) choose(all []scoring.Candidate, base scoring.Candidate) int {
 	var places []int
 	var allowed []scoring.Candidate

@@ -38,8 +38,9 @@ const RefitFits = "refit"
 
 // Search is one search for a head.
 type Search struct {
-	Plan      *split.Plan
-	Features  []float32 // the pooled and the inner features of each image, by Plan.FeatureRow; zeros for a broken image
+	Plan     *split.Plan
+	Features []float32 // the pooled and the inner features of each image, by Plan.FeatureRow; zeros for a broken image
+	// Dim is the number of pooled features, and of the outputs of every head.
 	Dim       int
 	Inner     []int // the widths of the means of inner blocks, which follow the pooled features; nil if they are not tried
 	OnlyInner bool  // only candidates with inner blocks can be chosen
@@ -78,11 +79,13 @@ type Result struct {
 	Strangers evaluate.Searches
 }
 
-// Run does the search.
+// Run validates the candidates, chooses one, and fits it for the test and for the delivered model.
 func (s *Search) Run(ctx context.Context) (*Result, error) {
 	s.fits = newInnerFits()
 	defer func() { s.fits = nil }()
 	folds := s.affordable(s.Plan.Validation)
+	// A catalogue has Plan.Guessed unlabelled images, whose labels are guessed. It gets a search of its own if nearly all its classes
+	// have a single labelled image (Bare), or if there is nothing to validate on.
 	if s.Plan.Bare || s.Plan.Guessed > 0 && len(folds) == 0 {
 		return s.searchCatalogue(ctx, folds)
 	}
@@ -123,7 +126,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	return r, s.refit(ctx, *chosen, folds, r)
 }
 
-// affordable returns the folds on which the search validates.
+// affordable returns the folds on which the search validates: as many of all as it needs and can afford, without unusable images.
 func (s *Search) affordable(all []split.Fold) []split.Fold {
 	folds := affordable(all, s.Dim)
 	for i, f := range folds {
@@ -193,6 +196,7 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 		}
 	}
 	width := len(s.Stops) * sumWidth
+	// A fit trains one kind on one fold up to the last stop, and writes a score at each stop.
 	sums, err := s.Share(ctx, "heads", len(kinds)*len(folds), width, func(ctx context.Context, i int, dst []float32) error {
 		c, f := kinds[i%len(kinds)], folds[i/len(kinds)]
 		c.Steps = s.Stops[len(s.Stops)-1]
@@ -285,10 +289,13 @@ func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []sp
 		return err
 	}
 	head := func(i int) Head { return all[i*width:][:width] }
+	// project scores the embedding sizes on the validation folds. For short embeddings it also cuts the heads in all, in place.
 	if r.Sizes, err = s.project(ctx, all, heads, len(folds), len(validation)); err != nil {
 		return err
 	}
 	r.Tested, r.Final = head(0), head(len(folds)-1)
+	// searches collects the validation queries that calibrate the threshold for "unknown". The further folds add impostors to it,
+	// and give r.Strangers the test queries of the classes that they hold out.
 	searches := evaluate.Searches{Rule: s.Prediction}
 	r.Strangers.Rule = s.Prediction
 	for i, f := range validation {
@@ -317,6 +324,7 @@ func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []sp
 // dropUseless removes a threshold that accepts most impostors among the test images. Test images never change a threshold's value.
 func (s *Search) dropUseless(ctx context.Context, r *Result) error {
 	strangers := r.Strangers
+	// If the test has new classes, their queries are the impostors, and r.Strangers is emptied.
 	if test := s.Plan.Test; hasNewClasses(test) {
 		strangers, r.Strangers = evaluate.Searches{Rule: s.Prediction}, evaluate.Searches{Rule: s.Prediction}
 		queries, gallery, err := s.embed(ctx, r.Tested, test)
@@ -369,6 +377,7 @@ func (s *Search) addStrangers(ctx context.Context, to *evaluate.Searches, h Head
 // Settle finds near-duplicates in the features and groups them in the plan, unless the plan is already settled. It returns the relations
 // between images that remain. A search on a sample keeps its split, since another split would need other features.
 func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Related, err error) {
+	// Plan.Featured is the sample of images that have features, or nil if all have. Each image is compared with all, without a head.
 	all := split.Fold{Queries: s.Plan.Featured}
 	sampled := all.Queries != nil
 	for i := 0; !sampled && i < len(s.Plan.Pool.Images); i++ {

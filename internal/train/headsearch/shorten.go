@@ -88,7 +88,8 @@ func (h Head) cut(size, dim int) Head {
 	return short
 }
 
-// Parameters returns the parameters of a network's head that computes the first size outputs of h.
+// Parameters returns the parameters of a network's head that computes the first size outputs of h. That is a residual head if it has
+// as many outputs as inputs, and otherwise a linear layer.
 func (h Head) Parameters(size, dim int) []float32 {
 	in := h.Inputs(dim)
 	if size == in {
@@ -161,6 +162,7 @@ func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.
 	for i, size := range sizes {
 		queries, gallery := evaluate.Queries(split, Truncated(rows, size))
 		chosen := evaluate.SampleQueries(seed, queries.Len(), min(queries.Len(), enoughQueries))
+		// The sample of queries is in ascending order, so those of known classes still come first.
 		knownChosen, _ := slices.BinarySearch(chosen, int32(known))
 		if err := scoreRows(ctx, sums[i*sumWidth:], queries.Select(chosen), gallery, knownChosen); err != nil {
 			return nil, err
@@ -169,11 +171,12 @@ func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.
 	return tallySizes(sizes, sums), nil
 }
 
-// project scores the embedding sizes on the validation folds, which are folds[first:first+count]. If the search is for short
-// embeddings, it also cuts the head of each fold to that size, in place.
+// project scores the embedding sizes on the validation folds, which are folds[first:first+count]. heads has the head of each fold,
+// one after the other. If the search is for short embeddings, project also cuts each of them to that size, in place.
 func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fold, first, count int) ([]scoring.Size, error) {
 	own := cmp.Or(s.Size, s.Dim)
 	sizes := sizesOf(own, s.Dim)
+	// The folds [lo, hi) need their principal axes: those that validate, or all of them if their heads are to be cut.
 	lo, hi := first, first+count
 	if own < s.Dim {
 		lo, hi = 0, len(folds)
@@ -181,6 +184,7 @@ func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fol
 	if sizes == nil || lo == hi {
 		return nil, nil
 	}
+	// The result of a fit is its rotated and cut head, of width values, followed by the scores of all sizes.
 	width, scored := len(heads)/len(folds), len(sizes)*sumWidth
 	validates := func(fold int) bool { return fold >= first && fold < first+count }
 	all, err := s.Share(ctx, "projection", hi-lo, width+scored, func(ctx context.Context, i int, dst []float32) error {

@@ -82,10 +82,12 @@ func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bo
 	place := step.NewPlace(ring, 0, []run.Shards{{Count: 1}}, c.Rows)
 	err = trainer.Initialize()
 	for done := int64(1); done <= steps && err == nil; done++ {
+		// The loader runs ahead with a placeholder if the sampler cannot draw a batch. The error is due at that batch's step.
 		if err := batches.Check(run.Step(done - 1)); err != nil {
 			return err
 		}
 		if err = trainOnce(ctx, trainer, place, l); err == nil && slices.Contains(t.Search.Stops, done) {
+			// At a stop, the candidate is the moving average of the weights, if the recipe keeps one.
 			err = trainer.Averaged(run.Step(done), func() error {
 				now, err := trainer.State()
 				if err != nil {

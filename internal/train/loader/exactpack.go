@@ -20,6 +20,7 @@ type ExactPack struct {
 func (p ExactPack) Command() string {
 	d := p.Delivery
 	command := fmt.Sprintf("metrix data pack DATA PACK --side %d --decoder %s", d.Store, cmp.Or(d.Decoder, dataset.DecoderGo))
+	// A flag is left out if the run's setting is the command's default, usual.
 	for _, flag := range []struct{ name, value, usual string }{
 		{"exif-rotation", cmp.Or(d.ExifRotation, dataset.RotationOff), dataset.RotationAuto},
 		{"layout", cmp.Or(p.Reading.Layout, dataset.LayoutAuto), dataset.LayoutAuto},

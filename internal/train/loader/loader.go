@@ -104,7 +104,9 @@ func (s *Source) fill(ctx context.Context, dst engine.Input, items []sampler.Ite
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(s.Threads)
-	order := classorder.Of(labelsOf(items)) // A class's images can share a request to a bucket, which stays in memory until all are read.
+	// Images are loaded in the order of their classes, because a class's images can share a request to an object store, whose
+	// response stays in memory until all are read.
+	order := classorder.Of(labelsOf(items))
 	for position := range items {
 		i := order.Row(position)
 		it := items[i]
@@ -113,6 +115,7 @@ func (s *Source) fill(ctx context.Context, dst engine.Input, items []sampler.Ite
 				return err
 			}
 			defer s.Loaded.Add(1)
+			// Persistently retries if the disk or the network fails. Each attempt draws the same augmentation.
 			return dataset.Persistently(ctx, func() (err error) {
 				r := random.Of(s.Seed, random.Augment, uint64(it.Epoch), uint64(it.Image), uint64(it.Use))
 				if dst.Floats != nil {
@@ -246,10 +249,13 @@ func Start(ctx context.Context, src *Source, lo, hi, shardRows int, first, end r
 	return l
 }
 
+// work is the loader's goroutine. For each step it announces the coming batches, waits for a free buffer, loads the images unless
+// the step loads them by shard, and queues the batch. It leaves an error in l.err.
 func (l *Loader) work(ctx context.Context, first, end run.Step) {
 	defer close(l.done)
 	defer close(l.batches)
 	next := first // the next batch to announce
+	// coming has the items of the batches that have been announced and not yet queued.
 	var coming [][]sampler.Item
 	for at := first; at < end; at++ {
 		for ; next < min(at+announced, end); next++ {

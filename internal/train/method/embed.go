@@ -44,7 +44,7 @@ func labelledImages(train *dataset.Split) *dataset.Split {
 	return train.Select(labelled)
 }
 
-// Embed embeds a split with all ranks and gathers the rows.
+// Embed embeds a split with all ranks and gathers the rows. phase names the all-gather.
 func (t *Training) Embed(ctx context.Context, g *Group, split *dataset.Split, phase string) (retrieval.Rows, error) {
 	return t.EmbedWith(ctx, g, t.Steps.Replica(), t.Network, split, phase)
 }
@@ -63,6 +63,7 @@ func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Repli
 	own := distinct.Images[lo:hi]
 	e := evaluate.Embedder{Replica: replica, Network: network, Transform: t.Batches.Transform, Threads: t.Threads, Pixels: &t.pixels}
 	var err error
+	// t.backbone is set if features are cached. The embeddings then come from those features, and no image is read.
 	if t.backbone == nil {
 		err = e.EmbedShare(ctx, rows.X[lo*dim:hi*dim], split, own)
 	} else {
@@ -77,11 +78,13 @@ func (t *Training) EmbedWith(ctx context.Context, g *Group, replica engine.Repli
 		}
 	}
 	err = g.AllGather(ctx, g.Step, phase, rows.X[:len(distinct.Images)*dim], Lengths(parts, dim))
+	// Expand copies each embedding to all the places at which the split lists its image.
 	distinct.Expand(rows.X, dim)
 	return rows, err
 }
 
-// Score ranks this rank's part of the queries against the gallery, and gathers the results of all ranks.
+// Score ranks this rank's part of the queries against the gallery, and gathers the results of all ranks. With mAP, the results also
+// have the average precision over the whole ranking (FullAP), which takes a second all-gather.
 func (t *Training) Score(ctx context.Context, g *Group, queries, gallery retrieval.Rows, mAP bool) ([]retrieval.Result, error) {
 	n := queries.Len()
 	parts := g.Deal(n)

@@ -25,6 +25,7 @@ import (
 func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *dataset.Split, k *featureRows) (err error) {
 	ctx = t.cfg.Monitor.WithProgress(ctx)
 	progress.Enter(ctx, progress.FeatureExtraction)
+	// Blocks are formed by the images' content hashes, so that a new image changes only one block of the cache.
 	if k.blocks == nil {
 		if k.hashes, err = hashesOf(ctx, split, slices.Concat(inOrder(len(split.Images))...), t.cfg.Threads); err != nil {
 			return err
@@ -34,16 +35,19 @@ func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *datase
 	}
 	parts, width := g.Deal(len(k.blocks)), t.width()
 	compute := t.compute
+	// A head search can cache single images instead of blocks, if the engine gives an image the same bits in any batch.
 	if r := t.cfg.Recipe; r.Searches() && engine.Has(t.cfg.Engine.Name(), engine.BatchInvariant) {
 		compute = t.computeByImage
 	}
 	x := t.extractor()
+	// resumeExtraction takes over the blocks that earlier workers have saved in the output folder, and opens k.saved for new ones.
 	t.resumeExtraction(ctx, g, x, split, k)
 	err = compute(ctx, x, split, k, parts[g.Rank])
 	t.warnIfUnsaved(k.saved.Close(ctx))
 	if err != nil {
 		return err
 	}
+	// The all-gather needs each rank's features side by side, so they travel in the order of the blocks. put restores the split's order.
 	order, sizes := slices.Concat(k.blocks...), make([]int, len(parts))
 	for r, p := range parts {
 		sizes[r] = len(slices.Concat(k.blocks[p.Lo:p.Hi]...)) * width
@@ -69,11 +73,13 @@ func (k *featureRows) put(images []int, rows []float32) {
 
 // compute gets the features of the blocks p of a split. It computes only the blocks that are neither in memory nor in the cache on disk.
 func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
+	// Frozen computes as a training step with frozen batch norm does, which can round differently from an evaluation.
 	e := evaluate.Embedder{Network: x.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
 	defer func() {
 		if e.Replica != nil {
 			_ = e.Replica.Close() // all results have been read, so an error does not matter
 		}
+		// This frees the sums that open has allocated for a training replica.
 		x.blocks.Sums, x.blocks.Exact = nil, nil
 	}()
 	store := t.store(x, e.Frozen)
@@ -86,6 +92,7 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 		images := k.blocks[b]
 		rows := make([]float32, len(images)*e.Width())
 		var hashes []string
+		// The block's hashes are computed here if the split has none yet. Otherwise the next loop looks them up.
 		if k.hashes == nil {
 			if hashes, err = hashesOf(progress.With(ctx, nil), split, images, t.cfg.Threads); err != nil {
 				return err
@@ -126,6 +133,7 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 	images := len(slices.Concat(k.blocks[p.Lo:p.Hi]...))
 	cached := progress.BeginShare(ctx, "images with cached features", images)
 	devices := multidevice.Devices(t.cfg.Engine)
+	// A call is a group of blocks. It has at most a device's share of the images, so that every device gets work.
 	calls := k.missing(p, min(evaluate.CachedRows, images/len(devices)), cached)
 	devices = devices[:min(len(devices), len(calls))]
 	var next atomic.Int64
@@ -159,6 +167,7 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 		}
 		return nil
 	})
+	// If an image has changed, the blocks are dropped, so that the next attempt hashes the images again.
 	if changed.Load() {
 		k.blocks = nil
 	}

@@ -66,7 +66,8 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 	if t.backbone == nil {
 		return nil
 	}
-	if t.Plan != nil && (t.Plan.Guessed > 0 || t.Plan.Featured != nil) { // no step is taken
+	// A search on a catalogue (Guessed) or on a sample of the images (Featured) takes no step, so it needs only the pool.
+	if t.Plan != nil && (t.Plan.Guessed > 0 || t.Plan.Featured != nil) {
 		return t.backbone.gatherPool(ctx, g)
 	}
 	for _, split := range []*dataset.Split{t.Data.Test, t.Data.Train} {
@@ -130,10 +131,12 @@ func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.S
 
 // fromPool returns the features of a split. In training, a broken image is replaced by another image of its class.
 func (t *frozenBackbone) fromPool(split *dataset.Split, training bool) (rows []float32) {
+	// A row of the pool may have inner blocks after the plain network's features, so stride can exceed width.
 	width, pool := t.network.Features.Size(), t.images[t.pool].rows
 	stride := t.width()
 	whole := map[int][]float32{} // features of an intact image of each class
 	for i, im := range split.Images {
+		// Place is the image's index in the pool. A broken image has a row of zeros there.
 		row := pool[t.cfg.Data.Place(split, i)*stride:][:width]
 		rows = append(rows, row...)
 		if !evaluate.IsZero(row) {

@@ -46,6 +46,7 @@ func (o *innerOption) fill(plain *engine.Blocks) *engine.Blocks {
 	}
 	weights := o.blocks.Weights
 	shared := copy(weights, plain.Backbone.Of(plain.Weights))
+	// The backbone's parameters beyond the shared ones are those norms. Each copies norm.weight or norm.bias, by its own suffix.
 	for _, p := range o.network.Params {
 		if p.Offset < shared || p.Stage != model.Backbone {
 			continue
@@ -93,6 +94,7 @@ func (t *Training) SetHead(params []float32) error {
 	if err != nil {
 		return err
 	}
+	// A head with more parameters than the steps' own takes the inner blocks. It goes to the other network, which marks that as chosen.
 	if len(params) > len(now.Params) {
 		copy(t.backbone.inner.head, params)
 		clear(now.Params) // as in a worker that has loaded the checkpoint
@@ -109,6 +111,7 @@ func (t *Training) RestoreInnerBlocks(stored []checkpoint.Tensor) {
 	if t.backbone == nil || t.backbone.inner == nil {
 		return
 	}
+	// The tensors of the head are named embedding.*. Their total size tells whether the checkpoint has chosen inner blocks.
 	var head []float32
 	for _, tensor := range stored {
 		if strings.HasPrefix(tensor.Name, "embedding.") {

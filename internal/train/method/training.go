@@ -128,6 +128,7 @@ func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error)
 // Initialize gives the model its random weights, unless the initial model's will replace them, and resets the optimizer.
 func (t *Training) Initialize() error {
 	if k := t.backbone; k != nil {
+		// With cached features the steps have only the head, so the whole network is initialised here.
 		trained.Undrawn(t.Recipe, k.network).Init(k.blocks.Weights, k.blocks.Buffers, t.Recipe.Seed)
 		if k.inner != nil {
 			clear(k.inner.head)
@@ -196,6 +197,8 @@ func StopsEarly(train recipe.Train, best, at, epoch, total run.Step) bool {
 	return train.Patience > 0 && worse >= train.Patience
 }
 
+// evaluatedImages returns Training.Evaluated. The evaluations are of training images if the protocol trains on all images, or if it is
+// ProtocolTrain and the dataset has no test split of its own (Plan.Given). They are a validation if Data.Test is held out for that.
 func evaluatedImages(cfg Config) string {
 	switch protocol := cfg.Recipe.Data.Protocol; {
 	case protocol == recipe.ProtocolAll, protocol == recipe.ProtocolTrain && cfg.Plan != nil && !cfg.Plan.Given:

@@ -74,6 +74,7 @@ func (p Probe) Measure() (pace Pace, err error) {
 
 func (p Probe) open() (*prober, error) {
 	x := &prober{Probe: p, blocks: engine.NewBlocks(p.Network, 0), pixels: make([]float32, max(2, p.Rows)*p.Network.Input.Size())}
+	// The weights and the images are arbitrary, so the seed is simply 1.
 	uniformly(p.Network).Init(x.blocks.Weights, x.blocks.Buffers, 1)
 	r := random.Of(1, random.Test)
 	for i := range x.pixels {
@@ -123,6 +124,7 @@ func (x *prober) training() (*engine.Training, error) {
 	}
 	o, err := optim.New(t.Optimizer, len(x.blocks.Weights), t.Groups)
 	if err == nil {
+		// Train allocates the sums. 0 says that there are none beside gradients and statistics.
 		x.blocks.Train(o, 0)
 	}
 	return t, err

@@ -31,6 +31,7 @@ type allNegatives struct {
 // pairAll lists the pairs of each row with all its negatives. A row with fewer than m.k negatives is padded with pairs of the row with
 // itself, which the loss ignores.
 func (m *mixing) pairAll(context.Context) error {
+	// The partners of a row lie in its block, which is the batch or its shard.
 	labels, block := m.batch.Labels, len(m.batch.Labels)
 	if m.cfg.Mix.WithinShards {
 		block = m.place.shardRows
@@ -88,6 +89,7 @@ func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mi
 	for at := range pairs {
 		pairs[at] = metrix.Pair{I: m.first[v+at] - int32(a.lo), J: m.second[v+at] - int32(a.lo), Lambda: m.lambda[v+at]}
 	}
+	// The chunks are of nearly equal size.
 	chunks := (n + chunkMixes - 1) / chunkMixes
 	for chunk := range slices.Chunk(pairs, (n+chunks-1)/chunks) {
 		if err := ctx.Err(); err != nil {
@@ -127,6 +129,7 @@ func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
 		inBlocks(m.cfg.Threads, a.sums, func(block []int64) { clear(block) })
 		m.stores.mapGrads.Reset(m.width(), g.hi-g.lo)
 	}
+	// each runs its first function for every own shard. Nothing is left to do for its second, which follows each shard.
 	err := m.each(ctx, func(i int) error { return m.backwardHeadOfAll(ctx, i) }, func(int) error { return nil })
 	if err != nil || m.headOnly || m.cfg.Mix.WithinShards || g.World == 1 {
 		return err
@@ -134,6 +137,8 @@ func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
 	return g.Ring.ReduceScatterInt64(ctx, m.batch.Step, "feature gradients", a.sums, g.batchParts(a.Width()))
 }
 
+// backwardHeadOfAll propagates the gradients of own shard i through the head: those of its mixes, chunk by chunk, and then those of
+// its clean rows, which complete the shard.
 func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 	if err := m.eachChunk(ctx, i, func(v int, pooled *mixpool.Mixes, t engine.Tape) error {
 		dOut := m.grads[(v-m.place.lo*m.k)*m.dim:][:len(t.Embeddings())]
@@ -141,6 +146,7 @@ func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 		if err != nil || m.headOnly {
 			return err
 		}
+		// Shards on other devices add to the same sums. A feature map is in at most two mixes for each row of the batch, which bounds its sum.
 		m.loading.Lock()
 		defer m.loading.Unlock()
 		return m.all.MixBackward(m.all.sums, pooled, d, 2*len(m.batch.Labels), m.cfg.Threads)

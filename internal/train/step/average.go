@@ -29,6 +29,7 @@ func (t *Trainer) beginAverages() error {
 	}
 	err := t.replica.Fetch()
 	copy(a.values[bulk.Copy(a.values, t.blocks.Weights):], t.blocks.Buffers)
+	// A new version tells the replica that Blocks, which may share the averages, has been written.
 	t.blocks.Version++
 	return err
 }
@@ -72,6 +73,7 @@ func (t *Trainer) Averaged(steps run.Step, do func() error) error {
 	if steps == 0 || a.swapped {
 		return do()
 	}
+	// Fetch brings the weights from the accelerators. It also reports a divergence that they have not reported yet.
 	if err := t.replica.Fetch(); err != nil {
 		return diverged(err)
 	}

@@ -21,11 +21,13 @@ type hostWork struct {
 // trained the backbone is left out. The backbone's gradients are summed over all workers as the last backward
 // completes them. The functions of w are called in between, unless the backbone is left out.
 func (s *step) backward(ctx context.Context, w hostWork) error {
+	// With mixed feature maps, the heads of all shards come first, because a map's gradient also comes from the mixes of other shards.
 	for _, stage := range s.path.heads {
 		if err := stage(ctx); err != nil {
 			return within("backward", err)
 		}
 	}
+	// Without mapGradient, one pass goes through head and backbone. With it the heads are done, and only a trained backbone is left.
 	propagate := s.backwardBackbone
 	if s.path.mapGradient == nil {
 		propagate = s.backwardShard
@@ -41,6 +43,7 @@ func (s *step) backward(ctx context.Context, w hostWork) error {
 		if err := ctx.Err(); err != nil {
 			return within("backward", err)
 		}
+		// Only the last turn completes the backbone's gradients, so only that turn overlaps with their all-reduce.
 		if s.headOnly || at < len(turns)-1 {
 			if err := together(shards, func(i int) error { return propagate(i, nil) }); err != nil {
 				return within("backward", err)
@@ -80,6 +83,7 @@ func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err error) {
 	t := m.tapes[i]
 	if m.cache {
+		// true says that this pass repeats an earlier one.
 		if t, err = m.forward(i, true); err != nil {
 			return nil, err
 		}
@@ -164,6 +168,7 @@ func (s *step) backwardBackbone(i int, ready func(lo, hi int)) error {
 func (m *mixing) mapGradient(i int) (engine.Input, error) {
 	n, width := m.place.shardRows, m.width()
 	lo := m.place.lo + i*n
+	// place maps a row of the batch to its row in out.
 	place := func(row int32) int32 {
 		if int(row) >= lo && int(row) < lo+n {
 			return row - int32(lo)
@@ -183,6 +188,7 @@ func (m *mixing) mapGradient(i int) (engine.Input, error) {
 			return engine.Input{}, err
 		}
 		m.round(d)
+		// The transpose of a mix adds lambda d to its first row, and (1 - lambda) d to its second.
 		pair.Transpose(out, d, width)
 	}
 	return engine.Input{Floats: out[:n*width]}, nil

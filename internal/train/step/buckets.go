@@ -25,7 +25,9 @@ func (r *reduction) earlyBuckets() (buckets []engine.Part) {
 		backbone = append(backbone, bucketsOf(p)...)
 	}
 	switch last := len(backbone) - 1; {
-	case r.sumsAllEarly(): // the host completes the figures once it has launched the pass, while an accelerator is still in the first layers
+	// The head and the proxies come first, since the pass completes them first. The figures go before the last bucket: the host completes
+	// them once it has launched the pass, while an accelerator is still in the first layers.
+	case r.sumsAllEarly():
 		return slices.Concat(r.behindBackbone(r.blocks.Head.Lo), backbone[:last], []engine.Part{r.figures(), backbone[last]})
 	case r.sumsHeadEarly():
 		return slices.Insert(backbone, 0, r.blocks.Head)

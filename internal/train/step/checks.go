@@ -31,6 +31,7 @@ func (c *Config) check() error {
 	if err := c.checkNumbers(); err != nil {
 		return err
 	}
+	// Mixup is checked once, if it has a weight at any level.
 	for _, level := range []string{metrix.LevelInput, metrix.LevelFeature, metrix.LevelEmbed} {
 		if c.Mix.At(level).Weight != 0 {
 			return metrix.CheckMix(c.Loss, c.Mix.MixConfig, c.Rows) // no class has more than c.Rows images
@@ -39,7 +40,7 @@ func (c *Config) check() error {
 	return nil
 }
 
-// checkNumbers refuses the first setting that is NaN or infinite. Only the two limits of clipping may be infinite.
+// checkNumbers refuses the first setting that is NaN or infinite. Only the two limits of clipping may be +Inf, which min lets pass.
 func (c *Config) checkNumbers() error {
 	type number struct {
 		name  string

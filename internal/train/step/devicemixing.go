@@ -25,11 +25,13 @@ func (m *mixing) shareRows(ctx context.Context) error {
 	if err := m.pool.fill(m.step, own, g.lo, n, shape); err != nil {
 		return err
 	}
+	// Own shard i is on device i modulo the number of devices, which needs the second rows of that shard's mixes.
 	needs := make([][]int32, len(m.pool.rows))
 	for i := range g.Own.Count {
 		d, lo := i%len(needs), (g.lo+i*n)*m.k
 		needs[d] = append(needs[d], m.second[lo:lo+n*m.k]...)
 	}
+	// Other workers' images are loaded again from the dataset, unless the recipe has them fetched. Feature maps are always traded.
 	if m.mixes(metrix.LevelInput) && !m.fetchesImages() {
 		return m.pool.complete(needs, func(ids []int32) (engine.Input, error) { return m.loadImages(ctx, ids) })
 	}
@@ -69,6 +71,7 @@ func (m *mixing) tradeFromPool(ctx context.Context, tr trade, incoming int) (err
 func (m *mixing) incomingRows(received []int32) func(ids []int32) (engine.Input, error) {
 	return func(ids []int32) (engine.Input, error) {
 		width := m.width()
+		// bucket pads the number of rows to one of a few sizes, because engines compile a program for each size.
 		x := make([]float32, bucket(len(ids))*width)
 		for i, id := range ids {
 			at, _ := slices.BinarySearch(received, id)
@@ -123,6 +126,7 @@ func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 	}, func(int) error { return nil }); err != nil {
 		return err
 	}
+	// The feature maps are no longer needed. From here on, the pool holds the gradients of the mixes, whose ids are the mixes' indices.
 	release(m.maps)
 	if err := m.pool.fill(m.step, mixGrads, g.lo*m.k, n*m.k, m.cfg.Network.Features); err != nil {
 		return err
@@ -130,6 +134,7 @@ func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 	if err := m.tradeFromPool(ctx, tr, len(m.returned)); err != nil {
 		return err
 	}
+	// A device has the gradients of its own mixes. It also needs those of the mixes whose second row it owns.
 	needs := make([][]int32, len(m.pool.rows))
 	for v, row := range m.second {
 		if int(row) >= g.lo && int(row) < g.hi {

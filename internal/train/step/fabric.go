@@ -59,6 +59,7 @@ func (s *step) whyNoWorkerJoins() string {
 // whyThisWorkerCannotJoin returns "" if this worker's devices have the memory for a fused step and for the sums of all gradients, and
 // otherwise the reason.
 func (s *step) whyThisWorkerCannotJoin() string {
+	// The forward pass stops after the backbone only in a fused step.
 	if s.path.stages != engine.BackboneOnly {
 		return "the step is not fused, since it needs the gradient cache"
 	}
@@ -82,10 +83,12 @@ func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) 
 	if err := s.prepareNext(); err != nil {
 		return out, within("uploading the next batch", err)
 	}
+	// The host's work is done here, before and after the pass, so backward is given none.
 	nothing := func() error { return nil }
 	if err := s.backward(ctx, hostWork{count: nothing, prepare: nothing, computed: func() {}}); err != nil {
 		return out, err
 	}
+	// The backward pass has been launched, so the sums of all remaining weights that the update changes can be queued.
 	if err := r.fabric.Start(host.Active(s.blocks, s.headOnly).Lo); err != nil {
 		return out, err
 	}
@@ -118,7 +121,7 @@ func (o *overlap) sumOverFabric() error {
 	return nil
 }
 
-// takeSums has the replica treat the sums of all workers as its own gradients.
+// takeSums has the replica treat the sums of all workers as its own gradients. The fabric has summed them, so Reduce gets no all-reduce.
 func (r *reduction) takeSums() (err error) {
 	if !r.headOnly {
 		for _, part := range trainedRanges(r.trained, r.blocks.Backbone.Hi) {

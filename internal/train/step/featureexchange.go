@@ -32,6 +32,7 @@ func (m *mixing) trade(ctx context.Context, tr trade) error {
 			most = max(most, len(list))
 		}
 	}
+	// In a round, each pair of ranks exchanges at most quota rows. The longest list decides the number of rounds, alike on all ranks.
 	quota := max(1, m.place.shardRows*m.k/(g.World-1))
 	for lo := 0; lo < most; lo += quota {
 		send, recv := make([][]float32, g.World), make([][]float32, g.World)

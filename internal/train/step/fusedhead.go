@@ -79,6 +79,7 @@ func (b *Batch) classes() (rows int, spread bool) {
 // fuses reports whether the accelerators fuse this step, which mixes with all negatives.
 func (s *step) fuses() bool {
 	k, spread := s.batch.classes()
+	// Fusing needs classes of equal size, a negative among each row's partners, and shards whose size is a multiple of a class's.
 	return s.canFuseMixup(k, spread) && k > 0 && k < s.partners() && s.place.shardRows%k == 0
 }
 
@@ -114,6 +115,8 @@ func (s *step) fuseLoss(ctx context.Context) (finish func() error, err error) {
 	f := mixpool.Step{Head: func(i int) engine.Forward {
 		return engine.Forward{Shard: i, Stages: engine.HeadOnly, Mode: s.mode, Keep: s.keepShard(i)}
 	}}
+	// check refuses embeddings that are not finite, and inspect measures their similarity. Each runs once: in the background as soon as
+	// the embeddings have been gathered over the ring, or else in finish.
 	check, inspect := sync.OnceValue(s.checkRows), sync.OnceFunc(s.measureRows)
 	if s.reduction.throughHosts() { // the host looks at the embeddings while the accelerators compute the loss
 		gather, scatter := s.gatherRows(ctx), s.scatterSums(ctx)
@@ -172,6 +175,7 @@ func (s *step) scatterSums(ctx context.Context) func(what string, x []int64, wid
 func (s *step) fuse(ctx context.Context, f mixpool.Step) (finish func() error, err error) {
 	defer s.cfg.Phase("loss")
 	f.Comparison, f.Devices, f.Maps = s.comparison(ctx), s.devices, s.maps
+	// Fuse queues the work. It returns the gradients of the feature maps on the devices, and a function that reads the loss.
 	dMaps, loss, err := s.devices[0].(mixpool.Device).Fuse(f)
 	s.dMaps = dMaps
 	return func() error { return s.addLoss(loss()) }, errors.Join(err, s.addReplaced())

@@ -57,16 +57,19 @@ func (l *semiSupervised) begin(rows []float32, labels []int32, dim int) error {
 	return l.triplets.Prepare(rows, labels, dim)
 }
 
-// Share implements engine.Loss.
+// Share implements engine.Loss. It evaluates the supervised loss on the labelled rows alone, scatters its gradient back to their places
+// in the batch, and adds the triplet loss of the shard's range of all rows.
 func (l *semiSupervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard, shards int) (engine.Value, error) {
 	all, n := grad.Embeddings, len(b.Labels)
 	clear(l.grads)
 	labels := l.labels
+	// With sampled proxies, the batch's classes have been renumbered since begin, so the labels are gathered again.
 	if b.Sampled != nil {
 		labels = make([]int32, len(l.at))
 		semi.Gather(labels, b.Labels, l.at, 1)
 	}
 	grad.Embeddings, b.Embeddings, b.Labels = l.grads, l.rows, labels
+	// The random draws of mixup are given by row, so they are reduced to the labelled rows too.
 	if all := mix.Draws; all != nil {
 		mix.Draws = make([]metrix.Draw, len(l.at))
 		semi.Gather(mix.Draws, all, l.at, 1)

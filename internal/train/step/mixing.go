@@ -34,10 +34,12 @@ func (s *step) choosePath() {
 		return
 	}
 	s.mixed = &mixing{step: s, mixedRows: &s.mixedRows, k: s.mix.Hardest}
+	// Hardest is the number of negatives with which each row is mixed. 0 stands for all of them.
 	p, m, all := &s.path, s.mixed, s.mixes(metrix.LevelFeature) && s.mix.Hardest == 0
 	switch {
 	case all && s.fuses():
 		*p = path{stages: engine.BackboneOnly, deviceMaps: true, loss: m.fuseMixup, mapGradient: m.fusedMapGradient}
+	// Unless it is fused, mixup with all negatives pools the feature maps on the host.
 	case all:
 		s.onDevice, p.deviceMaps = false, false
 		p.mix = []stage{m.pairAll, m.gatherPacked, m.embedAll, m.gatherMixes}
@@ -136,6 +138,7 @@ func (m *mixing) forward(i int, repeat bool) (engine.Tape, error) {
 	}
 	defer release([]engine.DeviceRows{x.Device})
 	n := m.place.shardRows * m.k
+	// Keep has the factors of stochastic depth. For these, the mixes are numbered after the rows of the batch.
 	opt := engine.Forward{Shard: i, Mode: m.mode, Repeat: repeat, Still: m.headOnly, StillLive: m.blocks.StillLive, Keep: m.keep(m.cfg.Rows+m.place.lo*m.k+i*n, n)}
 	if m.mixes(metrix.LevelFeature) {
 		opt.Stages = engine.HeadOnly

@@ -75,10 +75,12 @@ func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 	var x []float32
 	width := s.width()
 	switch {
+	// The accelerators keep what is needed.
 	case s.path.deviceMaps:
 		return nil
 	case s.keepsMaps():
 		x, width = t.Maps(), s.cfg.Network.Features.Size()
+	// With the gradient cache, a shard's images may be overwritten by the next shard's before they are sent to other workers.
 	case s.fetchesImages() && s.cache:
 		x = make([]float32, s.place.shardRows*s.width())
 		images.Write(x, s.cfg.Network.Input.W)
@@ -96,6 +98,7 @@ func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 // their owners.
 func (m *mixing) find(ctx context.Context) (err error) {
 	loads := m.mixes(metrix.LevelInput) && !m.fetchesImages()
+	// With the gradient cache, partners are loaded for one shard at a time, to save memory. Otherwise all are obtained now.
 	if loads && m.cache {
 		n := m.place.shardRows
 		m.partners = func(i int) (partners, error) { return m.load(ctx, i*n, (i+1)*n) }

@@ -35,6 +35,7 @@ var errBackwardFailed = errors.New("the backward pass of this worker failed")
 // startOverlap begins to wait for complete ranges. Until finish, nothing else may use the ring.
 func (r *reduction) startOverlap(ctx context.Context) *overlap {
 	o := &overlap{
+		// The channel has room for an announcement of every parameter tensor, so that announce never blocks.
 		reduction: r, ready: make(chan engine.Part, r.params), buckets: r.earlyBuckets(),
 		counted: make(chan struct{}), computed: make(chan struct{}), done: make(chan struct{}),
 	}
@@ -71,6 +72,7 @@ func (o *overlap) finish(failed error, w hostWork) error {
 	if failed != nil {
 		o.cancel(errBackwardFailed)
 	}
+	// Even after a failure, the goroutine must have ended before the ring is used again.
 	<-o.computed
 	w.computed()
 	<-o.done
@@ -86,6 +88,7 @@ func (o *overlap) deliver(computed func()) error {
 		return nil
 	}
 	for i, part := range o.buckets[:len(o.buckets)-1] {
+		// If the backward pass ends before this bucket is summed, the rest of the wait is communication, so the pass is reported as over.
 		if !closedBy(o.summed[i], o.computed) {
 			computed()
 		}
@@ -120,6 +123,7 @@ func closedBy(c, end <-chan struct{}) bool {
 func (o *overlap) sum(ctx context.Context) error {
 	computed := sync.OnceFunc(func() { close(o.computed) })
 	defer computed()
+	// There are three ways: over the fabric, in a pipeline if ring and replica allow it, or one bucket after the other.
 	if o.fabric != nil {
 		return o.sumOverFabric()
 	}

@@ -19,7 +19,8 @@ type pool struct {
 	uploads      []engine.DeviceRows // kept to the end, because releasing an upload waits for its copy
 }
 
-// fill begins the pool anew with the rows of own shards.
+// fill begins the pool anew with the rows of own shards, whose ids count from first. Shard i is on device i modulo the number of
+// devices, where Gather concatenates the shards.
 func (p *pool) fill(s *step, shards []engine.DeviceRows, first, shardRows int, shape model.Shape) error {
 	p.release()
 	devices := min(len(s.devices), len(shards))
@@ -82,6 +83,7 @@ func bucket(n int) int {
 // of other workers, and may pad them to the size that bucket gives.
 func (p *pool) complete(needs [][]int32, foreign func(ids []int32) (engine.Input, error)) error {
 	devices, most := len(p.rows), 0
+	// sources[d][from] lists the rows that device d needs from the device from. Its last list has the rows of other workers.
 	sources := make([][][]int32, devices)
 	for d := range sources {
 		sources[d] = p.byHome(needs[d])
@@ -90,6 +92,7 @@ func (p *pool) complete(needs [][]int32, foreign func(ids []int32) (engine.Input
 			most = max(most, len(ids))
 		}
 	}
+	// whole gets each device's own rows and copies in one array. It replaces p.rows only at the end, since other devices read those.
 	whole := make([]engine.DeviceRows, devices)
 	err := p.step.eachDevice(func(d int) (err error) {
 		parts := make([]engine.DeviceRows, 0, devices)

@@ -32,13 +32,17 @@ func (r *reduction) throughHosts() bool { return r.place.World > 1 && r.fabric =
 func (r *reduction) reduceRest(ctx context.Context) error {
 	rest := r.blocks.Rest()
 	switch {
+	// A small network has summed nothing yet.
 	case r.sumsAtOnce():
 		return r.reduceAll(ctx)
+	// The buckets of the backward pass have covered everything.
 	case r.sumsAllEarly():
 		return nil
+	// The buckets have covered the backbone and the head. In all other cases they have covered at most the backbone.
 	case r.sumsHeadEarly():
 		rest.Lo = r.blocks.Head.Hi
 	}
+	// Uncompressed gradients have the same wire format as the figures, so one all-reduce serves both.
 	if !r.training.Short {
 		return r.reduce(ctx, rest, allreduce.Float32)
 	}
@@ -81,11 +85,13 @@ func (r *reduction) wire(part engine.Part) allreduce.Wire {
 // reduce sums a part of Blocks.Sums over all workers. The exact integers of each piece go to the rank that owns the piece,
 // which sends the sums to all ranks in the format wire.
 func (r *reduction) reduce(ctx context.Context, part engine.Part, wire allreduce.Wire) error {
+	// A single worker still goes through the ring if the wire format rounds, so that its result is that of several workers.
 	if r.place.World == 1 && wire == allreduce.Float32 {
 		return r.replica.Reduce(part, nil)
 	}
 	return r.replica.Reduce(part, func(own engine.Summands) error {
 		sum := func() error { return r.place.sumGradients(ctx, r.at, own, part.Of(r.blocks.Sums), wire) }
+		// During a step with a fabric, the ring carries the fabric's status, so it must be borrowed.
 		if r.fabric != nil {
 			return r.fabric.Lend(ctx, r.at, sum)
 		}

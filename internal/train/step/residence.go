@@ -51,6 +51,7 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 		run, limit = d.Memory()
 	}
 	run.ThroughHost = run.ThroughHost || place.World > 1
+	// classRows is the number of rows of a class, taken from the first class of the labelled rows in the order of the classes.
 	labelled := slices.DeleteFunc(slices.Clone(b.Labels), func(label int32) bool { return label < 0 })
 	labelled = classorder.Apply(classorder.Of(labelled), labelled)
 	classRows := max(1, slices.IndexFunc(labelled, func(label int32) bool { return label != labelled[0] }))
@@ -91,6 +92,7 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 		r := residence{cache: true, onDevice: onDevice}
 		finishesEarly := t.hasIndependentShards() && t.cfg.Mix.Level != metrix.LevelFeature
 		if run.MixedImages == 0 && !finishesEarly {
+			// further becomes the largest number of shards whose activations can be reserved in addition to those of the last shard.
 			r.further = sort.Search(max(0, run.Shards-2), func(further int) bool { return !reserve(further + 2) })
 		}
 		return r
@@ -98,14 +100,18 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 	switch {
 	case refusal != nil:
 		return residence{refusal: refusal}
+	// The recipe does not ask for the gradient cache, and the estimate finds no need for it.
 	case !placed.Recompute:
 		return residence{onDevice: true}
+	// The recipe does not ask for the cache, but the memory needs it.
 	case !t.cfg.GradientCache:
 		slog.Info("the activations of all own shards do not fit into device memory; they are recomputed for the backward pass where the loss needs that", "shards", place.Own.Count)
 		return cached(!placed.ImagesOnHost)
+	// From here on the recipe asks for the cache. It is used with images on the host if they are loaded by shard, or do not fit.
 	case !b.Loaded || placed.ImagesOnHost:
 		return cached(false)
 	case limit > 0 && run.Shards+run.MixedImages == 1: // the cache would save nothing
+	// Otherwise the cache is used only if the devices cannot reserve the activations of all their shards.
 	case !reserve(run.Shards):
 		return cached(limit > 0 || reserve(1))
 	}
@@ -144,10 +150,12 @@ func tooLarge(run gpumemory.Run, limit int64) error {
 // recomputes reports whether the backward pass of own shard i repeats its forward pass. There is room for at least one shard, so the last
 // shards of each device keep their tapes, unless mixed images need the room.
 func (s *step) recomputes(i int) bool {
+	// A replica that does not interleave shards keeps no tape with the cache, and neither does a step that mixes images.
 	if !s.interleaves || s.mix.Level == metrix.LevelInput {
 		return s.cache
 	}
 	devices := engine.Devices(s.replica)
+	// Shards that were finished early are not repeated, nor are the last shard of each device and the further ones before it.
 	return s.cache && i >= s.early && i/devices < (s.place.Own.Count-1)/devices-s.further
 }
 
@@ -205,6 +213,7 @@ func (s *step) takeImages() (err error) {
 	if s.refusal != nil {
 		return s.refusal
 	}
+	// s.ahead is what the previous step has uploaded. It is dropped if it is of another batch, or if images now stay on the host.
 	s.own, s.ahead = s.ahead, uploaded{}
 	if s.own.batch != s.batch || !s.onDevice {
 		release(s.own.shards)

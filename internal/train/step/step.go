@@ -28,16 +28,19 @@ type Outcome struct {
 	Similarity float64
 }
 
-// Step trains on one batch.
+// Step trains on one batch: it computes the gradient together with the other workers, and updates the weights. After the update,
+// the batch's embeddings enter the cross-batch memory.
 func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, error) {
 	if err := t.cfg.checkStep(place, b); err != nil {
 		return Outcome{}, err
 	}
 	s := t.newStep(place, b)
 	defer s.release()
+	// With Partial FC, this copies the step's sample of proxies into the replica, and scatterProxies copies them back.
 	if err := t.gatherProxies(b); err != nil {
 		return Outcome{}, err
 	}
+	// The moving averages begin as the initial weights. They are cleared again if the first step fails, so that it changes nothing.
 	if b.Step == 0 {
 		if err := t.beginAverages(); err != nil {
 			return Outcome{}, err
@@ -140,6 +143,7 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	if err := s.backward(ctx, w); err != nil {
 		return out, err
 	}
+	// backward may have called these functions already, and each acts only once.
 	if err := cmp.Or(w.count(), w.prepare()); err != nil {
 		return out, err
 	}
@@ -185,6 +189,7 @@ func (s *step) lossGradient(ctx context.Context) (finish func() error, err error
 		}
 	}
 	s.cfg.Phase("mix")
+	// The first s.early shards have had their loss during embed.
 	if err := errors.Join(s.addLoss(s.compare(ctx, s.early, s.place.Own.Count-s.early)), s.addReplaced()); err != nil {
 		return nil, fmt.Errorf("loss: %w", err)
 	}
@@ -279,6 +284,7 @@ func (s *step) embed(ctx context.Context) error {
 		s.fillRows()
 	}
 	turns, devices := s.turns(), engine.Devices(s.replica)
+	// each runs its first function for all shards of a turn, one on each device at the same time, and then its second for each of them.
 	return s.each(ctx, func(i int) (err error) {
 		if images[i], err = s.ownImages(i); err != nil {
 			return err
@@ -295,6 +301,7 @@ func (s *step) embed(ctx context.Context) error {
 		if s.recomputes(i) {
 			s.clean[i].Release()
 		}
+		// When the last shard of an early turn is embedded, the turn's loss and backward pass follow at once.
 		if err == nil && i < s.early && (i+1)%devices == 0 {
 			return s.finishEarly(ctx, turns[i/devices])
 		}

@@ -72,6 +72,7 @@ func New(cfg Config) (*Trainer, error) {
 	if cfg.Begin == nil {
 		cfg.Begin = func(string, int) func(int) { return func(int) {} }
 	}
+	// Parameters with a learning rate of 0 are frozen, so that engines can leave out their gradients.
 	if cfg.Rate != nil {
 		cfg.Network = cfg.Network.Freeze(func(p model.Param) bool { return cfg.Rate(p) == 0 })
 	}
@@ -96,6 +97,7 @@ func New(cfg Config) (*Trainer, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Train allocates the sums, with room for the step's figures: the fixed ones, and one for each further term of the loss.
 	t.blocks.Train(o, extras+len(cfg.Terms))
 	if cfg.Scaled && cfg.ClipNorm > 0 {
 		t.blocks.Clipping = make([]float32, gradscale.ClippingLen)
@@ -114,6 +116,7 @@ func New(cfg Config) (*Trainer, error) {
 	}
 	t.devices, t.residences = engine.Accelerators(t.replica), map[int]residence{}
 	t.interleaves = engine.ReplicaHas(t.replica, engine.Interleaves)
+	// If the accelerators make the update themselves, they also update the averages of the weights, through Blocks.Averages.
 	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(training) {
 		t.blocks.Averages = t.average.values[:len(t.blocks.Weights)]
 	}
@@ -202,6 +205,8 @@ func (t *Trainer) Initialize() error {
 	return t.retract(b.Weights)
 }
 
+// startsOrthonormal reports whether the embedding layer begins with orthonormal weights. It does in a transformer and where the
+// network asks for it, unless its weights are to be drawn uniformly.
 func startsOrthonormal(n *model.Network) bool {
 	uniform := func(p model.Param) bool { return p.Name == "embedding.weight" && p.Start == model.Uniform }
 	return (n.Tokens || n.Orthonormal) && !slices.ContainsFunc(n.Params, uniform)

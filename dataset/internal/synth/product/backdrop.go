@@ -18,6 +18,7 @@ func (s *scene) backdrop() {
 		white := rgb{1, 1, 1}.times(float32(s.r.Range(0.8, 1)))
 		s.canvas.fill(full, float32(s.r.Range(0.7, 1)), func(x, y float64) rgb { return white })
 		return
+	// The graded wall stays bare.
 	case kind < 0.5:
 		return
 	case kind < 0.65: // wallpaper
@@ -58,6 +59,7 @@ func (s *scene) occlude() {
 	s.canvas.fill([]path{s.anyShape(x, y, s.unit*s.r.Range(0.1, 0.22))}, 1, func(x, y float64) rgb { return c })
 }
 
+// anyColor draws a hue, a saturation and a value. The arguments of rgb leave the hue and the saturation as they are.
 func (s *scene) anyColor() rgb {
 	return ink{s.r.Float64(), s.r.Range(0, 0.8), s.r.Range(0.2, 1)}.rgb(0, 1)
 }

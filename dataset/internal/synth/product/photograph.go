@@ -99,7 +99,8 @@ func (s *scene) part(p *part, cam camera, inks []rgb) {
 	}
 	pl := cam.plane(p.z)
 	lo, hi := extent(p.shape)
-	half := max(-lo.x, hi.x, 1e-6) // the largest distance from the y axis
+	// half is the largest distance from the y axis. A round surface is shaded like a cylinder of that radius.
+	half := max(-lo.x, hi.x, 1e-6)
 	base, second := inks[p.skin.base], inks[p.skin.second]
 	s.canvas.fill(s.project(p.shape, pl), 1, func(x, y float64) rgb {
 		q := pl.unproject(x, y)
@@ -122,6 +123,7 @@ func (s *scene) shadow(p *Product, cam camera) {
 	rx := cam.scale * (p.hi.x - p.lo.x) / 2 * s.r.Range(0.8, 1.2)
 	ry := rx * s.r.Range(0.12, 0.3)
 	strength := float32(s.r.Range(0.05, 0.14))
+	// Five faint, nested ellipses give the shadow a soft edge.
 	for k := range 5 {
 		f := 1 - 0.15*float64(k)
 		s.canvas.fill([]path{ellipse(foot.x-s.lightX*rx*0.2, foot.y, rx*f, ry*f)}, strength, func(x, y float64) rgb { return rgb{} })

@@ -82,6 +82,8 @@ const (
 	capabilityMinor = 76
 )
 
+// lookAtDriver fills in Driver, CUDA and Devices. A failure becomes Driver.Problem. The GPUs of a driver that is too old are still
+// listed. Every function of the driver returns 0 for success.
 func (m *Machine) lookAtDriver() {
 	l, err := open(driverName)
 	if err != nil {

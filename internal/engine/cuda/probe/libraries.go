@@ -31,8 +31,9 @@ type Library struct {
 // onlyLoaded is Linux's RTLD_NOLOAD.
 const onlyLoaded = 4
 
-// open returns the named library that the process has already loaded, or else loads the first that exists. The library stays loaded.
-// The error comes from the first file that exists and cannot be loaded, or else from the first name.
+// open returns a library that has one of the names. It prefers one that the process has already loaded, unless METRIX_CUDA_LIBS is
+// set. Otherwise it loads the first that it can, which then stays loaded. The error comes from the first file that exists and cannot
+// be loaded, or else from the first name.
 func open(names ...string) (Library, error) {
 	runtime.LockOSThread() // the loader keeps its message for the thread that it failed on
 	defer runtime.UnlockOSThread()
@@ -133,6 +134,7 @@ func cublas() Library {
 	if l.bind(map[string]any{"cublasGetProperty": &property}) != nil {
 		return l
 	}
+	// The properties 0, 1 and 2 are the major version, the minor version and the patch level.
 	var parts [3]int32
 	for i := range parts {
 		if property(int32(i), &parts[i]) != 0 {

@@ -74,6 +74,8 @@ func (s *objects) write(r *http.Request, content []byte, owner string) error {
 	return s.store.Write(r.Context(), nameOf(r), bytes.NewReader(content), int64(len(content)), owner)
 }
 
+// multipart serves the requests of a multipart upload. One without an ID begins the upload, PUT adds a part, DELETE aborts
+// the upload, and any other request completes it.
 func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

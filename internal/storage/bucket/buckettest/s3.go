@@ -16,9 +16,10 @@ import (
 // Keys controls the access key of an in-process S3 server, so that a test can expire the key while it is in use. Signatures are
 // not checked.
 type Keys struct {
-	t        *testing.T
-	file     string // the credentials file that clients read
-	mu       sync.Mutex
+	t    *testing.T
+	file string // the credentials file that clients read
+	mu   sync.Mutex
+	// valid is the only key that the server accepts, and made counts the keys so far.
 	valid    string
 	made     int
 	refusals int
@@ -49,6 +50,7 @@ func EndingKeys(t *testing.T) *Keys {
 	} {
 		t.Setenv(variable, value)
 	}
+	// These two calls make the first key, and write it to the credentials file.
 	k.End()
 	k.Renew()
 	return k

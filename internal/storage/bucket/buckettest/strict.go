@@ -85,6 +85,7 @@ func (s *Strict) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Strict) admit(r *http.Request) (delay time.Duration, admitted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// An object is written by a plain PUT, or by the POST that completes a multipart upload. Its parts are not throttled.
 	inParts := r.URL.Query().Has("uploadId")
 	if r.Method == http.MethodPut && !inParts || r.Method == http.MethodPost && inParts {
 		name := nameOf(r)

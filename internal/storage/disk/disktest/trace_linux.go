@@ -41,6 +41,9 @@ func AfterEachWrite(t testing.TB, cmd *exec.Cmd, look func()) {
 			continue
 		}
 		require.NoError(t, err)
+		// The cases are, in order: the program has ended; another thread has ended; a thread is new; a thread has got a signal,
+		// which is passed on; the current write has returned, so look runs and the next write may start; a thread is about to write,
+		// and waits for its turn. Any other system call just goes on.
 		switch signal := status.StopSignal(); {
 		case !status.Stopped() && thread == pid:
 			require.Zero(t, status.ExitStatus(), "exit code")

@@ -36,6 +36,7 @@ func New(cfg method.Config, further ...Hook) (method.Method, *method.Training, e
 	if err != nil {
 		return nil, nil, err
 	}
+	// If the last step replaces the head by a whitening, the step before it is evaluated too, unless the run delivers its last model anyway.
 	_, whitensLast := cfg.Recipe.Whitening()
 	t.EvaluatesBeforeLast = whitensLast && !cfg.Recipe.DeliversLast()
 	f := &fineTuning{Training: t}
@@ -48,6 +49,7 @@ func (f *fineTuning) Start(ctx context.Context, g *method.Group) (method.Stepper
 		return nil, err
 	}
 	lo, hi := g.Rows()
+	// The loader gets the own rows, the number of rows of a shard, and the steps that remain.
 	return &stepper{f, loader.Start(ctx, f.Batches, lo, hi, (hi-lo)/g.Own.Count, g.Step, f.Total)}, nil
 }
 
@@ -59,6 +61,7 @@ type stepper struct {
 
 func (s *stepper) Close() { s.batches.Close() }
 
+// Advance implements method.Stepper. It makes one update, wrapped in the Update of each hook.
 func (s *stepper) Advance(ctx context.Context, g *method.Group) (out step.Outcome, err error) {
 	err = s.around(ctx, g, func(h Hook) Wrapper { return h.Update }, func() (err error) {
 		out, err = s.update(ctx, g)
@@ -69,6 +72,7 @@ func (s *stepper) Advance(ctx context.Context, g *method.Group) (out step.Outcom
 
 // update trains on the next batch.
 func (s *stepper) update(ctx context.Context, g *method.Group) (out step.Outcome, err error) {
+	// The loader runs ahead with a placeholder if the sampler cannot draw a batch. The error is due at that batch's step.
 	if err := s.Sampler.Check(g.Step); err != nil {
 		return out, err
 	}
@@ -121,10 +125,12 @@ func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.
 			continue
 		}
 		final, err := h.Evaluated(ctx, g, e, of)
+		// final says that the hook has settled the threshold, so neither later hooks nor the calibration run.
 		if final || err != nil {
 			return err
 		}
 	}
+	// Only validation images may calibrate a threshold. HeldOut says that Data.Test has such images.
 	if !f.Data.HeldOut {
 		return nil
 	}

@@ -31,6 +31,7 @@ func (f *fineTuning) trainingSample(ctx context.Context, g *method.Group) (*data
 func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial, whiten bool) ([]float32, error) {
 	ctx = f.Monitor.WithProgress(ctx)
 	r := f.Recipe
+	// full is a second model, with a residual head of the full size. That head is zeros, the identity, unless it is loaded below.
 	full, err := newOtherModel(headsearch.FullSize(r))
 	if err != nil {
 		return nil, err
@@ -44,6 +45,7 @@ func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial
 	if err != nil {
 		return nil, err
 	}
+	// full gets the current backbone, whose parameters come before the head's.
 	whole := f.Whole(now)
 	bulk.Copy(full.blocks.Weights, whole.Params[:headOffset(whole.Network)])
 	copy(full.blocks.Buffers, whole.Buffers)
@@ -94,7 +96,8 @@ func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group,
 	return errors.Join(err, f.setHead(zeros))
 }
 
-// scoreSizes adds to the last evaluation of a fine-tuning the scores that the model would have with fewer dimensions.
+// scoreSizes adds to the last evaluation of a fine-tuning the scores that the model would have with fewer dimensions. It is a
+// Hook.Evaluated, whose result final is always false, so the calibration of the threshold goes on.
 func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) (final bool, err error) {
 	r := f.Recipe
 	if g.Step != f.Total || r.Model.Head != "residual" || r.Model.Pretrained == "" || r.DeliversLast() {

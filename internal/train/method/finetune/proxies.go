@@ -46,6 +46,7 @@ func (f *fineTuning) withInitialProxies(ctx context.Context, g *method.Group, up
 func (f *fineTuning) fitProxies(ctx context.Context, g *method.Group, dst []float32) error {
 	ctx = f.Monitor.WithProgress(ctx)
 	dim := f.Network.Dim
+	// centers is the number of proxies of one class. sample has, for each class, the images whose mean is taken.
 	centers := f.Loss.NumProxies(1)
 	sample := headsearch.MeanSample(f.Train.ByClass())
 	add := progress.Begin(ctx, "class means computed", len(sample))

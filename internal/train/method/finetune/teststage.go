@@ -39,6 +39,7 @@ func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Sel
 	if err != nil || found.Untested != nil {
 		return found, err
 	}
+	// The pretrained model is tested too, for comparison, unless it is the best model itself.
 	if found.Validated && f.Recipe.Model.Pretrained != "" && best.BestAt > 0 {
 		if err := f.testInitial(ctx, g, test, found); err != nil {
 			return nil, err
@@ -60,6 +61,7 @@ func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring
 	}
 	whole := f.Whole(now)
 	params, buffers := bulk.Clone(whole.Params), slices.Clone(whole.Buffers)
+	// why is this rank's reason for not having the model. The ranks that could load it broadcast it to the others.
 	why := errors.New("rank 0 could not load it")
 	if f.Checkpoints.Readable(g.Rank) {
 		why = f.loadBest(ctx, best.BestAt, whole.Network, params, buffers)
@@ -115,11 +117,13 @@ func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network
 // a worker cannot load it any more.
 func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded, found *evaluate.Findings) error {
 	r := f.Recipe
-	if parent, _ := f.openParent(ctx); parent == nil { // m.load below reports any error
+	// A published model is tested with a head of the full size. An error of openParent is ignored, since m.load below reports it.
+	if parent, _ := f.openParent(ctx); parent == nil {
 		r = headsearch.FullSize(r)
 	}
 	m, why := newOtherModel(r)
 	if why == nil {
+		// true says that this run holds images out. The head that Start returns is not used: the test needs the one from before the refit.
 		start, _ := split.Start(f.Recipe, f.Plan, true)
 		why = m.load(start, split.HeadBeforeRefit)
 	}

@@ -15,6 +15,7 @@ import (
 // withInitialHead calls update, and before the first step initialises an untrained head. The initialisation counts as part of that step,
 // and is undone if the step fails: step 0 is the pretrained model in every evaluation, checkpoint and worker that joins.
 func (f *fineTuning) withInitialHead(ctx context.Context, g *method.Group, update func() error) error {
+	// first says that the head is whitened in the first step. A short head must be fitted then in any case.
 	first, _ := f.Recipe.Whitening()
 	if g.Step > 0 || !first && !headsearch.IsShort(f.Recipe) {
 		return update()
@@ -59,6 +60,7 @@ func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, up
 		return update()
 	}
 	var whitened []float32
+	// Averaged puts the moving average of the weights in their place, if the run keeps one, since that is the model which is delivered.
 	err := f.Steps.Averaged(g.Step, func() (err error) {
 		whitened, err = f.whitenBackbone(ctx, g)
 		return err

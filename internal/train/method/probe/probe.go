@@ -53,6 +53,7 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 	if r.Data.Protocol != recipe.ProtocolAll { // the search does its own validation
 		t.Evaluated = scoring.OnTest
 	}
+	// dim counts the pooled features alone, without inner blocks.
 	plain := *r
 	plain.Model.InnerBlocks = "no"
 	dim := headsearch.FullSize(&plain).Model.Dim
@@ -60,6 +61,7 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 		Plan: t.Plan, Dim: dim, Inner: headsearch.InnerWidths(t.Extractor()), OnlyInner: r.Model.InnerBlocks == "yes", Size: t.Network.Dim, Stops: stops(r, t.Sampler.StepsPerEpoch()),
 		Refits: split.HasStage(split.RefitStage, r, t.Plan),
 	}}
+	// The trainer gives the search its way to train candidates, each on one thread.
 	configure := func(r *recipe.Recipe, train *dataset.Split, batches *sampler.Sampler) (step.Config, error) {
 		return method.StepConfig(method.Config{Recipe: r, Engine: cfg.Engine, Threads: 1}, train, batches)
 	}
@@ -96,6 +98,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	p.search.Unlabelled = p.UnlabelledFeatures()
 	p.search.Share = p.share(g)
 	p.search.Prediction = p.Recipe.Eval.Prediction
+	// Settle groups near-duplicates, which may replace the plan.
 	if p.related, err = p.search.Settle(ctx, p.Threads); err != nil {
 		return nil, fmt.Errorf("model.search: %w", err)
 	}
@@ -140,7 +143,7 @@ func (p *linearProbe) Advance(context.Context, *method.Group) (step.Outcome, err
 
 func (*linearProbe) Close() {}
 
-// embedTest embeds the test images, with the head that was fitted without them.
+// embedTest embeds the test images: at step 0 with the pretrained model, and after it with the head that was fitted without them.
 func (p *linearProbe) embedTest(ctx context.Context, at run.Step) (method.Embedded, error) {
 	var head headsearch.Head
 	if at > 0 {
@@ -227,11 +230,13 @@ func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
 // Fitted implements method.Method. A refitted head has seen all images. Any other has seen the training images of the test fold, and
 // a catalogue's unlabelled images.
 func (p *linearProbe) Fitted(sums []uint64) (own []uint64) {
+	// Unscored is a catalogue without test images.
 	if p.search.Refits || p.Plan.Unscored() {
 		return sums
 	}
 	end := len(p.Data.Train.Images) // the unlabelled images are the last of the training split
 	own = slices.Clone(sums[end-p.Plan.Guessed : end])
+	// Without the unlabelled images, the hashes are in the order of the pool, which the fold's indices refer to.
 	sums = slices.Concat(sums[:end-p.Plan.Guessed], sums[end:])
 	for _, i := range p.Plan.Test.Train {
 		own = append(own, sums[i])
