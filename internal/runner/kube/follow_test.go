@@ -114,7 +114,8 @@ func TestJobsAreFollowed(t *testing.T) {
 		fakeCluster(t, nil, map[string]string{"exec": `{"runs": [{"run": "demo", ` + run + `}]}`})
 		var f Follower
 		f.runs = func() ([]api.RunStatus, error) { return f.ask(t.Context()) }
-		require.Equal(t, jobState{text: want, running: true}, f.progress(t.Context(), &Job{Name: "demo", Run: "demo"}, started))
+		state := jobState{text: want, running: true, faulty: strings.HasPrefix(want, "FAULT")}
+		require.Equal(t, state, f.progress(t.Context(), &Job{Name: "demo", Run: "demo"}, started))
 	}
 	dir := t.TempDir()
 	script := "#!/bin/sh\necho 'The Job \"demo\" is invalid: spec.template: Invalid value: {}: field is immutable' >&2\nexit 1\n"
