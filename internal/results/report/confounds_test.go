@@ -74,5 +74,5 @@ func TestSeedsWithOtherValuesAreNamed(t *testing.T) {
 	row.Runs[2].Recipe.Mix.Alpha = 7
 	row.Keep("mix.alpha")
 	require.Equal(t, []string{"seed 3 differs from seed 1 in mix.alpha (7 instead of 2)"}, Tabulate([]*Row{row}).Rows[0].Warnings)
-	require.Contains(t, Tabulate([]*Row{row}).warnings(), "in a, seed 3 differs from seed 1 in mix.alpha (7 instead of 2)")
+	require.Contains(t, Tabulate([]*Row{row, madeUp("b", 0.1)}).warnings(), "in a, seed 3 differs from seed 1 in mix.alpha (7 instead of 2)")
 }
