@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Corrections names the changes through which this engine gives a network other bits than the first versions with the same Description
+// Corrections names the changes through which this engine rounds a network differently from the first versions with the same Description
 // did. Those versions differed in three ways. Without AVX-512 they left windows over maps of one or two pixels to oneDNN's reference
 // kernels, and without AVX2 also most gradients. They computed all tokens where only one is needed, which with AVX2 gives the same
 // bits. In emulated bf16, they used a faulty oneDNN kernel for five tokens.

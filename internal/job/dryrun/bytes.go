@@ -126,7 +126,7 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks in
 	if r.Mix.Images == "fetch" {
 		partners = 4 * images * int64(n.Input.Size())
 	}
-	// feature is the bytes of one value of a feature map, together with its gradient on the way back.
+	// feature is the bytes of one value of a feature map, together with its gradient in the backward pass.
 	feature := int64(8)
 	if r.Mix.Wire == "bfloat16" {
 		feature = 4
@@ -156,7 +156,7 @@ func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks in
 	}
 }
 
-// The approximate bytes of one value in an all-reduce, for each train.wire: the bytes on the way out plus those on the way back.
+// The approximate bytes of one value in an all-reduce, for each train.wire: the bytes of its summand plus the bytes of its sum.
 const (
 	exactWireBytes = 8 + 4
 	shortWireBytes = 3 + 2
