@@ -166,9 +166,12 @@ func (p *convPlan) choose(n *dnn, direction int) error {
 	if err := n.check(call(n.f.setMath, p.conv[direction], uintptr(best.math)), "setting the math of a convolution"); err != nil {
 		return err
 	}
-	p.algorithm[direction], p.chosen[direction] = best.algorithm, true
 	status = call(n.f.workspace[direction], n.handle, o[0], o[1], p.conv[direction], o[2], uintptr(best.algorithm), uintptr(unsafe.Pointer(&p.workspace[direction])))
-	return n.check(status, "asking for a workspace")
+	if err := n.check(status, "asking for a workspace"); err != nil {
+		return err
+	}
+	p.algorithm[direction], p.chosen[direction] = best.algorithm, true
+	return nil
 }
 
 // run calls cuDNN. x, w, y and workspace are addresses on the GPU. The output is overwritten, not added to.

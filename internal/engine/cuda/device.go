@@ -94,12 +94,7 @@ func openDevice(precision engine.Precision, number int, m *probe.Machine) (*devi
 	if d.context, err = d.card.RetainPrimaryCtx(); err != nil {
 		return nil, d.check(err, "taking hold of it")
 	}
-	if err := d.enter(); err != nil {
-		return nil, err
-	}
-	err = d.equip(precision, m)
-	d.leave()
-	if err != nil {
+	if err := d.equip(precision, m); err != nil {
 		d.close()
 		return nil, err
 	}
@@ -127,8 +122,12 @@ func (d *device) identify(number int, all []probe.Device) (err error) {
 	return nil
 }
 
-// equip creates the stream, loads the kernels and opens cuDNN.
+// equip creates the stream, loads the kernels and opens cuDNN. After an error, close frees what it has made.
 func (d *device) equip(precision engine.Precision, m *probe.Machine) (err error) {
+	if err := d.enter(); err != nil {
+		return err
+	}
+	defer d.leave()
 	if d.stream, err = cu.MakeStream(cu.NonBlocking); err != nil {
 		return d.check(err, "making a stream")
 	}
@@ -139,21 +138,29 @@ func (d *device) equip(precision engine.Precision, m *probe.Machine) (err error)
 	return err
 }
 
-// close releases the GPU. Its replicas must be closed first.
+// close releases the GPU. Its replicas must be closed first. Errors are ignored: a lost GPU fails every call, and nothing more can be done.
 func (d *device) close() {
-	if d.closed || d.enter() != nil {
+	if d.closed {
 		return
 	}
 	d.closed = true
+	if d.enter() == nil {
+		d.unequip()
+		d.leave()
+	}
+	// Even a context that cannot be entered is released. With its last reference, the driver frees all that lies in it.
+	_ = d.card.ReleasePrimaryCtx()
+}
+
+// unequip frees what equip has made. The caller must have entered the device.
+func (d *device) unequip() {
 	d.dnn.close()
 	if d.module != (cu.Module{}) {
-		_ = d.module.Unload() // a lost GPU fails every call, and nothing more can be done
+		_ = d.module.Unload()
 	}
 	if d.stream != cu.NoStream {
 		_ = d.stream.Destroy()
 	}
-	d.leave()
-	_ = d.card.ReleasePrimaryCtx()
 }
 
 // alloc allocates GPU memory.

@@ -39,16 +39,19 @@ func available(t testing.TB, p engine.Precision) *Engine {
 }
 
 // allocated counts the pieces of device memory, where the emulator counts them.
-func allocated(t testing.TB) int {
+func allocated(t testing.TB) int { return emulatorCount(t, "metrixEmulatorBlocks") }
+
+// emulatorCount calls one of the emulator's counting functions. It returns 0 on a real GPU.
+func emulatorCount(t testing.TB, function string) int {
 	if !emulated() {
 		return 0
 	}
 	handle, err := purego.Dlopen("libcuda.so.1", purego.RTLD_NOW)
 	require.NoError(t, err)
-	count, err := purego.Dlsym(handle, "metrixEmulatorBlocks")
+	address, err := purego.Dlsym(handle, function)
 	require.NoError(t, err)
-	pieces, _, _ := purego.SyscallN(count)
-	return int(pieces)
+	count, _, _ := purego.SyscallN(address)
+	return int(int32(count))
 }
 
 func noise(n int) []float32 {

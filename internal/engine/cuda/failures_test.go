@@ -84,6 +84,67 @@ func TestOutOfMemory(t *testing.T) {
 	assert.Equal(t, OutOfMemory, FailureOf(err))
 }
 
+// The GPU's context is released whichever step of opening fails, and also if it can no longer be entered at the end.
+func TestFailuresReleaseTheContext(t *testing.T) {
+	references := func() int { return emulatorCount(t, "metrixEmulatorReferences") }
+	for _, how := range []string{"context", "cudnn"} {
+		t.Run("open/"+how, func(t *testing.T) {
+			failing(t, how)
+			before := references()
+			_, err := Find(engine.F32, 0)
+			require.Error(t, err)
+			assert.Equal(t, before, references())
+		})
+	}
+	t.Run("close", func(t *testing.T) {
+		failing(t, "")
+		before := references()
+		e, err := Find(engine.F32, 0)
+		require.NoError(t, err)
+		require.Equal(t, before+1, references())
+		failing(t, "context")
+		for range 2 {
+			require.NoError(t, e.(*Engine).Close())
+			assert.Equal(t, before, references())
+		}
+	})
+}
+
+// A failure while cuDNN's workspace is sized or allocated changes no later result.
+func TestWorkspaceAfterAFailure(t *testing.T) {
+	failing(t, "")
+	e, m := available(t, engine.F32), small(t)
+	embed := func(r engine.Replica, n int) ([]float32, error) {
+		tape, err := r.Forward(engine.Input{Floats: noise(n * m.Input.Size())}, n, engine.Forward{Mode: engine.Eval})
+		if err != nil {
+			return nil, err
+		}
+		defer tape.Release()
+		return tape.Embeddings(), nil
+	}
+	t.Run("a program that ran before a larger workspace was refused", func(t *testing.T) {
+		r := enginetest.NewTrainer(t, e, m, 4, 1, metrix.Mix{})
+		want, err := embed(r, 2)
+		require.NoError(t, err)
+		failing(t, "workspace:"+strconv.Itoa(1<<40))
+		_, err = embed(r, 3)
+		require.Equal(t, OutOfMemory, FailureOf(err))
+		failing(t, "")
+		got, err := embed(r, 2)
+		require.NoError(t, err)
+		assert.Equal(t, want, got)
+	})
+	t.Run("a program whose workspace could not be sized", func(t *testing.T) {
+		r := enginetest.NewTrainer(t, e, m, 4, 1, metrix.Mix{})
+		failing(t, "workspacesize")
+		_, err := embed(r, 4)
+		require.ErrorContains(t, err, "asking for a workspace")
+		failing(t, "")
+		_, err = embed(r, 4)
+		require.NoError(t, err)
+	})
+}
+
 // A card that is lost is lost for good, and says so; closing is still possible.
 func TestLostDevice(t *testing.T) {
 	failing(t, "")

@@ -126,7 +126,7 @@ API cuCtxDestroy_v2(Context *context) {
 
 API cuCtxSetCurrent(Context *context) {
     Lock lock(mutex());
-    if (context != nullptr && !live(context))
+    if (context != nullptr && (!live(context) || failing("context") > 0))
         return InvalidContext;
     if (!current.empty())
         current.pop_back();
@@ -332,4 +332,10 @@ API cuLaunchKernel(const Kernel *kernel, unsigned gx, unsigned gy, unsigned gz, 
 API metrixEmulatorBlocks() {
     Lock lock(mutex());
     return int(blocks());
+}
+
+// metrixEmulatorReferences returns the number of references to the primary context.
+API metrixEmulatorReferences() {
+    Lock lock(mutex());
+    return primary == nullptr ? 0 : primary->references;
 }

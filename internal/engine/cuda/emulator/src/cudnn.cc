@@ -89,9 +89,11 @@ int list(Direction d, int requested, int *returned, Perf *perf) {
 }
 
 int workspaceOf(Direction d, int algorithm, size_t *bytes) {
+    if (failing("workspacesize") > 0)
+        return Unsupported;
     for (auto &a : algorithms(d))
         if (a.number == algorithm) {
-            *bytes = a.workspace;
+            *bytes = failing("workspace") > 0 ? size_t(failing("workspace")) : a.workspace;
             return Ok;
         }
     return Unsupported;
@@ -248,8 +250,10 @@ ENTRY(const char *) cudnnGetErrorString(int status) {
 }
 
 ENTRY(int) cudnnCreate(Handle **handle) {
+    if (failing("cudnn") > 0)
+        return NotInitialised;
     *handle = new Handle;
-    return failing("cudnn") > 0 ? NotInitialised : Ok;
+    return Ok;
 }
 ENTRY(int) cudnnDestroy(Handle *handle) {
     delete handle;
