@@ -3,6 +3,8 @@ package onednn
 import (
 	"cmp"
 	"fmt"
+	"runtime"
+	"time"
 	"unsafe"
 
 	"github.com/ebitengine/purego"
@@ -20,12 +22,26 @@ type worker struct {
 	local   lower.Piece
 	scaled  []float32 // lent to each convolution in turn while weights are packed
 	err     error
-	part    int     // index of the part of a row that the worker computes, in a divided section
-	wrapper uintptr // if set, the shim's function through which kernels are called
+	part    int       // index of the part of a row that the worker computes, in a divided section
+	wrapper uintptr   // if set, the shim's function through which kernels are called
+	yielded time.Time // when yieldIfDue last yielded
+}
+
+// yieldEvery is well below the 10 ms after which Go's runtime preempts a goroutine.
+const yieldEvery = 3 * time.Millisecond
+
+// yieldIfDue keeps Go's runtime from preempting the worker. It cannot preempt C, so it would take the worker's processor instead.
+// Its monitor thread then polls every few microseconds, and interrupts the threads that compute.
+func (w *worker) yieldIfDue() {
+	if now := time.Now(); now.Sub(w.yielded) > yieldEvery {
+		w.yielded = now
+		runtime.Gosched()
+	}
 }
 
 // call calls a kernel with w.p and w.n, and returns its status. The third argument tells a wrapper which kernel to call.
 func (w *worker) call(kernel uintptr) uintptr {
+	w.yieldIfDue()
 	status, _, _ := purego.SyscallN(cmp.Or(w.wrapper, kernel), uintptr(unsafe.Pointer(&w.p)), uintptr(unsafe.Pointer(&w.n)), kernel)
 	return status
 }
