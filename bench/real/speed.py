@@ -1,12 +1,12 @@
 """Times `metrix train finetune` with its defaults beside PyTorch's fastest mode, in alternating rounds.
 
-    python bench/real/speed.py GROCERY [--rounds 2] [--threads 2] [--only resnet18-64] [--eager] [--autocast] [--set KEY=VALUE]
+    python bench/real/speed.py GROCERY [--rounds 5] [--threads 2] [--only resnet18-64] [--eager] [--autocast] [--set KEY=VALUE]
 
 GROCERY is a clone of github.com/marcusklasson/GroceryStoreDataset. Run it in the checkout, after `make build`, on Linux. Its Python needs
 torch, timm and pytorch-metric-learning, and PyTorch gets tcmalloc (apt-get install libtcmalloc-minimal4).
-PyTorch takes the faster of f32 and autocast, and is timed with and without torch.compile. Compiling takes minutes for each model.
+PyTorch is timed in f32 and with autocast, each with and without torch.compile. Compiling takes minutes for each model.
 The output is the first table of docs/reference/performance.md. metrix decodes and augments JPEG files, while PyTorch loads nothing.
-Start-up and evaluations are not timed.
+Start-up, the first two steps and evaluations are not timed. Speeds are the medians of the rounds, and a ratio is the median of the rounds' ratios.
 """
 
 import argparse
@@ -19,12 +19,14 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 
 METRIX = os.environ.get("METRIX", "bin/metrix")
 PEER = Path(__file__).parent.parent / "peers" / "finetune_step.py"
-BATCH, TRAINING_CLASSES, TEST_IMAGES, PATIENCE_SECONDS = 64, 78, 4, 3600
+BATCH, TRAINING_CLASSES, TEST_IMAGES, WARM_STEPS, PATIENCE_SECONDS = 64, 78, 4, 2, 3600
 
 
 @dataclass(frozen=True)
@@ -37,8 +39,8 @@ class Work:
 
 WORKS = {
     "resnet18-64": Work("timm/resnet18.a1_in1k", "resnet18", 64, 30),
-    "resnet18-224": Work("timm/resnet18.a1_in1k", "resnet18", 224, 4),
-    "resnet50-224": Work("timm/resnet50.a1_in1k", "resnet50", 224, 2),
+    "resnet18-224": Work("timm/resnet18.a1_in1k", "resnet18", 224, 6),
+    "resnet50-224": Work("timm/resnet50.a1_in1k", "resnet50", 224, 3),
     "dinov2-224": Work("facebook/dinov2-small", "vit_small_patch14_dinov2", 224, 2),
 }
 
@@ -100,7 +102,7 @@ def ours(work: Work, table: Path, threads: int, further: list[str]) -> Speed:
         command = [METRIX, "train", "finetune", f"--data={table}", f"--out={out}", *(f"--set={s}" for s in settings)]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, start_new_session=True) as train:
             try:
-                first = wait_for_step(train, out, 1)
+                first = wait_for_step(train, out, WARM_STEPS)
                 Path(f"/proc/{train.pid}/clear_refs").write_text("5")  # its own peak, the speed probe, was before its workers began
                 wall, (cpu, _) = time.perf_counter(), usage(train.pid)
                 images = BATCH * (wait_for_step(train, out, first + work.steps) - first)
@@ -118,53 +120,71 @@ def stop(train: "subprocess.Popen[bytes]") -> None:
             os.kill(pid, signal.SIGKILL)
 
 
-def peer(work: Work, threads: int, flags: list[str]) -> Speed:
+@contextlib.contextmanager
+def peer(work: Work, threads: int, flags: list[str]) -> Iterator[Callable[[], Speed]]:
+    """Starts PyTorch once for all rounds, and yields a function that times one. The process is idle in between."""
     command = [sys.executable, str(PEER), work.architecture, str(work.pixels), str(work.steps), str(threads), *flags]
     allocator = {"LD_PRELOAD": "libtcmalloc_minimal.so.4", "THP_MEM_ALLOC_ENABLE": "1"}
-    return Speed(*map(float, subprocess.check_output(command, env=os.environ | allocator, start_new_session=True).split()))
+    with subprocess.Popen(command, env=os.environ | allocator, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+
+        def answer() -> str:
+            assert process.stdout is not None
+            return process.stdout.readline() or sys.exit("PyTorch has ended; see its error above")
+
+        def time_round() -> Speed:
+            print(file=process.stdin, flush=True)
+            return Speed(*map(float, answer().split()))
+
+        answer()
+        yield time_round
 
 
-def best(rounds: list[Speed]) -> Speed:
-    """Other processes can only slow a round down."""
-    return Speed(max(s.per_second for s in rounds), max(s.per_cpu_second for s in rounds), min(s.mib for s in rounds))
+def peer_modes(eager_only: bool, autocast_only: bool) -> list[list[str]]:
+    """Returns the flags of each mode of PyTorch that is timed."""
+    precisions: list[list[str]] = [] if autocast_only else [[]]
+    if autocast_only or "avx512_bf16" in Path("/proc/cpuinfo").read_text():
+        precisions.append(["--autocast"])
+    return precisions if eager_only else precisions + [[*flags, "--compile"] for flags in precisions]
 
 
-def fastest_flags(work: Work, threads: int) -> list[str]:
-    """Returns the flags of the precision in which eager PyTorch is faster."""
-    if "avx512_bf16" not in Path("/proc/cpuinfo").read_text():
-        return []
-    return max([[], ["--autocast"]], key=lambda flags: peer(work, threads, flags).per_second)
+def cells(mine: list[Speed], theirs: list[Speed]) -> list[str]:
+    """Compares the rounds of metrix with those of one mode of PyTorch. Rounds that followed each other met the most similar load."""
+    ratios = [a.per_second / b.per_second for a, b in zip(mine, theirs)]
+    per_cpu_ratio = median(a.per_cpu_second / b.per_cpu_second for a, b in zip(mine, theirs))
+    return [
+        *(f"{median(s.per_second for s in rounds):.1f}" for rounds in (mine, theirs)),
+        *(f"{ratio:.2f}" for ratio in (median(ratios), min(ratios), max(ratios), per_cpu_ratio)),
+        *(f"{max(s.mib for s in rounds):.0f}" for rounds in (mine, theirs)),
+    ]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("grocery", type=Path)
-    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--only", nargs="+", choices=WORKS, default=list(WORKS))
     parser.add_argument("--eager", action="store_true", help="leave out torch.compile")
     parser.add_argument("--autocast", action="store_true", help="give PyTorch autocast without trying f32")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="change a key of metrix's recipe")
     options = parser.parse_args()
-    print("| work | PyTorch's mode | metrix, images/s | PyTorch | ratio | metrix, images per CPU s | PyTorch | ratio | metrix, MiB | PyTorch |")
+    modes = peer_modes(options.eager, options.autocast)
+    print("| work | PyTorch's mode | metrix, images/s | PyTorch | ratio | lowest | highest | ratio per CPU second | metrix, MiB | PyTorch |")
     with tempfile.TemporaryDirectory() as folder:
         table = Path(folder) / "grocery.csv"
         write_table(options.grocery, table)
         for name in options.only:
             work = WORKS[name]
-            eager = ["--autocast"] if options.autocast else fastest_flags(work, options.threads)
-            modes = [eager] if options.eager else [eager, [*eager, "--compile"]]
             mine: list[Speed] = []
             theirs: list[list[Speed]] = [[] for _ in modes]
-            for _ in range(options.rounds):
-                mine.append(ours(work, table, options.threads, options.set))
-                for flags, rounds in zip(modes, theirs):
-                    rounds.append(peer(work, options.threads, flags))
+            with contextlib.ExitStack() as processes:
+                timers = [processes.enter_context(peer(work, options.threads, flags)) for flags in modes]
+                for _ in range(options.rounds):
+                    mine.append(ours(work, table, options.threads, options.set))
+                    for time_round, rounds in zip(timers, theirs):
+                        rounds.append(time_round())
             for flags, rounds in zip(modes, theirs):
-                a, b = best(mine), best(rounds)
-                pairs = ((a.per_second, b.per_second), (a.per_cpu_second, b.per_cpu_second))
-                cells = " | ".join(f"{x:.1f} | {y:.1f} | {x / y:.2f}" for x, y in pairs)
-                print(f"| {name} | {' '.join(flags) or 'f32'} | {cells} | {a.mib:.0f} | {b.mib:.0f} |", flush=True)
+                print("|", " | ".join([name, " ".join(flags) or "f32", *cells(mine, rounds)]), "|", flush=True)
 
 
 if __name__ == "__main__":
