@@ -187,24 +187,26 @@ func (c *Client) download(ctx context.Context, file string, a metadata, partial,
 	}
 	defer part.Close() //nolint:errcheck // checked below where it counts
 	for {
-		begin, err := part.Seek(0, io.SeekEnd)
+		sizeBefore, err := part.Seek(0, io.SeekEnd)
 		if err != nil {
 			return err
 		}
-		if a.size < 0 || begin < a.size {
-			err = c.receive(ctx, file, a, part, begin)
+		if a.size >= 0 && sizeBefore >= a.size {
+			break
 		}
-		end, seek := part.Seek(0, io.SeekEnd)
-		// After an error, the loop tries again only if this attempt has delivered some bytes.
-		switch {
-		case seek != nil:
-			return seek
-		case err != nil && (ctx.Err() != nil || end <= begin):
+		interruption := c.receive(ctx, file, a, part, sizeBefore)
+		if interruption == nil {
+			break
+		}
+		sizeAfter, err := part.Seek(0, io.SeekEnd)
+		if err != nil {
 			return err
-		case err == nil:
-			return c.finish(file, a, part, path)
+		}
+		if ctx.Err() != nil || sizeAfter <= sizeBefore {
+			return interruption
 		}
 	}
+	return c.finish(file, a, part, path)
 }
 
 // receive appends the missing bytes of a file to part, which already has begin bytes.
@@ -235,6 +237,8 @@ func (c *Client) receive(ctx context.Context, file string, a metadata, part *os.
 			return err
 		}
 	case http.StatusPartialContent:
+	case http.StatusRequestedRangeNotSatisfiable: // The file ends before begin, so nothing is missing. The caller checks the hash.
+		return nil
 	default:
 		return &unreachable{fmt.Errorf("%s of %s cannot be fetched: the server answers %s", file, c.name, answer.Status)}
 	}

@@ -28,6 +28,7 @@ type published struct {
 	files    map[string]string
 	cut      atomic.Int64 // bytes after which the next answers of the other server break off, 0 for none
 	damage   atomic.Bool
+	hideSize atomic.Bool // as a mirror that does not announce the size of large files
 	requests atomic.Int64
 	trouble  atomic.Pointer[trouble]
 	ranges   []string
@@ -68,6 +69,10 @@ func serve(t *testing.T, files map[string]string) *published {
 			p.ranges = append(p.ranges, r.Header.Get("Range"))
 			_, err := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &begin)
 			assert.NoError(t, err)
+			if begin >= len(content) {
+				w.WriteHeader(http.StatusRequestedRangeNotSatisfiable)
+				return
+			}
 			w.Header().Set("Content-Length", fmt.Sprint(len(content)-begin))
 			w.WriteHeader(http.StatusPartialContent)
 		} else {
@@ -107,7 +112,9 @@ func serve(t *testing.T, files map[string]string) *published {
 			sum := sha256.Sum256([]byte(content))
 			w.Header().Set("X-Repo-Commit", commit)
 			w.Header().Set("X-Linked-Etag", `"`+hex.EncodeToString(sum[:])+`"`)
-			w.Header().Set("X-Linked-Size", fmt.Sprint(len(content)))
+			if !p.hideSize.Load() {
+				w.Header().Set("X-Linked-Size", fmt.Sprint(len(content)))
+			}
 			http.Redirect(w, r, store.URL+"/"+file, http.StatusFound)
 		default:
 			sum := sha1.Sum(fmt.Appendf(nil, "blob %d\x00%s", len(content), content))

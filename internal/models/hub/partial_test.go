@@ -27,6 +27,14 @@ func TestADownloadContinuesThatOfAnotherMachine(t *testing.T) {
 	}
 }
 
+func TestACompletePartialFileOfUnknownSizeIsTaken(t *testing.T) {
+	p := serve(t, map[string]string{"model.safetensors": "weights"})
+	p.hideSize.Store(true)
+	require.NoError(t, os.WriteFile(partialOfHost(blobOf(t, "weights")), []byte("weights"), 0o666))
+	require.Equal(t, "weights", mustGet(t, "model.safetensors"))
+	require.Equal(t, []string{"bytes=7-"}, p.ranges)
+}
+
 func TestAnotherMachineFinishesTheDownloadFirst(t *testing.T) {
 	serve(t, map[string]string{"model.safetensors": "weights"})
 	blob := blobOf(t, "weights")
