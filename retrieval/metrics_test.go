@@ -32,7 +32,7 @@ func negativeDistance(dst []float32, stride int, rows, panel []float32, _ int) {
 // first matches at ranks 1 1 4 4 1 1 and none.
 func TestMetricsByHand(t *testing.T) {
 	set := points([]int32{0, 0, 1, 0, 1, 1, 2}, 0, 1, 2.2, 3.1, 4.6, 5, 9)
-	got, err := summarizeAll(context.Background(), set, set, Options{kernel: negativeDistance, Recall: []int{4, 1, 2, 1}})
+	got, err := summarizeAll(context.Background(), set, set, Options{kernel: negativeDistance}, 4, 1, 2, 1)
 	require.NoError(t, err)
 	require.Equal(t, 6, got.Queries)
 	require.Equal(t, 1, got.Skipped)
@@ -86,7 +86,7 @@ func TestMetricsAgreeWithRecordedOnes(t *testing.T) {
 		default: // the same set searched to a smaller depth, which ours has no notion of
 			continue
 		}
-		got, err := summarizeAll(context.Background(), queries, gallery, Options{kernel: negativeDistance, Recall: []int{1}})
+		got, err := summarizeAll(context.Background(), queries, gallery, Options{kernel: negativeDistance}, 1)
 		require.NoError(t, err)
 		require.InDelta(t, c.Result["precision_at_1"], got.Recall[0].Value, 1e-7, c.Name)
 		require.InDelta(t, c.Result["mean_average_precision_at_r"], got.MAPAtR, 1e-7, c.Name)
@@ -137,7 +137,7 @@ func TestEncodedResultsComeBack(t *testing.T) {
 }
 
 // summarizeAll evaluates all queries, and summarizes the results.
-func summarizeAll(ctx context.Context, queries, gallery Rows, opt Options) (Metrics, error) {
+func summarizeAll(ctx context.Context, queries, gallery Rows, opt Options, ks ...int) (Metrics, error) {
 	results, err := Evaluate(ctx, queries, gallery, 0, queries.Len(), opt)
-	return Summarize(results, opt.Recall), err
+	return Summarize(results, ks), err
 }

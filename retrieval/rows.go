@@ -73,9 +73,6 @@ func (r Rows) checkFinite(name string) error {
 
 // Options say how to search. The zero value is ready.
 type Options struct {
-	// Recall lists K's of Recall@K, each >= 1, for the caller to pass to Summarize. No function of this package reads it, since
-	// Evaluate finds exact ranks.
-	Recall []int
 	// MAP also measures the average precision over the whole ranking, as re-identification does. It takes longer.
 	MAP bool
 	// Rerank has Evaluate rank by the k-reciprocal distance (Zhong et al. 2017; k1 20, k2 6, lambda 0.3). The result of a

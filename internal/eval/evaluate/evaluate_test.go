@@ -38,7 +38,7 @@ func TestRowsOfZerosHaveNoClass(t *testing.T) {
 	rows := RowsOf(split, 2)
 	copy(rows.X, []float32{1, 0, 1, 0, 0, 0, 0, 0, 0, 1})
 	queries, gallery := Queries(split, rows)
-	results, err := retrieval.Evaluate(t.Context(), queries, gallery, 0, queries.Len(), retrieval.Options{Recall: []int{1}, Threads: 1})
+	results, err := retrieval.Evaluate(t.Context(), queries, gallery, 0, queries.Len(), retrieval.Options{Threads: 1})
 	require.NoError(t, err)
 	m := retrieval.Summarize(results, []int{1})
 	require.Equal(t, 2, m.Queries)
