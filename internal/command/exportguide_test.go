@@ -1,8 +1,11 @@
 package command
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"image/jpeg"
+	"image/png"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/testenv"
@@ -60,6 +64,53 @@ func TestAnExportHasTheBitsOfItsRun(t *testing.T) {
 			require.Equal(t, want, embeddedBy(t, export, images, export+".npy"), "%v as %s", c, export)
 			hit := answers[serve.Results](t, "search", export, "--index", index, files[1]).Results[0].Hits[0]
 			require.InDelta(t, 1, hit.Similarity, 1e-5, "%v as %s", c, export)
+		}
+	}
+}
+
+// Where the pixels of a run are not Pillow's, its exports have the run's. A folder that is not marked as exact, as earlier releases wrote
+// it, keeps Pillow's. Each of them searches the indexes of the others.
+func TestAnExportHasThePixelsOfItsRun(t *testing.T) {
+	inFolder(t)
+	_, files := patterned(t)
+	require.NoError(t, os.Mkdir("photos", 0o777))
+	for i, file := range files {
+		original, err := os.ReadFile(file)
+		require.NoError(t, err)
+		img, err := png.Decode(bytes.NewReader(original))
+		require.NoError(t, err)
+		var encoded bytes.Buffer
+		require.NoError(t, jpeg.Encode(&encoded, img, nil))
+		require.NoError(t, os.WriteFile(fmt.Sprintf("photos/%d.jpg", i), encoded.Bytes(), 0o644))
+	}
+	const model = "arch: vit4, width: 16, dim: 8"
+	bestDecoder := dataset.DecoderGo
+	if dataset.HasTurbo() {
+		bestDecoder = dataset.DecoderTurbo
+	}
+	pillow := embeddedBy(t, disturbed(t, model, "size: 32, filter: exact, decoder: "+bestDecoder), "photos", "pillow.npy")
+	for i, data := range []string{"filter: bilinear, decoder: " + bestDecoder, "filter: exact, store: 48, decoder: " + bestDecoder, "filter: exact, decoder: go"} {
+		run := disturbed(t, model, "size: 32, "+data)
+		file, folder, earlier := fmt.Sprint(i, ".safetensors"), fmt.Sprint("folder", i), fmt.Sprint("earlier", i)
+		says(t, "export", run, "--out", file)
+		says(t, "export", run, "--out", folder, "--format", "huggingface")
+		says(t, "export", run, "--out", earlier, "--format", "huggingface")
+		config, err := os.ReadFile(earlier + "/config.json")
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(earlier+"/config.json", bytes.Replace(config, []byte(`"exact": true,`), nil, 1), 0o644))
+
+		want := embeddedBy(t, run, "photos", fmt.Sprint(i, ".npy"))
+		if dataset.HasTurbo() {
+			require.NotEqual(t, pillow, want, data)
+		}
+		require.Equal(t, want, embeddedBy(t, file, "photos", file+".npy"), data)
+		require.Equal(t, want, embeddedBy(t, folder, "photos", folder+".npy"), data)
+		require.Equal(t, pillow, embeddedBy(t, earlier, "photos", earlier+".npy"), data)
+		for _, searcher := range []string{run, folder, earlier} {
+			for _, index := range []string{folder + ".npy", earlier + ".npy"} {
+				hit := answers[serve.Results](t, "search", searcher, "--index", index, "photos/1.jpg").Results[0].Hits[0]
+				require.InDelta(t, 1, hit.Similarity, 1e-6, "%s: %s in %s", data, searcher, index)
+			}
 		}
 	}
 }

@@ -38,7 +38,7 @@ var exportable = [][2]string{
 	{"arch: openclip_b16, width: 96, pool: mean, dim: 8", "size: 32"},
 	{"arch: openclip_l14, width: 32, head: none", "size: 28"},
 	{"arch: siglip_b16, width: 64, dim: 8", "size: 32, resize: 32, fit: squeeze"},
-	{"arch: siglip_b32, width: 32, pool: mean, dim: 8", "size: 64, filter: bilinear"},
+	{"arch: siglip_b32, width: 32, pool: mean, dim: 8", "size: 64, filter: exact"},
 	{"arch: resnet18, inner_blocks: yes, dim: 16", "size: 32"},
 	{"arch: vit_s14, width: 64, registers: 4, inner_blocks: yes, head: residual, dim: 64", "size: 28, resize: 33, fit: crop_down"},
 	{"arch: dinov3_s16, width: 64, registers: 4, inner_blocks: yes, dim: 8", "size: 32"},
@@ -114,14 +114,10 @@ func TestExportToHuggingFace(t *testing.T) {
 	var folders []string
 	for i, c := range exportable {
 		run, folder := disturbed(t, c[0], c[1]), filepath.Join(t.TempDir(), fmt.Sprint(i))
-		_, _, _, err := execute(newExport(), run, "--format", "huggingface", "--out", folder)
+		text, _, _, err := execute(newExport(), run, "--format", "huggingface", "--out", folder)
 		require.NoError(t, err, c)
-		switch want, got := embedded(run, folder+"-run.npy"), embedded(folder, folder+".npy"); {
-		case strings.Contains(c[1], "bilinear"):
-			require.InDeltaSlice(t, want, got, 1e-2, "%s: the folder has Pillow's pixels", c)
-		default:
-			require.Equal(t, want, got, c)
-		}
+		require.Equal(t, strings.Contains(c[0], "dinov3"), strings.Contains(text, "needs timm 1.0.23"), c)
+		require.Equal(t, embedded(run, folder+"-run.npy"), embedded(folder, folder+".npy"), c)
 		require.NoError(t, os.WriteFile(folder+".txt", []byte(strings.Join(files, "\n")), 0o644))
 		folders = append(folders, folder)
 	}

@@ -31,12 +31,9 @@ var cardTemplate string
 // card returns the model card: how to use the model, and what its checkpoint and its run say about it.
 func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error) {
 	r := n.Recipe
-	// The card describes the preprocessing of the exported folder, which does not shrink images to data.store first.
-	pixels := r.Data
-	pixels.Store = 0
 	facts := map[string]any{
 		"Network": n, "Architecture": t.architecture, "Timm": t.since, "Notes": differences(r),
-		"Processor": r.Data.Fit == dataset.FitCropDown, "Rotates": r.Data.ExifRotation != dataset.RotationOff, "Preprocessing": trained.Preprocessing(&pixels),
+		"Processor": r.Data.Fit == dataset.FitCropDown, "Rotates": r.Data.ExifRotation != dataset.RotationOff, "Preprocessing": trained.Preprocessing(&r.Data),
 		"Classes": len(trained.ClassesOf(n.Manifest)), "Base": "", "Threshold": 0.0,
 	}
 	// The head also takes the means of inner blocks, so the folder has model code, and timm's architecture is only the backbone.

@@ -78,9 +78,12 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 	if err := write(ctx, temp, n, n.Description(m), t, cfg); err != nil {
 		return nil, fmt.Errorf("export to %s: %w", folder, err)
 	}
+	if t.since != oldestTimm {
+		notes = append(notes, fmt.Sprintf("This architecture needs timm %s or later.", t.since))
+	}
 	// The head also takes the means of inner blocks, so the folder has model code.
 	if t.inner > 0 {
-		notes = notesOnCode(folder)
+		notes = append(notes, notesOnCode(folder)...)
 	}
 	return append(notes, differences(n.Recipe)...), publish(temp, folder)
 }

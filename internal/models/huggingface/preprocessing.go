@@ -62,19 +62,23 @@ func differences(r *recipe.Recipe) (notes []string) {
 	if d.Fit == dataset.FitCropDown {
 		notes = append(notes, "Prepare images with BitImageProcessorPil of transformers, as the model card does: timm's transform and AutoImageProcessor can crop one pixel further right or down.")
 	}
-	var own []string
+	// runSettings are the run's settings that Pillow cannot reproduce, and pillowSettings are those that replace them.
+	var runSettings, pillowSettings []string
 	if d.Decoder != dataset.DecoderTurbo {
-		own = append(own, "data.decoder go, for JPEG files")
+		runSettings = append(runSettings, "data.decoder go, for JPEG files")
+		pillowSettings = append(pillowSettings, "--set data.decoder="+dataset.DecoderTurbo)
 	}
 	if d.Filter == dataset.FilterBilinear {
-		own = append(own, "data.filter bilinear")
+		runSettings = append(runSettings, "data.filter bilinear")
+		pillowSettings = append(pillowSettings, "--set data.filter="+dataset.FilterExact)
 	}
 	if d.Store > 0 {
-		own = append(own, fmt.Sprint("data.store ", d.Store))
+		runSettings = append(runSettings, fmt.Sprint("data.store ", d.Store))
+		pillowSettings = append(pillowSettings, "--set data.store=0")
 	}
-	if len(own) > 0 {
-		notes = append(notes, fmt.Sprintf("The pixels of the run differ slightly from Pillow's (%s). For embeddings that match Python's, give metrix embed this folder, not the run; "+
-			"JPEG files then need libjpeg-turbo.", strings.Join(own, "; ")))
+	if len(runSettings) > 0 {
+		notes = append(notes, fmt.Sprintf("The pixels of this model differ slightly from Pillow's (%s), and so metrix's embeddings differ slightly from Python's. "+
+			"For embeddings that match to the last digits, train with %s.", strings.Join(runSettings, "; "), strings.Join(pillowSettings, " ")))
 	}
 	if precision := r.Engine.Precision; precision != "f32" {
 		notes = append(notes, fmt.Sprintf("metrix computes this model in %s, and Python in f32. For embeddings that match Python's to the last digits, give metrix --precision f32.", precision))

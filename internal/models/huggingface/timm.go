@@ -12,6 +12,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// oldestTimm is the first version of timm that loads a local folder. Some architectures need a later one.
+const oldestTimm = "1.0.16"
+
 // timmModel is a network as timm.create_model builds it, with the embedding head as its classifier.
 type timmModel struct {
 	architecture string
@@ -32,7 +35,7 @@ type timmModel struct {
 
 // convert returns timm's form of a model without LoRA, or says why there is none.
 func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
-	t = &timmModel{since: "1.0.16", args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
+	t = &timmModel{since: oldestTimm, args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
 	family, _, _ := strings.Cut(r.Arch, "_")
 	switch arch, _ := model.Find(r.Arch); {
 	case r.Pool == "gem" || r.Pool == "both":

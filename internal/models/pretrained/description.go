@@ -32,7 +32,7 @@ func (n *Network) loadConfig(ctx context.Context) error {
 		// An exported file has all that is needed. An exported folder also has a file of originals: metrix's tensors as they were before
 		// their conversion for timm. Any other model may have its preprocessing in the file of an image processor.
 		switch {
-		case n.err != nil, n.OwnPixels():
+		case n.err != nil, n.export != nil && n.export.inFile:
 		case n.export != nil:
 			n.originals, n.err = n.findOriginals(ctx)
 		case n.pixels == nil && n.badPixels == nil:

@@ -44,8 +44,9 @@ type Export struct {
 	// Origin is nil in the exports of earlier releases.
 	Origin *Origin `json:"origin,omitempty"`
 
-	// Arithmetic says that the model is computed with the precision and the kernels of its recipe, and so gives the bits of its run.
-	Arithmetic bool `json:"arithmetic_of_recipe,omitempty"`
+	// Exact says that the model is computed with the preprocessing, the precision and the kernels of its recipe, and so gives the bits
+	// of its run. An export without it is computed in f32, and if it is a folder, with Pillow's preprocessing.
+	Exact bool `json:"exact,omitempty"`
 	// Unmerged says that the export has the tensors with UnmergedPrefix.
 	Unmerged bool `json:"unmerged,omitempty"`
 	// Converted names the tensors that only other programs use. In a folder, the tensors of OriginalsFile replace them.
@@ -145,33 +146,39 @@ func (n *Network) restore(e *Export, tensors []checkpoint.Tensor) ([]checkpoint.
 	return append(slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(e.Converted, t.Name) }), originals...), err
 }
 
-// exportedRecipe returns the recipe of an exported model, with its head. An exported folder gets Pillow's preprocessing, so
-// that all programs that load it agree.
+// exportedRecipe returns the recipe of an exported model, with its head.
 func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
-	begun := n.export.recipe
-	var keys []string
-	for _, section := range recipe.Reference() {
-		for _, key := range section.Keys {
-			keys = append(keys, key.Path)
-		}
-	}
-	// Only the keys that decide the embedding are taken from the run's recipe.
-	settings := begun.Settings(slices.DeleteFunc(keys, func(key string) bool { return recipe.RoleOf(key) != recipe.RoleEmbedding })...)
-	if n.export.Arithmetic { // Cached features take other kernels, and features may be rounded at the cut.
-		settings = append(settings, begun.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)
+	run := n.export.recipe
+	settings := run.Settings(embeddingKeys()...)
+	if n.export.Exact { // Cached features take other kernels, and features may be rounded at the cut.
+		settings = append(settings, run.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)
 	}
 	if n.export.rank > 0 {
 		settings = append(settings, fmt.Sprint("model.lora=", n.export.rank))
 	}
-	// data.store=0 turns off the shrinking of images before their preprocessing, which other programs do not do.
-	if !n.export.inFile {
+	// Pillow's preprocessing has no first resize to data.store, and its bilinear filter is the one called exact. Package trained
+	// chooses the decoder, which depends on the machine.
+	if !n.HasRunPixels() {
 		settings = append(settings, "data.store=0", "data.decoder="+dataset.DecoderGo)
-	}
-	if !n.export.inFile && begun.Data.Filter == dataset.FilterBilinear {
-		settings = append(settings, "data.filter="+dataset.FilterExact)
+		if run.Data.Filter == dataset.FilterBilinear {
+			settings = append(settings, "data.filter="+dataset.FilterExact)
+		}
 	}
 	return n.recipeOf(append(settings, fmt.Sprint("eval.threshold=", n.export.Threshold)))
 }
 
-// OwnPixels reports whether the network is a file that metrix has exported, whose recipe names the decoder of its run.
-func (n *Network) OwnPixels() bool { return n.export != nil && n.export.inFile }
+// embeddingKeys returns the recipe keys that decide a model's embeddings: its architecture, its head and its preprocessing.
+func embeddingKeys() (keys []string) {
+	for _, section := range recipe.Reference() {
+		for _, key := range section.Keys {
+			if recipe.RoleOf(key.Path) == recipe.RoleEmbedding {
+				keys = append(keys, key.Path)
+			}
+		}
+	}
+	return keys
+}
+
+// HasRunPixels reports whether the network is an export that decodes and resizes images as its run does. All exports do, except
+// the folders that are not Exact.
+func (n *Network) HasRunPixels() bool { return n.export != nil && (n.export.Exact || n.export.inFile) }

@@ -41,8 +41,9 @@ func (n *Network) HasNoRun() bool { return n.Published && !n.FromExport }
 func (n *Network) LacksOrigin() bool { return n.FromExport && n.origin == nil }
 
 // PrepareAs adopts the preprocessing of an index, given the index's two hashes (see Identity). It does so only if the index
-// was made by this model with another decoder, filter or fit: an exported folder has Pillow's preprocessing, and its run may
-// have another. Any other index changes nothing, and neither does an index that contradicts SetFit.
+// was made by this model with another decoder, filter or fit: an exported folder that is not pretrained.Export.Exact has
+// Pillow's preprocessing, and its run may have another. Any other index changes nothing, and neither does an index that
+// contradicts SetFit.
 func (n *Network) PrepareAs(network, preprocessing string) {
 	if own, pixels := n.Identity(); own != network || pixels == preprocessing {
 		return

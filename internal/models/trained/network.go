@@ -58,7 +58,7 @@ func Open(ctx context.Context, name string, progress hub.Progress) (*Network, er
 		return nil, err
 	}
 	if n.Published {
-		return n, n.describe(ctx)
+		return n, n.describe(ctx, progress)
 	}
 	if err := n.readManifest(); err != nil {
 		return nil, err
@@ -70,24 +70,28 @@ func Open(ctx context.Context, name string, progress hub.Progress) (*Network, er
 }
 
 // describe gives a published network the Recipe and the Manifest that a checkpoint would have.
-func (n *Network) describe(ctx context.Context) (err error) {
+func (n *Network) describe(ctx context.Context, progress hub.Progress) (err error) {
 	found := n.files
 	if n.Recipe, err = found.Recipe(ctx); err != nil {
 		return fmt.Errorf("no checkpoint, and no pretrained model that metrix can use: %w", err)
 	}
-	// A published model gets the best JPEG decoder of this machine. Only an exported file (OwnPixels) keeps the decoder of its run.
-	switch {
-	case !dataset.HasTurbo():
-		n.Recipe.Data.Decoder = dataset.DecoderGo
-	case !found.OwnPixels(): // libjpeg-turbo gives the pixels that the model was trained with; no run depends on them
-		n.Recipe.Data.Decoder = dataset.DecoderTurbo
+	// An export keeps the JPEG decoder of its run. Any other published model gets the best decoder of this machine, and so does an
+	// export on a machine that lacks libjpeg-turbo.
+	switch decoder := &n.Recipe.Data.Decoder; {
+	case !found.HasRunPixels():
+		*decoder = bestDecoder()
+	case *decoder == dataset.DecoderTurbo && !dataset.HasTurbo():
+		*decoder = dataset.DecoderGo
+		if progress != nil {
+			progress.Note(found.Name + ": its run decodes JPEG files with libjpeg-turbo, which is not installed here, so their embeddings differ slightly from the run's.")
+		}
 	}
 	n.Path, n.FromExport = found.Name, found.Exported() != nil
 	if n.FromExport {
 		n.export, n.origin = found.Exported(), found.Export().Origin
 	}
-	// Only an exported file that stands for its run must hash the decoder, as the indexes of that run do.
-	n.anyDecoder = n.origin == nil || !found.OwnPixels()
+	// An export that stands for its run must hash the decoder, as the indexes of that run do.
+	n.anyDecoder = n.origin == nil || !found.HasRunPixels()
 	n.Manifest = checkpoint.Manifest{
 		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
 		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: found.SHA256}},

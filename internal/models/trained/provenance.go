@@ -65,7 +65,7 @@ func provenanceOf(e *pretrained.Export) map[string]string {
 // Description returns the description of the network that an export carries. m is what Exported has returned.
 func (n *Network) Description(m weights.Model) pretrained.Export {
 	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Origin: n.originOf(m)}
-	e.Arithmetic = true
+	e.Exact = true
 	e.Unmerged = len(m.Extra) > 0
 	if threshold := n.Threshold(); threshold != nil {
 		e.Threshold = *threshold
