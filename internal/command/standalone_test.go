@@ -99,6 +99,28 @@ func TestAStandaloneRunThatEndsEarlyHasAReport(t *testing.T) {
 	}
 }
 
+// As after metrix train --resume, the folder must not pass for that of a finished run.
+func TestAnExtendedStandaloneRunThatStopsLosesItsResult(t *testing.T) {
+	w := newWorkspace(t)
+	for name, scheme := range map[string]string{"folder": "", "bucket": "file://"} {
+		t.Run(name, func(t *testing.T) {
+			c := startByHand(t, w, 1)
+			out := filepath.Join(w.dir, name)
+			flags := []string{"--set=schedule.name=constant", "--set=data.refit=no", "--min-workers=1"}
+			require.NoError(t, c.worker("short", scheme+out, append(flags, "--run", name, "--set=train.steps=4")...).Wait())
+			require.FileExists(t, rundir.ResultFile(out))
+
+			longer := c.worker("long", scheme+out, append(flags, "--run", name+"-longer", "--set", endless, "--checkpoint-every=1s")...)
+			waitForStep(t, out, 5)
+			require.NoError(t, longer.Process.Signal(os.Interrupt))
+			require.Error(t, longer.Wait())
+			require.NoFileExists(t, rundir.ResultFile(out))
+			require.Contains(t, contentsOf(t, rundir.ReportFile(out)), "stopped after step")
+			require.Contains(t, contentsOf(t, rundir.RecipeFile(out)), "steps: 1000000")
+		})
+	}
+}
+
 func TestAFinishedRunKeepsItsResult(t *testing.T) {
 	w := newWorkspace(t)
 	out := filepath.Join(w.dir, "run")

@@ -129,9 +129,6 @@ func writeRecipe(out string, r recipe.Recipe, engine string) error {
 func (p *Process) concludeEarly(ctx context.Context, q job.Request, engine string, ended error) {
 	ctx, cancel := context.WithTimeout(ctx, reportPatience)
 	defer cancel()
-	if result, err := rundir.FetchResult(ctx, p.Out); err == nil && result.Finished {
-		return
-	}
 	page, err := p.reportEarly(ctx, q, engine, ended)
 	if err != nil {
 		p.log.Warn("the report of the unfinished run cannot be written", "reason", err)
@@ -140,7 +137,8 @@ func (p *Process) concludeEarly(ctx context.Context, q job.Request, engine strin
 	}
 }
 
-// reportEarly writes the report of an unfinished run, and returns its address. That is empty for a run that stopped before its first checkpoint.
+// reportEarly writes the report of an unfinished run, and returns its address. That is empty for a run that stopped before its first
+// checkpoint, and for one that is finished after all.
 func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string, ended error) (page string, err error) {
 	newest, err := rundir.NewestStep(ctx, p.Out)
 	isStopped := errors.Is(ended, cli.ErrInterrupted)
@@ -154,6 +152,12 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 		return "", err
 	}
 	defer func() { err = errors.Join(err, stored.Discard(ctx)) }()
+	if err := stored.RemoveOutdatedResult(ctx, out, newest); err != nil {
+		return "", err
+	}
+	if result, err := rundir.ReadResult(out); err == nil && result.Finished {
+		return "", nil
+	}
 	files := []string{filepath.Join(out, rundir.NotesName)}
 	if newest > 0 { // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
 		if err := writeRecipe(out, *q.Recipe, engine); err != nil {

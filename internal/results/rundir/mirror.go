@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/metrixml/metrix/internal/results/claim"
+	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/scratch"
@@ -141,6 +142,21 @@ func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, sk
 // RemoveResult deletes the result of a run that is being continued.
 func (m *Mirror) RemoveResult(ctx context.Context, out string) error {
 	return m.remove(ctx, ResultFile(out))
+}
+
+// RemoveOutdatedResult deletes the result of a run that has been extended and has trained on since, as its step log or its newest
+// checkpoint shows. newestCheckpoint is that checkpoint's step. No worker may be training the run.
+func (m *Mirror) RemoveOutdatedResult(ctx context.Context, out string, newestCheckpoint int64) error {
+	result, err := ReadResult(out)
+	if err != nil { // Callers meet the same error when they read the result.
+		return nil
+	}
+	reached := newestCheckpoint
+	_ = eachRecord(out, func(rec *scoring.StepRecord) { reached = max(reached, int64(rec.Step)) }) // Without the log, the checkpoint decides.
+	if reached <= int64(result.Steps) {
+		return nil
+	}
+	return m.RemoveResult(ctx, out)
 }
 
 // remove deletes a file locally and in the store.
