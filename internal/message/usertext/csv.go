@@ -25,13 +25,15 @@ var (
 	numeric = regexp.MustCompile(`(?i)^(\PL|[\d.]e[-+]?\d|\dt\d|\d ?[ap]m|` + months + `)+$`)
 	// plainInteger matches an integer that a spreadsheet shows and saves as it was written.
 	plainInteger = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`)
-	constant     = regexp.MustCompile(`(?i)^\s*(true|false|#n/a)\s*$`)
+	// constant matches the truth values and the error values of a spreadsheet.
+	constant = regexp.MustCompile(`(?i)^\s*(true|false|#n/a|#name\?|#(div/0|null|num|ref|value)!)\s*$`)
 )
 
-// isConverted reports whether a spreadsheet would replace a text by a number, a date or a constant that may read otherwise.
+// isConverted reports whether a spreadsheet would replace a text by a number, a date or a constant that may read otherwise. A text
+// that begins with an apostrophe counts too, since Gnumeric drops that.
 func isConverted(text string) bool {
 	isNumeric := strings.ContainsAny(text, "0123456789") && numeric.MatchString(text)
-	return isNumeric && !plainInteger.MatchString(text) || constant.MatchString(text)
+	return isNumeric && !plainInteger.MatchString(text) || constant.MatchString(text) || strings.HasPrefix(text, "'")
 }
 
 // CSV writes rows as a file in which no cell is a formula. Cell reads its cells back.

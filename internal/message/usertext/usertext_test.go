@@ -88,3 +88,12 @@ func TestOnlyNamesThatASpreadsheetWouldChangeAreMarked(t *testing.T) {
 		}
 	}
 }
+
+// Gnumeric reads the first as error values, and drops the apostrophe of the last.
+func TestNamesLikeErrorValuesStayText(t *testing.T) {
+	for _, name := range []string{"#REF!", "#NAME?", "#DIV/0!", "#value!", "'q"} {
+		text, err := CSV([][]string{{name, "#1a"}}, 0, 1)
+		require.NoError(t, err)
+		require.Equal(t, mark+name+",#1a\n", string(text))
+	}
+}
