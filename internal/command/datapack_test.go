@@ -113,18 +113,18 @@ func TestIndexOfAPackShowsEveryRow(t *testing.T) {
 	tiled(t, "photos/%d-%d.png", 0, 3, 0, 1)
 	require.NoError(t, os.WriteFile("t.csv", []byte("path,label,size\nphotos/2-0.png,,1\nphotos/1-0.png,b,2\nphotos/0-0.png,a,3\n"), 0o600))
 	says(t, "data", "pack", "t.csv", "pack")
-	pictures, err := serve.OpenImages(&vectors.Table{Data: "pack", Paths: []string{"2-0.png", "1-0.png", "other.png"}, Reading: &vectors.Reading{Found: dataset.LayoutPack}})
+	images, err := serve.OpenImages(&vectors.Table{Data: "pack", Paths: []string{"2-0.png", "1-0.png", "other.png"}, Reading: &vectors.Reading{Found: dataset.LayoutPack}})
 	require.NoError(t, err)
-	defer pictures.Close()
+	defer images.Close()
 	for row, file := range []string{"photos/2-0.png", "photos/1-0.png"} {
 		data, err := os.ReadFile(file)
 		require.NoError(t, err)
-		want, err := pictures.Decode(data)
+		want, err := images.Decode(data)
 		require.NoError(t, err)
-		got, err := pictures.Image(row)
+		got, err := images.Image(row)
 		require.NoError(t, err)
 		require.Equal(t, want.Pix, got.Pix)
 	}
-	_, err = pictures.Image(2)
+	_, err = images.Image(2)
 	require.ErrorContains(t, err, "another pack")
 }

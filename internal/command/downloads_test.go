@@ -42,10 +42,10 @@ func TestZipAndEncodedPackWorkLikeTheirFolder(t *testing.T) {
 		says(t, "embed", "photos-run", data, "--out", data+".npy")
 		s, err := vectors.Read(data + ".npy")
 		require.NoError(t, err)
-		pictures, err := serve.OpenImages(&s.Table)
+		images, err := serve.OpenImages(&s.Table)
 		require.NoError(t, err)
-		img, err := pictures.Image(30)
-		require.NoError(t, errors.Join(err, pictures.Close()))
+		img, err := images.Image(30)
+		require.NoError(t, errors.Join(err, images.Close()))
 		if got := []any{run.ParameterHash, s.X, s.Contents, img}; want == nil {
 			want = got
 		} else {
