@@ -75,7 +75,8 @@ that is clustered by class.`,
 
 // showComparison writes the page of a table, and shows the table. out is the folder of its files, or empty.
 func showComparison(view output.Renderer, runs []report.Ran, t *report.Table, page, out string) error {
-	lines := append(differenceLines(runs), tableLines(t)...)
+	ranking := t.Ranking()
+	lines := append(differenceLines(runs), rankingLines(ranking)...)
 	if err := t.WritePage(page, runs); err != nil {
 		return errors.Join(view.Show(lines...), fmt.Errorf("the page could not be written: %w; choose another file with --page", err))
 	}
@@ -83,7 +84,7 @@ func showComparison(view output.Renderer, runs []report.Ran, t *report.Table, pa
 	if out != "" {
 		lines.Add(output.Field("table", report.TableFile(out, "md")+alsoCSVAndLaTeX).In(output.Files))
 	}
-	lines.Add(output.Conclusion(t.Result))
+	lines.Add(output.Conclusion(ranking.Verdict))
 	return view.Show(lines...)
 }
 

@@ -31,25 +31,26 @@ func differenceLines(runs []report.Ran) (lines output.Report) {
 	return lines
 }
 
-// tableLines have the scores of metrix compare or of a sweep, with the columns, the caption and the notes of table.md. A terminal gets
-// the main columns, and the notes that need attention.
-func tableLines(t *report.Table) (lines output.Report) {
-	main := t.Ranking()
-	for _, text := range main.Warnings {
-		lines.Add(output.Warning("", text).For(output.Summary))
-	}
+// rankingLines lay out the table of metrix compare or of a sweep. A pipe gets the columns, the caption and the notes of table.md.
+// A terminal gets the main columns, and the notes that need attention.
+func rankingLines(r report.Ranking) (lines output.Report) {
 	lines.Add(output.Gap(output.Files), output.Gap(output.Scores))
-	if main.Models != nil {
-		models := output.Line{Label: "models", Table: &output.Table{Rows: main.Models}, Audience: output.Summary}
+	if r.Models != nil {
+		models := output.Line{Label: "models", Table: &output.Table{Rows: r.Models}, Audience: output.Summary}
 		lines.Add(models.In(output.Scores), output.Gap(output.Scores))
 	}
-	lines.Add(output.Line{Label: "scores", Section: output.Scores, Table: &output.Table{Rows: t.Cells(), Short: main.Cells}})
-	if main.Legend != "" {
-		lines.Add(output.Line{Text: main.Legend, Section: output.Scores, Audience: output.Summary})
+	lines.Add(output.Line{Label: "scores", Section: output.Scores, Table: &output.Table{Rows: r.Cells, Short: r.MainCells}})
+	if r.Legend != "" {
+		lines.Add(output.Line{Text: r.Legend, Section: output.Scores, Audience: output.Summary})
 	}
-	lines.Detailf("\n%s", t.Caption())
-	for _, note := range t.Notes() {
-		lines.Detailf("%s", usertext.Line(note))
+	lines.Detailf("\n%s", r.Caption)
+	for _, note := range r.Notes {
+		if note.Text != "" {
+			lines.Detailf("%s", usertext.Line(note.Text))
+		}
+		if note.Warning != "" {
+			lines.Add(output.Warning("", note.Warning).For(output.Summary))
+		}
 	}
 	return lines
 }
@@ -57,8 +58,9 @@ func tableLines(t *report.Table) (lines output.Report) {
 // sweepReport has the table of a sweep, which is also in a file.
 func sweepReport(t *report.Table, file string) (lines output.Report) {
 	lines.Detailf("")
-	lines.Add(tableLines(t)...)
+	ranking := t.Ranking()
+	lines.Add(rankingLines(ranking)...)
 	saved := output.Field("table", file+" (also as .csv, .tex, .json, .svg and .png)")
-	lines.Add(saved.Abridged(file+alsoCSVAndLaTeX).In(output.Files), output.Conclusion(t.Result))
+	lines.Add(saved.Abridged(file+alsoCSVAndLaTeX).In(output.Files), output.Conclusion(ranking.Verdict))
 	return lines
 }

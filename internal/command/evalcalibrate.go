@@ -20,7 +20,7 @@ func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibrat
 	// If no query is a real impostor, the searches of queries without their own class stand in for impostors.
 	searches.UseStandIns()
 	c := scoring.Calibration{
-		Queries: vfs.Abs(o.data), Split: r.Split, Index: vfs.Abs(o.index), Rows: rows.gallery.Len(), Simulated: r.Strangers == 0,
+		Queries: vfs.Abs(o.data), Split: r.Split, Index: vfs.Abs(o.index), Rows: rows.gallery.Len(), Simulated: r.simulatesImpostors(),
 	}
 	if o.threshold != nil {
 		c.Errors = *searches.Effect(*o.threshold)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/storedtext"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -36,9 +36,12 @@ type indexReport struct {
 	Report string `json:"report,omitempty"`
 }
 
+// simulatesImpostors reports whether the index has the classes of all queries, so that no query is a real impostor.
+func (r *indexReport) simulatesImpostors() bool { return r.Strangers == 0 }
+
 // impostors returns the word for the report's impostors, which says whether they are simulated.
 func (r *indexReport) impostors() string {
-	if r.Strangers == 0 {
+	if r.simulatesImpostors() {
 		return "simulated impostors"
 	}
 	return "impostors"
@@ -83,7 +86,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	inform(cmd, q.Set.LeftOut())
 	// similar is a note on class names that are nearly the same. It is shown unless the notes of the queries' dataset have it already.
 	similar := dataset.SimilarLabels(slices.Concat(index.Labels, q.Classes))
-	if !slices.ContainsFunc(q.Set.Notes(), func(note string) bool { return strings.HasSuffix(note, usertext.Line(similar)) }) { // A pack's notes have a prefix.
+	if !storedtext.Includes(q.Set.Notes(), usertext.Line(similar)) {
 		inform(cmd, similar)
 	}
 	sayCrop(cmd, n, rebuildSqueeze, q.Split)

@@ -87,19 +87,41 @@ func (r *indexReport) show(view output.Renderer) error {
 	return view.Show(r.thresholdLines()...)
 }
 
+// errorRate is a rate of errors at the model's threshold. A pipe lists it, and a terminal's verdict states it.
+type errorRate struct {
+	scoring.Rate
+	label        string // names the rate in the list
+	verb, object string // word the rate in the verdict, which leaves it out if they are empty
+}
+
+// errorRates returns the rates that the report states for the model's threshold, or nil if the model has none.
+func (r *indexReport) errorRates() (rates []errorRate) {
+	e := r.Errors
+	if e == nil {
+		return nil
+	}
+	// Rejected counts the rejections among all queries of known classes, and Lost among those whose predicted class would be right.
+	if e.Rejected.Of > 0 {
+		rates = []errorRate{
+			{Rate: e.Rejected, label: "queries of known classes rejected"},
+			{Rate: e.Lost, label: "correct matches rejected", verb: "rejects", object: "correct matches"},
+		}
+	}
+	return append(rates, errorRate{Rate: e.Accepted, label: "strangers accepted", verb: "accepts", object: r.impostors()})
+}
+
 // thresholdLines have the errors at the model's threshold and at others.
 func (r *indexReport) thresholdLines() (lines output.Report) {
-	if e := r.Errors; e != nil {
-		lines.Detailf("at the threshold %.4f:", e.Threshold)
-		// Rejected counts the rejections among all queries of known classes, and Lost among those whose predicted class would be right.
-		if e.Rejected.Of > 0 {
-			lines.Detailf("  queries of known classes rejected  %v\n  correct matches rejected           %v", e.Rejected, e.Lost)
-		}
-		lines.Detailf("  strangers accepted                 %v", e.Accepted)
-	} else {
+	rates := r.errorRates()
+	if rates == nil {
 		lines.Detailf("The model has no threshold, so every query gets a class, even a stranger.")
+	} else {
+		lines.Detailf("at the threshold %.4f:", r.Errors.Threshold)
 	}
-	if r.Strangers == 0 {
+	for _, rate := range rates {
+		lines.Detailf("  %-33s  %v", rate.label, rate.Rate)
+	}
+	if r.simulatesImpostors() {
 		lines.Detailf("The index has the classes of all queries, so each was also searched without its class, as a stranger. " +
 			"These impostors are simulated, and real ones may be accepted more often.")
 	}
@@ -120,25 +142,29 @@ func (r *indexReport) thresholdLines() (lines output.Report) {
 	if r.Report != "" {
 		lines.Detailf("The report %s has it, too.", r.Report)
 	}
-	lines.Add(output.Conclusion(r.verdict()).For(output.Summary))
+	lines.Add(output.Conclusion(r.verdict(rates)).For(output.Summary))
 	return lines
 }
 
-// verdict sums up the accuracy and the errors at the threshold.
-func (r *indexReport) verdict() string {
+// verdict sums up the accuracy, and the result of errorRates.
+func (r *indexReport) verdict(rates []errorRate) string {
 	text := "The index has the class of no query."
 	if a := r.Accuracy; a != nil {
 		text = fmt.Sprintf("%s %% of the queries get their class.", report.Percent(a.Share()))
 	}
-	e := r.Errors
-	if e == nil {
+	if rates == nil {
 		return text + " The model has no threshold, so an impostor gets a class too."
 	}
-	text += " The threshold"
-	if e.Lost.Of > 0 {
-		text += fmt.Sprintf(" rejects %s %% of the correct matches, and", report.Percent(e.Lost.Share()))
+	var clauses []string
+	for _, rate := range rates {
+		if rate.verb != "" && rate.Of > 0 {
+			clauses = append(clauses, fmt.Sprintf("%s %s %% of the %s", rate.verb, report.Percent(rate.Share()), rate.object))
+		}
 	}
-	return text + fmt.Sprintf(" accepts %s %% of the %s.", report.Percent(e.Accepted.Share()), r.impostors())
+	if clauses == nil {
+		return text
+	}
+	return text + " The threshold " + strings.Join(clauses, ", and ") + "."
 }
 
 // scoreLine returns a line for the section of the scores.

@@ -1,45 +1,34 @@
 package command
 
 import (
-	"fmt"
-
-	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/output"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
-	"github.com/metrixml/metrix/recipe"
 )
 
-// runDetails have all scores and models of a run that has ended, for a pipe and --verbose. runs has what was read of its twin, if any,
-// and last of itself.
-func runDetails(own job.Run, plan job.Outline, runs []report.Ran) (lines output.Report, err error) {
-	table := report.ResultTable(runs, output.ScriptTerms)
-	switch final := own.Result.Final; {
-	case !own.Recipe.Searches():
-		lines = trainingDetails(own, table, report.TestTable(runs, output.ScriptTerms))
-	case final == nil || final.Chosen() == nil:
-		return nil, fmt.Errorf("the step log in %s does not say which head was chosen", own.Out)
-	default:
-		lines = searchDetails(own, plan, table)
+// This file lays out the report of a run that has ended (runOutcome) for a pipe and for --verbose. Scripts read its words.
+
+// details have all scores and models of the run.
+func (o *runOutcome) details() (lines output.Report) {
+	if o.choice.isOfHeadSearch() {
+		lines = o.searchDetails()
+	} else {
+		lines = o.trainingDetails()
 	}
-	if caption, rows := report.SizeTable(own.Result, output.ScriptTerms); rows != nil {
+	if caption, rows := report.SizeTable(o.result, output.ScriptTerms); rows != nil {
 		lines.Detailf("\n%s\n", caption)
 		lines.DetailTable(rows)
 		lines.Detailf("")
 	}
-	lines.Detailf("checkpoint  %s", own.Result.Checkpoint)
-	if own.Result.BestCheckpoint != "" {
-		lines.Detailf("best        %s", own.Result.BestCheckpoint)
+	lines.Detailf("checkpoint  %s", o.result.Checkpoint)
+	if o.result.BestCheckpoint != "" {
+		lines.Detailf("best        %s", o.result.BestCheckpoint)
 	}
-	if refit := own.Result.Refit; refit != nil {
-		lines.Detailf("refit       %s: retrained on %s images, parameters %.16s; other commands use this model", refit.BestCheckpoint, plan.All, refit.ParameterHash)
+	if refit := o.result.Refit; refit != nil {
+		lines.Detailf("refit       %s: retrained on %s images, parameters %.16s; other commands use this model", refit.BestCheckpoint, o.allImages, refit.ParameterHash)
 	}
-	return lines, nil
-}
-
-func sourceOf(own job.Run) summary.Source {
-	return summary.Source{Recipe: own.Recipe, Result: own.Result}
+	return lines
 }
 
 // testedLines say what the test scores are of, and what limits them.
@@ -61,93 +50,98 @@ func testedLines(r *scoring.Result) (lines output.Report) {
 }
 
 // searchDetails say what a head search (model.search) has validated and tested.
-func searchDetails(own job.Run, plan job.Outline, table report.ScoreTable) (lines output.Report) {
-	final := own.Result.Final
-	chosen := final.Chosen()
-	switch queries := chosen.Known.Queries + chosen.New.Queries; {
-	// The head was fitted with guessed labels of unlabelled images, and there are no queries to validate it.
-	case queries == 0 && chosen.Guessed > 0:
-		lines.Detailf("\nThe head is not validated: %v.", chosen)
-	case queries == 0:
+func (o *runOutcome) searchDetails() (lines output.Report) {
+	head := o.result.Final.Chosen()
+	switch o.choice {
+	case guessesUnvalidated:
+		lines.Detailf("\nThe head is not validated: %v.", head)
+	case headUnvalidated:
 		lines.Detailf("\nThere are too few images to validate a head, so the pretrained model is kept.")
 	default:
-		lines.Detailf("\nValidation, which selects the head (%d queries):\n", queries)
-		lines.DetailTable(report.CandidateTable(final.Candidates, output.ScriptTerms))
+		lines.Detailf("\nValidation, which selects the head (%d queries):\n", head.Queries())
+		lines.DetailTable(report.CandidateTable(o.Candidates, output.ScriptTerms))
 	}
-	if sourceOf(own).Unscored() {
+	if o.isUnscored {
 		lines.Detailf("The run has no score and no threshold for \"unknown\", as it has no labelled test images.")
 		lines.Detailf("Label some photographs, and score them with `metrix eval RUN PHOTOS --index INDEX`; --calibrate then stores a threshold.")
-		lines.Detailf("\nparameters  %.16s", own.Result.ParameterHash)
+		lines.Detailf("\nparameters  %.16s", o.result.ParameterHash)
 		return lines
 	}
 	lines.Detailf("\nTest, on held-out images:\n")
-	lines.DetailTable(table.Telling())
-	lines.Add(testedLines(own.Result)...)
+	lines.DetailTable(o.evaluations.Telling())
+	lines.Add(testedLines(o.result)...)
 	switch {
-	case sourceOf(own).KeepsInitial():
+	case o.shortfall != summary.NoShortfall:
 		lines.Detailf("\nTraining did not help: no head was better in validation than the pretrained model, which is kept.")
-	// The dataset has a test split of its own, which the final model is never fitted on.
-	case plan.Given:
-		lines.Detailf("\nThis is the final model, fitted on %s training images.", plan.All)
-	case !plan.Refits:
+	case o.finalFit == onGivenTrainingSplit:
+		lines.Detailf("\nThis is the final model, fitted on %s training images.", o.allImages)
+	case o.finalFit == withoutTestImages:
 		lines.Detailf("\nThis is the final model, fitted without the test images (data.refit).")
 	default:
-		lines.Detailf("\nThe final model is this head, refitted on %s images.", plan.All)
+		lines.Detailf("\nThe final model is this head, refitted on %s images.", o.allImages)
 	}
-	lines.Detailf("parameters  %.16s", own.Result.ParameterHash)
+	lines.Detailf("parameters  %.16s", o.result.ParameterHash)
 	return lines
 }
 
-// trainingDetails have the scores of the evaluations of a run, which are in table. If those were for validation, test has the test scores.
-func trainingDetails(own job.Run, table, test report.ScoreTable) (lines output.Report) {
+// trainingDetails have the scores of a run that trains step by step, and say which model it delivers.
+func (o *runOutcome) trainingDetails() (lines output.Report) {
+	r := o.result
 	lines.Detailf("")
-	lines.DetailTable(table.Telling())
-	// best is the evaluation whose model the run delivers, and final the last one. selects says that the evaluations choose best;
-	// otherwise it is simply the last. Margin is the lead over the initial model that an evaluation needs in order to be chosen.
-	source, best, final := sourceOf(own), own.Result.Best, own.Result.Final
-	selects := own.Result.Selects(own.Recipe)
-	switch {
-	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
+	lines.DetailTable(o.evaluations.Telling())
+	if o.scoresTrain {
 		lines.Detailf("\nThese scores are on training images.")
-	case source.KeepsInitial() && best != nil && best.Margin > 0:
-		lines.Detailf("\nTraining did not help: no evaluation led the initial model by a standard error (%.1f), so the model of the earlier run is kept as it was delivered.", 100*best.Margin)
+	} else {
+		lines.Add(o.shortfallDetails()...)
+	}
+	lines.Add(o.choiceDetails()...)
+	if o.stoppedEarly {
+		lines.Detailf("\nEarly stopping after %d of %d steps: the model did not improve in %d evaluations.", r.Steps, o.plannedSteps, o.patience)
+	}
+	if o.test.Rows != nil {
+		lines.Detailf("\nThese are validation scores. Test scores of the best models:\n")
+		lines.DetailTable(o.test.Telling())
+	}
+	lines.Add(testedLines(r)...)
+	lines.Detailf("\n%d steps, %.0f images/s; the last checkpoint has the parameters %.16s", r.Steps, r.ImagesPerSecond, r.ParameterHash)
+	if r.Replaced > 0 {
+		lines.Detailf("%d images in the batches replaced corrupt ones; the logs name the files", r.Replaced)
+	}
+	return lines
+}
+
+// shortfallDetails say why training has not helped. They are empty if it has.
+func (o *runOutcome) shortfallDetails() (lines output.Report) {
+	switch o.shortfall {
+	case summary.KeptEarlierRun:
+		// Margin is the lead over the initial model that an evaluation needs in order to be chosen.
+		lines.Detailf("\nTraining did not help: no evaluation led the initial model by a standard error (%.1f), so the model of the earlier run is kept as it was delivered.", 100*o.result.Best.Margin)
 		lines.Detailf("That model is not trained on any images or classes that you have added since. Search still finds them once they are in its index.")
-	case source.KeepsInitial():
+	case summary.KeptInitial:
 		lines.Detailf("\nTraining did not help: no evaluation was clearly better than that of the initial model, which is kept as the best.")
-	case !source.Helped() && !selects:
+	case summary.LastNoBetter:
 		lines.Detailf("\nTraining did not help: the last checkpoint is no better than the initial model.")
-	case !source.Helped():
+	case summary.NoneBetter:
 		lines.Detailf("\nTraining did not help: no evaluation was better than that of the initial model.")
 	}
-	// whitensLast says that the run's last step does not train, but tries within-class whitening in place of the trained head.
-	_, whitensLast := own.Recipe.Whitening()
-	stoppedEarly := int64(own.Result.Steps) < own.Steps
-	// This names the delivered model. Nothing is said if it is the initial model, or if the evaluations have chosen the last trained one.
-	switch {
-	case best == nil || final == nil || best.Step == 0:
-	case !selects:
+	return lines
+}
+
+// choiceDetails name the delivered checkpoint. They are empty if it is the initial model, or if the evaluations have selected the last.
+func (o *runOutcome) choiceDetails() (lines output.Report) {
+	best := o.result.Best
+	switch o.choice {
+	case lastUnselected:
 		lines.Detailf("\nThe final model is the last checkpoint; no evaluation has selected it.")
-	case whitensLast && best.Step == own.Result.Steps:
+	case whiteningHelped:
 		lines.Detailf("\nThe best model is that of the last step, which replaces the trained head by within-class whitening.")
-	case whitensLast && best.Step == own.Result.Steps-1 && !stoppedEarly:
+	case whiteningRejected:
 		lines.Detailf("\nThe best model is that of step %d, with a Recall@1 of %.1f. The last step tried within-class whitening, which did not help.", best.Step, 100*best.RecallAt1())
-	case best.Step != final.Step:
+	case earlierSelected:
 		lines.Detailf("\nThe best model is that of step %d, with a Recall@1 of %.1f and a MAP@R of %.1f.", best.Step, 100*best.RecallAt1(), 100*best.Metrics.MAPAtR)
-		if source.MixupMayHelp() {
+		if o.mixupMayHelp {
 			lines.Detailf("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")
 		}
-	}
-	if stoppedEarly {
-		lines.Detailf("\nEarly stopping after %d of %d steps: the model did not improve in %d evaluations.", own.Result.Steps, own.Steps, own.Recipe.Train.Patience)
-	}
-	if test.Rows != nil {
-		lines.Detailf("\nThese are validation scores. Test scores of the best models:\n")
-		lines.DetailTable(test.Telling())
-	}
-	lines.Add(testedLines(own.Result)...)
-	lines.Detailf("\n%d steps, %.0f images/s; the last checkpoint has the parameters %s", own.Result.Steps, own.Result.ImagesPerSecond, own.Result.ParameterHash[:16])
-	if n := own.Result.Replaced; n > 0 {
-		lines.Detailf("%d images in the batches replaced corrupt ones; the logs name the files", n)
 	}
 	return lines
 }

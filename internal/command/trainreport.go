@@ -21,8 +21,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// This file builds the report of a run that has ended. On a terminal, a default run must fit 100 columns and 30 lines. The details are
-// in traindetails.go.
+// This file lays out the report of a run that has ended (runOutcome) for a terminal, where a default run must fit 100 columns and
+// 30 lines. The layout for pipes is in traindetails.go.
 
 // introduction names the data and the model of a job. It sums up the details that job.Prepare has sent.
 func introduction(j *job.Job) output.Report {
@@ -51,33 +51,32 @@ func introduction(j *job.Job) output.Report {
 }
 
 // runReport has the warnings, the scores and the models of a run. runs has what was read of its twin, if any, and last of itself.
-func runReport(own job.Run, plan job.Outline, runs []report.Ran, s *summary.Run) (lines output.Report, err error) {
-	lines, err = runDetails(own, plan, runs)
+func runReport(own job.Run, plan job.Outline, runs []report.Ran, s *summary.Run) (output.Report, error) {
+	o, err := newRunOutcome(own, plan, runs, s)
 	if err != nil {
 		return nil, err
 	}
-	lines.Add(runDigest(own, s)...)
-	return lines, nil
+	return append(o.details(), o.digest()...), nil
 }
 
-// runDigest is what a terminal shows in place of runDetails.
-func runDigest(own job.Run, s *summary.Run) (lines output.Report) {
-	if len(s.Warnings) > 0 {
+// digest is what a terminal shows in place of the details.
+func (o *runOutcome) digest() (lines output.Report) {
+	if len(o.Warnings) > 0 {
 		lines.Add(output.Gap(output.Warnings))
 	}
-	for _, w := range s.Warnings {
+	for _, w := range o.Warnings {
 		lines.Add(output.FromEvent(event.Event{Kind: event.Warning, Text: w.Text, Remedy: w.Remedy}))
 	}
 	lines.Add(output.Gap(output.Scores))
-	if text := selection(own, s); text != "" {
+	if text := o.selection(); text != "" {
 		lines.Add(scoreLine("selected", "%s", text))
 	}
 	label := "scores"
-	for _, row := range scoreTable(s) {
+	for _, row := range scoreTable(o.Run) {
 		lines.Add(output.Line{Label: label, Text: row, Section: output.Scores, Verbatim: true})
 		label = ""
 	}
-	if test := own.Result.TestScores(); test != nil {
+	if test := o.result.TestScores(); test != nil {
 		for _, d := range test.Datasets {
 			recall, _ := d.Metrics.RecallAt(1)
 			lines.Add(scoreLine("dataset", "%s: Recall@1 %s %%, MAP@R %s %%", d.Name, report.Percent(recall), report.Percent(d.Metrics.MAPAtR)))
@@ -142,27 +141,27 @@ func (p *printer) timeFineTuning(ctx context.Context, j *job.Job, own job.Run) *
 }
 
 // selection describes the model that the scores belong to, and how it was selected.
-func selection(own job.Run, s *summary.Run) string {
+func (o *runOutcome) selection() string {
 	switch {
-	// A head that was fitted with guessed labels of unlabelled images is not said to be chosen by validation.
-	case own.Recipe.Searches() && len(s.Candidates) > 1 && s.Candidates[1].Guessed > 0:
-		return s.Model
-	case own.Recipe.Searches() && len(s.Candidates) > 1:
-		return "Validation, which selects the head, chose: " + s.Model
-	case own.Recipe.Searches() || s.Model == "":
+	case o.choice == headValidated:
+		return "Validation, which selects the head, chose: " + o.Model
+	case o.choice == guessesValidated, o.choice == guessesUnvalidated:
+		return o.Model
+	// A warning says that no head was validated.
+	case o.choice == headUnvalidated, o.Model == "":
 		return ""
 	}
-	text := fmt.Sprintf("%s of %d", s.Model, own.Result.Steps)
+	text := fmt.Sprintf("%s of %d", o.Model, o.result.Steps)
 	switch {
-	case s.SelectedOnTest:
+	case o.SelectedOnTest:
 		text += " on the test images"
-	case !own.Result.Selects(own.Recipe):
+	case o.choice == lastUnselected:
 		text += ", since it is the last"
 	}
-	if int64(own.Result.Steps) < own.Steps {
+	if o.stoppedEarly {
 		text += " (early stopping)"
 	}
-	if own.Result.Refit != nil {
+	if o.result.Refit != nil {
 		text += "; scored, and then refitted with the held-out images"
 	}
 	return text

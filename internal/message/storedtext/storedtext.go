@@ -37,6 +37,11 @@ func With(code event.Code, notes []string) []string {
 	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return CodeOf(note) != code })
 }
 
+// Includes reports whether the notes on a dataset have a note, also as one that a pack has stored and repeats behind a prefix.
+func Includes(notes []string, note string) bool {
+	return slices.ContainsFunc(notes, func(text string) bool { return strings.HasSuffix(text, note) })
+}
+
 // NamesLeftOutColumn reports whether a note of a pack says that the column left_out has excluded images.
 func NamesLeftOutColumn(note string) bool { return strings.Contains(note, leftOutColumn) }
 

@@ -25,11 +25,11 @@ func TestMethodsStandBesideTheirPublishedScores(t *testing.T) {
 		require.Equal(t, want, columnOf(table.Cells(), title), title)
 	}
 	require.Contains(t, table.Notes(), "a: the published scores are of other settings, since the sweep overrides train.steps")
-	require.Equal(t, []string{"79.55", "–"}, columnOf(table.Ranking().Cells, "paper"))
+	require.Equal(t, []string{"79.55", "–"}, columnOf(table.Ranking().MainCells, "paper"))
 
 	rows[0].OfTable, rows[1].OfTable = true, true
 	ranking := Tabulate(rows).Ranking()
-	require.Equal(t, []string{"79.55", "–"}, columnOf(ranking.Cells, "paper"))
+	require.Equal(t, []string{"79.55", "–"}, columnOf(ranking.MainCells, "paper"))
 	require.Equal(t, []string{"b", "resnet50", "512", "224", "–"}, ranking.Models[2])
 }
 

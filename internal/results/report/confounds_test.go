@@ -27,7 +27,7 @@ func TestTheTableAndItsVerdictNameWhatElseDiffers(t *testing.T) {
 	require.Equal(t, []string{
 		"the row b also differs from a in batch norm (live instead of frozen)",
 		"the row c also differs from a in batch norm (live instead of frozen) and mix.alpha (7 instead of 2)",
-	}, table.Ranking().Warnings)
+	}, warningsOf(table))
 
 	rows[2].Chosen = map[string]string{"mix.alpha": "7"}
 	require.NotContains(t, Tabulate(rows).Result, "also")
@@ -74,5 +74,5 @@ func TestSeedsWithOtherValuesAreNamed(t *testing.T) {
 	row.Runs[2].Recipe.Mix.Alpha = 7
 	row.Keep("mix.alpha")
 	require.Equal(t, []string{"seed 3 differs from seed 1 in mix.alpha (7 instead of 2)"}, Tabulate([]*Row{row}).Rows[0].Warnings)
-	require.Contains(t, Tabulate([]*Row{row, madeUp("b", 0.1)}).warnings(), "in a, seed 3 differs from seed 1 in mix.alpha (7 instead of 2)")
+	require.Contains(t, warningsOf(Tabulate([]*Row{row, madeUp("b", 0.1)})), "in a, seed 3 differs from seed 1 in mix.alpha (7 instead of 2)")
 }

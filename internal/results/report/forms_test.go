@@ -48,7 +48,7 @@ func TestAllFormsShowTheTestScoresOfTheDeliveredModels(t *testing.T) {
 	})
 	want := []string{"55.0 ± 7.1", "45.0 ± 7.1", "90.0 ± 0.0"}
 	require.Equal(t, want, columnOf(table.Cells(), "R@1"))
-	require.Equal(t, want, columnOf(table.Ranking().Cells, "Recall@1"))
+	require.Equal(t, want, columnOf(table.Ranking().MainCells, "Recall@1"))
 	require.Equal(t, []string{"55.0", "45.0", "90.0"}, columnOf(csvOf(t, table), "test R@1"))
 	require.Equal(t, []string{"", "-10.0", "35.0"}, columnOf(csvOf(t, table), "delta R@1"))
 	require.Equal(t, []string{"1", "0", "0"}, columnOf(csvOf(t, table), "best row"))
@@ -103,7 +103,7 @@ func TestWithoutTestScoresATableNamesItsValidationScores(t *testing.T) {
 		row.Runs[0].Result.Test = nil
 	}
 	table := Tabulate(rows)
-	require.Equal(t, []string{"a", "b"}, columnOf(table.Ranking().Cells, "validation images, in %"))
+	require.Equal(t, []string{"a", "b"}, columnOf(table.Ranking().MainCells, "validation images, in %"))
 	require.Equal(t, []string{"50.0", "80.0"}, columnOf(csvOf(t, table), "validation R@1"))
 	require.NotContains(t, strings.Join(csvOf(t, table)[0], ","), "test")
 	require.Contains(t, string(table.latex()), `\caption{Validation scores`)
@@ -212,8 +212,8 @@ func TestATableReplacesNoFileOfTheUser(t *testing.T) {
 		require.ErrorContains(t, table.SaveDocuments(dir), "table."+ext+" exists")
 		for range 2 {
 			require.NoError(t, table.Save(dir))
-			require.Len(t, table.Ranking().Warnings, 1)
-			require.Contains(t, table.Ranking().Warnings[0], "table."+ext+" is not written")
+			require.Len(t, warningsOf(table), 1)
+			require.Contains(t, warningsOf(table)[0], "table."+ext+" is not written")
 		}
 		text, err := os.ReadFile(TableFile(dir, ext))
 		require.NoError(t, err)

@@ -89,29 +89,66 @@ func refitted(r *Run) bool {
 	return r.Result.Refit != nil || r.Result.Pending != "" || r.Result.Tested != nil && r.Result.Tested.Refitted
 }
 
-// Notes returns sentences about what the figures do not show. Warnings that hold for all rows come first.
-func (t *Table) Notes() []string {
-	var notes []string
+// Note is something that the figures of a table do not show.
+type Note struct {
+	Text    string // the note in pipes, files and pages; empty if it only sums up other notes
+	Warning string // the note as a clause for a terminal; empty if it needs no attention, or if another note sums it up
+}
+
+// notes returns all notes of the table. Those that hold for all rows come first.
+func (t *Table) notes() (all []Note) {
 	common := t.commonWarnings()
-	for _, text := range slices.Concat(t.spared, common) {
-		notes = append(notes, "Warning: "+text)
+	for _, clause := range slices.Concat(t.spared, common) {
+		all = append(all, Note{Text: "Warning: " + clause, Warning: clause})
 	}
-	for i, row := range t.Rows {
-		for _, text := range append(slices.Clone(row.Warnings), t.differenceNote(i)) {
-			if text != "" && !slices.Contains(common, text) {
-				notes = append(notes, row.Name+": "+text)
-			}
+	// These sum up the mismatches of the rows.
+	for _, clause := range Confounds(t.from) {
+		all = append(all, Note{Warning: clause})
+	}
+	for i := range t.Rows {
+		all = append(all, t.rowNotes(i, common)...)
+	}
+	return all
+}
+
+// rowNotes returns the notes of one row, without the warnings that are common to all rows.
+func (t *Table) rowNotes(i int, common []string) (all []Note) {
+	row := &t.Rows[i]
+	for _, clause := range row.Warnings {
+		if slices.Contains(common, clause) {
+			continue
 		}
-		for _, r := range row.Runs {
-			switch r.State {
-			case Failed:
-				notes = append(notes, fmt.Sprintf("%s, seed %d, failed: %s", row.Name, r.Seed, r.Error))
-			case Waiting:
-				notes = append(notes, fmt.Sprintf("%s, seed %d, has not been trained yet", row.Name, r.Seed))
-			}
+		note := Note{Text: row.Name + ": " + clause}
+		if !slices.Contains(row.mismatches, clause) {
+			note.Warning = "in " + row.Name + ", " + clause
+		}
+		all = append(all, note)
+	}
+	if clause := t.differenceNote(i); clause != "" {
+		all = append(all, Note{Text: row.Name + ": " + clause})
+	}
+	for _, r := range row.Runs {
+		switch r.State {
+		case Failed:
+			all = append(all, Note{
+				Text:    fmt.Sprintf("%s, seed %d, failed: %s", row.Name, r.Seed, r.Error),
+				Warning: fmt.Sprintf("seed %d of %s failed: %s", r.Seed, row.Name, r.Error),
+			})
+		case Waiting:
+			all = append(all, Note{Text: fmt.Sprintf("%s, seed %d, has not been trained yet", row.Name, r.Seed)})
 		}
 	}
-	return notes
+	return all
+}
+
+// Notes returns the texts of the table's notes, for files and pages.
+func (t *Table) Notes() (texts []string) {
+	for _, note := range t.notes() {
+		if note.Text != "" {
+			texts = append(texts, note.Text)
+		}
+	}
+	return texts
 }
 
 // differenceNote returns a clause that says why a row has no paired difference, or why its difference is not the difference

@@ -35,9 +35,14 @@ func ReadOwn(ctx context.Context, stored *rundir.Mirror, folders []string) (runs
 // Summarize returns the summary of the runs that ReadOwn has read.
 func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
 
+// source returns what the summary of the run is derived from, without its twin.
+func (r Ran) source() summary.Source {
+	return summary.Source{Folder: r.out, Recipe: r.Recipe, Result: r.result}
+}
+
+// source returns what the summary of the last run is derived from. A run before it is its twin.
 func source(runs []Ran) summary.Source {
-	own := runs[len(runs)-1]
-	from := summary.Source{Folder: own.out, Recipe: own.Recipe, Result: own.result}
+	from := runs[len(runs)-1].source()
 	if len(runs) > 1 {
 		from.Twin = runs[0].result
 	}

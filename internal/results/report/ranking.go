@@ -1,33 +1,32 @@
 package report
 
-import (
-	"cmp"
-	"fmt"
-	"slices"
-)
+import "cmp"
 
-// Ranking is a table on one screen, with its main columns.
+// Ranking is a table as data for the commands compare and sweep. A pipe shows all of it, and a terminal its main parts.
 type Ranking struct {
-	Cells    [][]string // the header first
-	Models   [][]string // the rows' models, in the same form; only for a table of published methods
-	Legend   string     // explains the deviations; empty without them
-	Verdict  string     // Table.Result
-	Warnings []string
+	Cells     [][]string // all columns, the header first
+	MainCells [][]string // the columns that fit a terminal, with shorter titles
+	Models    [][]string // the rows' models, which MainCells lacks; only for a table of published methods
+	Caption   string     // explains Cells
+	Legend    string     // explains the deviations in MainCells; empty without them
+	Notes     []Note
+	Verdict   string // Table.Result
 }
 
-// Ranking returns what a terminal shows of the table.
+// Ranking returns what the commands show of the table.
 func (t *Table) Ranking() Ranking {
-	columns := t.columns(inTerminal)
-	for i, c := range columns {
-		columns[i].title = cmp.Or(c.terminal, c.title)
+	main := t.columns(inTerminal)
+	for i, c := range main {
+		main[i].title = cmp.Or(c.terminal, c.title)
 	}
-	out := Ranking{Cells: t.cells(columns), Verdict: t.Result, Warnings: t.warnings()}
+	out := Ranking{Cells: t.Cells(), MainCells: t.cells(main), Caption: t.Caption(), Notes: t.notes(), Verdict: t.Result}
 	if t.hasDeviations() {
 		out.Legend = "± is the standard deviation over seeds."
 	}
 	if t.isComparison() {
-		out.Models = t.cells(append(columns[:1:1], t.methodColumns()...))
-		out.Models[0][0] = ""
+		names := main[0]
+		names.title = ""
+		out.Models = t.cells(append([]column{names}, t.methodColumns()...))
 	}
 	return out
 }
@@ -40,24 +39,4 @@ func (t *Table) isComparison() bool {
 		}
 	}
 	return len(t.from) > 0
-}
-
-// warnings are the notes of a table that need attention.
-func (t *Table) warnings() []string {
-	common := t.commonWarnings()
-	all := slices.Concat(t.spared, common, Confounds(t.from))
-	for i, row := range t.Rows {
-		said := slices.Concat(common, mismatchWarnings(t.from[i], firstOf(t.from)))
-		for _, text := range row.Warnings {
-			if !slices.Contains(said, text) {
-				all = append(all, "in "+row.Name+", "+text)
-			}
-		}
-		for _, r := range row.Runs {
-			if r.State == Failed {
-				all = append(all, fmt.Sprintf("seed %d of %s failed: %s", r.Seed, row.Name, r.Error))
-			}
-		}
-	}
-	return all
 }

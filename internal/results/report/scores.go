@@ -77,17 +77,17 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	}
 	add(first, runs[0].result.Untrained)
 	for _, r := range runs {
-		switch best, last := r.result.Best, r.result.Final; {
+		switch delivered, last := r.source().Delivered(), r.result.Final; {
 		// A head search has one row, for the chosen head.
 		case last != nil && last.Chosen() != nil:
 			add("chosen: "+last.Chosen().String(), last)
-		// The last model is the delivered one, or there is no other.
-		case last == nil || best == nil || best.Step == last.Step || r.Recipe.DeliversLast():
+		// No step has been evaluated yet, or the last model is the delivered one.
+		case last == nil || delivered.Step == last.Step:
 			add(r.Name, last)
 		default:
 			// A best model of step 0 is already the first row.
-			if best.Step > 0 {
-				add(fmt.Sprintf("%s (best, step %d)", r.Name, best.Step), best)
+			if delivered.Step > 0 {
+				add(fmt.Sprintf("%s (best, step %d)", r.Name, delivered.Step), delivered)
 			}
 			add(r.Name+" (last step)", last)
 		}
@@ -113,7 +113,7 @@ func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 			}
 			name := r.Name
 			// A single run that has kept its initial model is named after that model.
-			if best := r.result.Best; best != nil && best.Step == 0 && len(runs) == 1 && !r.Recipe.DeliversLast() {
+			if len(runs) == 1 && r.source().KeepsInitial() {
 				name = r.initial()
 			}
 			table.Rows = append(table.Rows, Rows(name, test, terms)...)

@@ -64,6 +64,9 @@ type tableRow struct {
 
 	ofPaper    bool // The row has a baseline, or is the baseline of another row.
 	unfinished bool // Delivered includes the scores so far of an unfinished run.
+
+	mismatches []string            // those of Warnings that say in what else the row differs from another
+	averaged   []retrieval.Metrics // the scores of the runs that Recall and MAPAtR average
 }
 
 // figure is a mean over seeds. Deviation is the standard deviation with divisor n-1, absent for
@@ -135,7 +138,8 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 			out.TestDifference = m.difference(first, row, "best on test", bestOnTest)
 		}
 		out.Warnings = append(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf)...)
-		out.Warnings = append(out.Warnings, mismatchWarnings(row, first)...)
+		out.mismatches = mismatchWarnings(row, first)
+		out.Warnings = append(out.Warnings, out.mismatches...)
 		out.Warnings = append(out.Warnings, seedWarnings(row)...)
 		t.Seeds = len(row.Runs)
 		t.Rows = append(t.Rows, out)
@@ -206,6 +210,7 @@ func tabulateRow(row *Row, scores view) tableRow {
 		}
 		out.Runs = append(out.Runs, run)
 	}
+	out.averaged = finals
 	for _, k := range row.Runs[0].Recipe.Eval.Recall {
 		if f := figureOf(recalls(finals, k)); f != nil {
 			out.Recall = append(out.Recall, recallFigure{k, *f})

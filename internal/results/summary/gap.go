@@ -11,7 +11,7 @@ import (
 // unseen classes differ in size.
 func (s Source) validationGap() []Warning {
 	const large = 0.1
-	t, test, e := s.Result.Tested, s.Result.TestKnown, s.delivered()
+	t, test, e := s.Result.Tested, s.Result.TestKnown, s.Delivered()
 	if test == nil && t.Protocol == recipe.ProtocolKnown {
 		test = s.Result.Test
 	}

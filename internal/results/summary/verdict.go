@@ -2,7 +2,6 @@ package summary
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
@@ -29,18 +28,36 @@ func (s Source) verdict(run *Run) string {
 	case s.KeepsInitial():
 		return "Training did not help, so the initial model is kept."
 	}
-	var clauses []string
-	for _, c := range run.Scores {
-		clause := c.change()
-		if run.ScoresOf != scoring.OnTest {
-			clause += " on the " + run.ScoresOf + " images"
-		} else if c.Classes != "" {
-			clause += " on " + c.Classes + " classes"
+	text := "Recall@1 "
+	for i, q := range run.Scores {
+		change, mayBeChance := q.change()
+		text += change
+		place := q.place(run.ScoresOf)
+		isLast := i == len(run.Scores)-1
+		// The remark on chance is set off by commas, unless it ends the sentence.
+		if mayBeChance {
+			text += ", which may be chance"
 		}
-		clauses = append(clauses, clause)
+		if mayBeChance && (place != "" || !isLast) {
+			text += ","
+		}
+		text += place
+		if !isLast {
+			text += " and "
+		}
 	}
-	// A clause about chance ends with a comma, which the last clause does not need.
-	return "Recall@1 " + strings.TrimSuffix(strings.Join(clauses, " and "), ",") + "." + mixupGains(run.Scores)
+	return text + "." + mixupGains(run.Scores)
+}
+
+// place says, with a space before it, which queries the scores are of. images is Run.ScoresOf. It is empty if nothing is known of them.
+func (q QueryScores) place(images string) string {
+	switch {
+	case images != scoring.OnTest:
+		return " on the " + images + " images"
+	case q.Classes != "":
+		return " on " + q.Classes + " classes"
+	}
+	return ""
 }
 
 // mixupGains returns a sentence, with a space before it, for each kind of queries that the run without mixup was scored on.
@@ -57,17 +74,17 @@ func mixupGains(all []QueryScores) (text string) {
 	return text
 }
 
-// change says what training did to Recall@1.
-func (q QueryScores) change() string {
+// change says what training did to Recall@1, and whether that change may be chance.
+func (q QueryScores) change() (text string, mayBeChance bool) {
 	switch gain := q.TrainingGain; {
 	case gain == nil:
-		return fmt.Sprintf("is %.1f %%", 100*q.After.RecallAt1)
+		return fmt.Sprintf("is %.1f %%", 100*q.After.RecallAt1), false
 	case gain.Verdict == scoring.Better:
-		return fmt.Sprintf("rose by %.1f points", gain.Points())
+		return fmt.Sprintf("rose by %.1f points", gain.Points()), false
 	case gain.Verdict == scoring.Worse:
-		return fmt.Sprintf("fell by %.1f points", -gain.Points())
+		return fmt.Sprintf("fell by %.1f points", -gain.Points()), false
 	case gain.Points() != 0:
-		return fmt.Sprintf("changed by %+.1f points (SE %.1f), which may be chance,", gain.Points(), 100*gain.StandardError)
+		return fmt.Sprintf("changed by %+.1f points (SE %.1f)", gain.Points(), 100*gain.StandardError), true
 	}
-	return fmt.Sprintf("stayed at %.1f %%", 100*q.After.RecallAt1)
+	return fmt.Sprintf("stayed at %.1f %%", 100*q.After.RecallAt1), false
 }

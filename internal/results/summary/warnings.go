@@ -1,7 +1,6 @@
 package summary
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -40,8 +39,8 @@ func (s Source) trainingWarnings() (all []Warning) {
 	case s.state() == Failed:
 	case s.state() == Unfinished:
 		all = append(all, warn("unfinished", "The run is not finished.", "Repeat its command with --resume."))
-	case !s.Helped():
-		all = append(all, s.noGain())
+	case s.Shortfall() != NoShortfall:
+		all = append(all, s.Shortfall().warning())
 	case s.MixupMayHelp():
 		all = append(all, warn("overfitting", fmt.Sprintf("Recall@1 fell after step %d (overfitting).", s.Result.Best.Step),
 			"Try embedding mixup: --set mix.level=embed --set mix.weight=1"))
@@ -51,25 +50,6 @@ func (s Source) trainingWarnings() (all []Warning) {
 			"List them with `metrix data verify`."))
 	}
 	return all
-}
-
-// noGain is the warning of a run whose training has not helped.
-func (s Source) noGain() Warning {
-	e := cmp.Or(s.delivered(), s.Result.Best)
-	switch c := e.Chosen(); {
-	case c != nil && c.Known.Queries+c.New.Queries == 0:
-		return warn("no_validation", "There are too few images to validate a head.", "Add images to each class.")
-	case c != nil:
-		return warn("no_gain", "No head beat the pretrained model in validation.", "Add images, or fine-tune all layers with --from.")
-	case !s.Result.Selects(s.Recipe):
-		return warn("no_gain", "The last checkpoint is no better than the initial model.",
-			"Try another learning rate, or let validation select the checkpoint: "+scoring.ValidationSetting)
-	// Only an initial evaluation that stands for the model of an earlier run has a Margin.
-	case e.Margin > 0:
-		return warn("no_gain", "No checkpoint clearly beat the earlier run, whose model has not seen any images added since.",
-			"Add those to its index, or train for more steps.")
-	}
-	return warn("no_gain", "No checkpoint clearly beat the initial model.", "Train for more steps, or with another learning rate.")
 }
 
 // MixupMayHelp reports whether a head that was trained without mixup lost a point of Recall@1 after its best step. Mixup helps where
