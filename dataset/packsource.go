@@ -100,7 +100,7 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 		return err
 	}
 	for _, name := range w.indexFiles {
-		if err := to.Put(ctx, name, filepath.Join(temp, name), ""); err != nil {
+		if err := to.Put(ctx, name, filepath.Join(temp, name)); err != nil {
 			return err
 		}
 	}

@@ -26,9 +26,9 @@ type slowStore struct {
 	err  error
 }
 
-func (s slowStore) Write(ctx context.Context, name string, content io.ReaderAt, size int64, owner string) error {
+func (s slowStore) Write(ctx context.Context, name string, content io.ReaderAt, size int64) error {
 	if !strings.HasSuffix(name, "optimizer.safetensors") && name != "steps.jsonl" {
-		return s.Store.Write(ctx, name, content, size, owner)
+		return s.Store.Write(ctx, name, content, size)
 	}
 	for at := int64(0); at < size; at += 1024 {
 		if _, err := content.ReadAt(make([]byte, 1), at); err != nil {
@@ -40,7 +40,7 @@ func (s slowStore) Write(ctx context.Context, name string, content io.ReaderAt, 
 			return ctx.Err()
 		}
 	}
-	return cmp.Or(s.err, s.Store.Write(ctx, name, content, size, owner))
+	return cmp.Or(s.err, s.Store.Write(ctx, name, content, size))
 }
 
 // openSlowStore opens a folder as a store that is slow, stalled or failing, by the scheme of its address.

@@ -61,7 +61,7 @@ func TestADamagedCheckpointInAnObjectStore(t *testing.T) {
 	}
 	damaged := filepath.Join(t.TempDir(), "damaged")
 	require.NoError(t, os.WriteFile(damaged, []byte("damaged"), 0o644))
-	require.NoError(t, remote.Put(t.Context(), "checkpoints/step-00000007/model.safetensors", damaged, ""))
+	require.NoError(t, remote.Put(t.Context(), "checkpoints/step-00000007/model.safetensors", damaged))
 	path, skipped := fetch()
 	require.Equal(t, "step-00000006", path)
 	require.Equal(t, 1, skipped)

@@ -103,7 +103,7 @@ func TestShardsInABucketAreReadOnceWithoutACache(t *testing.T) {
 	defer folder.Close()
 	for shard := range 4 {
 		name := fmt.Sprintf("%03d.tar", shard)
-		require.NoError(t, folder.Put(t.Context(), name, filepath.Join(s.images, name), ""))
+		require.NoError(t, folder.Put(t.Context(), name, filepath.Join(s.images, name)))
 	}
 	var reads atomic.Int64
 	store.Delay(func(r *http.Request) time.Duration {

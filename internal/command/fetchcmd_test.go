@@ -22,7 +22,7 @@ func storedRun(t *testing.T) string {
 	for _, file := range []string{"steps.jsonl", "result.json", "neighbours.json", "checkpoints/step-00000020/manifest.json",
 		"checkpoints/step-00000020/model.safetensors", "checkpoints/step-00000020/optimizer.safetensors"} {
 		for _, folder := range []string{"", "plain/"} {
-			require.NoError(t, f.Put(t.Context(), folder+file, filepath.Join(from, file), ""))
+			require.NoError(t, f.Put(t.Context(), folder+file, filepath.Join(from, file)))
 		}
 	}
 	require.NoError(t, f.Close())

@@ -110,7 +110,7 @@ func (m *Mirror) Push(ctx context.Context) error {
 		case slices.Contains(others, d.Name()) || d.IsDir():
 			return nil
 		}
-		return m.Put(ctx, bucket.Name(file, m.local), file, "")
+		return m.Put(ctx, bucket.Name(file, m.local), file)
 	})
 }
 

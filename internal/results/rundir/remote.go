@@ -113,7 +113,7 @@ func (k *remote) uploadLocalFiles() error {
 		if last := k.uploaded[name]; last != nil && last.Size() == info.Size() && last.ModTime().Equal(info.ModTime()) {
 			continue
 		}
-		if err := k.Put(k.storing, name, filepath.Join(k.local, name), ""); err != nil {
+		if err := k.Put(k.storing, name, filepath.Join(k.local, name)); err != nil {
 			return err
 		}
 		k.uploaded[name] = info
@@ -149,7 +149,7 @@ func (k *remote) writable() error {
 	if err := os.WriteFile(path, []byte(k.name), 0o666); err != nil {
 		return err
 	}
-	err := k.Put(k.ctx, name, path, "")
+	err := k.Put(k.ctx, name, path)
 	if err == nil {
 		err = k.Delete(k.ctx, name)
 	}

@@ -43,7 +43,7 @@ func (m *Mirror) PushFiles(ctx context.Context, files ...string) error {
 		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err := m.Put(ctx, bucket.Name(file, m.local), file, ""); err != nil {
+		if err := m.Put(ctx, bucket.Name(file, m.local), file); err != nil {
 			return err
 		}
 	}

@@ -131,7 +131,7 @@ func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o777), disk.WriteDurably(path, saved.content))
 		_ = os.Chmod(path, saved.mode) // not every file system has modes
 		if m := u.stored; m != nil {
-			err = errors.Join(err, m.Put(ctx, bucket.Name(path, m.local), path, ""))
+			err = errors.Join(err, m.Put(ctx, bucket.Name(path, m.local), path))
 		}
 	}
 	return err

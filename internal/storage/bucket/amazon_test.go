@@ -139,7 +139,7 @@ func TestMultipartUploadsFollowAmazonsChecksumRules(t *testing.T) {
 	for _, calculation := range []string{"", "when_required"} {
 		a := &amazon{t: t}
 		store := a.open(calculation).store
-		require.NoError(t, store.Write(t.Context(), "pack", bytes.NewReader(content), int64(len(content)), ""))
+		require.NoError(t, store.Write(t.Context(), "pack", bytes.NewReader(content), int64(len(content))))
 		require.True(t, bytes.Equal(content, a.object))
 		require.Equal(t, calculation == "", a.upload.Get("X-Amz-Checksum-Algorithm") == "CRC32")
 	}

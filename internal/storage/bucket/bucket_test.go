@@ -40,11 +40,10 @@ func TestFilesInAFolder(t *testing.T) {
 	address := buckettest.Folder(t)
 	f, ctx := open(t, address), context.Background()
 	path, content := noise(t, 9<<20+17) // The file is uploaded in two parts.
-	require.NoError(t, f.Put(ctx, "run/large", path, ""))
+	require.NoError(t, f.Put(ctx, "run/large", path))
 	small := filepath.Join(t.TempDir(), "small")
 	require.NoError(t, os.WriteFile(small, []byte("one"), 0o644))
-	require.NoError(t, f.Put(ctx, "log", small, "w0"))
-	require.NoError(t, f.Put(ctx, "log", small, "w1"))
+	require.NoError(t, f.Put(ctx, "log", small))
 
 	require.NoError(t, f.Probe(ctx, "run/"))
 	files, err := f.List(ctx, "")
@@ -52,7 +51,7 @@ func TestFilesInAFolder(t *testing.T) {
 	require.Equal(t, []string{"log", "run/large"}, files)
 	o, err := f.Look(ctx, "log")
 	require.NoError(t, err)
-	require.Equal(t, "w1", o.Owner)
+	require.EqualValues(t, 3, o.Size)
 
 	copied := filepath.Join(t.TempDir(), "new", "copy")
 	require.NoError(t, open(t, address+"/run/").Get(ctx, "large", copied))
@@ -95,7 +94,7 @@ func TestReaderKeepsWhatItHasRead(t *testing.T) {
 	address := buckettest.Folder(t)
 	path, content := noise(t, 5<<20+100)
 	f := open(t, address)
-	require.NoError(t, f.Put(t.Context(), "pack", path, ""))
+	require.NoError(t, f.Put(t.Context(), "pack", path))
 	reader := func() *bucket.Reader {
 		f, err := bucket.Open(t.Context(), address)
 		require.NoError(t, err)
@@ -140,7 +139,7 @@ func TestOnlyALargeDownloadCountsAsProgress(t *testing.T) {
 	f := open(t, buckettest.File(t, t.TempDir()))
 	for size, advances := range map[int]bool{1000: false, 40 << 20: true} {
 		path, _ := noise(t, size)
-		require.NoError(t, f.Put(t.Context(), "object", path, ""))
+		require.NoError(t, f.Put(t.Context(), "object", path))
 		before := progress.Advances()
 		require.NoError(t, f.Get(t.Context(), "object", path))
 		require.Equal(t, advances, progress.Advances() > before, "%d bytes", size)

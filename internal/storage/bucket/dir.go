@@ -2,7 +2,6 @@ package bucket
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
@@ -13,15 +12,11 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// dir is a Store in a local folder, for tests: file:///FOLDER. The metadata of an object is in a file beside it, whose name ends
-// in notesEnding.
+// dir is a Store in a local folder, for tests: file:///FOLDER.
 type dir string
 
-const notesEnding = ".attrs"
-
-type notes struct {
-	Metadata map[string]string `json:"user.metadata"`
-}
+// metadataEnding ends the names of the files in which releases up to 0.7.0 stored an object's metadata. They are not objects.
+const metadataEnding = ".attrs"
 
 // OpenDir makes a store of a folder. If the folder is missing, the first write creates it.
 func OpenDir(path string) Store { return dir(path) }
@@ -35,7 +30,7 @@ func (d dir) List(_ context.Context, prefix string) (names []string, err error) 
 			return nil
 		}
 		name := Name(path, string(d))
-		if err == nil && e.Type().IsRegular() && strings.HasPrefix(name, prefix) && !strings.HasSuffix(name, notesEnding) && !disk.Unfinished(name) {
+		if err == nil && e.Type().IsRegular() && strings.HasPrefix(name, prefix) && !strings.HasSuffix(name, metadataEnding) && !disk.Unfinished(name) {
 			names = append(names, name)
 		}
 		return err
@@ -52,15 +47,7 @@ func (d dir) Look(_ context.Context, name string) (Object, error) {
 	if info.IsDir() { // As in a bucket, a folder is not an object.
 		return Object{}, &fs.PathError{Op: "stat", Path: d.path(name), Err: fs.ErrNotExist}
 	}
-	o := Object{Size: info.Size(), Version: info.ModTime().String()}
-	text, err := os.ReadFile(d.path(name) + notesEnding)
-	if errors.Is(err, fs.ErrNotExist) {
-		return o, nil
-	}
-	var n notes
-	err = errors.Join(err, json.Unmarshal(text, &n))
-	o.Owner = n.Metadata[ownerKey]
-	return o, err
+	return Object{Size: info.Size(), Version: info.ModTime().String()}, nil
 }
 
 // Read implements Store.
@@ -76,24 +63,20 @@ func (d dir) Read(_ context.Context, name, _ string, offset, length int64) (io.R
 }
 
 // Write implements Store.
-func (d dir) Write(_ context.Context, name string, content io.ReaderAt, size int64, owner string) error {
+func (d dir) Write(_ context.Context, name string, content io.ReaderAt, size int64) error {
 	path := d.path(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
-	text, err := json.Marshal(notes{map[string]string{ownerKey: owner}})
-	if err != nil {
-		return err
-	}
-	return errors.Join(disk.WriteFile(path+notesEnding, text), disk.Write(path, func(f *os.File) error {
+	return disk.Write(path, func(f *os.File) error {
 		_, err := io.Copy(f, io.NewSectionReader(content, 0, size))
 		return err
-	}))
+	})
 }
 
 // Delete implements Store.
 func (d dir) Delete(_ context.Context, name string) error {
-	_ = os.Remove(d.path(name) + notesEnding)
+	_ = os.Remove(d.path(name) + metadataEnding)
 	return os.Remove(d.path(name))
 }
 

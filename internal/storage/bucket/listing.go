@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
-// Listed is an object in a listing. Listings do not include the owner.
+// Listed is an object in a listing.
 type Listed struct {
 	Name string
 	Object

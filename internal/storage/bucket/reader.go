@@ -178,5 +178,5 @@ func (r *Reader) fetchBlocks(p []byte, offset int64) error {
 
 // PutFrom writes an object of size bytes, whole or not at all. It may read content in any order, and more than once.
 func (f *Folder) PutFrom(ctx context.Context, name string, content io.ReaderAt, size int64) error {
-	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, content, size, ""))
+	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, content, size))
 }

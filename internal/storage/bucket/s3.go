@@ -210,8 +210,7 @@ func (s *s3Store) Look(ctx context.Context, name string) (Object, error) {
 	if err != nil {
 		return Object{}, absence(err)
 	}
-	owner, err := url.PathUnescape(o.Metadata[ownerKey])
-	return Object{aws.ToInt64(o.ContentLength), aws.ToString(o.ETag), owner}, err
+	return Object{Size: aws.ToInt64(o.ContentLength), Version: aws.ToString(o.ETag)}, nil
 }
 
 // Read implements Store.

@@ -117,7 +117,7 @@ func TestUploadsAreDoneWhenTheyAreThere(t *testing.T) {
 				store.slow = clientWith(100 * time.Millisecond)
 			}
 			f := &Folder{"s3://bucket/run", "run/", store}
-			err := f.explain("write", "pack", store.Write(t.Context(), "run/pack", bytes.NewReader(content), int64(len(content)), "w0"))
+			err := f.explain("write", "pack", store.Write(t.Context(), "run/pack", bytes.NewReader(content), int64(len(content))))
 			if c.want != "" {
 				require.ErrorContains(t, err, c.want)
 				return
@@ -134,7 +134,7 @@ func TestChecksumsAreForThoseWhoKnowThem(t *testing.T) {
 		t.Setenv("AWS_REQUEST_CHECKSUM_CALCULATION", variable)
 		s := &shop{t: t}
 		store := s.open(t, patience{tries: 1, silence: time.Minute})
-		_ = store.Write(t.Context(), "log", strings.NewReader("one"), 3, "")
+		_ = store.Write(t.Context(), "log", strings.NewReader("one"), 3)
 		_, _ = store.Look(t.Context(), "log")
 		_, _ = store.Read(t.Context(), "log", "", 0, 3)
 		require.Len(t, s.seen, 3)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -25,11 +24,8 @@ const (
 	sending   = 5 // parts that are uploaded concurrently
 )
 
-// These are the keys of an object's user metadata.
-const (
-	ownerKey  = "owner"
-	uploadKey = "upload" // the random ID of the upload that wrote the object
-)
+// uploadKey is the key of the user metadata that has the random ID of the upload that wrote the object.
+const uploadKey = "upload"
 
 // upload is an object on its way to the store.
 type upload struct {
@@ -56,11 +52,8 @@ func (u *upload) made(o *s3.HeadObjectOutput) bool {
 const contentType = "application/octet-stream"
 
 // Write implements Store.
-func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, size int64, owner string) error {
+func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, size int64) error {
 	u := newUpload(name, content, size)
-	if owner != "" {
-		u.notes[ownerKey] = url.PathEscape(owner)
-	}
 	// The present version is noted, so that complete can recognise the object of another upload.
 	if u.inParts {
 		before, err := s.head(ctx, name)

@@ -38,5 +38,5 @@ func (f *Folder) ReadVersion(ctx context.Context, name string, most int64) (_ []
 
 // WriteSmall writes a byte slice as an object, whole or not at all.
 func (f *Folder) WriteSmall(ctx context.Context, name string, content []byte) error {
-	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, bytes.NewReader(content), int64(len(content)), ""))
+	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, bytes.NewReader(content), int64(len(content))))
 }

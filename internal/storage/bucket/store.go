@@ -16,7 +16,7 @@ type Store interface {
 	// Read returns length bytes from an offset on. If version is not empty, the object must still have that version.
 	Read(ctx context.Context, name, version string, offset, length int64) (io.ReadCloser, error)
 	// Write makes an object of size bytes, whole or not at all. Once it returns nil, readers find it.
-	Write(ctx context.Context, name string, content io.ReaderAt, size int64, owner string) error
+	Write(ctx context.Context, name string, content io.ReaderAt, size int64) error
 	Delete(ctx context.Context, name string) error
 	Close() error
 }
@@ -25,7 +25,6 @@ type Store interface {
 type Object struct {
 	Size    int64
 	Version string // Version changes when the content does.
-	Owner   string // Owner is the label that was given to Write, kept in the object's metadata. It has no effect on access.
 }
 
 // Opener opens the store of an address, which has no path unless that names the bucket.

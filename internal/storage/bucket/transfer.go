@@ -26,14 +26,14 @@ func (f *Folder) List(ctx context.Context, prefix string) ([]string, error) {
 	return names, f.explain("list", prefix, err)
 }
 
-// Put uploads a local file as an object, whole or not at all. The owner, if not "", is stored in the object's metadata.
-func (f *Folder) Put(ctx context.Context, name, path, owner string) error {
+// Put uploads a local file as an object, whole or not at all.
+func (f *Folder) Put(ctx context.Context, name, path string) error {
 	file, size, err := disk.Open(path)
 	if err != nil {
 		return err
 	}
 	defer file.Close() //nolint:errcheck // nothing was written
-	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, observed(ctx, file), size, owner))
+	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, observed(ctx, file), size))
 }
 
 // Look returns the metadata of an object.

@@ -28,7 +28,7 @@ func Publish(ctx context.Context, to *bucket.Folder, dir, folder string, keep in
 		files = append(files, file)
 	}
 	for _, file := range append(files, manifestName) {
-		if err := to.Put(ctx, path.Join(dir, folderName(m.Step), file), filepath.Join(folder, file), ""); err != nil {
+		if err := to.Put(ctx, path.Join(dir, folderName(m.Step), file), filepath.Join(folder, file)); err != nil {
 			return err
 		}
 	}

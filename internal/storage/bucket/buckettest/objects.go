@@ -18,8 +18,6 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-const ownerHeader = "X-Amz-Meta-Owner"
-
 // objects is an HTTP handler for the S3 requests that metrix makes. It serves the bucket s3://runs from a local folder.
 type objects struct {
 	store   bucket.Store
@@ -29,7 +27,6 @@ type objects struct {
 
 // upload is a multipart upload that has not been completed.
 type upload struct {
-	owner string
 	parts map[int][]byte // the content of each part, by part number from 1
 }
 
@@ -61,7 +58,7 @@ func (s *objects) serve(w http.ResponseWriter, r *http.Request) error {
 	case query.Has("uploads"), query.Has("uploadId"):
 		return s.multipart(w, r, content)
 	case r.Method == http.MethodPut:
-		return s.write(r, content, r.Header.Get(ownerHeader))
+		return s.write(r, content)
 	case r.Method == http.MethodDelete:
 		return s.store.Delete(r.Context(), nameOf(r))
 	case nameOf(r) == "":
@@ -70,8 +67,8 @@ func (s *objects) serve(w http.ResponseWriter, r *http.Request) error {
 	return s.read(w, r)
 }
 
-func (s *objects) write(r *http.Request, content []byte, owner string) error {
-	return s.store.Write(r.Context(), nameOf(r), bytes.NewReader(content), int64(len(content)), owner)
+func (s *objects) write(r *http.Request, content []byte) error {
+	return s.store.Write(r.Context(), nameOf(r), bytes.NewReader(content), int64(len(content)))
 }
 
 // multipart serves the requests of a multipart upload. One without an ID begins the upload, PUT adds a part, DELETE aborts
@@ -82,7 +79,7 @@ func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []by
 	id := r.URL.Query().Get("uploadId")
 	if id == "" {
 		id = rand.Text()
-		s.uploads[id] = &upload{owner: r.Header.Get(ownerHeader), parts: map[int][]byte{}}
+		s.uploads[id] = &upload{parts: map[int][]byte{}}
 		_, err := fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%s</UploadId></InitiateMultipartUploadResult>", id)
 		return err
 	}
@@ -104,7 +101,7 @@ func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []by
 	for number := 1; number <= len(u.parts); number++ {
 		whole = append(whole, u.parts[number]...)
 	}
-	if err := s.write(r, whole, u.owner); err != nil {
+	if err := s.write(r, whole); err != nil {
 		return err
 	}
 	_, err := io.WriteString(w, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>")
@@ -147,7 +144,6 @@ func (s *objects) read(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, o.Version))
-	w.Header().Set(ownerHeader, o.Owner)
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(all))
 	return nil
 }

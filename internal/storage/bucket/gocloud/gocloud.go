@@ -26,9 +26,6 @@ func Open(ctx context.Context, address string) (bucket.Store, error) {
 	return store{b}, nil
 }
 
-// ownerKey is the metadata key of an object's owner.
-const ownerKey = "owner"
-
 func (s store) List(ctx context.Context, prefix string) (names []string, err error) {
 	all := s.Bucket.List(&blob.ListOptions{Prefix: prefix})
 	for {
@@ -48,7 +45,7 @@ func (s store) Look(ctx context.Context, name string) (bucket.Object, error) {
 	if err != nil {
 		return bucket.Object{}, absence(err)
 	}
-	return bucket.Object{Size: a.Size, Version: a.ETag, Owner: a.Metadata[ownerKey]}, nil
+	return bucket.Object{Size: a.Size, Version: a.ETag}, nil
 }
 
 func (s store) Read(ctx context.Context, name, _ string, offset, length int64) (io.ReadCloser, error) {
@@ -59,11 +56,8 @@ func (s store) Read(ctx context.Context, name, _ string, offset, length int64) (
 	return r, nil
 }
 
-func (s store) Write(ctx context.Context, name string, content io.ReaderAt, size int64, owner string) error {
+func (s store) Write(ctx context.Context, name string, content io.ReaderAt, size int64) error {
 	options := &blob.WriterOptions{ContentType: "application/octet-stream", BufferSize: int(max(8<<20, size/9000))} // at most 10 000 parts
-	if owner != "" {
-		options.Metadata = map[string]string{ownerKey: owner}
-	}
 	return s.Upload(ctx, name, io.NewSectionReader(content, 0, size), options)
 }
 
