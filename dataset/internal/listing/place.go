@@ -93,7 +93,7 @@ func (f *Place) NewTree(ctx context.Context) FS {
 	return FS{tree}
 }
 
-// object reads a file in a bucket.
+// object reads a file in a bucket, in the version that was listed.
 type object struct {
 	ctx  context.Context
 	in   *Place
@@ -101,8 +101,9 @@ type object struct {
 }
 
 func (o object) ReadAt(dst []byte, offset int64) (int, error) {
-	n := max(0, min(len(dst), int(o.in.objects[o.name].Size-offset)))
-	if err := o.in.folder.Store().Range(o.ctx, o.name, dst[:n], offset); err != nil {
+	listed := o.in.objects[o.name]
+	n := max(0, min(len(dst), int(listed.Size-offset)))
+	if err := o.in.folder.Store().Range(o.ctx, o.name, listed.Version, dst[:n], offset); err != nil {
 		o.in.failure.CompareAndSwap(nil, &err)
 		return 0, err
 	}

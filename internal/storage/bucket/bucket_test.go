@@ -59,7 +59,7 @@ func TestFilesInAFolder(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(content, got))
 	part := make([]byte, 1000)
-	require.NoError(t, f.Range(ctx, "run/large", part, 8<<20-500))
+	require.NoError(t, f.Range(ctx, "run/large", bucket.AnyVersion, part, 8<<20-500))
 	require.Equal(t, content[8<<20-500:][:1000], part)
 
 	require.NoError(t, f.Delete(ctx, "log", "run/large"))

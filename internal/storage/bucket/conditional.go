@@ -12,7 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// ErrChanged matches the error of a conditional write whose object does not have the expected version.
+// ErrChanged matches the error of a read or a conditional write whose object does not have the expected version.
 var ErrChanged = errors.New("another process has written or deleted it meanwhile")
 
 // Absent is the version of an object that does not exist.

@@ -47,13 +47,21 @@ func (d dir) Look(_ context.Context, name string) (Object, error) {
 	if info.IsDir() { // As in a bucket, a folder is not an object.
 		return Object{}, &fs.PathError{Op: "stat", Path: d.path(name), Err: fs.ErrNotExist}
 	}
-	return Object{Size: info.Size(), Version: info.ModTime().String()}, nil
+	return Object{Size: info.Size(), Version: disk.Stamp(info)}, nil
 }
 
-// Read implements Store.
-func (d dir) Read(_ context.Context, name, _ string, offset, length int64) (io.ReadCloser, error) {
+// Read implements Store. Write replaces a file by a rename, so an open file keeps its content.
+func (d dir) Read(_ context.Context, name, version string, offset, length int64) (io.ReadCloser, error) {
 	f, err := os.Open(d.path(name))
 	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err == nil && version != AnyVersion && disk.Stamp(info) != version {
+		err = ErrChanged
+	}
+	if err != nil {
+		_ = f.Close() // Nothing was written.
 		return nil, err
 	}
 	return struct {

@@ -2,9 +2,9 @@ package bucket
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"sort"
 )
 
@@ -18,7 +18,8 @@ func (f *Folder) NewJoinedReader(ctx context.Context, name string, objects []str
 	return (&Folder{url: f.url, prefix: f.prefix, store: store}).NewReader(ctx, name)
 }
 
-// joined is a Store in which every name stands for the concatenation of the same objects.
+// joined is a Store in which every name stands for the concatenation of the same objects. It has no versions, so those objects
+// must be of a kind that is never replaced.
 type joined struct {
 	Store
 	names  []string
@@ -36,14 +37,14 @@ func (j *joined) Read(ctx context.Context, _, _ string, offset, length int64) (i
 	if i == len(j.names) {
 		return nil, io.ErrUnexpectedEOF
 	}
-	return j.Store.Read(ctx, j.names[i], "", offset-j.starts[i], min(length, j.starts[i+1]-offset))
+	return j.Store.Read(ctx, j.names[i], AnyVersion, offset-j.starts[i], min(length, j.starts[i+1]-offset))
 }
 
 // Copy writes a whole object to dst, in one request if the connection holds. It fails if the object no longer has the version in o,
 // which is a result of Look.
 func (f *Folder) Copy(ctx context.Context, dst io.Writer, name string, o Object) error {
 	err := f.fetch(ctx, name, o.Version, dst, 0, o.Size)
-	if statusOf(err) == http.StatusPreconditionFailed {
+	if errors.Is(err, ErrChanged) {
 		return fmt.Errorf("%s has changed while it was read", f.Address(name))
 	}
 	return err

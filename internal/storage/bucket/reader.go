@@ -41,8 +41,10 @@ type Reader struct {
 	folder *Folder
 	name   string
 	size   int64
-	limit  int64
-	kept   *os.File // kept is the cache file. It is nil if it cannot be opened; its reads and writes then fail.
+	// version is the one that the object had when it was opened.
+	version string
+	limit   int64
+	kept    *os.File // kept is the cache file. It is nil if it cannot be opened; its reads and writes then fail.
 	// budget allows writes to the cache file while its disk keeps a reserve of free space.
 	budget scratch.Budget
 	ctx    context.Context
@@ -70,7 +72,7 @@ func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
 		return nil, f.explain("read", name, err)
 	}
 	path := filepath.Join(f.Copies(), name)
-	r := &Reader{folder: f, name: name, size: a.Size, limit: limit, kept: openKept(path)}
+	r := &Reader{folder: f, name: name, size: a.Size, version: a.Version, limit: limit, kept: openKept(path)}
 	r.budget.Dir = filepath.Dir(path)
 	r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	r.ahead.wanted = map[int64]*wanted{}
@@ -103,12 +105,20 @@ func (r *Reader) Close() error {
 	return r.folder.Close()
 }
 
-// ReadAt reads directly from the store, without the cache.
+// ReadAt reads directly from the store, without the cache. Nothing validates these bytes, so it fails if the object has been replaced.
 func (r *Reader) ReadAt(p []byte, offset int64) (int, error) {
-	if offset+int64(len(p)) > r.size {
-		return 0, fmt.Errorf("%s has only %d bytes: %w", r.Name(), r.size, io.ErrUnexpectedEOF)
+	if err := r.readRange(r.version, p, offset); err != nil {
+		return 0, err
 	}
-	return len(p), r.folder.Range(r.ctx, r.name, p, offset)
+	return len(p), nil
+}
+
+// readRange reads len(p) bytes of a version of the object from the store.
+func (r *Reader) readRange(version string, p []byte, offset int64) error {
+	if offset+int64(len(p)) > r.size {
+		return fmt.Errorf("%s has only %d bytes: %w", r.Name(), r.size, io.ErrUnexpectedEOF)
+	}
+	return r.folder.Range(r.ctx, r.name, version, p, offset)
 }
 
 // Read reads len(p) bytes at an offset. It uses the prefetched or cached bytes if valid accepts them, and otherwise reads from
@@ -138,7 +148,8 @@ func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
 
 // fetch reads from the store, and caches the bytes if the disk has room. The read succeeds even if caching fails.
 func (r *Reader) fetch(p []byte, offset int64) error {
-	_, err := r.ReadAt(p, offset)
+	// The callers validate the bytes. So a run goes on if its pack is uploaded once more, with the same content.
+	err := r.readRange(AnyVersion, p, offset)
 	if err == nil && offset < r.limit {
 		r.keep(p[:min(int64(len(p)), r.limit-offset)], offset)
 	}

@@ -220,10 +220,13 @@ func (s *s3Store) Read(ctx context.Context, name, version string, offset, length
 	}
 	part := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
 	in := &s3.GetObjectInput{Bucket: s.bucket, Key: &name, Range: &part}
-	if version != "" {
+	if version != AnyVersion {
 		in.IfMatch = &version
 	}
 	o, err := s.client.GetObject(ctx, in)
+	if statusOf(err) == http.StatusPreconditionFailed {
+		return nil, ErrChanged
+	}
 	if err != nil {
 		return nil, absence(err)
 	}

@@ -52,7 +52,7 @@ func TestSilentAndSlowServers(t *testing.T) {
 				}
 			})
 			got := make([]byte, len(content))
-			err := f.Range(t.Context(), "pack", got, 0)
+			err := f.Range(t.Context(), "pack", AnyVersion, got, 0)
 			if c.want != "" {
 				require.EqualError(t, err, c.want)
 				return
@@ -69,7 +69,7 @@ func TestRealConnectionsEndAfterASilence(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer server.Close()
 	f := &Folder{"s3://bucket/run", "run/", storeAt(t, server.URL, patience{tries: 1, silence: time.Millisecond})}
-	require.ErrorIs(t, f.Range(t.Context(), "pack", make([]byte, 1), 0), ErrAway)
+	require.ErrorIs(t, f.Range(t.Context(), "pack", AnyVersion, make([]byte, 1), 0), ErrAway)
 }
 
 func storeAt(t *testing.T, endpoint string, p patience) *s3Store {

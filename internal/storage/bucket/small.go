@@ -28,6 +28,7 @@ func (f *Folder) ReadVersion(ctx context.Context, name string, most int64) (_ []
 		if o.Size > most {
 			return fmt.Errorf("%s has %d bytes, more than expected", f.Address(name), o.Size)
 		}
+		content.Grow(int(o.Size) + bytes.MinRead) // With this room, the buffer never grows while it is filled.
 		return f.fetch(ctx, name, o.Version, &content, 0, o.Size)
 	})
 	if err != nil {

@@ -12,14 +12,19 @@ import (
 type Store interface {
 	// List returns the names that begin with prefix, sorted.
 	List(ctx context.Context, prefix string) ([]string, error)
+	// Look returns the size and the version of an object.
 	Look(ctx context.Context, name string) (Object, error)
-	// Read returns length bytes from an offset on. If version is not empty, the object must still have that version.
+	// Read returns length bytes from an offset on. Unless version is AnyVersion, they are bytes of that version of the object. If
+	// the object has another version by now, the error matches ErrChanged.
 	Read(ctx context.Context, name, version string, offset, length int64) (io.ReadCloser, error)
 	// Write makes an object of size bytes, whole or not at all. Once it returns nil, readers find it.
 	Write(ctx context.Context, name string, content io.ReaderAt, size int64) error
 	Delete(ctx context.Context, name string) error
 	Close() error
 }
+
+// AnyVersion lets a read take whichever version an object has. Two such reads may get bytes of different versions.
+const AnyVersion = ""
 
 // Object is the metadata of an object.
 type Object struct {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -56,15 +55,18 @@ func (f *Folder) Get(ctx context.Context, name, path string) error {
 	return f.oneVersion(ctx, name, func(o Object) error { return f.download(ctx, name, o, path) })
 }
 
-// oneVersion reads an object, and starts again if it is replaced meanwhile, as the log and the result of a run are. read must
-// ask for the version that it is given, so that the store answers 412 once that has changed.
+// versionTries is how often the read of an object starts, if the object is replaced each time.
+const versionTries = 5
+
+// oneVersion calls read with the current version of an object, which read must ask the store for. It starts again if the object is
+// replaced meanwhile, as the log and the result of a run are.
 func (f *Folder) oneVersion(ctx context.Context, name string, read func(Object) error) error {
-	for tries := 5; ; tries-- {
+	for try := 1; ; try++ {
 		o, err := f.Look(ctx, name)
 		if err == nil {
 			err = read(o)
 		}
-		if tries == 1 || statusOf(err) != http.StatusPreconditionFailed {
+		if try == versionTries || !errors.Is(err, ErrChanged) {
 			return err
 		}
 	}
@@ -90,21 +92,26 @@ func (f *Folder) download(ctx context.Context, name string, o Object, path strin
 }
 
 // Keep returns the path of a local copy of an object. It downloads the object unless its current version is already cached.
-func (f *Folder) Keep(ctx context.Context, name string) (string, error) {
-	o, err := f.store.Look(ctx, f.prefix+name)
+func (f *Folder) Keep(ctx context.Context, name string) (path string, err error) {
+	err = f.oneVersion(ctx, name, func(o Object) error {
+		path = filepath.Join(f.Copies(), "versions", url.PathEscape(o.Version), name)
+		if _, err := os.Stat(path); err == nil {
+			return nil
+		}
+		if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+			return err
+		}
+		return f.download(ctx, name, o, path)
+	})
 	if err != nil {
-		return "", f.explain("read", name, err)
+		return "", err
 	}
-	path := filepath.Join(f.Copies(), "versions", url.PathEscape(o.Version), name)
-	if _, err := os.Stat(path); err == nil {
-		return path, nil
-	}
-	return path, f.Get(ctx, name, path)
+	return path, nil
 }
 
-// Range reads len(dst) bytes of an object from an offset on.
-func (f *Folder) Range(ctx context.Context, name string, dst []byte, offset int64) error {
-	return f.fetch(ctx, name, "", (*filling)(&dst), offset, int64(len(dst)))
+// Range reads len(dst) bytes of a version of an object, from an offset on. If the object has been replaced, the error is an ErrChanged.
+func (f *Folder) Range(ctx context.Context, name, version string, dst []byte, offset int64) error {
+	return f.fetch(ctx, name, version, (*filling)(&dst), offset, int64(len(dst)))
 }
 
 // filling is an io.Writer that fills a slice from its beginning. After each write, it is the part that is still unfilled.
@@ -117,7 +124,7 @@ func (d *filling) Write(b []byte) (int, error) {
 }
 
 // fetch copies length bytes of an object from an offset on. If a connection breaks, it resumes at the first missing byte.
-// It gives up when a request delivers nothing. An empty version accepts any version of the object.
+// It gives up when a request delivers nothing.
 func (f *Folder) fetch(ctx context.Context, name, version string, dst io.Writer, offset, length int64) error {
 	for length > 0 {
 		r, err := f.store.Read(ctx, f.prefix+name, version, offset, length)

@@ -1,11 +1,7 @@
 package parts
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"io"
-	"io/fs"
 	"os"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
@@ -89,16 +85,7 @@ func (f *Folder) Read(ctx context.Context, name string) (*vfs.File, error) {
 
 // ReadAll returns the content of a file, which must have at most limit bytes.
 func (f *Folder) ReadAll(ctx context.Context, name string, limit int64) ([]byte, error) {
-	file, err := f.Read(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	if file.Size() > limit {
-		return nil, errors.Join(&fs.PathError{Op: "read", Path: f.Address(name), Err: errors.New("it is larger than expected")}, file.Close())
-	}
-	content := make([]byte, file.Size())
-	_, err = io.ReadFull(file, content)
-	return content, cmp.Or(err, file.Close())
+	return f.files.ReadAll(ctx, name, limit)
 }
 
 // exists reports whether a file is known to exist. It opens the file, since NFS may answer a stat from its cache.

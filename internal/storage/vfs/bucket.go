@@ -43,21 +43,27 @@ func (b inBucket) Open(ctx context.Context, name string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &File{io.NewSectionReader(rangeReader{ctx, b.store, name}, 0, o.Size), func() error { return nil }}, nil
+	return &File{io.NewSectionReader(rangeReader{ctx, b.store, name, o.Version}, 0, o.Size), func() error { return nil }}, nil
 }
 
-// rangeReader reads an object with one request for each range.
+// rangeReader reads one version of an object, with one request for each range.
 type rangeReader struct {
-	ctx   context.Context
-	store *bucket.Folder
-	name  string
+	ctx     context.Context
+	store   *bucket.Folder
+	name    string
+	version string
 }
 
 func (r rangeReader) ReadAt(dst []byte, offset int64) (int, error) {
-	if err := r.store.Range(r.ctx, r.name, dst, offset); err != nil {
+	if err := r.store.Range(r.ctx, r.name, r.version, dst, offset); err != nil {
 		return 0, err
 	}
 	return len(dst), nil
+}
+
+func (b inBucket) ReadAll(ctx context.Context, name string, limit int64) ([]byte, error) {
+	content, _, err := b.store.ReadVersion(ctx, name, limit)
+	return content, err
 }
 
 func (b inBucket) ReadFile(ctx context.Context, name string, limit int64) (content []byte, version string, err error) {

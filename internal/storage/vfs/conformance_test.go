@@ -26,6 +26,7 @@ var contract = map[string]func(*testing.T, Folder){
 	"missing files":  testMissingFiles,
 	"reads":          testReads,
 	"failed writes":  testFailedWrites,
+	"replaced files": testReplacedWhileOpen,
 	"versions":       testVersions,
 	"lists, removes": testListAndRemove,
 }
@@ -199,4 +200,19 @@ func testListAndRemove(t *testing.T, f Folder) {
 
 	require.NoError(t, f.Remove(t.Context(), "sub/a", "sub/gone", "sub/b"))
 	require.Equal(t, []string{deep.Name}, list(t, f, "sub"))
+}
+
+func testReplacedWhileOpen(t *testing.T, f Folder) {
+	write(t, f, "a", "old")
+	file, err := f.Open(t.Context(), "a")
+	require.NoError(t, err)
+	defer file.Close()
+	write(t, f, "a", "new")
+	content, err := io.ReadAll(file)
+	if f.Store() != nil {
+		require.ErrorIs(t, err, bucket.ErrChanged)
+		return
+	}
+	require.NoError(t, err)
+	require.Equal(t, "old", string(content))
 }

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -68,16 +69,22 @@ func (d onDisk) Open(_ context.Context, name string) (*File, error) {
 	return &File{io.NewSectionReader(file, 0, size), file.Close}, nil
 }
 
-func (d onDisk) ReadFile(_ context.Context, name string, limit int64) (content []byte, version string, err error) {
+func (d onDisk) ReadAll(_ context.Context, name string, limit int64) ([]byte, error) {
 	file, size, err := disk.Open(d.pathToRead(name))
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	defer file.Close()
 	if size > limit {
-		return nil, "", fmt.Errorf("%s has %d bytes, more than expected", d.Address(name), size)
+		return nil, fmt.Errorf("%s has %d bytes, more than expected", d.Address(name), size)
 	}
-	content, err = io.ReadAll(io.LimitReader(file, limit))
+	content := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead)) // With this room, ReadFrom never grows the buffer.
+	_, err = content.ReadFrom(io.LimitReader(file, limit))
+	return content.Bytes(), err
+}
+
+func (d onDisk) ReadFile(ctx context.Context, name string, limit int64) (content []byte, version string, err error) {
+	content, err = d.ReadAll(ctx, name, limit)
 	return content, string(content), err
 }
 

@@ -33,10 +33,13 @@ type Folder interface {
 	// Stat returns the size and the version of a file. On a disk, the version is the time of the last change.
 	Stat(ctx context.Context, name string) (bucket.Object, error)
 
-	// Open opens a file for reading parts of it, until ctx ends. In a bucket, each read is a request.
+	// Open opens a file for reading parts of it, until ctx ends. In a bucket, each read is a request, and fails with
+	// bucket.ErrChanged once the file has been replaced. On a disk, the open file keeps its content.
 	Open(ctx context.Context, name string) (*File, error)
-	// ReadFile returns the whole content of a file, which may be replaced meanwhile, and refuses one of more than limit bytes.
-	// The version differs for other content. On a disk it is the content itself, since NFS caches the times of files.
+	// ReadAll returns the whole content of a file, which may be replaced meanwhile. It refuses a file of more than limit bytes.
+	ReadAll(ctx context.Context, name string, limit int64) ([]byte, error)
+	// ReadFile is like ReadAll, but also returns a version, which differs for other content. On a disk, the version is the content
+	// itself, since NFS caches the times of files.
 	ReadFile(ctx context.Context, name string, limit int64) (content []byte, version string, err error)
 	// ReadUnchanged calls read with a file of this machine that has the content. It fails unless the file is still what Stat has found.
 	ReadUnchanged(ctx context.Context, name string, found bucket.Object, read func(*os.File) error) error

@@ -30,10 +30,19 @@ func Conform(t *testing.T, s bucket.Store) {
 	require.NoError(t, r.Close())
 	require.Equal(t, "hre", string(got))
 
+	// A read of the old version fails once the object is replaced: by one of the same size, or by one that ends before the range.
+	for _, content := range []string{"seven", ""} {
+		require.NoError(t, s.Write(ctx, "run/log", strings.NewReader(content), int64(len(content))))
+		_, err = s.Read(ctx, "run/log", o.Version, 1, 3)
+		require.ErrorIs(t, err, bucket.ErrChanged, "after %q", content)
+	}
+
 	require.NoError(t, s.Delete(ctx, "run/log"))
+	_, err = s.Read(ctx, "run/log", o.Version, 0, 1)
+	require.ErrorIs(t, err, fs.ErrNotExist)
 	_, err = s.Look(ctx, "run/log")
 	require.ErrorIs(t, err, fs.ErrNotExist)
-	_, err = s.Read(ctx, "run/log", "", 0, 1)
+	_, err = s.Read(ctx, "run/log", bucket.AnyVersion, 0, 1)
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	require.NoError(t, s.Close())
 }

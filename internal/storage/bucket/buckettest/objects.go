@@ -21,7 +21,7 @@ import (
 // objects is an HTTP handler for the S3 requests that metrix makes. It serves the bucket s3://runs from a local folder.
 type objects struct {
 	store   bucket.Store
-	mu      sync.Mutex
+	mu      sync.Mutex         // mu guards uploads, and keeps an object from being replaced while it is loaded.
 	uploads map[string]*upload // uploads in progress, by ID
 }
 
@@ -58,6 +58,8 @@ func (s *objects) serve(w http.ResponseWriter, r *http.Request) error {
 	case query.Has("uploads"), query.Has("uploadId"):
 		return s.multipart(w, r, content)
 	case r.Method == http.MethodPut:
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		return s.write(r, content)
 	case r.Method == http.MethodDelete:
 		return s.store.Delete(r.Context(), nameOf(r))
@@ -131,19 +133,27 @@ func (s *objects) list(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *objects) read(w http.ResponseWriter, r *http.Request) error {
+	content, version, err := s.load(r)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, version))
+	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content)) // It handles Range and If-Match.
+	return nil
+}
+
+// load returns the whole object that a request is about, and its version.
+func (s *objects) load(r *http.Request) (content []byte, version string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	o, err := s.store.Look(r.Context(), nameOf(r))
 	if err != nil {
-		return err
+		return nil, "", err
 	}
-	content, err := s.store.Read(r.Context(), nameOf(r), o.Version, 0, o.Size)
+	reader, err := s.store.Read(r.Context(), nameOf(r), o.Version, 0, o.Size)
 	if err != nil {
-		return err
+		return nil, "", err
 	}
-	all, err := io.ReadAll(content)
-	if err := errors.Join(err, content.Close()); err != nil {
-		return err
-	}
-	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, o.Version))
-	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(all))
-	return nil
+	content, err = io.ReadAll(reader)
+	return content, o.Version, errors.Join(err, reader.Close())
 }

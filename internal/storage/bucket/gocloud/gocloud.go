@@ -5,6 +5,7 @@ package gocloud
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 
@@ -45,15 +46,33 @@ func (s store) Look(ctx context.Context, name string) (bucket.Object, error) {
 	if err != nil {
 		return bucket.Object{}, absence(err)
 	}
-	return bucket.Object{Size: a.Size, Version: a.ETag}, nil
+	version := a.ETag
+	if version == "" { // A driver need not have ETags.
+		version = fmt.Sprintf("%d-%d", a.Size, a.ModTime.UnixNano())
+	}
+	return bucket.Object{Size: a.Size, Version: version}, nil
 }
 
-func (s store) Read(ctx context.Context, name, _ string, offset, length int64) (io.ReadCloser, error) {
+// Read checks the version with a second request, since gocloud.dev has no conditional reads. The check follows the opening of the
+// reader, which keeps the content that it has opened. An object that had the version before and after that also had it in between.
+func (s store) Read(ctx context.Context, name, version string, offset, length int64) (io.ReadCloser, error) {
 	r, err := s.NewRangeReader(ctx, name, offset, length, nil)
-	if err != nil {
-		return nil, absence(err)
+	err = absence(err)
+	if version == bucket.AnyVersion {
+		return r, err
 	}
-	return r, nil
+	// A change is also the better explanation of a failed read: the range may lie beyond the end of the new object.
+	now, lookErr := s.Look(ctx, name)
+	if lookErr == nil && now.Version != version {
+		lookErr = bucket.ErrChanged
+	}
+	if lookErr == nil {
+		return r, err
+	}
+	if err == nil {
+		_ = r.Close() // Nothing was written.
+	}
+	return nil, lookErr
 }
 
 func (s store) Write(ctx context.Context, name string, content io.ReaderAt, size int64) error {
