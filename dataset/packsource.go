@@ -3,7 +3,6 @@ package dataset
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"path/filepath"
 	"sort"
@@ -11,30 +10,16 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/storage/bucket"
-	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // packFile reads one file of a pack: a local file, or an object in a store, of which this machine caches parts.
-type packFile interface {
-	io.ReaderAt
-	io.Closer
-	Name() string
-}
+type packFile = vfs.LargeFile
 
+// openSource opens one file of the pack in dir.
 func openSource(dir, name string) (src packFile, size int64, err error) {
-	if bucket.Is(dir) {
-		folder, err := bucket.Open(context.Background(), dir)
-		if err != nil {
-			return nil, 0, err
-		}
-		r, err := folder.NewReader(context.Background(), name)
-		if err != nil {
-			return nil, 0, errors.Join(err, folder.Close())
-		}
-		return r, r.Size(), nil
-	}
-	return disk.Open(filepath.Join(dir, name))
+	return vfs.OpenLarge(context.Background(), dir, name)
 }
 
 // remote returns the reader of the split's pack if the pack is in an object store, and nil otherwise.

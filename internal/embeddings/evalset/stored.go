@@ -21,8 +21,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -58,7 +58,7 @@ type origin struct {
 // open opens the model for Notes.Network, or returns nil. o may be nil.
 func (o *origin) open(ctx context.Context) *trained.Network {
 	// A checkpoint that is neither an absolute path nor in a bucket is the name of a published model.
-	if o == nil || !filepath.IsAbs(o.checkpoint) && !bucket.Is(o.checkpoint) {
+	if o == nil || !vfs.IsAbs(o.checkpoint) {
 		return nil
 	}
 	model, err := trained.Open(ctx, o.checkpoint, nil)

@@ -3,40 +3,34 @@ package serve
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
-	"os"
 	"path"
-	"path/filepath"
-	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/parts"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // version is a string that changes when a model or an index is replaced, and is found without reading its contents. It is empty
 // if there is no such file, as for a pretrained model that is given by its name.
 type version string
 
-func fileVersion(info fs.FileInfo) version {
-	var inode uint64
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
-		inode = stat.Ino
-	}
-	return version(fmt.Sprintln(inode, info.Size(), info.ModTime().UnixNano()))
-}
+// fileVersion is versionOf for a file on a disk whose metadata is known.
+func fileVersion(info fs.FileInfo) version { return version(disk.Stamp(info)) }
+
+// fileExtensions are the extensions of indexes and of models that are a single file.
+var fileExtensions = []string{".npy", ".parquet", ".safetensors", ".pt", ".pth", ".bin"}
 
 // versionOf returns the version of a file, of an index in parts or of a model's folder, on a disk or in a bucket.
 func versionOf(ctx context.Context, address string) (v version, err error) {
-	if bucket.Is(address) {
-		v, err = objectVersion(ctx, strings.TrimSuffix(address, "/"))
+	address = strings.TrimSuffix(address, "/")
+	if vfs.IsFile(address, fileExtensions...) {
+		v, err = versionOfFile(ctx, address)
 	} else {
-		v, err = localVersion(address)
+		v, err = versionOfFolder(ctx, address)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -44,67 +38,40 @@ func versionOf(ctx context.Context, address string) (v version, err error) {
 	return v, err
 }
 
-func localVersion(name string) (version, error) {
-	info, err := os.Stat(disk.Fresh(name))
+// versionOfFile returns the version of a file. In a bucket, a .parquet address that is no object may be an index in parts.
+func versionOfFile(ctx context.Context, address string) (version, error) {
+	parent, name, err := vfs.OpenParent(ctx, address)
 	if err != nil {
 		return "", err
 	}
-	if !info.IsDir() {
-		return fileVersion(info), nil
+	defer parent.Close()
+	stamp, err := parent.Stamp(ctx, name)
+	if errors.Is(err, fs.ErrNotExist) && path.Ext(name) == vectors.PartExtension {
+		stamp, err = parent.Stamp(ctx, name+"/"+parts.ManifestName)
 	}
-	if manifest, err := os.Stat(disk.Fresh(filepath.Join(name, parts.ManifestName))); err == nil { // the parts of the next index do not count
-		return fileVersion(manifest), nil
-	}
-	glob := func(pattern string) []string {
-		names, _ := fs.Glob(os.DirFS(name), pattern) // the pattern is valid
-		return names
-	}
-	return folderVersion(glob, func(file string) (version, error) {
-		info, err := os.Stat(filepath.Join(name, file))
-		if err != nil || info.IsDir() {
-			return "", err
-		}
-		return fileVersion(info), nil
-	})
+	return version(stamp), err
 }
 
-// fileExtensions are the extensions of indexes and of models that are a single file.
-var fileExtensions = []string{".npy", ".parquet", ".safetensors", ".pt", ".pth", ".bin"}
-
-// objectVersion is versionOf for a bucket, which cannot tell a file from a folder, so the extension decides. A .parquet address
-// that is no object is an index in parts, whose manifest gives the version.
-func objectVersion(ctx context.Context, address string) (_ version, err error) {
-	folder, file := address, ""
-	if slices.Contains(fileExtensions, path.Ext(address)) {
-		file = path.Base(address)
-		folder = strings.TrimSuffix(address, "/"+file)
-	}
-	store, err := bucket.Open(ctx, folder)
+// versionOfFolder returns the version of an index in parts, or of a model's folder.
+func versionOfFolder(ctx context.Context, address string) (version, error) {
+	folder, err := vfs.Open(ctx, address)
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, store.Close()) }()
+	defer folder.Close()
+	glob, err := folder.Globber(ctx)
+	if err != nil {
+		return "", err
+	}
 	look := func(name string) (version, error) {
-		o, err := store.Look(ctx, name)
-		return version(o.Version), err
+		stamp, err := folder.Stamp(ctx, name)
+		return version(stamp), err
 	}
-	if file != "" {
-		v, err := look(file)
-		if errors.Is(err, fs.ErrNotExist) && path.Ext(file) == vectors.PartExtension {
-			return look(file + "/" + parts.ManifestName)
-		}
-		return v, err
+	// Of an index in parts, only the manifest counts, since the parts of the next index are written beside it.
+	if len(glob(parts.ManifestName)) > 0 {
+		return look(parts.ManifestName)
 	}
-	all, err := store.List(ctx, "")
-	if err != nil {
-		return "", err
-	}
-	return folderVersion(func(pattern string) []string {
-		return slices.DeleteFunc(slices.Clone(all), func(name string) bool {
-			matches, _ := path.Match(pattern, name) // the pattern is valid
-			return !matches
-		})
-	}, look)
+	return folderVersion(glob, look)
 }
 
 // folderVersion joins the versions of the files that identify a model. For a run, these are the JSON files of the checkpoints among

@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // Partial collects the vectors of an index while it is built, in the file PATH.partial. The file has a hash of the network, and then
@@ -84,7 +85,7 @@ func (p *Partial) open() (err error) {
 
 // CanResume reports whether Begin would resume the partial file of path.
 func CanResume(path string, m Maker, dim int, precision string) bool {
-	file, _, err := disk.Open(workName(path, partialSuffix))
+	file, _, err := disk.Open(vfs.WorkName(path, partialSuffix))
 	if err != nil {
 		return false
 	}
@@ -99,7 +100,7 @@ const partialSuffix = ".partial"
 func newPartial(path string, m Maker, dim int, precision string) (*Partial, error) {
 	kind, err := formatOf(path)
 	id := partialID(m, dim, precision)
-	return &Partial{path: path, own: workName(path, partialSuffix), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
+	return &Partial{path: path, own: vfs.WorkName(path, partialSuffix), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
 }
 
 // partialID hashes what decides the vectors. Releases without Table.BlackGrounds left out the precision.

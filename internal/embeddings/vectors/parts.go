@@ -1,7 +1,6 @@
 package vectors
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,7 +14,6 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
@@ -205,15 +203,11 @@ func readPart(ctx context.Context, folder *parts.Folder, name string, visit visi
 		return nil, err
 	}
 	defer file.Close()
-	var content io.ReaderAt = file
-	address := folder.Address(name)
-	if bucket.Is(address) && file.Size() <= partBytes {
-		data := make([]byte, file.Size())
-		if _, err := io.ReadFull(file, data); err != nil {
-			return nil, err
-		}
-		content = bytes.NewReader(data)
+	content, err := file.Preload(partBytes)
+	if err != nil {
+		return nil, err
 	}
+	address := folder.Address(name)
 	rows, err := rowsOfPart(content, file.Size(), address)
 	if rows == 0 {
 		return nil, err

@@ -42,7 +42,7 @@ func readAt(ctx context.Context, address string, visit visitor) (*Set, error) {
 	}
 	// There is no index. Parts that wait to be joined, or the embeddings of shards, show that one is unfinished.
 	for _, suffix := range []string{stagedSuffix, scansSuffix} {
-		_, failure := manifestAt(ctx, workName(address, suffix))
+		_, failure := manifestAt(ctx, vfs.WorkName(address, suffix))
 		if failure == nil {
 			failure = fmt.Errorf("%s is %w: its parts are not joined yet; wait for the command that writes it, or repeat that command", address, parts.ErrUnfinished)
 		}

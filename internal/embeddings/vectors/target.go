@@ -12,7 +12,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/internal/storage/owner"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/internal/storage/vfs"
@@ -23,14 +22,6 @@ const stagedSuffix = ".parts"
 
 // scansSuffix ends the name of the folder in which the embeddings of shards wait for their rows.
 const scansSuffix = ".shards"
-
-// workName returns the address of unfinished work on an index. On a disk, it avoids the names of files that another user has left.
-func workName(address, suffix string) string {
-	if bucket.Is(address) {
-		return address + suffix
-	}
-	return owner.Name(address, suffix)
-}
 
 // Target is the destination of an index that a command writes. It remembers what was there when it was opened, so that it notices
 // if another command writes the index meanwhile. Several processes, called tasks, may share the work; Task says which one this is.
@@ -82,7 +73,7 @@ func (t *Target) survey(ctx context.Context) (err error) {
 	}
 	t.Exists = t.version != ""
 	if !t.onDisk() || !t.Task.Alone() {
-		t.Folder = workName(t.Address, stagedSuffix)
+		t.Folder = vfs.WorkName(t.Address, stagedSuffix)
 	}
 	if t.Exists || path.Ext(t.Address) != PartExtension {
 		return nil
@@ -161,7 +152,7 @@ func (t *Target) Version() string {
 }
 
 // Scans is the folder in which the embeddings of shards wait for their rows.
-func (t *Target) Scans() string { return workName(t.Address, scansSuffix) }
+func (t *Target) Scans() string { return vfs.WorkName(t.Address, scansSuffix) }
 
 // HasScans reports whether the folder Scans exists on this disk.
 func (t *Target) HasScans() bool { return isDir(t.Scans()) }

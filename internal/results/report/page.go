@@ -12,7 +12,6 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/watch"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -69,11 +68,10 @@ func Read(ctx context.Context, name, out string) (Ran, error) { return read(ctx,
 // read is Read for a folder that may be the local copy of one in an object store (stored, otherwise nil). Such a copy has no
 // checkpoints, so those are read at the store's address.
 func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, err error) {
-	r = Ran{Name: name, out: out}
-	if bucket.Is(out) {
-		if r.out, err = rundir.Fetch(ctx, out); err != nil {
-			return r, err
-		}
+	r = Ran{Name: name}
+	r.out, err = rundir.Fetch(ctx, out)
+	if err != nil {
+		return r, err
 	}
 	if r.Recipe, err = rundir.ReadRecipe(r.out); errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have the recipe
 		if r.Recipe, err = rundir.StoredRecipe(stored.Address(out)); err != nil {

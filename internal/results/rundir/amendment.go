@@ -46,19 +46,18 @@ func DeliveredAmendment(ctx context.Context, out string) *scoring.Amendment {
 
 // hasAmendment reports whether any checkpoint of the run at an address has an Amendment.
 func hasAmendment(ctx context.Context, out string) bool {
-	if !bucket.Is(out) {
-		return slices.ContainsFunc([]string{Best(Refit(out)), Best(out), Checkpoints(out)}, func(folder string) bool {
-			found, _ := fs.Glob(os.DirFS(folder), "*/"+amendmentName) // the pattern is valid
-			return len(found) > 0
-		})
-	}
-	store, err := bucket.Open(ctx, out)
+	folder, err := vfs.Open(ctx, out)
 	if err != nil {
 		return false
 	}
-	defer store.Close()
-	names, _ := store.List(ctx, "")
-	return slices.ContainsFunc(names, func(name string) bool { return path.Base(name) == amendmentName })
+	defer folder.Close()
+	glob, err := folder.Globber(ctx)
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc([]string{path.Join(refitName, bestName), bestName, checkpointsName}, func(dir string) bool {
+		return len(glob(path.Join(dir, "*", amendmentName))) > 0
+	})
 }
 
 // RunOf returns the address of the run that owns the checkpoint at an address, directly or through its refit. It returns "" if

@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/scratch"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // Mirror is an output folder in an object store, or a folder of several such, together with a local folder in which a process
@@ -187,14 +188,19 @@ func (m *Mirror) Address(file string) string {
 	return m.Of(file, m.local)
 }
 
-// Fetch downloads the files that describe a run in an object store, as Pull does, and returns the local folder.
+// Fetch returns a local folder with the files that describe the run at an address. A folder on a disk is returned as it is. From an
+// object store, the files are downloaded as Pull does.
 func Fetch(ctx context.Context, address string) (local string, err error) {
-	f, err := bucket.Open(ctx, address)
+	folder, err := vfs.Open(ctx, address)
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	m := &Mirror{Folder: f, local: f.Copies()}
+	defer func() { err = errors.Join(err, folder.Close()) }()
+	store := folder.Store()
+	if store == nil {
+		return address, nil
+	}
+	m := &Mirror{Folder: store, local: store.Copies()}
 	// The local folder is kept between calls. Old copies are deleted first, because their files may be gone from the store.
 	for _, name := range append([]string{NotesName}, runFiles...) {
 		if err := os.RemoveAll(filepath.Join(m.local, name)); err != nil {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
 // A command that has just been typed fails at once if it cannot reach its output, data or model. But the later runs of a sweep begin when
@@ -85,31 +84,9 @@ func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundi
 	return p
 }
 
-// read probes a file, a folder or an address in an object store. An empty folder counts as unreachable, since it may be a mount
-// point without its volume.
+// read probes a file, a folder or an address in an object store.
 func read(ctx context.Context, place string) error {
-	if bucket.Is(place) {
-		folder, err := bucket.Open(ctx, place)
-		if err != nil {
-			return err
-		}
-		_, err = folder.List(ctx, claim.Dir) // any prefix with few objects would do
-		return errors.Join(err, folder.Close())
-	}
-	f, err := os.Open(place)
-	if err != nil {
-		return err
-	}
-	defer f.Close() //nolint:errcheck // nothing was written
-	info, err := f.Stat()
-	if err != nil || !info.IsDir() {
-		return err
-	}
-	_, err = f.Readdirnames(1)
-	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%s is empty", place)
-	}
-	return err
+	return vfs.With(ctx, place, func(folder vfs.Folder) error { return folder.Reach(ctx) })
 }
 
 // away returns the error of the first probe that fails for a row. row may be nil. The error of a shared probe is an errOutage.

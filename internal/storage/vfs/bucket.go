@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 
@@ -34,8 +35,33 @@ func (b inBucket) List(ctx context.Context, dir string) ([]Entry, error) {
 	return entries, err
 }
 
+func (b inBucket) Globber(ctx context.Context) (func(pattern string) []string, error) {
+	all, err := b.store.List(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	return func(pattern string) (names []string) {
+		for _, name := range all {
+			if matches, _ := path.Match(pattern, name); matches { // The only error is an invalid pattern.
+				names = append(names, name)
+			}
+		}
+		return names
+	}, nil
+}
+
 func (b inBucket) Stat(ctx context.Context, name string) (bucket.Object, error) {
 	return b.store.Look(ctx, name)
+}
+
+func (b inBucket) Stamp(ctx context.Context, name string) (string, error) {
+	o, err := b.store.Look(ctx, name)
+	return o.Version, err
+}
+
+func (b inBucket) Reach(ctx context.Context) error {
+	_, err := b.store.List(ctx, bucket.ProbePrefix) // Any prefix with few objects would do.
+	return err
 }
 
 func (b inBucket) Open(ctx context.Context, name string) (*File, error) {
@@ -43,7 +69,8 @@ func (b inBucket) Open(ctx context.Context, name string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &File{io.NewSectionReader(rangeReader{ctx, b.store, name, o.Version}, 0, o.Size), func() error { return nil }}, nil
+	content := io.NewSectionReader(rangeReader{ctx, b.store, name, o.Version}, 0, o.Size)
+	return &File{SectionReader: content, close: func() error { return nil }, remote: true}, nil
 }
 
 // rangeReader reads one version of an object, with one request for each range.
@@ -101,11 +128,11 @@ func (b inBucket) Local(ctx context.Context, name string, copyIn TempDir, read f
 		return err
 	}
 	defer temp.Remove() //nolint:errcheck // A copy that stays is in nobody's way.
-	path := filepath.Join(temp.Path, filepath.FromSlash(name))
-	if err := b.store.Get(ctx, name, path); err != nil {
+	local := filepath.Join(temp.Path, filepath.FromSlash(name))
+	if err := b.store.Get(ctx, name, local); err != nil {
 		return err
 	}
-	return read(path)
+	return read(local)
 }
 
 func (b inBucket) WriteFile(ctx context.Context, name string, content []byte) error {

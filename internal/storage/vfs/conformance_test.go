@@ -27,6 +27,7 @@ var contract = map[string]func(*testing.T, Folder){
 	"reads":          testReads,
 	"failed writes":  testFailedWrites,
 	"replaced files": testReplacedWhileOpen,
+	"globs, stamps":  testGlobsAndStamps,
 	"versions":       testVersions,
 	"lists, removes": testListAndRemove,
 }
@@ -110,6 +111,9 @@ func testReads(t *testing.T, f Folder) {
 		file, err := f.Open(ctx, name)
 		require.NoError(t, err)
 		requireContent(file)
+		preloaded, err := file.Preload(100)
+		require.NoError(t, err)
+		requireContent(io.NewSectionReader(preloaded, 0, file.Size()))
 		require.NoError(t, file.Close())
 
 		found, err := f.Stat(ctx, name)
@@ -215,4 +219,48 @@ func testReplacedWhileOpen(t *testing.T, f Folder) {
 	}
 	require.NoError(t, err)
 	require.Equal(t, "old", string(content))
+}
+
+func testGlobsAndStamps(t *testing.T, f Folder) {
+	ctx := t.Context()
+	for _, name := range []string{"a.json", "best/1/a.json", "best/1/b", "best/2/a.json"} {
+		write(t, f, name, "old")
+	}
+	require.NoError(t, f.Reach(ctx))
+	glob, err := f.Globber(ctx)
+	require.NoError(t, err)
+	require.Equal(t, []string{"a.json"}, glob("*.json"))
+	require.Equal(t, []string{"best/1/a.json", "best/2/a.json"}, glob("best/*/*.json"))
+	require.Empty(t, glob("missing"))
+
+	old, err := f.Stamp(ctx, "a.json")
+	require.NoError(t, err)
+	write(t, f, "a.json", "new")
+	now, err := f.Stamp(ctx, "a.json")
+	require.NoError(t, err)
+	require.NotEqual(t, old, now)
+	_, err = f.Stamp(ctx, "best")
+	require.ErrorIs(t, err, fs.ErrNotExist)
+}
+
+func TestLargeFiles(t *testing.T) {
+	ctx := t.Context()
+	for _, address := range []string{t.TempDir(), buckettest.Folder(t)} {
+		require.NoError(t, With(ctx, address, func(f Folder) error {
+			return errors.Join(f.WriteFile(ctx, "a", []byte("0123")), f.WriteFile(ctx, "b", []byte("4567")))
+		}))
+		single, size, err := OpenLarge(ctx, address, "b")
+		require.NoError(t, err)
+		require.EqualValues(t, 4, size)
+		joined, err := OpenJoined(ctx, address, Parts{Files: []string{"a", "b"}, Sizes: []int64{2, 4}, NameOnDisk: "b", NameInBucket: "b"})
+		require.NoError(t, err)
+		for want, file := range map[string]LargeFile{"567": single, "145": joined} {
+			got := make([]byte, 3)
+			_, err := file.ReadAt(got, 1)
+			require.NoError(t, err)
+			require.Equal(t, want, string(got))
+			require.Equal(t, Join(address, "b"), file.Name())
+			require.NoError(t, file.Close())
+		}
+	}
 }

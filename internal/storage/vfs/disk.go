@@ -53,6 +53,17 @@ func (d onDisk) List(_ context.Context, dir string) ([]Entry, error) {
 	return entries, err
 }
 
+func (d onDisk) Globber(context.Context) (func(pattern string) []string, error) {
+	if !d.cached {
+		disk.Fresh(filepath.Join(d.dir, "*")) // Fresh refreshes all the names in the folder of its argument.
+	}
+	files := os.DirFS(d.dir)
+	return func(pattern string) []string {
+		names, _ := fs.Glob(files, pattern) // The only error is an invalid pattern.
+		return names
+	}, nil
+}
+
 func (d onDisk) Stat(_ context.Context, name string) (bucket.Object, error) {
 	info, err := os.Stat(d.pathToRead(name))
 	if err != nil {
@@ -61,12 +72,40 @@ func (d onDisk) Stat(_ context.Context, name string) (bucket.Object, error) {
 	return bucket.Object{Size: info.Size(), Version: fmt.Sprint(info.ModTime().UnixNano())}, nil
 }
 
+func (d onDisk) Stamp(_ context.Context, name string) (string, error) {
+	info, err := os.Stat(d.pathToRead(name))
+	if err != nil {
+		return "", err
+	}
+	if info.IsDir() {
+		return "", &fs.PathError{Op: "stat", Path: d.Address(name), Err: fs.ErrNotExist}
+	}
+	return disk.Stamp(info), nil
+}
+
+func (d onDisk) Reach(context.Context) error {
+	f, err := os.Open(d.dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || !info.IsDir() {
+		return err
+	}
+	_, err = f.Readdirnames(1)
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("%s is empty", d.dir)
+	}
+	return err
+}
+
 func (d onDisk) Open(_ context.Context, name string) (*File, error) {
 	file, size, err := disk.Open(d.pathToRead(name))
 	if err != nil {
 		return nil, err
 	}
-	return &File{io.NewSectionReader(file, 0, size), file.Close}, nil
+	return &File{SectionReader: io.NewSectionReader(file, 0, size), close: file.Close}, nil
 }
 
 func (d onDisk) ReadAll(_ context.Context, name string, limit int64) ([]byte, error) {

@@ -8,6 +8,7 @@
 package vfs
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -30,8 +31,16 @@ type Folder interface {
 	// List returns the entries of the subfolder dir, or of the folder itself if dir is empty. A missing folder has none. Where a disk
 	// lists the name of a further subfolder, a bucket lists all the files in it.
 	List(ctx context.Context, dir string) ([]Entry, error)
+	// Globber returns a function that finds the names that match a valid pattern of path.Match. A bucket is listed once, by this call.
+	Globber(ctx context.Context) (glob func(pattern string) []string, err error)
 	// Stat returns the size and the version of a file. On a disk, the version is the time of the last change.
 	Stat(ctx context.Context, name string) (bucket.Object, error)
+	// Stamp returns a text that changes when a file is replaced, without reading it. A subfolder counts as a missing file. Unlike the
+	// version of Stat, a stamp also changes when a folder is copied to another disk, so it must not be stored.
+	Stamp(ctx context.Context, name string) (string, error)
+	// Reach returns an error if the folder cannot be read now. On a disk, the address may be that of a file, and a folder that is
+	// missing or empty is an error, since it may be a mount point without its volume.
+	Reach(ctx context.Context) error
 
 	// Open opens a file for reading parts of it, until ctx ends. In a bucket, each read is a request, and fails with
 	// bucket.ErrChanged once the file has been replaced. On a disk, the open file keeps its content.
@@ -81,11 +90,23 @@ type Entry struct {
 // File is a file that is open for reading.
 type File struct {
 	*io.SectionReader
-	close func() error
+	close  func() error
+	remote bool // Each read is a request.
 }
 
 // Close releases the file.
 func (f *File) Close() error { return f.close() }
+
+// Preload returns a reader for many small reads. It downloads an object of up to limit bytes into memory, with one request.
+// Any other file is its own reader.
+func (f *File) Preload(limit int64) (io.ReaderAt, error) {
+	if !f.remote || f.Size() > limit {
+		return f, nil
+	}
+	content := make([]byte, f.Size())
+	_, err := io.ReadFull(io.NewSectionReader(f, 0, f.Size()), content)
+	return bytes.NewReader(content), err
+}
 
 // Open opens the folder at an address. Close must be called.
 func Open(ctx context.Context, address string) (Folder, error) {
