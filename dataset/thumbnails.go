@@ -97,6 +97,15 @@ func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]th
 	return found, err
 }
 
+// StoresThumbnail reports whether a pack has the thumbnail of image i, so that Thumbnails need not decode it.
+func (s *Split) StoresThumbnail(ctx context.Context, i int) (stored bool, err error) {
+	images := s.passOver([]int{i})
+	if p := s.pack(); p != nil {
+		err = p.readThumbnails(ctx, images, make([]thumbnail.Thumbnail, len(images)), func() { stored = true })
+	}
+	return stored, err
+}
+
 // thumbnail computes the thumbnail of image i. For a raw pack, it must use the stored pixels in place of the original file.
 func (s *Split) thumbnail(i int) (t thumbnail.Thumbnail, err error) {
 	if _, raw := s.origin.(pixelSource); raw {

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
+	"github.com/metrixml/metrix/internal/cluster/rendezvous"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -34,6 +36,8 @@ func (l Library) Train(ctx context.Context) (*scoring.Result, error) {
 	o := trainOptions{Request: job.Request{File: l.Recipe, Data: l.Data, Set: l.Set, Workers: 1, From: l.From, Out: l.Out, Resume: l.Resume}}
 	o.InProcess, o.Timeout, o.CheckpointEvery = true, launch.Timeout, launch.CheckpointEvery
 	o.TrainsHere = true
+	tasks, _ := rendezvous.Detect(os.Getenv, 0) // The library trains alone, so invalid ranks do not matter.
+	o.InCluster = tasks.InCluster()
 	if l.Recipe == "" {
 		o.File, o.Data = l.Data, ""
 	}

@@ -92,6 +92,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	}
 	// With several tasks, the coordinators keep their state in memory, since a network file system can keep the lock of a lost node.
 	o.Volatile = o.Tasks.Size > 1
+	o.InCluster = o.Tasks.InCluster()
 	var skipped string // a note on the folders of other users
 	if !cmd.Flags().Changed("out") {
 		o.Out, skipped = rundir.DefaultOfSweep()

@@ -100,7 +100,8 @@ func startOfJob() job.Start {
 
 // takeShare limits the workers to this task's part of its node.
 func (o *trainOptions) takeShare(tasks rendezvous.Job, aside *printer) {
-	o.InJob = tasks.Launcher != "" || tasks.Requeues
+	o.InJob = tasks.InCluster()
+	o.InCluster = o.InJob
 	o.share = tasks
 	if tasks.GPUs == 0 { // A task with GPUs of its own cannot take the node's other GPUs.
 		o.NodeGPUs = tasks.NodeGPUs

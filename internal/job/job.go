@@ -65,11 +65,24 @@ type Job struct {
 // The job must be closed.
 func Prepare(ctx context.Context, q Request) (*Job, error) {
 	p := newPreparation(q)
-	// The steps run in this order, since each uses the fields that the earlier ones have set. They mirror the output folder, resolve
-	// the recipe, choose the folder and the instruction set, and find and split the dataset. They then adapt a resumed run's patience,
-	// compare a finished run's data, make the plan, and keep a finished run's train.wire. The last ones check the images, tell the
-	// user what will be done, and check that a dry run's folder can be written.
-	for _, step := range []func(context.Context) error{p.openOutput, p.resolve, p.chooseOutput, p.useISA, p.findData, p.split, p.keepValidation, p.recall, p.estimate, p.keepWire, p.tryImages, p.announce, p.tryOutput} {
+	// The steps run in this order, since each uses the fields that the earlier ones have set.
+	steps := []func(context.Context) error{
+		p.openOutput,     // mirrors an output folder that is in an object store
+		p.resolve,        // resolves the recipe
+		p.chooseOutput,   // chooses the output folder, and checks it against the recipe
+		p.useISA,         // limits the libraries to the run's instruction set
+		p.findData,       // finds or generates the dataset
+		p.split,          // opens the dataset, and decides its split
+		p.keepValidation, // adapts the patience of a resumed run to its split
+		p.recall,         // compares the data of a finished run with the dataset
+		p.estimate,       // makes the plan
+		p.keepWire,       // keeps the train.wire of a finished run
+		p.tryImages,      // opens a few images
+		p.announce,       // tells the user what will be done
+		p.tryDecoding,    // checks that a dry run would not keep a cluster's GPUs waiting
+		p.tryOutput,      // checks that a dry run's folder can be written
+	}
+	for _, step := range steps {
 		if err := cmp.Or(step(ctx), ctx.Err()); err != nil {
 			return nil, errors.Join(err, p.Close(ctx))
 		}

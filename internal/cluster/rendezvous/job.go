@@ -86,6 +86,9 @@ func Detect(getenv func(string) string, tasks int) (Job, error) {
 	return j, nil
 }
 
+// InCluster reports whether a launcher or a scheduler has started the task.
+func (j Job) InCluster() bool { return j.Launcher != "" || j.Requeues }
+
 // Alone is the job of a task that trains by itself, and has the node to itself.
 func (j Job) Alone() Job {
 	return Job{ID: fmt.Sprintf("tasks-%d", os.Getuid()), Size: 1, Rank: -1, LocalSize: 1, CPUs: j.CPUs, Requeues: j.Requeues}

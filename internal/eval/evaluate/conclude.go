@@ -52,9 +52,8 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 			f.Twins = append(f.Twins, images[query])
 		}
 	}
-	// The gallery of a given split need not have the training images, so these are searched separately. That is skipped for a
-	// published benchmark, and if the recipe does not look for near-duplicates.
-	if set, r := plan.Source(); !plan.Given || set.IsPublished() || !r.GroupsNearDuplicates() {
+	// The gallery of a given split need not have the training images, so these are searched separately.
+	if !plan.ChecksNearTraining() {
 		return nil
 	}
 	outsideGallery, err := split.NearTraining(ctx, plan.Pool, plan.Test)

@@ -21,7 +21,7 @@
 //   - It is inherited, if the run starts from another one (inherit.go). A checkpoint carries the split of its run in a Record.
 //   - Otherwise it is drawn (plan.go, fold.go). Given splits are kept. Without them, a fifth of the classes, of the images or of both
 //     is held out for the test, and the rest is cross-validated. Related images are one group, which stays on one side (groups.go).
-//     Thumbnails show which images are near-duplicates (nearduplicates.go).
+//     Thumbnails show which images are near-duplicates (nearduplicates.go), and decoding.go bounds their cost on a cluster.
 //     A drawn plan follows from the index, the groups and the seed. What it holds out and searches is bounded (bounds.go).
 //
 // An Inventory is the identity of the data: the paths, labels and contents of its images, wherever the dataset lies and whether or not

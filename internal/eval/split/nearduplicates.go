@@ -42,20 +42,21 @@ func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, 
 		return plan, err
 	}
 	// A plan that is only estimated decodes no image, and says that near-duplicates may still change it.
-	if from.Estimated {
-		plan.BeforeGrouping = true
-		return plan, nil
+	find, results := finder(findNothing), answers{}
+	if !from.Estimated {
+		set, err := o.Whole(ctx, from.Data, r)
+		if err != nil {
+			return nil, err
+		}
+		decode := plan.bounded(ctx, o.finder(ctx, set, plan.Pool), from.MostDecoded)
+		find = o.answering(results, plan, decode)
 	}
-	set, err := o.Whole(ctx, from.Data, r)
+	var largest workload
+	plan, err = plan.grouped(measuring(&largest, find), drawn, parent)
 	if err != nil {
 		return nil, err
 	}
-	asked := answers{}
-	plan, err = plan.grouped(o.answering(asked, plan, o.finder(ctx, set, plan.Pool)), drawn, parent)
-	if err != nil {
-		return nil, err
-	}
-	plan.answers = asked
+	plan.answers, plan.drawWorkload, plan.BeforeGrouping = results, largest, from.Estimated
 	return plan, nil
 }
 

@@ -10,27 +10,42 @@ import (
 // A test's embeddings show the near-duplicates that its queries have in its gallery. A dataset with a gallery of its own may also have
 // training images of the queries' classes. No test embeds these training images, so their thumbnails are compared.
 
+// ChecksNearTraining reports whether the test of a run calls NearTraining. It does for a user's own split, unless the recipe ignores
+// near-duplicates.
+func (p *Plan) ChecksNearTraining() bool {
+	return p.Given && !p.set.IsPublished() && p.recipe.GroupsNearDuplicates()
+}
+
 // NearTraining returns the queries of a fold of a pool that have a near-duplicate among its training images. It decodes nothing if the
 // gallery has training images, or if the queries are of new classes.
 func NearTraining(ctx context.Context, pool *dataset.Split, f Fold) (queries []int, err error) {
-	trains := func(image int) bool {
-		_, found := slices.BinarySearch(f.Train, image)
-		return found
-	}
-	if slices.ContainsFunc(f.Gallery, trains) {
-		return nil, nil
-	}
-	byClass := make([][]int, len(pool.Classes))
-	for _, i := range slices.Concat(f.Train, f.Queries) { // A group that has a training image then begins with one.
-		class := pool.Images[i].Class
-		byClass[class] = append(byClass[class], i)
-	}
-	inBoth := slices.DeleteFunc(byClass, func(own []int) bool { return len(own) == 0 || !trains(own[0]) || trains(own[len(own)-1]) })
-	pairs, err := compareWithin(ctx, pool, inBoth)
+	pairs, err := compareWithin(ctx, pool, classesOutsideGallery(pool, f))
+	// Each pair begins with the first image of its group, which is a training image if the group has one.
 	for _, pair := range slices.Concat(pairs...) {
-		if trains(pair[0]) && !trains(pair[1]) {
+		if f.trainsOn(pair[0]) && !f.trainsOn(pair[1]) {
 			queries = append(queries, pair[1])
 		}
 	}
 	return queries, err
+}
+
+// classesOutsideGallery lists the images of each class that has both training images and queries, with the training images first. It is
+// empty if the gallery has training images.
+func classesOutsideGallery(pool *dataset.Split, f Fold) [][]int {
+	if slices.ContainsFunc(f.Gallery, f.trainsOn) {
+		return nil
+	}
+	byClass := make([][]int, len(pool.Classes))
+	for _, i := range slices.Concat(f.Train, f.Queries) {
+		class := pool.Images[i].Class
+		byClass[class] = append(byClass[class], i)
+	}
+	return slices.DeleteFunc(byClass, func(images []int) bool {
+		return len(images) == 0 || !f.trainsOn(images[0]) || f.trainsOn(images[len(images)-1])
+	})
+}
+
+func (f Fold) trainsOn(image int) bool {
+	_, found := slices.BinarySearch(f.Train, image)
+	return found
 }

@@ -26,6 +26,8 @@ type Source struct {
 	Estimated bool // Estimated says that no run gets the split, so no image is decoded for it.
 	// ForTraining says that only the training images must be exact. As with Estimated, no file is read if nothing is drawn.
 	ForTraining bool
+	// MostDecoded, if not 0, refuses a new run that would decode more images in one search for near-duplicates; see decoding.go.
+	MostDecoded int
 }
 
 // Opener opens each dataset once, and hashes and compares its images once. The zero value is ready, and it is safe for concurrent use.
@@ -158,6 +160,10 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	}
 	if err != nil {
 		return plan, err
+	}
+	// The decoding for the test of a given split is known already, so it is refused before any file is read.
+	if err := plan.CheckDecoding(ctx, from.MostDecoded); err != nil {
+		return nil, err
 	}
 	plan.reading = readingOf(set, from.Data)
 	// copyMark lets another machine tell whether it sees the very same files.

@@ -73,6 +73,9 @@ type Plan struct {
 	indexGroups bool              // the index shows related images, or groups must decide the validation classes for another reason
 	division    division          // division is empty until Divide has chosen it.
 
+	// drawWorkload is the largest search for near-duplicates that this draw has needed, or would need if it were not only estimated.
+	drawWorkload workload
+
 	// groupsBesideCameras says that the dataset gives images both groups and cameras, and that both hide matches. Groups that metrix has
 	// found do not set it.
 	groupsBesideCameras bool

@@ -62,7 +62,7 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		// A pack may leave out broken images without a label. That is refused for a run that trains on such images.
 		in.needsUnlabelled = in.needsUnlabelled || split.TrainsOnUnlabelledRows(full) || r.Outline.Catalogue
 		r.Data = path.Join(folder, in.name)
-		r.NearDuplicates = "" // The pack has the thumbnails.
+		r.NearDuplicates, r.TooMuchDecoding = "", "" // The pack has the thumbnails.
 	}
 	if s.localModel(r) {
 		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findModel(full.Model) })

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
@@ -36,6 +35,7 @@ type Planned struct {
 	RawPack               bool   `json:",omitempty"` // the dataset is a raw pack, whose images are already decoded
 	OwnKeys               string // a line that follows Recipe in the pods; see recipe.OwnKeys
 	NearDuplicates        string `json:",omitempty"` // a line that follows OwnKeys, so that the pods decode no thumbnails
+	TooMuchDecoding       string `json:",omitempty"` // why pods with GPUs would refuse the dataset, unless they get it as a pack
 	Unreadable            string // why the data could not be read, so that the recipe is not fitted to it
 	Needs                 dryrun.Pod
 	Nodes                 *dryrun.Nodes    // set if there are several pods with GPUs; each counts as a node
@@ -115,7 +115,7 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	case j.Images != nil:
 		data, train = dryrun.Describe(j.Data, j.Images, j.Split, &r)
 		_, packed = j.Images.Packed()
-		p.NearDuplicates = nearDuplicates(j)
+		p.passNearDuplicates(ctx, j, o.GPUs)
 		p.Pack, err = packBytes(ctx, j.Data)
 	case j.Data != "":
 		p.Unreadable = j.Fault.Error()
@@ -139,17 +139,20 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	return p, err
 }
 
-// nearDuplicates returns the line that passes the split's near-duplicates to the pods, or "" if it is too long for an annotation.
-func nearDuplicates(j *job.Job) string {
+// passNearDuplicates sets NearDuplicates, unless that line is too long for an annotation. The pods then decode the images themselves, and
+// TooMuchDecoding says if they would refuse that. gpus is the number of GPUs of a pod.
+func (p *Planned) passNearDuplicates(ctx context.Context, j *job.Job, gpus int) {
 	const mostBytes = 128 << 10 // All annotations of an object may have 256 KiB.
-	line := j.Split.NearDuplicates()
-	if len(line) <= mostBytes {
-		return line
+	if line := j.Split.NearDuplicates(); len(line) <= mostBytes {
+		p.NearDuplicates = line
 	}
-	if j.Images.Layout != dataset.LayoutPack {
-		j.Events.Noticef("the images have too many near-duplicates to list in a Job. Unless they are packed, the pods decode them before the first step.")
+	// A dry run has not searched for near-duplicates, so it cannot know the length of the line.
+	if p.NearDuplicates != "" || gpus == 0 || j.Split.BeforeGrouping {
+		return
 	}
-	return ""
+	if err := j.Split.CheckDecoding(ctx, job.MostDecoded); err != nil {
+		p.TooMuchDecoding = err.Error()
+	}
 }
 
 // recallTimeout limits the wait for an output folder, which perhaps only the workers can reach.

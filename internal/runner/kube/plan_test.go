@@ -1,6 +1,10 @@
 package kube
 
 import (
+	"archive/zip"
+	"bytes"
+	"cmp"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +17,8 @@ import (
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/testenv"
+	"github.com/metrixml/metrix/recipe"
 )
 
 func TestPodsDecodeNoThumbnailsThatTheCommandHas(t *testing.T) {
@@ -29,6 +35,52 @@ func TestPodsDecodeNoThumbnailsThatTheCommandHas(t *testing.T) {
 	}
 	require.True(t, decodes(p.Recipe+p.OwnKeys))
 	require.False(t, decodes(p.Recipe+p.OwnKeys+p.NearDuplicates))
+}
+
+// writeCrowd writes a zip file with more images than job.MostDecoded. They cannot be decoded, so they have no near-duplicates.
+func writeCrowd(t *testing.T) string {
+	var file bytes.Buffer
+	archive := zip.NewWriter(&file)
+	for i := range job.MostDecoded + 100 {
+		entry, err := archive.CreateHeader(&zip.FileHeader{Name: fmt.Sprintf("c%d/%d.png", i%50, i)})
+		require.NoError(t, err)
+		fmt.Fprint(entry, "image ", i)
+	}
+	require.NoError(t, archive.Close())
+	path := filepath.Join(t.TempDir(), "crowd.zip")
+	require.NoError(t, os.WriteFile(path, file.Bytes(), 0o600))
+	return path
+}
+
+func TestGPUsOfAClusterDoNotWaitForALargeDataset(t *testing.T) {
+	testenv.Long(t)
+	const refusal = "GPUs would wait while 250100 images are decoded"
+	data := writeCrowd(t)
+	set := []string{"compare=none", "data.protocol=known"}
+	var datasets split.Opener
+	defer datasets.Close()
+	prepare := func(q job.Request, gpus bool) (*job.Job, error) {
+		q.File, q.Set, q.Data, q.Out, q.Datasets = cmp.Or(q.File, "demo"), set, data, t.TempDir(), &datasets
+		q.Target = func(*recipe.Recipe) (bool, bool) { return gpus, true }
+		return job.Prepare(t.Context(), q)
+	}
+	for _, q := range []job.Request{{Purpose: job.Train, InCluster: true}, {Purpose: job.Work, Standalone: true}} {
+		_, err := prepare(q, true)
+		require.ErrorContains(t, err, refusal)
+	}
+	inAllocation, err := prepare(job.Request{Purpose: job.DryRun, InCluster: true}, true)
+	require.NoError(t, err)
+	require.ErrorContains(t, inAllocation.Fault, refusal)
+	onLoginNode, err := prepare(job.Request{Purpose: job.DryRun}, false)
+	require.NoError(t, err)
+	require.NoError(t, onLoginNode.Fault)
+	require.Contains(t, strings.Join(onLoginNode.Needs.Advice, " "), refusal)
+
+	// metrix job decodes the images itself, so its pods need not.
+	p := planWith(t, Order{Paths: []string{"demo"}, Data: data, Out: t.TempDir(), GPUs: 1}, set...)[0]
+	require.Empty(t, p.TooMuchDecoding)
+	_, err = prepare(job.Request{Purpose: job.Work, Standalone: true, File: file(t, p.Recipe+p.OwnKeys+p.NearDuplicates)}, true)
+	require.NoError(t, err)
 }
 
 // The size of a pack decides the size of the pods' disks.

@@ -249,6 +249,8 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 	j.name(s.existing)
 	if old := s.existingJob(j); old != nil { // The template of a Job's pods cannot change.
 		j.NearDuplicates = split.NearDuplicatesIn(old.recipe())
+	} else if r.TooMuchDecoding != "" {
+		return nil, errors.New(r.TooMuchDecoding)
 	}
 	return j, nil
 }
