@@ -3,6 +3,7 @@ package thumbnail
 import (
 	"cmp"
 	"context"
+	"math/bits"
 	"runtime"
 	"slices"
 
@@ -11,12 +12,15 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/unionfind"
 )
 
-// A large set of thumbnails is searched with a forest of random projection trees. A tree halves the set recursively, along the line
-// through two of its thumbnails, and compares all pairs within each leaf. Near-duplicates lie close together on every line, so some
-// tree leaves them in one leaf. The halves are equal however many images are alike, which bounds the comparisons of each image by
-// trees x leafSize.
+// A large set of thumbnails is searched with a forest of random projection trees. A tree cuts the set into equal parts along the line
+// through two of its thumbnails, does the same with each part, and compares all pairs within each leaf. Near-duplicates lie close
+// together on every line, so some tree leaves them in one leaf.
+//
+// The work for an image does not grow with the set, however many images are alike: it is projected at most trees x levels times, and
+// compared with fewer than trees x leafSize others. A larger set gets more parts at each level, and no more levels.
 const (
 	trees    = 8
+	levels   = 7
 	leafSize = 64
 )
 
@@ -39,7 +43,7 @@ func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
 		for place, image := range forest[k].draw.Perm(len(all)) {
 			members[place].image = image
 		}
-		forest[k].search(ctx, members)
+		forest[k].search(ctx, members, levels)
 		return ctx.Err()
 	})
 	if err != nil {
@@ -75,8 +79,8 @@ type member struct {
 	tieBreaks uint64
 }
 
-// search joins the near-duplicates that the leaves below a node have.
-func (t *tree) search(ctx context.Context, members []member) {
+// search joins the near-duplicates that the leaves below a node have. The node may have levelsLeft levels of cuts.
+func (t *tree) search(ctx context.Context, members []member, levelsLeft int) {
 	if len(members) <= t.leafSize {
 		t.compareAll(members)
 		return
@@ -93,8 +97,18 @@ func (t *tree) search(ctx context.Context, members []member) {
 	slices.SortFunc(members, func(a, b member) int {
 		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.tieBreaks, b.tieBreaks), a.image-b.image)
 	})
-	t.search(ctx, members[:half])
-	t.search(ctx, members[half:])
+	n := len(members)
+	parts := fanOut(n, levelsLeft)
+	for k := range parts {
+		t.search(ctx, members[k*n/parts:(k+1)*n/parts], levelsLeft-1)
+	}
+}
+
+// fanOut returns the number of parts into which a node of more than leafSize images is cut, so that levelsLeft levels reach the leaves.
+// It is a power of two, and no larger than needed, since each cut may separate near-duplicates.
+func fanOut(images, levelsLeft int) int {
+	halvings := bits.Len(uint((images - 1) / leafSize)) // So many halvings would reach the leaves.
+	return 1 << ((halvings + levelsLeft - 1) / levelsLeft)
 }
 
 func (t *tree) compareAll(members []member) {

@@ -128,6 +128,18 @@ func TestTheForestFindsWhatAllPairsWould(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
+func TestTheLevelsReachTheLeavesOfAnySet(t *testing.T) {
+	for _, images := range []int{leafSize + 1, 8192, 8193, 100_000, 1 << 30} {
+		size := images
+		for levelsLeft := levels; levelsLeft > 0 && size > leafSize; levelsLeft-- {
+			parts := fanOut(size, levelsLeft)
+			size = (size + parts - 1) / parts
+		}
+		require.LessOrEqual(t, size, leafSize, images)
+		require.Greater(t, size, leafSize/2, "no more cuts than needed for %d images", images)
+	}
+}
+
 // BenchmarkJoin reports the time for each image of a class, half of which are copies of a single one.
 func BenchmarkJoin(b *testing.B) {
 	for name, images := range map[string]int{"10000": 10_000, "100000": 100_000} {

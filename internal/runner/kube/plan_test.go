@@ -3,7 +3,6 @@ package kube
 import (
 	"archive/zip"
 	"bytes"
-	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -37,7 +36,7 @@ func TestPodsDecodeNoThumbnailsThatTheCommandHas(t *testing.T) {
 	require.False(t, decodes(p.Recipe+p.OwnKeys+p.NearDuplicates))
 }
 
-// writeCrowd writes a zip file with more images than job.MostDecoded. They cannot be decoded, so they have no near-duplicates.
+// writeCrowd writes a zip file with more images than job.MostDecoded. They are no real images, since none is decoded.
 func writeCrowd(t *testing.T) string {
 	var file bytes.Buffer
 	archive := zip.NewWriter(&file)
@@ -60,7 +59,7 @@ func TestGPUsOfAClusterDoNotWaitForALargeDataset(t *testing.T) {
 	var datasets split.Opener
 	defer datasets.Close()
 	prepare := func(q job.Request, gpus bool) (*job.Job, error) {
-		q.File, q.Set, q.Data, q.Out, q.Datasets = cmp.Or(q.File, "demo"), set, data, t.TempDir(), &datasets
+		q.File, q.Set, q.Data, q.Out, q.Datasets = "demo", set, data, t.TempDir(), &datasets
 		q.Target = func(*recipe.Recipe) (bool, bool) { return gpus, true }
 		return job.Prepare(t.Context(), q)
 	}
@@ -76,11 +75,15 @@ func TestGPUsOfAClusterDoNotWaitForALargeDataset(t *testing.T) {
 	require.NoError(t, onLoginNode.Fault)
 	require.Contains(t, strings.Join(onLoginNode.Needs.Advice, " "), refusal)
 
-	// metrix job decodes the images itself, so its pods need not.
-	p := planWith(t, Order{Paths: []string{"demo"}, Data: data, Out: t.TempDir(), GPUs: 1}, set...)[0]
+	// A dry run of metrix job has not searched for near-duplicates, so it cannot tell. Pods without a search's result would be refused.
+	var p Planned
+	p.passNearDuplicates(t.Context(), onLoginNode, 1)
 	require.Empty(t, p.TooMuchDecoding)
-	_, err = prepare(job.Request{Purpose: job.Work, Standalone: true, File: file(t, p.Recipe+p.OwnKeys+p.NearDuplicates)}, true)
-	require.NoError(t, err)
+	onLoginNode.Split.BeforeGrouping = false
+	p.passNearDuplicates(t.Context(), onLoginNode, 0)
+	require.Empty(t, p.TooMuchDecoding)
+	p.passNearDuplicates(t.Context(), onLoginNode, 1)
+	require.Contains(t, p.TooMuchDecoding, refusal)
 }
 
 // The size of a pack decides the size of the pods' disks.
