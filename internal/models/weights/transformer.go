@@ -109,7 +109,7 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 			t.Name, t.Shape = before+".attn.qkv."+after, slices.Clone(t.Shape)
 			for _, part := range []string{".attn.k.", ".attn.v."} {
 				other := byName[before+part+after]
-				if len(other.Shape) != len(t.Shape) || !slices.Equal(other.Shape[1:], t.Shape[1:]) {
+				if len(other.Shape) == 0 || len(other.Shape) != len(t.Shape) || !slices.Equal(other.Shape[1:], t.Shape[1:]) {
 					return nil, fmt.Errorf("weights: the queries, keys and values of %s do not go together", before)
 				}
 				t.Shape[0] += other.Shape[0]

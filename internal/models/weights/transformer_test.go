@@ -160,6 +160,8 @@ func TestTransformersThatDoNotFit(t *testing.T) {
 	n, params, _ = network(t, model.Spec{Arch: "vit4", Side: 24, Dim: 4, Width: 24})
 	_, err = Apply(n, params, nil, broken)
 	assert.ErrorContains(t, err, "queries, keys and values")
+	_, err = Apply(n, params, nil, []checkpoint.Tensor{{Name: "blocks.0.attn.q.weight", Data: []float32{1}}})
+	assert.ErrorContains(t, err, "queries, keys and values", "a scalar has no axis to join along")
 }
 
 // The grids are those of torch.nn.functional.interpolate with mode="bicubic", which Dinov2Model uses.
