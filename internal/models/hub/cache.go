@@ -61,14 +61,14 @@ func remember(path, text string) {
 	if old, err := os.ReadFile(path); err == nil && string(old) == text {
 		return
 	}
-	temporary := private(path)
+	temporary := privateName(path)
 	if os.MkdirAll(filepath.Dir(path), folderMode) != nil || os.WriteFile(temporary, []byte(text), fileMode) != nil || os.Rename(temporary, path) != nil {
 		_ = os.Remove(temporary)
 	}
 }
 
-// private returns a temporary name beside path that no other process uses, on any machine.
-func private(path string) string { return path + "." + rand.Text() + incomplete }
+// privateName returns a temporary name beside path that no other process uses, on any machine.
+func privateName(path string) string { return path + "." + rand.Text() + partialSuffix }
 
 // unwritable returns the error of a cache that cannot be written. It does not wrap err, because callers would take an
 // fs.ErrNotExist to mean that the model lacks the file.

@@ -1,6 +1,7 @@
 package hub
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha1" //nolint:gosec // git's names of small files
 	"crypto/sha256"
@@ -37,22 +38,18 @@ func (e *unreachable) Unwrap() error { return e.error }
 type metadata struct {
 	commit string
 	etag   string // SHA-256 of a large file, git's blob hash of a small one
-	size   int64
+	size   int64  // negative if unknown
 	url    string // where the contents can be downloaded
 	absent bool   // the server says expressly that the commit has no such file
 }
 
+// address returns the URL of a file at the client's commit or, until that is known, at its branch or tag.
 func (c *Client) address(file string) string {
-	revision := c.commit
-	if revision == "" {
-		revision = c.Name().Revision
-	}
-	if revision == "" {
-		revision = "main"
-	}
+	revision := cmp.Or(c.commit, c.name.Revision, "main")
 	return c.endpoint + "/" + c.name.Repo + "/resolve/" + url.PathEscape(revision) + "/" + file
 }
 
+// request makes a request, with the token only if it goes to the endpoint itself.
 func (c *Client) request(ctx context.Context, method, address string) (*http.Request, error) {
 	r, err := http.NewRequestWithContext(ctx, method, address, nil)
 	if err != nil {
@@ -65,55 +62,64 @@ func (c *Client) request(ctx context.Context, method, address string) (*http.Req
 	return r, nil
 }
 
+const maxRedirects = 5
+
 // headRequest asks for a file's metadata. It follows redirects on the same host, so that renamed models are found. A redirect
 // to another host, where large files are stored, is not followed but becomes the URL of the contents.
-func (c *Client) headRequest(ctx context.Context, file string) (a metadata, err error) {
-	waiting, cancel := context.WithTimeout(ctx, c.headTimeout)
+func (c *Client) headRequest(ctx context.Context, file string) (meta metadata, err error) {
+	timed, cancel := context.WithTimeout(ctx, c.headTimeout)
 	defer cancel()
 	client := http.Client{CheckRedirect: func(r *http.Request, via []*http.Request) error {
-		if len(via) > 5 || r.URL.Host != via[0].URL.Host {
+		if len(via) > maxRedirects || r.URL.Host != via[0].URL.Host {
 			return http.ErrUseLastResponse
 		}
 		return nil
 	}}
-	r, err := c.request(waiting, http.MethodHead, c.address(file))
+	r, err := c.request(timed, http.MethodHead, c.address(file))
 	if err != nil {
-		return a, err
+		return meta, err
 	}
 	r.Header.Set("Accept-Encoding", "identity") // so that Content-Length is the file's size
 	answer, err := client.Do(r)
 	if err != nil {
 		if ctx.Err() != nil {
-			return a, ctx.Err()
+			return meta, ctx.Err()
 		}
 		err = &unreachable{fmt.Errorf("%s is not on this machine, and %s cannot be reached: %w", c.name, c.endpoint, err)}
-		return a, event.ModelUnreachable.MarkAbout(c.name.String(), err)
+		return meta, event.ModelUnreachable.MarkAbout(c.name.String(), err)
 	}
 	_ = answer.Body.Close()
-	a = metadata{size: answer.ContentLength, url: answer.Request.URL.String(), absent: answer.Header.Get("X-Error-Code") == "EntryNotFound"}
-	for r := answer; r != nil && a.commit == ""; r = r.Request.Response { // goes back through the redirects
-		a.commit = r.Header.Get("X-Repo-Commit")
+	meta = metadataOf(answer)
+	return meta, c.refusal(answer, file, meta)
+}
+
+// metadataOf reads the headers of the answer to a HEAD request.
+func metadataOf(answer *http.Response) metadata {
+	meta := metadata{size: answer.ContentLength, url: answer.Request.URL.String(), absent: answer.Header.Get("X-Error-Code") == "EntryNotFound"}
+	for r := answer; r != nil && meta.commit == ""; r = r.Request.Response { // goes back through the redirects
+		meta.commit = r.Header.Get("X-Repo-Commit")
 	}
 	// For a large file, the answer is a redirect, and the headers X-Linked-* have the hash and the size of the file itself. If the
 	// size is missing there, it is unknown, since Content-Length is that of the redirect.
-	a.etag = answer.Header.Get("X-Linked-Etag")
-	if _, err := fmt.Sscan(answer.Header.Get("X-Linked-Size"), &a.size); err != nil && a.etag != "" {
-		a.size = -1
+	meta.etag = answer.Header.Get("X-Linked-Etag")
+	_, err := fmt.Sscan(answer.Header.Get("X-Linked-Size"), &meta.size)
+	if err != nil && meta.etag != "" {
+		meta.size = -1
 	}
-	if a.etag == "" {
-		a.etag = answer.Header.Get("ETag")
+	if meta.etag == "" {
+		meta.etag = answer.Header.Get("ETag")
 	}
-	a.etag = strings.Trim(strings.TrimPrefix(a.etag, "W/"), `"`)
+	meta.etag = strings.Trim(strings.TrimPrefix(meta.etag, "W/"), `"`)
 	if to, err := answer.Location(); err == nil {
-		a.url = to.String()
+		meta.url = to.String()
 	}
-	return a, c.refusal(answer, file, a)
+	return meta
 }
 
 var hashForm = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
 // refusal returns an error that explains why an answer is unusable, or nil if it is usable.
-func (c *Client) refusal(answer *http.Response, file string, a metadata) error {
+func (c *Client) refusal(answer *http.Response, file string, meta metadata) error {
 	if err := c.overloaded(answer, file); err != nil {
 		return err
 	}
@@ -128,34 +134,34 @@ func (c *Client) refusal(answer *http.Response, file string, a metadata) error {
 			c.name, c.endpoint, c.name.Repo)
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusNotFound:
 		return fmt.Errorf("%s has no public model %s (%s); check the name, and for a private one set HF_TOKEN", c.endpoint, c.name, answer.Status)
-	case status >= 400 || !commitForm.MatchString(a.commit) || !hashForm.MatchString(a.etag):
+	case status >= 400 || !commitForm.MatchString(meta.commit) || !hashForm.MatchString(meta.etag):
 		return fmt.Errorf("%s answers %s to a request for %s of %s, and not as Hugging Face does; check HF_ENDPOINT and the proxy", c.endpoint, answer.Status, file, c.name)
 	}
 	return nil
 }
 
 // fetch brings a file into the cache.
-func (c *Client) fetch(ctx context.Context, file string, a metadata) error {
-	blob := filepath.Join(c.folder(), "blobs", a.etag)
+func (c *Client) fetch(ctx context.Context, file string, meta metadata) error {
+	blob := filepath.Join(c.folder(), "blobs", meta.etag)
 	link := filepath.Join(c.folder(), "snapshots", c.commit, file)
 	for _, path := range []string{blob, link} {
 		if err := os.MkdirAll(filepath.Dir(path), folderMode); err != nil {
 			return unwritable(err)
 		}
 	}
-	release, err := lock(ctx, filepath.Join(c.cache, ".locks", filepath.Base(c.folder()), a.etag+".lock"))
+	release, err := lock(ctx, filepath.Join(c.cache, ".locks", filepath.Base(c.folder()), meta.etag+".lock"))
 	if err != nil {
 		return err
 	}
 	// The download goes into a partial file, which a later attempt on this machine resumes.
 	partial := partialOfHost(blob)
 	if release == nil { // without a lock, other processes may be downloading the same file
-		partial = private(blob)
+		partial = privateName(blob)
 		release = func() { _ = os.Remove(partial) }
 	}
 	defer release()
 	// If the disk is full, WithRoom empties metrix's cache there and tries again. obtain downloads the blob unless it exists by now.
-	err = scratch.WithRoom(blob, func() error { return c.obtain(ctx, file, a, partial, blob) })
+	err = scratch.WithRoom(blob, func() error { return c.obtain(ctx, file, meta, partial, blob) })
 	if scratch.Full(err) {
 		return fmt.Errorf("%s of %s does not fit into the cache of Hugging Face: %w; free space there, or set HF_HOME to a larger disk", file, c.name, err)
 	}
@@ -177,7 +183,7 @@ func (c *Client) fetch(ctx context.Context, file string, a metadata) error {
 
 // download writes the contents of a file to path, resuming from what is already in the file partial. A connection that
 // breaks is opened again as long as it has delivered some bytes.
-func (c *Client) download(ctx context.Context, file string, a metadata, partial, path string) error {
+func (c *Client) download(ctx context.Context, file string, meta metadata, partial, path string) error {
 	part, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
 	if errors.Is(err, fs.ErrPermission) && os.Remove(partial) == nil { // the file is left over from another user
 		part, err = os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
@@ -191,10 +197,10 @@ func (c *Client) download(ctx context.Context, file string, a metadata, partial,
 		if err != nil {
 			return err
 		}
-		if a.size >= 0 && sizeBefore >= a.size {
+		if meta.size >= 0 && sizeBefore >= meta.size {
 			break
 		}
-		interruption := c.receive(ctx, file, a, part, sizeBefore)
+		interruption := c.receive(ctx, file, meta, part, sizeBefore)
 		if interruption == nil {
 			break
 		}
@@ -206,22 +212,22 @@ func (c *Client) download(ctx context.Context, file string, a metadata, partial,
 			return interruption
 		}
 	}
-	return c.finish(file, a, part, path)
+	return c.finish(file, meta, part, path)
 }
 
-// receive appends the missing bytes of a file to part, which already has begin bytes.
-func (c *Client) receive(ctx context.Context, file string, a metadata, part *os.File, begin int64) error {
+// receive appends the missing bytes of a file to part, which already has size bytes.
+func (c *Client) receive(ctx context.Context, file string, meta metadata, part *os.File, size int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silent := time.AfterFunc(c.idleTimeout, func() { cancel(fmt.Errorf("nothing arrived for %v", c.idleTimeout)) })
-	defer silent.Stop()
-	r, err := c.request(ctx, http.MethodGet, a.url)
+	idleTimer := time.AfterFunc(c.idleTimeout, func() { cancel(fmt.Errorf("nothing arrived for %v", c.idleTimeout)) })
+	defer idleTimer.Stop()
+	r, err := c.request(ctx, http.MethodGet, meta.url)
 	if err != nil {
 		return err
 	}
 	r.Header.Set("Accept-Encoding", "identity")
-	if begin > 0 {
-		r.Header.Set("Range", fmt.Sprintf("bytes=%d-", begin))
+	if size > 0 {
+		r.Header.Set("Range", fmt.Sprintf("bytes=%d-", size))
 	}
 	answer, err := http.DefaultClient.Do(r)
 	if err != nil {
@@ -233,27 +239,28 @@ func (c *Client) receive(ctx context.Context, file string, a metadata, part *os.
 	}
 	switch answer.StatusCode {
 	case http.StatusOK: // the server sends the file from its beginning
-		if begin, err = 0, part.Truncate(0); err != nil {
+		size = 0
+		if err := part.Truncate(0); err != nil {
 			return err
 		}
 	case http.StatusPartialContent:
-	case http.StatusRequestedRangeNotSatisfiable: // The file ends before begin, so nothing is missing. The caller checks the hash.
+	case http.StatusRequestedRangeNotSatisfiable: // part has all bytes of the file. The caller checks the hash.
 		return nil
 	default:
 		return &unreachable{fmt.Errorf("%s of %s cannot be fetched: the server answers %s", file, c.name, answer.Status)}
 	}
-	if _, err := part.Seek(begin, io.SeekStart); err != nil {
+	if _, err := part.Seek(size, io.SeekStart); err != nil {
 		return err
 	}
 	_, err = io.Copy(part, reader(func(b []byte) (int, error) {
 		n, err := answer.Body.Read(b)
-		silent.Reset(c.idleTimeout)
+		idleTimer.Reset(c.idleTimeout)
 		if n > 0 {
 			progress.Advance()
 		}
-		begin += int64(n)
+		size += int64(n)
 		if c.progress != nil {
-			c.progress.Arrived(file, begin, a.size)
+			c.progress.Arrived(file, size, meta.size)
 		}
 		return n, err
 	}))
@@ -266,6 +273,7 @@ func (c *Client) receive(ctx context.Context, file string, a metadata, part *os.
 	return nil
 }
 
+// broken returns the error of a download whose connection has failed or has been idle for too long.
 func (c *Client) broken(ctx context.Context, file string, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
@@ -273,26 +281,27 @@ func (c *Client) broken(ctx context.Context, file string, err error) error {
 	return &unreachable{fmt.Errorf("fetching %s of %s: %w; repeat the command to continue", file, c.name, err)}
 }
 
+// reader makes an io.Reader of a function.
 type reader func(b []byte) (int, error)
 
 func (r reader) Read(b []byte) (int, error) { return r(b) }
 
 // finish renames a downloaded file to path, if its hash is the one that the server has announced.
-func (c *Client) finish(file string, a metadata, part *os.File, path string) error {
+func (c *Client) finish(file string, meta metadata, part *os.File, path string) error {
 	size, err := part.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
 	}
 	var sum hash.Hash = sha256.New()
 	// A small file's etag is git's blob hash: the SHA-1 of a header and the contents.
-	if len(a.etag) == 40 {
+	if len(meta.etag) == 2*sha1.Size {
 		sum = sha1.New() //nolint:gosec // see above
 		fmt.Fprintf(sum, "blob %d\x00", size)
 	}
 	if _, err := io.Copy(sum, io.NewSectionReader(part, 0, size)); err != nil {
 		return err
 	}
-	if hex.EncodeToString(sum.Sum(nil)) != a.etag {
+	if hex.EncodeToString(sum.Sum(nil)) != meta.etag {
 		_ = os.Remove(part.Name())
 		return fmt.Errorf("%s of %s %w; repeat the command to fetch it again", file, c.name, errDamaged)
 	}

@@ -35,7 +35,7 @@ type Client struct {
 	settings
 	name     Name
 	commit   string        // empty until it is known
-	failed   error         // why only the cache is used from now on
+	failure  error         // why only the cache is used from now on
 	backoff  time.Duration // wait before the first retry
 	progress Progress
 }
@@ -74,13 +74,13 @@ func (c *Client) File(ctx context.Context, file string) (string, error) {
 
 // Recheck is like File, but asks the server again if the cache says that there is no such file. A faulty mirror may have said so.
 func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
-	// why is the reason that the server has not delivered the file. After one failure, or offline, the server is not asked.
-	why := c.failed
+	// serverErr is the reason that the server has not delivered the file. After one failure, or offline, the server is not asked.
+	serverErr := c.failure
 	if c.offline {
-		why = fmt.Errorf("%s of %s is not in %s, and HF_HUB_OFFLINE forbids to fetch it; unset it, or give a folder that has the files", file, c.name, c.cache)
+		serverErr = fmt.Errorf("%s of %s is not in %s, and HF_HUB_OFFLINE forbids to fetch it; unset it, or give a folder that has the files", file, c.name, c.cache)
 	}
-	if why == nil {
-		why = c.retry(ctx, func() error {
+	if serverErr == nil {
+		serverErr = c.retry(ctx, func() error {
 			err := c.bring(ctx, file)
 			if path, _ := c.cached(c.lastCommit(), file); path != "" && errors.Is(err, ErrAway) { // a cached file needs no retry
 				c.commit = c.lastCommit()
@@ -89,8 +89,8 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 			return err
 		})
 	}
-	if why != nil && ctx.Err() != nil {
-		return "", why
+	if serverErr != nil && ctx.Err() != nil {
+		return "", serverErr
 	}
 	// Whatever the server has done, the answer comes from the cache: the file, the record that it does not exist, or neither.
 	commit := c.lastCommit()
@@ -101,13 +101,13 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 		return path, nil
 	case err != nil:
 		return "", err
-	case why == nil:
+	case serverErr == nil:
 		return "", fmt.Errorf("%s of %s has vanished from %s; repeat the command", file, c.name, c.cache)
-	case errors.Is(why, fs.ErrNotExist):
-		return "", why
+	case errors.Is(serverErr, fs.ErrNotExist):
+		return "", serverErr
 	}
-	c.failed = why
-	return "", notCached{why}
+	c.failure = serverErr
+	return "", notCached{serverErr}
 }
 
 // bring asks the server for a file, and fetches it unless it is cached.

@@ -19,10 +19,12 @@ func lock(ctx context.Context, path string) (release func(), err error) {
 	if err != nil {
 		return nil, nil
 	}
-	for again := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-again {
-		if locked, busy := disk.TryLock(f); locked {
+	for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
+		locked, heldByOther := disk.TryLock(f)
+		if locked {
 			return func() { _ = f.Close() }, nil
-		} else if !busy {
+		}
+		if !heldByOther { // The file system has no locks.
 			break
 		}
 	}

@@ -15,14 +15,14 @@ import (
 // The cache's lock may hold only within one machine, as on NFS with nolock or Lustre with localflock. So each machine downloads into a
 // file of its own, and the first complete one becomes the blob.
 
-// incomplete is the suffix of a partial file, which holds a download in progress.
-const incomplete = ".incomplete"
+// partialSuffix is the suffix of a partial file, which holds a download in progress.
+const partialSuffix = ".incomplete"
 
 var errDamaged = errors.New("arrived damaged")
 
 func partialOfHost(blob string) string {
 	host, _ := os.Hostname() // machines without a name share one file
-	return blob + "." + url.PathEscape(host) + incomplete
+	return blob + "." + url.PathEscape(host) + partialSuffix
 }
 
 func exists(path string) bool {
@@ -54,7 +54,7 @@ func partialsOf(blob string) map[string]int64 {
 	sizes := map[string]int64{}
 	entries, _ := os.ReadDir(filepath.Dir(blob)) // the download reports any problem with the folder
 	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), filepath.Base(blob)+".") || !strings.HasSuffix(e.Name(), incomplete) {
+		if !strings.HasPrefix(e.Name(), filepath.Base(blob)+".") || !strings.HasSuffix(e.Name(), partialSuffix) {
 			continue
 		}
 		if info, err := e.Info(); err == nil {

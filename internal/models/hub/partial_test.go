@@ -17,7 +17,7 @@ func blobOf(t *testing.T, content string) string {
 }
 
 func TestADownloadContinuesThatOfAnotherMachine(t *testing.T) {
-	for ending, begun := range map[string]string{incomplete: "wei", ".far" + incomplete: "wei", ".holes" + incomplete: "\x00ei"} {
+	for ending, begun := range map[string]string{partialSuffix: "wei", ".far" + partialSuffix: "wei", ".holes" + partialSuffix: "\x00ei"} {
 		p := serve(t, map[string]string{"model.safetensors": "weights"})
 		blob := blobOf(t, "weights")
 		require.NoError(t, os.WriteFile(blob+ending, []byte(begun), 0o666))

@@ -29,10 +29,10 @@ func environment() settings {
 		cache:       expand(cmp.Or(os.Getenv("HF_HUB_CACHE"), os.Getenv("HUGGINGFACE_HUB_CACHE"), filepath.Join(home, "hub"))),
 		endpoint:    strings.TrimRight(cmp.Or(os.Getenv("HF_ENDPOINT"), "https://huggingface.co"), "/"),
 		token:       cmp.Or(os.Getenv("HF_TOKEN"), os.Getenv("HUGGING_FACE_HUB_TOKEN")),
-		offline:     on("HF_HUB_OFFLINE") || on("TRANSFORMERS_OFFLINE"),
+		offline:     isOn("HF_HUB_OFFLINE") || isOn("TRANSFORMERS_OFFLINE"),
 		headTimeout: seconds("HF_HUB_ETAG_TIMEOUT", 10), idleTimeout: seconds("HF_HUB_DOWNLOAD_TIMEOUT", 30),
 	}
-	if s.token == "" && !on("HF_HUB_DISABLE_IMPLICIT_TOKEN") {
+	if s.token == "" && !isOn("HF_HUB_DISABLE_IMPLICIT_TOKEN") {
 		if text, err := os.ReadFile(expand(cmp.Or(os.Getenv("HF_TOKEN_PATH"), filepath.Join(home, "token")))); err == nil {
 			s.token = string(text)
 		}
@@ -66,7 +66,8 @@ func expand(path string) string {
 	})
 }
 
-func on(variable string) bool {
+// isOn reports whether an environment variable is set to a true value.
+func isOn(variable string) bool {
 	switch strings.ToUpper(os.Getenv(variable)) {
 	case "1", "ON", "YES", "TRUE":
 		return true
@@ -74,9 +75,10 @@ func on(variable string) bool {
 	return false
 }
 
-func seconds(variable string, other int) time.Duration {
+// seconds reads a positive number of seconds from an environment variable.
+func seconds(variable string, defaultSeconds int) time.Duration {
 	if d, err := time.ParseDuration(os.Getenv(variable) + "s"); err == nil && d > 0 {
 		return d
 	}
-	return time.Duration(other) * time.Second
+	return time.Duration(defaultSeconds) * time.Second
 }
