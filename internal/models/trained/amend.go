@@ -15,7 +15,8 @@ import (
 // readAmendment applies the checkpoint's scoring.Amendment: the settings that were stored after training. name is the name
 // by which the checkpoint was opened.
 func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
-	if n.address, err = rundir.CheckpointAddress(ctx, name, n.Path); err != nil {
+	n.address, err = rundir.CheckpointAddress(ctx, name, n.Path)
+	if err != nil {
 		return err
 	}
 	stored, err := rundir.ReadAmendment(ctx, n.address)
@@ -31,10 +32,10 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 		n.amendment = scoring.Amendment{Threshold: n.Threshold(), OfRun: n.Threshold()}
 		return nil
 	}
-	own, _ := n.Identity()
-	if c := stored.Calibration; c != nil && c.Model != own {
+	modelHash, _ := n.Identity()
+	if c := stored.Calibration; c != nil && c.Model != modelHash {
 		return fmt.Errorf("the threshold in %s was calibrated for another model (%.12s) than this one (%.12s); delete its amendment.json, and calibrate again",
-			n.address, c.Model, own)
+			n.address, c.Model, modelHash)
 	}
 	n.apply(*stored)
 	return nil

@@ -34,7 +34,7 @@ type Loaded struct {
 	From    Network
 	Report  weights.Report
 	Heads   []checkpoint.Tensor // the earlier heads of a head search, such as split.HeadBeforeRefit
-	proxies []float32
+	proxies []float32           // the trained proxies of the checkpoint's loss, or nil
 
 	unmerged []checkpoint.Tensor // the unmerged tensors of an export with LoRA
 }
@@ -42,21 +42,24 @@ type Loaded struct {
 // ProxiesName is the tensor of a checkpoint that has the proxies.
 const ProxiesName = "proxies"
 
-// Proxies returns the earlier run's proxies, which must have size values, if a run of r on these classes continues with them,
-// and notes that in the report. Otherwise it returns nil. Both runs must have the same classes, loss and embedding layer. A
-// head search leaves no trained proxies, and takes none. After a final whitening, new class means fit the head better.
+// Proxies returns the proxies of the earlier run if a run of r on these classes can continue with them, and notes that in the
+// report. Otherwise it returns nil. size is the number of values that the new run's proxies have.
 func (s *Loaded) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []float32 {
-	// Report.Kept says that the embedding layer is new, so the old proxies would not fit it.
-	if size == 0 || len(s.proxies) != size || s.Report.Kept || r.Searches() || s.From.Manifest.Extra[checkpoint.TrainedOn] != classes.ClassDigest() {
+	sameClasses := s.From.Manifest.Extra[checkpoint.TrainedOn] == classes.ClassDigest()
+	newEmbeddingLayer := s.Report.Kept
+	if size == 0 || len(s.proxies) != size || newEmbeddingLayer || !sameClasses {
 		return nil
 	}
-	was, err := recipe.ParseStored("recipe of the checkpoint", []byte(s.From.Manifest.Recipe))
-	if err != nil || was.Searches() || was.Loss.Form != r.Loss.Form {
+	// A head search neither trains proxies nor uses them.
+	earlierRun, err := recipe.ParseStored("recipe of the checkpoint", []byte(s.From.Manifest.Recipe))
+	if err != nil || r.Searches() || earlierRun.Searches() || earlierRun.Loss.Form != r.Loss.Form {
 		return nil
 	}
-	_, whitensLast := was.Whitening()
-	fitted := slices.ContainsFunc(s.proxies, func(x float32) bool { return x != 0 }) // class means are zeros in step 0
-	if !fitted || whitensLast && r.Loss.ProxyInit == "class_means" {
+	// Proxies that start as class means are still zero in step 0. A final whitening changes the head, and new class means then
+	// fit it better than the old proxies.
+	allZero := !slices.ContainsFunc(s.proxies, func(x float32) bool { return x != 0 })
+	_, whitensLast := earlierRun.Whitening()
+	if allZero || whitensLast && r.Loss.ProxyInit == "class_means" {
 		return nil
 	}
 	s.Report.Loaded++
@@ -78,17 +81,18 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 	}
 	s.From = *from
 	stored := s.withHead(s.withoutUnmerged(tensors), head)
-	if at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == ProxiesName }); at >= 0 {
+	if at := indexOfTensor(stored, ProxiesName); at >= 0 {
 		s.proxies = stored[at].Data
 	}
-	positions, err := ownPositions(from.Manifest, stored, n)
+	positions, err := nonSquarePositions(from.Manifest, stored, n)
 	if err != nil {
 		return s, fmt.Errorf("%w: %s: %w", ErrPretrained, path, err)
 	}
 	if m.Positions == "plain" {
 		stored = weights.PlainPositions(n, stored)
 	}
-	if s.Report, err = weights.Apply(n, params, buffers, stored); err != nil {
+	s.Report, err = weights.Apply(n, params, buffers, stored)
+	if err != nil {
 		return s, fmt.Errorf("%w: %s: %w", ErrPretrained, path, err)
 	}
 	// Position embeddings of a grid that is not square replace what Apply has made of them. If positions is nil, nothing is copied.
@@ -103,32 +107,43 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 func (s *Loaded) withHead(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
 	var head []float32
 	for _, earlier := range []string{split.HeadBeforeRefit, split.HeadBeforeValidation} {
-		if at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == earlier }); at >= 0 {
-			if name == earlier || name == split.HeadBeforeValidation {
-				head = stored[at].Data
-			}
-			s.Heads, stored = append(s.Heads, stored[at]), slices.Concat(stored[:at], stored[at+1:])
+		at := indexOfTensor(stored, earlier)
+		if at < 0 {
+			continue
 		}
+		if name == earlier || name == split.HeadBeforeValidation {
+			head = stored[at].Data
+		}
+		s.Heads = append(s.Heads, stored[at])
+		stored = slices.Concat(stored[:at], stored[at+1:])
 	}
-	// An earlier head is one tensor: the weights, and then the bias. Without such a head, the first case skips every tensor.
+	// An earlier head is one tensor: the weights, and then the bias. If none was chosen, head is empty and nothing is replaced.
 	for i, t := range stored {
-		switch {
-		case len(t.Data) > len(head):
-		case t.Name == "embedding.weight":
+		if len(t.Data) > len(head) {
+			continue
+		}
+		switch t.Name {
+		case "embedding.weight":
 			stored[i].Data = head[:len(t.Data)]
-		case t.Name == "embedding.bias":
+		case "embedding.bias":
 			stored[i].Data = head[len(head)-len(t.Data):]
 		}
 	}
 	return stored
 }
 
+// indexOfTensor returns the index of the tensor with a name, or -1.
+func indexOfTensor(tensors []checkpoint.Tensor, name string) int {
+	return slices.IndexFunc(tensors, func(t checkpoint.Tensor) bool { return t.Name == name })
+}
+
+// positionsName is the tensor of a vision transformer that has the position embeddings.
 const positionsName = "pos_embed"
 
-// ownPositions returns the position embeddings of a checkpoint whose images were not square, and otherwise nil. Package
+// nonSquarePositions returns the position embeddings of a checkpoint whose images were not square, and otherwise nil. Package
 // weights knows only the number of positions, and would assume a square grid.
-func ownPositions(m checkpoint.Manifest, stored []checkpoint.Tensor, n *model.Network) ([]float32, error) {
-	at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == positionsName })
+func nonSquarePositions(m checkpoint.Manifest, stored []checkpoint.Tensor, n *model.Network) ([]float32, error) {
+	at := indexOfTensor(stored, positionsName)
 	if at < 0 || m.Recipe == "" {
 		return nil, nil
 	}

@@ -19,11 +19,11 @@ type Difference struct {
 // Compare returns how a recipe differs from that of its initial model.
 func Compare(r, initial *recipe.Recipe) (d Difference) {
 	for _, row := range recipe.Differences(initial, r) {
-		key := row[0]
-		text := fmt.Sprintf("%s is %s instead of %s", key, row[2], row[1])
+		key, oldValue, newValue := row[0], row[1], row[2]
+		text := fmt.Sprintf("%s is %s instead of %s", key, newValue, oldValue)
 		switch role := recipe.RoleOf(key); {
-		case key == "model.head" && canHold(r.Model.Head, initial.Model.Head):
-		case key == "model.inner_blocks" && r.Model.InnerBlocks == "auto":
+		case key == "model.head" && canHold(r.Model.Head, initial.Model.Head): // The new head starts as the same function.
+		case key == "model.inner_blocks" && r.Model.InnerBlocks == "auto": // The head search has yet to choose.
 		case role == recipe.RoleEmbedding:
 			d.Embedding = append(d.Embedding, text)
 		case role == recipe.RoleTraining && !r.KeepsFeatures() && !initial.KeepsFeatures():
@@ -33,36 +33,46 @@ func Compare(r, initial *recipe.Recipe) (d Difference) {
 	return d
 }
 
-// canHold reports whether a head of the kind own can compute any head of the kind other with the same dimensions.
-func canHold(own, other string) bool {
-	return own == "residual" && (other == "linear" || other == "none") || own == "linear" && other == "residual"
+// canHold reports whether a head of the kind newHead can compute any head of the kind oldHead with the same dimensions.
+func canHold(newHead, oldHead string) bool {
+	return newHead == "residual" && (oldHead == "linear" || oldHead == "none") || newHead == "linear" && oldHead == "residual"
 }
 
-// BeginRun is Begin for the network of a recipe. A square head keeps its function if it changes between linear and residual.
+// BeginRun is Begin for the network of a recipe. If the head has as many outputs as inputs and changes between linear and
+// residual, its weights are converted so that it computes the same function.
 func BeginRun(r *recipe.Recipe, m recipe.Model, n *model.Network, params, buffers []float32, head string) (Loaded, error) {
-	s, err := Begin(m, n, params, buffers, head)
-	at := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "embedding.weight" })
-	if err != nil || s.Report.Kept || s.From.Manifest.Recipe == "" || at < 0 {
-		return s, err
+	loaded, err := Begin(m, n, params, buffers, head)
+	if err != nil {
+		return loaded, err
 	}
-	was, err := recipe.ParseStored("recipe of the checkpoint", []byte(s.From.Manifest.Recipe))
+	at := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "embedding.weight" })
+	loadedHeadOfRun := at >= 0 && !loaded.Report.Kept && loaded.From.Manifest.Recipe != ""
+	if !loadedHeadOfRun {
+		return loaded, nil
+	}
+	earlierRun, err := recipe.ParseStored("recipe of the checkpoint", []byte(loaded.From.Manifest.Recipe))
+	if err != nil {
+		return loaded, err
+	}
 	weight := n.Params[at]
-	if err != nil || weight.Shape[0] != weight.Shape[1] || (was.Model.Head == "residual") == (r.Model.Head == "residual") {
-		return s, err
+	dim := weight.Shape[0]
+	wasResidual, isResidual := earlierRun.Model.Head == "residual", r.Model.Head == "residual"
+	if weight.Shape[1] != dim || wasResidual == isResidual {
+		return loaded, nil
 	}
 	// A residual head computes x + Wx + b, so its W is that of the equal linear head minus the identity.
-	identity := float32(1)
-	if r.Model.Head == "residual" {
-		identity = -1
+	diagonalChange := float32(1)
+	if isResidual {
+		diagonalChange = -1
 	}
 	matrices := [][]float32{weight.Slice(params)}
-	for _, earlier := range s.Heads {
-		matrices = append(matrices, earlier.Data)
+	for _, earlierHead := range loaded.Heads {
+		matrices = append(matrices, earlierHead.Data)
 	}
 	for _, w := range matrices {
-		for i := range weight.Shape[0] {
-			w[i*weight.Shape[1]+i] += identity
+		for i := range dim {
+			w[i*dim+i] += diagonalChange
 		}
 	}
-	return s, nil
+	return loaded, nil
 }

@@ -21,8 +21,8 @@ type Encoder struct {
 	// BatchInvariant says that an image's embedding has the same bits in any batch, so that images may be embedded in any order.
 	BatchInvariant bool
 
-	accelerated bool // replicas load their next block of images while they compute the current one
-	evenly      bool // blocks may have any size, so that no replica is left idle at the end
+	onAccelerator bool // replicas load their next block of images while they compute the current one
+	anyBlockSize  bool // blocks may have any size, so that no replica is left idle at the end
 }
 
 // Encoder opens a replica on each engine. The replicas share one copy of the weights on the host. The Encoder must be closed.
@@ -41,29 +41,29 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	if err != nil {
 		return nil, err
 	}
-	blocks := engine.NewBlocks(network, 0)
-	if err := n.Fill(network, blocks.Weights, blocks.Buffers); err != nil {
+	hostWeights := engine.NewBlocks(network, 0)
+	if err := n.Fill(network, hostWeights.Weights, hostWeights.Buffers); err != nil {
 		return nil, err
 	}
 	if cpu, ok := engines[0].(engine.ThreadSharer); ok { // so that a single image takes all cores
 		engines = slices.Repeat([]engine.Engine{cpu.Sharing(threads)}, len(engines))
 	}
 	threads = max(1, threads/len(engines))
-	name := engines[0].Name()
-	e := &Encoder{Dim: network.Dim, Decode: decode, BatchInvariant: engine.Has(name, engine.BatchInvariant)}
-	e.evenly = e.BatchInvariant && !engine.Has(name, engine.Compiles) // Each size of a block would need a program.
-	caches := map[string]*featurecache.Rows{}                         // by the engine's description; opening one hashes the weights
+	engineName := engines[0].Name()
+	e := &Encoder{Dim: network.Dim, Decode: decode, BatchInvariant: engine.Has(engineName, engine.BatchInvariant)}
+	e.anyBlockSize = e.BatchInvariant && !engine.Has(engineName, engine.Compiles) // Each size of a block would need a program.
+	caches := map[string]*featurecache.Rows{}                                     // by the engine's description; opening one hashes the weights
 	for _, eng := range engines {
 		cache, opened := caches[eng.Description()]
 		if !opened {
-			cache = n.openCache(network, blocks, eng)
+			cache = n.openCache(network, hostWeights, eng)
 			caches[eng.Description()] = cache
 		}
-		replica, err := eng.Open(engine.Config{Network: network, Blocks: blocks, Threads: threads})
+		replica, err := eng.Open(engine.Config{Network: network, Blocks: hostWeights, Threads: threads})
 		if err != nil {
 			return nil, errors.Join(err, e.Close())
 		}
-		e.accelerated = len(engine.Accelerators(replica)) > 0
+		e.onAccelerator = len(engine.Accelerators(replica)) > 0
 		e.Embedders = append(e.Embedders, &evaluate.Embedder{
 			Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads,
 			Cache: cache, Pixels: new([]float32),
@@ -94,40 +94,46 @@ func (e *Encoder) Close() error {
 	return errors.Join(errs...)
 }
 
-// handedBlocks is the most blocks that an accelerator is given at once. All but the first are decoded while the device computes.
-const handedBlocks = 8
+// maxBlocksPerCall is the most blocks that an accelerator is given at once. All but the first are decoded while the device computes.
+const maxBlocksPerCall = 8
 
-// Blocks divides n images among the replicas, and calls embed for each range [lo, hi). An accelerator gets several whole
-// blocks in one call, which leaves its batches unchanged.
+// Blocks divides n images among the replicas, and calls embed for each range [lo, hi). A block is a batch of up to
+// evaluate.BlockRows images. An accelerator gets several whole blocks in one call, which leaves its batches unchanged.
 func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	replicas := len(e.Embedders)
-	var starts []int
-	// The size changes only at the start of a round, in which each replica gets one range. Towards the end, an accelerator gets fewer
-	// blocks at once, and with e.evenly the remaining images are shared equally.
-	for lo, size := 0, evaluate.BlockRows; lo < n; lo += size {
-		if e.accelerated && len(starts)%replicas == 0 {
-			size = evaluate.BlockRows * min(handedBlocks, max(1, (n-lo)/evaluate.BlockRows/replicas))
-		}
-		if e.evenly && len(starts)%replicas == 0 {
-			size = min(size, (n-lo+replicas-1)/replicas)
-		}
-		starts = append(starts, lo)
-	}
-	bounds := append(starts, n)
-	parallel.For(replicas, len(starts), func(thread, block int) {
-		if err := embed(ctx, e.Embedders[thread], bounds[block], bounds[block+1]); err != nil {
+	bounds := e.rangeBounds(n)
+	parallel.For(len(e.Embedders), len(bounds)-1, func(replica, i int) {
+		if err := embed(ctx, e.Embedders[replica], bounds[i], bounds[i+1]); err != nil {
 			stop(err)
 		}
 	})
 	return context.Cause(ctx)
 }
 
+// rangeBounds returns the first image of each range of Blocks, followed by n. The ranges come in rounds, in which each replica
+// gets one range of the same size.
+func (e *Encoder) rangeBounds(n int) (bounds []int) {
+	replicas := len(e.Embedders)
+	size := evaluate.BlockRows
+	for lo := 0; lo < n; lo += size {
+		startsRound := len(bounds)%replicas == 0
+		remaining := n - lo
+		if startsRound && e.onAccelerator { // Towards the end, an accelerator gets fewer blocks at once.
+			size = evaluate.BlockRows * min(maxBlocksPerCall, max(1, remaining/evaluate.BlockRows/replicas))
+		}
+		if startsRound && e.anyBlockSize { // The last images are shared equally.
+			size = min(size, (remaining+replicas-1)/replicas)
+		}
+		bounds = append(bounds, lo)
+	}
+	return append(bounds, n)
+}
+
 // Embed writes the embeddings of n images to dst. load writes the pixels of image i, see evaluate.Embedder.
 func (e *Encoder) Embed(ctx context.Context, dst []float32, n int, load func(ctx context.Context, pixels []float32, i int) error) error {
-	return e.Blocks(ctx, n, func(ctx context.Context, one *evaluate.Embedder, lo, hi int) error {
-		return one.EmbedEach(ctx, dst[lo*e.Dim:hi*e.Dim], hi-lo, func(ctx context.Context, pixels []float32, i int) error {
+	return e.Blocks(ctx, n, func(ctx context.Context, embedder *evaluate.Embedder, lo, hi int) error {
+		return embedder.EmbedEach(ctx, dst[lo*e.Dim:hi*e.Dim], hi-lo, func(ctx context.Context, pixels []float32, i int) error {
 			return load(ctx, pixels, lo+i)
 		})
 	})

@@ -32,7 +32,8 @@ func (n *Network) Exported() (m weights.Model, err error) {
 		return m, err
 	}
 	if r.Model.LoRA > 0 {
-		if m, err = n.merged(m); err != nil {
+		m, err = n.merged(m)
+		if err != nil {
 			return m, err
 		}
 	}
@@ -77,7 +78,8 @@ func Preprocessing(d *recipe.Data) string {
 	if filter == dataset.FilterBilinear || filter == dataset.FilterExact {
 		filter = "bilinear"
 	}
-	size, resized, order := d.Transform().Bounds(), d.Transform().Resized(), ""
+	size, resized := d.Transform().Bounds(), d.Transform().Resized()
+	order := ""
 	if size.X != size.Y {
 		order = " (height x width)"
 	}

@@ -32,21 +32,21 @@ func (n *Network) ChosenFit() string { return n.chosenFit }
 
 // HasOtherFit reports whether the network now squeezes images although it crops by default, or the reverse.
 func (n *Network) HasOtherFit() bool {
-	return n.ownFraming != (framing{}) && n.ownFraming.fit != n.Recipe.Data.Fit
+	return n.defaultFraming != (framing{}) && n.defaultFraming.fit != n.Recipe.Data.Fit
 }
 
-// withFit returns the preprocessing d, changed to crop or to squeeze. If the network does that by default, its own fit and
-// resize are used.
+// withFit returns the preprocessing d, changed to crop or to squeeze. If the network does that by default, its default fit and
+// resize are used. The first call records them in n.defaultFraming.
 func (n *Network) withFit(d recipe.Data, fit string) recipe.Data {
-	if n.ownFraming == (framing{}) {
-		n.ownFraming = framing{n.Recipe.Data.Fit, n.Recipe.Data.Resize}
+	if n.defaultFraming == (framing{}) {
+		n.defaultFraming = framing{n.Recipe.Data.Fit, n.Recipe.Data.Resize}
 	}
-	own := n.ownFraming
-	d.Fit, d.Resize = own.fit, own.resize
+	usual := n.defaultFraming
+	d.Fit, d.Resize = usual.fit, usual.resize
 	switch {
-	case fit == dataset.FitSqueeze && own.fit != dataset.FitSqueeze: // as a recipe squeezes: nothing is cropped
+	case fit == dataset.FitSqueeze && usual.fit != dataset.FitSqueeze: // as a recipe squeezes: nothing is cropped
 		d.Fit, d.Resize = fit, d.Size
-	case fit != dataset.FitSqueeze && own.fit == dataset.FitSqueeze:
+	case fit != dataset.FitSqueeze && usual.fit == dataset.FitSqueeze:
 		d.Fit = fit
 	}
 	return d

@@ -45,9 +45,23 @@ func (n *Network) LacksOrigin() bool { return n.FromExport && n.origin == nil }
 // Pillow's preprocessing, and its run may have another. Any other index changes nothing, and neither does an index that
 // contradicts SetFit.
 func (n *Network) PrepareAs(network, preprocessing string) {
-	if own, pixels := n.Identity(); own != network || pixels == preprocessing {
+	if ownNetwork, ownPreprocessing := n.Identity(); ownNetwork != network || ownPreprocessing == preprocessing {
 		return
 	}
+	// A hash cannot be inverted, so each candidate is hashed in turn.
+	for _, candidate := range n.otherPreprocessings() {
+		for _, anyDecoder := range []bool{true, false} {
+			if pixelsHash(&candidate, anyDecoder) == preprocessing {
+				n.Recipe.Data = candidate
+				n.anyDecoder = anyDecoder
+				return
+			}
+		}
+	}
+}
+
+// otherPreprocessings returns the preprocessings with which this model, its run or an export of it may have made an index.
+func (n *Network) otherPreprocessings() []recipe.Data {
 	asTrained := n.Recipe.Data
 	if n.export != nil {
 		run := n.export.Data
@@ -59,24 +73,17 @@ func (n *Network) PrepareAs(network, preprocessing string) {
 	if asPillow.Filter == dataset.FilterBilinear {
 		asPillow.Filter = dataset.FilterExact
 	}
-	// A hash cannot be inverted, so each candidate is hashed in turn. The fit says whether images are cropped or squeezed; both are
-	// tried unless the user has chosen one.
-	forms := []recipe.Data{asPillow, asTrained}
+	candidates := []recipe.Data{asPillow, asTrained}
+	// The fit says whether images are cropped or squeezed. Both are possible unless the user has chosen one.
 	if n.chosenFit == "" {
-		for _, form := range []recipe.Data{n.Recipe.Data, asPillow, asTrained} {
-			forms = append(forms, n.withFit(form, dataset.FitCrop), n.withFit(form, dataset.FitSqueeze))
+		for _, d := range []recipe.Data{n.Recipe.Data, asPillow, asTrained} {
+			candidates = append(candidates, n.withFit(d, dataset.FitCrop), n.withFit(d, dataset.FitSqueeze))
 		}
 	}
-	for _, form := range forms {
-		for _, anyDecoder := range []bool{true, false} {
-			if pixelsHash(&form, anyDecoder) == preprocessing {
-				n.Recipe.Data, n.anyDecoder = form, anyDecoder
-				return
-			}
-		}
-	}
+	return candidates
 }
 
+// bestDecoder returns libjpeg-turbo, which gives Pillow's pixels, if this machine has it, and otherwise Go's JPEG decoder.
 func bestDecoder() string {
 	if dataset.HasTurbo() {
 		return dataset.DecoderTurbo

@@ -38,12 +38,12 @@ type Network struct {
 	Published  bool // the model is a pretrained one or an export, not a checkpoint
 	FromExport bool // metrix export has written the model, which also counts as Published
 
-	files      *pretrained.Network // nil for a checkpoint
-	export     *recipe.Recipe      // recipe of the run that was exported, or nil
-	origin     *pretrained.Origin  // the model that an export was made from; nil if unknown
-	anyDecoder bool                // the model's indexes do not depend on the JPEG decoder, see pixelsHash
-	chosenFit  string              // see SetFit
-	ownFraming framing             // the model's default framing; zero until another fit is tried
+	files          *pretrained.Network // nil for a checkpoint
+	export         *recipe.Recipe      // recipe of the run that was exported, or nil
+	origin         *pretrained.Origin  // the model that an export was made from; nil if unknown
+	anyDecoder     bool                // the model's indexes do not depend on the JPEG decoder, see pixelsHash
+	chosenFit      string              // see SetFit
+	defaultFraming framing             // the model's default framing; zero until another fit is tried
 
 	head      string            // if not empty, this earlier head of the checkpoint replaces the final one
 	address   string            // where the checkpoint is; equals Path unless it is in an object store
@@ -71,31 +71,32 @@ func Open(ctx context.Context, name string, progress hub.Progress) (*Network, er
 
 // describe gives a published network the Recipe and the Manifest that a checkpoint would have.
 func (n *Network) describe(ctx context.Context, progress hub.Progress) (err error) {
-	found := n.files
-	if n.Recipe, err = found.Recipe(ctx); err != nil {
+	files := n.files
+	n.Recipe, err = files.Recipe(ctx)
+	if err != nil {
 		return fmt.Errorf("no checkpoint, and no pretrained model that metrix can use: %w", err)
 	}
 	// An export keeps the JPEG decoder of its run. Any other published model gets the best decoder of this machine, and so does an
 	// export on a machine that lacks libjpeg-turbo.
 	switch decoder := &n.Recipe.Data.Decoder; {
-	case !found.HasRunPixels():
+	case !files.HasRunPixels():
 		*decoder = bestDecoder()
 	case *decoder == dataset.DecoderTurbo && !dataset.HasTurbo():
 		*decoder = dataset.DecoderGo
 		if progress != nil {
-			progress.Note(found.Name + ": its run decodes JPEG files with libjpeg-turbo, which is not installed here, so their embeddings differ slightly from the run's.")
+			progress.Note(files.Name + ": its run decodes JPEG files with libjpeg-turbo, which is not installed here, so their embeddings differ slightly from the run's.")
 		}
 	}
-	n.Path, n.FromExport = found.Name, found.Exported() != nil
+	n.Path, n.FromExport = files.Name, files.Exported() != nil
 	if n.FromExport {
-		n.export, n.origin = found.Exported(), found.Export().Origin
+		n.export, n.origin = files.Exported(), files.Export().Origin
 	}
 	// An export that stands for its run must hash the decoder, as the indexes of that run do.
-	n.anyDecoder = n.origin == nil || !found.HasRunPixels()
+	n.anyDecoder = n.origin == nil || !files.HasRunPixels()
 	n.Manifest = checkpoint.Manifest{
 		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
-		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: found.SHA256}},
-		Extra: provenanceOf(found.Export()),
+		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: files.SHA256}},
+		Extra: provenanceOf(files.Export()),
 	}
 	return nil
 }
@@ -144,10 +145,10 @@ func (e *Encoder) embedImages(ctx context.Context, dst []float32, split *dataset
 	if len(e.Embedders) == 1 {
 		return e.Embedders[0].EmbedShare(ctx, dst[:len(images)*e.Dim], split, images)
 	}
-	embedded := progress.Begin(ctx, "images embedded", len(images))
-	return e.Blocks(ctx, len(images), func(ctx context.Context, one *evaluate.Embedder, lo, hi int) error {
-		defer embedded(hi - lo)
-		return one.EmbedImages(ctx, dst[lo*e.Dim:hi*e.Dim], split, images[lo:hi])
+	reportEmbedded := progress.Begin(ctx, "images embedded", len(images))
+	return e.Blocks(ctx, len(images), func(ctx context.Context, embedder *evaluate.Embedder, lo, hi int) error {
+		defer reportEmbedded(hi - lo)
+		return embedder.EmbedImages(ctx, dst[lo*e.Dim:hi*e.Dim], split, images[lo:hi])
 	})
 }
 
@@ -155,8 +156,8 @@ func (e *Encoder) embedImages(ctx context.Context, dst []float32, split *dataset
 // so any JPEG decoder will do.
 func Delivery(r *recipe.Recipe, set *dataset.Set) dataset.Delivery {
 	d := r.Data.Delivery(r.Seed)
-	if made, raw := set.Packed(); raw {
-		d.Decoder = made.Decoder
+	if packing, raw := set.Packed(); raw {
+		d.Decoder = packing.Decoder
 	}
 	return d
 }

@@ -75,8 +75,8 @@ func (n *Network) readWeights(ctx context.Context, hash string) ([]checkpoint.Te
 		return tensors, err
 	}
 	if hash != "" {
-		own, err := checkpoint.Hash(n.Path)
-		if err != nil || own != hash {
+		actualHash, err := checkpoint.Hash(n.Path)
+		if err != nil || actualHash != hash {
 			return nil, errors.Join(err, fmt.Errorf("%s is not the checkpoint %.12s from which the run began", n.Path, hash))
 		}
 	}

@@ -32,7 +32,7 @@ type Classes map[[classHashBytes]byte]bool
 
 const (
 	classHashBytes = 6
-	mostClasses    = 1_500_000 // most class hashes that fit into a manifest
+	maxClasses     = 1_500_000 // most class hashes that fit into a manifest
 )
 
 func classHash(name string) [classHashBytes]byte {
@@ -76,23 +76,24 @@ func (n *Network) Description(m weights.Model) pretrained.Export {
 	return e
 }
 
-// Write records the classes of c, and the classes named in more, in a manifest. It records nothing above mostClasses.
+// Write records the classes of c, and the classes named in more, in a manifest. It records nothing above maxClasses.
 func (c Classes) Write(m *checkpoint.Manifest, more []string) {
-	all := slices.Collect(maps.Keys(c))
+	hashes := slices.Collect(maps.Keys(c))
 	for _, name := range more {
 		if !c.has(name) {
-			all = append(all, classHash(dataset.CanonicalLabel(name)))
+			hashes = append(hashes, classHash(dataset.CanonicalLabel(name)))
 		}
 	}
-	slices.SortFunc(all, func(a, b [classHashBytes]byte) int { return slices.Compare(a[:], b[:]) })
-	if all = slices.Compact(all); len(all) > mostClasses {
+	slices.SortFunc(hashes, func(a, b [classHashBytes]byte) int { return slices.Compare(a[:], b[:]) })
+	hashes = slices.Compact(hashes)
+	if len(hashes) > maxClasses {
 		return
 	}
-	var hashes []byte
-	for _, hash := range all {
-		hashes = append(hashes, hash[:]...)
+	var joined []byte
+	for _, hash := range hashes {
+		joined = append(joined, hash[:]...)
 	}
-	m.Extra[classesKey] = base64.StdEncoding.EncodeToString(hashes)
+	m.Extra[classesKey] = base64.StdEncoding.EncodeToString(joined)
 }
 
 // Among returns the names whose classes are in c.
@@ -112,6 +113,7 @@ func HeldOut(m checkpoint.Manifest, test *dataset.Split) bool {
 	return m.Extra[heldOutKey] == digest(test)
 }
 
+// digest returns the digest of a dataset that has only this test split.
 func digest(s *dataset.Split) string {
 	return (&dataset.Set{Train: &dataset.Split{}, Test: s}).Digest()
 }
@@ -145,15 +147,16 @@ func ThresholdOf(m checkpoint.Manifest) *retrieval.OperatingPoint {
 
 // calibratedThreshold returns the threshold that a checkpoint's own validation has calibrated, or nil.
 func calibratedThreshold(m checkpoint.Manifest) *retrieval.OperatingPoint {
-	if point := new(retrieval.OperatingPoint); json.Unmarshal([]byte(m.Extra[thresholdKey]), point) == nil {
-		return point
+	point := new(retrieval.OperatingPoint)
+	if json.Unmarshal([]byte(m.Extra[thresholdKey]), point) != nil {
+		return nil
 	}
-	return nil
+	return point
 }
 
-// OwnData reports whether the images at a path should be read and split with the settings of the model's run. That is so if,
-// read that way, they have classes that the model was trained on. If its classes are unknown, it suffices that the images can
-// be read that way, with no class in both splits.
+// OwnData reports whether the images at a path should be read and split with the settings of the model's run. It reads them with
+// those settings, and looks for classes that the model was trained on. If the model's classes are unknown, it suffices that the
+// images can be read, and that no class is in both splits.
 func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *split.Opener) bool {
 	if r.Data.Reading() == (dataset.Reading{Layout: dataset.LayoutAuto}) && r.Data.Protocol == recipe.ProtocolAuto {
 		return false // the run has only default settings
@@ -168,8 +171,8 @@ func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path 
 	return len(set.ClassesInBoth()) == 0
 }
 
-// Reading returns how to read the images at a path for this model, and whether its run has used the protocol of halves on
-// them. A reading that the user has asked for takes precedence.
+// Reading returns how to read the images at a path for this model. A reading that the user has asked for takes precedence. halves
+// says that the model's run has trained on the first half of these images' classes, and tested on the second.
 func (n *Network) Reading(ctx context.Context, path string, asked dataset.Reading) (_ dataset.Reading, halves bool) {
 	var datasets split.Opener
 	defer datasets.Close()

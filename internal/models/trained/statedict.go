@@ -15,14 +15,15 @@ import (
 // if that layer is not the whole head.
 func (n *Network) StateDict(m weights.Model) (_ weights.Model, notes []string, err error) {
 	description := n.Description(m)
-	own := n.Recipe.Model
+	settings := n.Recipe.Model
 	dim := m.Network.Dim
 	switch {
-	case own.Head == "none":
+	case settings.Head == "none":
 		linear := *n.Recipe
 		linear.Model.Head = "linear"
 		linear.Model.LoRA = 0
-		if m.Network, err = linear.NewNetwork(); err != nil {
+		m.Network, err = linear.NewNetwork()
+		if err != nil {
 			return m, nil, err
 		}
 		m.Params = slices.Concat(m.Params, make([]float32, dim*dim+dim)) // The embedding layer's parameters come last.
@@ -30,7 +31,7 @@ func (n *Network) StateDict(m weights.Model) (_ weights.Model, notes []string, e
 			embeddingWeight(m)[i*dim+i] = 1
 		}
 		description.NoteAddedHead()
-	case own.Head == "residual" && len(embeddingWeight(m)) == dim*dim: // A residual head with fewer outputs is a linear layer already.
+	case settings.Head == "residual" && len(embeddingWeight(m)) == dim*dim: // A residual head with fewer outputs is a linear layer already.
 		m.Params = slices.Clone(m.Params)
 		description.FoldIdentity(embeddingWeight(m), dim)
 	}
@@ -38,9 +39,9 @@ func (n *Network) StateDict(m weights.Model) (_ weights.Model, notes []string, e
 	if err != nil {
 		return m, nil, err
 	}
-	head, obstacle := headOfStateDict(own)
+	head, obstacle := headOfStateDict(settings)
 	m.Metadata = maps.Clone(m.Metadata)
-	maps.Copy(m.Metadata, map[string]string{pretrained.ExportKey: string(text), "arch": own.Arch, "norm": own.Norm, "pool": own.Pool, "head": head})
+	maps.Copy(m.Metadata, map[string]string{pretrained.ExportKey: string(text), "arch": settings.Arch, "norm": settings.Norm, "pool": settings.Pool, "head": head})
 	if obstacle != "" {
 		notes = []string{"The head is not a linear map of the backbone's pooled features: " + obstacle + ". " +
 			"metrix reads this file back. For other programs, export the model to ONNX with --format onnx and another --out."}
@@ -50,7 +51,8 @@ func (n *Network) StateDict(m weights.Model) (_ weights.Model, notes []string, e
 
 // embeddingWeight is the matrix of a model that ends in an embedding layer, as a view of its parameters.
 func embeddingWeight(m weights.Model) []float32 {
-	return m.Network.Params[len(m.Network.Params)-2].Slice(m.Params)
+	weight := m.Network.Params[len(m.Network.Params)-2] // The bias is the last parameter.
+	return weight.Slice(m.Params)
 }
 
 // headOfStateDict names the head in a file's metadata. Unless that is "linear", it also says why the embedding layer is not enough.

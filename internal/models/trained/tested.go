@@ -16,13 +16,13 @@ func (n *Network) BeforeRefit(ctx context.Context, record *split.Record) (*Netwo
 	// A head search refits within its run, so the tested model is this checkpoint with an earlier head. Any other refit is a run of
 	// its own, whose model has another address.
 	if record.Heads {
-		tested, own := *n, *record
+		tested, testedRecord := *n, *record
 		tested.head = split.HeadBeforeRefit
-		own.Seen = record.SeenWith(tested.head)
-		if len(own.Seen) == len(record.Seen) {
+		testedRecord.Seen = record.SeenWith(tested.head)
+		if len(testedRecord.Seen) == len(record.Seen) { // The final head has seen no further images, so there was no refit.
 			return nil, nil, nil
 		}
-		return &tested, &own, nil
+		return &tested, &testedRecord, nil
 	}
 	name := rundir.BeforeRefit(n.Address())
 	if name == n.Address() {

@@ -61,7 +61,7 @@ func (n *Network) fillUnmerged(network *model.Network, params, buffers []float32
 	n.checkOrigin(merged, buffers, loaded.unmerged)
 	stored := weights.Tensors(plain, merged, buffers)
 	views := weights.Tensors(network, params, buffers)
-	if n.origin == nil {
+	if n.origin == nil { // The export has been changed.
 		clear(params)
 		return FillTensors(slices.DeleteFunc(views, func(t checkpoint.Tensor) bool { return strings.Contains(t.Name, ".lora_") }), stored)
 	}

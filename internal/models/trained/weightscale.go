@@ -20,7 +20,7 @@ func WeightScale(m recipe.Model) float64 {
 
 // medianRMS is the median, over convolutions, of the root mean square of their weights; 0 without any.
 func medianRMS(tensors []checkpoint.Tensor) float64 {
-	var all []float64
+	var scales []float64
 	for _, t := range tensors {
 		if len(t.Shape) != 4 || len(t.Data) == 0 {
 			continue
@@ -29,11 +29,11 @@ func medianRMS(tensors []checkpoint.Tensor) float64 {
 		for _, w := range t.Data {
 			squares += float64(w) * float64(w) // the product is exact, so a fused multiply-add changes nothing
 		}
-		all = append(all, math.Sqrt(squares/float64(len(t.Data))))
+		scales = append(scales, math.Sqrt(squares/float64(len(t.Data))))
 	}
-	if len(all) == 0 {
+	if len(scales) == 0 {
 		return 0
 	}
-	slices.Sort(all)
-	return all[len(all)/2]
+	slices.Sort(scales)
+	return scales[len(scales)/2]
 }
