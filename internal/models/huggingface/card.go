@@ -32,12 +32,12 @@ var cardTemplate string
 func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error) {
 	r := n.Recipe
 	facts := map[string]any{
-		"Network": n, "Architecture": t.architecture, "Timm": t.since, "Notes": differences(r),
+		"Network": n, "Architecture": t.architecture, "Timm": t.minVersion, "Notes": differences(r),
 		"Processor": r.Data.Fit == dataset.FitCropDown, "Rotates": r.Data.ExifRotation != dataset.RotationOff, "Preprocessing": trained.Preprocessing(&r.Data),
 		"Classes": len(trained.ClassesOf(n.Manifest)), "Base": "", "Threshold": 0.0,
 	}
 	// The head also takes the means of inner blocks, so the folder has model code, and timm's architecture is only the backbone.
-	if t.inner > 0 {
+	if t.innerFeatures > 0 {
 		facts["Architecture"] = t.args["backbone"]
 		facts["Code"] = timmCodeFile
 	}
@@ -94,34 +94,36 @@ func parameterHash(n *trained.Network) (string, error) {
 
 // scores returns a table of scores in percent, and a text that says what was scored. A refitted model was scored on its
 // training images, so the scores of the run before the refit are used instead.
-func scores(ctx context.Context, n *trained.Network) (table [][]string, of string) {
-	// A checkpoint lies two levels below its run's output folder. That of a refit is itself a folder in the run's.
-	out := filepath.Dir(filepath.Dir(n.Path))
-	refit := out == rundir.Refit(filepath.Dir(out))
-	if refit {
-		out = filepath.Dir(out)
+func scores(ctx context.Context, n *trained.Network) (table [][]string, explanation string) {
+	// A checkpoint lies two levels below its run's output folder. The output folder of a refit lies in that of its run.
+	runFolder := filepath.Dir(filepath.Dir(n.Path))
+	isRefit := runFolder == rundir.Refit(filepath.Dir(runFolder))
+	if isRefit {
+		runFolder = filepath.Dir(runFolder)
 	}
 	// The run's report describes this checkpoint only if it is the run's best one or its refit. Otherwise the checkpoint's own
 	// metrics are used below.
-	if run, err := report.Read(ctx, "", out); err == nil && (refit || n.Path == filepath.Join(rundir.Best(out), filepath.Base(n.Path))) {
+	isBest := n.Path == filepath.Join(rundir.Best(runFolder), filepath.Base(n.Path))
+	run, err := report.Read(ctx, "", runFolder)
+	if err == nil && (isRefit || isBest) {
 		run.Name = report.Title(run.Recipe)
 		run.HideCalibrationPaths()
 		scores, sentences := report.AllScores([]report.Ran{run}, output.ScriptTerms)
 		table = scores.Cells()
-		of = strings.ReplaceAll(strings.Join(sentences, "\n\n"), "<", "&lt;")
-		if refit || run.RefitsHead() {
-			of += "\n\nWhere images were held out, the exported model was then refitted on all of them."
+		explanation = strings.ReplaceAll(strings.Join(sentences, "\n\n"), "<", "&lt;")
+		if isRefit || run.RefitsHead() {
+			explanation += "\n\nWhere images were held out, the exported model was then refitted on all of them."
 		}
 	}
 	var m retrieval.Metrics
 	if len(table) == 0 && json.Unmarshal(n.Manifest.Metrics, &m) == nil {
-		table, of = [][]string{report.Header(m), report.Scores("this checkpoint", m)}, scored(n.Recipe)
+		table, explanation = [][]string{report.Header(m), report.Scores("this checkpoint", m)}, describeOwnScores(n.Recipe)
 	}
-	return table, cmp.Or(of, "The checkpoint was not evaluated; `metrix eval` scores it.")
+	return table, cmp.Or(explanation, "The checkpoint was not evaluated; `metrix eval` scores it.")
 }
 
-// scored says which images a checkpoint's own scores were measured on, and whether the scores are optimistic.
-func scored(r *recipe.Recipe) string {
+// describeOwnScores says which images a checkpoint's own scores were measured on, and whether the scores are optimistic.
+func describeOwnScores(r *recipe.Recipe) string {
 	switch {
 	case r.Data.Protocol == recipe.ProtocolAll:
 		return "These are scores of images that were trained on."

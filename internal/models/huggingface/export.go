@@ -59,44 +59,55 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 		return nil, usererror.Mark(err)
 	}
 	defer release()
-	entries, err := os.ReadDir(folder)
-	// The files are first written to a temporary folder on the same file system, inside the target or beside it, and then moved.
-	parent := folder
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		parent = filepath.Dir(folder)
-	case err != nil:
-		return nil, usererror.Mark(fmt.Errorf("%w; give --out a folder", err))
-	case len(entries) > 0 && !overwrite:
-		return nil, usererror.Mark(fmt.Errorf("%s is not empty; --force replaces the files of the model in it", folder))
-	}
-	temp, err := os.MkdirTemp(parent, ".exporting-")
+	temp, err := makeTempFolder(folder, overwrite)
 	if err != nil {
-		return nil, usererror.Mark(fmt.Errorf("%s cannot be written (%w); create its parent, or choose another with --out", folder, errors.Unwrap(err)))
+		return nil, usererror.Mark(err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
 	if err := write(ctx, temp, n, n.Description(m), t, cfg); err != nil {
 		return nil, fmt.Errorf("export to %s: %w", folder, err)
 	}
-	if t.since != oldestTimm {
-		notes = append(notes, fmt.Sprintf("This architecture needs timm %s or later.", t.since))
+	if t.minVersion != oldestTimm {
+		notes = append(notes, fmt.Sprintf("This architecture needs timm %s or later.", t.minVersion))
 	}
 	// The head also takes the means of inner blocks, so the folder has model code.
-	if t.inner > 0 {
+	if t.innerFeatures > 0 {
 		notes = append(notes, notesOnCode(folder)...)
 	}
 	return append(notes, differences(n.Recipe)...), publish(temp, folder)
 }
 
-// write writes all files to an empty folder. own is metrix's description of the model, which goes into config.json, and cfg is
-// timm's pretrained_cfg. The originals are metrix's tensors that were converted for timm; with them metrix loads the same weights.
-func write(ctx context.Context, folder string, n *trained.Network, own pretrained.Export, t *timmModel, cfg map[string]any) (err error) {
-	own.Converted = t.converted
-	if own.Weights, err = writeTensors(filepath.Join(folder, weightsFile), t.tensors); err != nil {
+// makeTempFolder checks that folder may take an export, and creates the folder in which the files are written first. That is inside
+// folder or beside it, so that the files can then be moved within one file system.
+func makeTempFolder(folder string, overwrite bool) (string, error) {
+	parent := folder
+	entries, err := os.ReadDir(folder)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		parent = filepath.Dir(folder)
+	case err != nil:
+		return "", fmt.Errorf("%w; give --out a folder", err)
+	case len(entries) > 0 && !overwrite:
+		return "", fmt.Errorf("%s is not empty; --force replaces the files of the model in it", folder)
+	}
+	temp, err := os.MkdirTemp(parent, ".exporting-")
+	if err != nil {
+		return "", fmt.Errorf("%s cannot be written (%w); create its parent, or choose another with --out", folder, errors.Unwrap(err))
+	}
+	return temp, nil
+}
+
+// write writes all files to an empty folder. description is metrix's own part of config.json, and cfg is timm's pretrained_cfg.
+// The originals are metrix's tensors from before their conversion for timm; with them metrix loads the same weights.
+func write(ctx context.Context, folder string, n *trained.Network, description pretrained.Export, t *timmModel, cfg map[string]any) (err error) {
+	description.Converted = t.converted
+	description.Weights, err = writeTensors(filepath.Join(folder, weightsFile), t.tensors)
+	if err != nil {
 		return err
 	}
 	if len(t.originals) > 0 {
-		if own.Originals, err = writeTensors(filepath.Join(folder, pretrained.OriginalsFile), t.originals); err != nil {
+		description.Originals, err = writeTensors(filepath.Join(folder, pretrained.OriginalsFile), t.originals)
+		if err != nil {
 			return err
 		}
 	}
@@ -114,14 +125,15 @@ func write(ctx context.Context, folder string, n *trained.Network, own pretraine
 	}
 	config := map[string]any{
 		"architecture": t.architecture, "num_classes": cfg["num_classes"], "num_features": t.features, "global_pool": t.pool,
-		"model_args": t.args, "pretrained_cfg": cfg, pretrained.ExportKey: own,
+		"model_args": t.args, "pretrained_cfg": cfg, pretrained.ExportKey: description,
 	}
-	if t.inner > 0 {
+	if t.innerFeatures > 0 {
 		err = writeCode(folder, t, config)
 	}
 	return errors.Join(err, disk.WriteFile(filepath.Join(folder, cardFile), text), writeJSON(filepath.Join(folder, configFile), config))
 }
 
+// writeTensors writes a safetensors file, and returns its SHA-256.
 func writeTensors(path string, tensors []checkpoint.Tensor) (hash string, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return "", err

@@ -37,7 +37,7 @@ func (t *timmModel) takeInnerBlocks(width int) {
 	t.args["indices"] = indices
 	t.architecture = innerArchitecture
 	t.classifier = "embedding_head"
-	t.inner = width
+	t.innerFeatures = width
 }
 
 // writeCode writes the code of a model with inner blocks, and names it in the configuration.

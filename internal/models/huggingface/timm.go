@@ -17,27 +17,28 @@ const oldestTimm = "1.0.16"
 
 // timmModel is a network as timm.create_model builds it, with the embedding head as its classifier.
 type timmModel struct {
-	architecture string
-	since        string // the first version of timm that loads the model
-	args         map[string]any
-	pool         string  // timm's global_pool
-	poolScale    float64 // the ratio of metrix's pooled features to timm's
-	firstConv    string
-	classifier   string
-	fixedSize    bool
-	features     int
-	inner        int // number of features, at the end, that are means of inner blocks
+	architecture  string
+	minVersion    string         // the first version of timm that loads the model
+	args          map[string]any // timm's model_args
+	pool          string         // timm's global_pool
+	poolScale     float64        // the ratio of metrix's pooled features to timm's
+	firstConv     string         // name of the first convolution
+	classifier    string         // name of the classifier's layer
+	fixedSize     bool           // the model takes only images of its input size
+	features      int            // number of inputs of the classifier
+	innerFeatures int            // number of features, at the end, that are means of inner blocks
 
-	tensors   []checkpoint.Tensor
+	tensors   []checkpoint.Tensor // the tensors that timm loads
 	originals []checkpoint.Tensor // metrix's tensors that are not in tensors unchanged
 	converted []string            // names of the tensors that exist only in timm's form
 }
 
 // convert returns timm's form of a model without LoRA, or says why there is none.
 func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
-	t = &timmModel{since: oldestTimm, args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
+	t = &timmModel{minVersion: oldestTimm, args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
 	family, _, _ := strings.Cut(r.Arch, "_")
-	switch arch, _ := model.Find(r.Arch); {
+	arch, _ := model.Find(r.Arch)
+	switch {
 	case r.Pool == "gem" || r.Pool == "both":
 		return nil, fmt.Errorf("timm has no pooling like model.pool %s", r.Pool)
 	case strings.HasPrefix(r.Head, "plain_norm"):
@@ -68,6 +69,7 @@ func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
 	return t, nil
 }
 
+// resnet describes a ResNet to timm.
 func (t *timmModel) resnet(r recipe.Model) error {
 	if r.Width != 64 {
 		return fmt.Errorf("timm's ResNets begin with 64 channels, and model.width is %d", r.Width)
@@ -91,6 +93,7 @@ func (t *timmModel) resnet(r recipe.Model) error {
 	return nil
 }
 
+// convnext describes a ConvNeXt to timm.
 func (t *timmModel) convnext(r recipe.Model) error {
 	t.architecture, t.firstConv, t.classifier = r.Arch, "stem.0", "head.fc"
 	t.args["dims"] = []int{r.Width, 2 * r.Width, 4 * r.Width, 8 * r.Width}
@@ -114,27 +117,26 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 	for t.has(fmt.Sprintf("blocks.%d.norm1.weight", depth)) {
 		depth++
 	}
-	_, letter, _ := strings.Cut(r.Arch, "_")
-	// A name without a size letter counts as small.
-	size := map[byte]string{'s': "small", 'b': "base", 'l': "large"}[(letter + "s")[0]]
-	suffix := "224"
 	t.firstConv, t.classifier, t.fixedSize = "patch_embed.proj", "head", true
 	t.args = map[string]any{
 		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": r.Width, "depth": depth, "num_heads": heads(slices.Concat(n.Backbone, n.Head)),
 		"reg_tokens": r.Registers, "fc_norm": false,
 	}
-	// own is timm's name for the family's own pooling: by the class token, or by attention ("map") for SigLIP.
-	own := "token"
+	suffix := "224"       // the end of timm's name for the architecture
+	familyPool := "token" // timm's name for the family's published pooling: by the class token, or by attention ("map")
 	switch family {
 	case "clip":
 		suffix = "clip_quickgelu_224"
 	case "openclip":
 		suffix = "clip_224"
 	case "siglip":
-		suffix, own, t.args["act_layer"] = "siglip_256", "map", "gelu_tanh"
+		suffix = "siglip_256"
+		familyPool = "map"
+		t.args["act_layer"] = "gelu_tanh"
 	case "dinov3": // timm's class Eva has other names for arguments and tensors
-		suffix, t.args["num_reg_tokens"] = "dinov3", r.Registers
-		t.since = "1.0.23" // With earlier versions, transformers leaves the rotary frequencies uninitialised.
+		suffix = "dinov3"
+		t.minVersion = "1.0.23" // Earlier versions lack DINOv3, or transformers leaves their rotary frequencies uninitialised.
+		t.args["num_reg_tokens"] = r.Registers
 		delete(t.args, "reg_tokens")
 		delete(t.args, "fc_norm")
 		t.rename("ls1.gamma", "gamma_1")
@@ -145,17 +147,36 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 		}
 	}
 	if r.Pool != "mean" {
-		t.pool = own
+		t.pool = familyPool
 	}
-	t.architecture = fmt.Sprintf("vit_%s_patch%d_%s", size, patch, suffix)
-	if r.Registers > 0 && t.has("pos_embed") { // timm's registers have position embeddings, and metrix's have none
-		p, class := t.take("pos_embed"), 0
-		if t.has("cls_token") {
-			class = r.Width
-		}
-		// Zeros are inserted for the registers, between the positions of the class token and of the patches.
-		t.add("pos_embed", slices.Concat(p.Data[:class], make([]float32, r.Registers*r.Width), p.Data[class:]), 1, p.Shape[1]+r.Registers, r.Width)
+	t.architecture = fmt.Sprintf("vit_%s_patch%d_%s", timmSize(r.Arch), patch, suffix)
+	if r.Registers > 0 && t.has("pos_embed") {
+		t.addRegisterPositions(r.Registers, r.Width)
 	}
+}
+
+// timmSize returns timm's word for the size letter of an architecture, such as "base" for vit_b16. A name without one is small.
+func timmSize(arch string) string {
+	_, variant, _ := strings.Cut(arch, "_")
+	switch {
+	case strings.HasPrefix(variant, "b"):
+		return "base"
+	case strings.HasPrefix(variant, "l"):
+		return "large"
+	}
+	return "small"
+}
+
+// addRegisterPositions gives the register tokens position embeddings of zero, since timm's have some and metrix's have none. They
+// lie between those of the class token and of the patches. The tensor is 1 x tokens x width.
+func (t *timmModel) addRegisterPositions(registers, width int) {
+	positions := t.take("pos_embed")
+	classValues := 0
+	if t.has("cls_token") {
+		classValues = width
+	}
+	data := slices.Concat(positions.Data[:classValues], make([]float32, registers*width), positions.Data[classValues:])
+	t.add("pos_embed", data, 1, positions.Shape[1]+registers, width)
 }
 
 // heads is the number of heads of the first attention among layers.
@@ -180,41 +201,49 @@ func heads(layers []model.Layer) int {
 //
 // Neither poolScale nor P applies to the means of inner blocks.
 func (t *timmModel) foldHead(r recipe.Model, dim int) {
-	in, bias := dim, make([]float32, dim)
-	w := make([]float64, dim*dim)
-	if r.Head != "none" {
-		h := t.take("embedding.weight")
-		in, bias, w = h.Shape[1], t.take("embedding.bias").Data, make([]float64, len(h.Data))
-		for i, v := range h.Data {
-			w[i] = float64(v)
-		}
-	}
-	if r.Head == "none" || r.Head == "residual" && in == dim { // a residual head with fewer outputs is a plain linear layer
-		for i := range dim {
-			w[i*dim+i]++
-		}
-	}
-	var projection []float32
+	head, inputs, bias := t.takeHead(r, dim)
+	var projection []float32 // P, with a row for each pooled input of the head
 	if t.has("proj.weight") {
 		projection = t.take("proj.weight").Data
 	}
 	var weight []float32
-	for row := range slices.Chunk(w, in) {
-		pooled := row[:in-t.inner]
+	for row := range slices.Chunk(head, inputs) {
+		forPooled, forInnerBlocks := row[:inputs-t.innerFeatures], row[inputs-t.innerFeatures:]
 		if projection != nil {
-			pooled = product(pooled, projection, len(pooled))
+			forPooled = product(forPooled, projection, len(forPooled))
 		}
-		for _, v := range pooled {
+		for _, v := range forPooled {
 			weight = append(weight, float32(t.poolScale*v))
 		}
-		for _, v := range row[in-t.inner:] {
+		for _, v := range forInnerBlocks {
 			weight = append(weight, float32(v))
 		}
 	}
-	in = len(weight) / dim
-	t.features = in
-	t.add(t.classifier+".weight", weight, dim, in)
+	t.features = len(weight) / dim
+	t.add(t.classifier+".weight", weight, dim, t.features)
 	t.add(t.classifier+".bias", bias, dim)
+}
+
+// takeHead moves the embedding layer to the originals. It returns H of foldHead, a matrix of dim x inputs, and b.
+func (t *timmModel) takeHead(r recipe.Model, dim int) (matrix []float64, inputs int, bias []float32) {
+	if r.Head == "none" {
+		inputs = dim
+		matrix = make([]float64, dim*dim)
+		bias = make([]float32, dim)
+	} else {
+		weight := t.take("embedding.weight")
+		inputs = weight.Shape[1]
+		for _, v := range weight.Data {
+			matrix = append(matrix, float64(v))
+		}
+		bias = t.take("embedding.bias").Data
+	}
+	if r.Head == "none" || r.Head == "residual" && inputs == dim { // a residual head with fewer outputs is a plain linear layer
+		for i := range dim {
+			matrix[i*dim+i]++
+		}
+	}
+	return matrix, inputs, bias
 }
 
 // product multiplies the matrix a, which has inner columns, by the matrix b, which has inner rows.
@@ -241,12 +270,15 @@ func (t *timmModel) has(name string) bool { return t.index(name) >= 0 }
 func (t *timmModel) take(name string) checkpoint.Tensor {
 	i := t.index(name)
 	x := t.tensors[i]
-	t.tensors, t.originals = slices.Delete(t.tensors, i, i+1), append(t.originals, x)
+	t.tensors = slices.Delete(t.tensors, i, i+1)
+	t.originals = append(t.originals, x)
 	return x
 }
 
+// add appends a tensor that only timm loads.
 func (t *timmModel) add(name string, data []float32, shape ...int) {
-	t.tensors, t.converted = append(t.tensors, checkpoint.Tensor{Name: name, Shape: shape, Data: data}), append(t.converted, name)
+	t.tensors = append(t.tensors, checkpoint.Tensor{Name: name, Shape: shape, Data: data})
+	t.converted = append(t.converted, name)
 }
 
 // rename replaces the substring ours by timms in the names of all tensors.
