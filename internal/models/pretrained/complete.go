@@ -34,9 +34,9 @@ func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 	}
 	settings := overrides(m.Settings)
 	if m.Guess != nil {
-		guessed, whose := m.Guess(n.spec.Arch)
+		guessed, convention := m.Guess(n.spec.Arch)
 		settings = append(settings, overrides(guessed)...)
-		n.note("no file such as preprocessor_config.json says how to prepare its images; guessing as for %s: %s", whose, strings.Join(overrides(guessed), " "))
+		n.note("no file such as preprocessor_config.json says how to prepare its images; guessing as for %s: %s", convention, strings.Join(overrides(guessed), " "))
 	}
 	if m.OwnPool != "" {
 		settings = append(settings, "model.pool="+m.OwnPool)
@@ -86,15 +86,15 @@ func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 	for _, text := range n.notes {
 		n.note("%s", text)
 	}
-	// badModel and badPixels say why the architecture or the preprocessing in the configuration is refused.
-	if n.badModel != nil {
-		m.Gaps = append(m.Gaps, n.gap(n.badModel, "'metrix help docs/guides/models.md' lists the models that work", "model.arch"))
+	// modelRefusal and pixelsRefusal say why the architecture or the preprocessing in the configuration is refused.
+	if n.modelRefusal != nil {
+		m.Gaps = append(m.Gaps, n.gap(n.modelRefusal, "'metrix help docs/guides/models.md' lists the models that work", "model.arch"))
 	}
-	if n.badPixels != nil {
-		m.Gaps = append(m.Gaps, n.gap(n.badPixels, "'metrix help docs/guides/models.md' says how to set the preprocessing yourself", "data.size", "data.mean", "data.std"))
+	if n.pixelsRefusal != nil {
+		m.Gaps = append(m.Gaps, n.gap(n.pixelsRefusal, "'metrix help docs/guides/models.md' says how to set the preprocessing yourself", "data.size", "data.mean", "data.std"))
 	}
 	// No configuration names an architecture, so it is recognised by the names and shapes of the weights.
-	if n.spec.Arch == "" && n.badModel == nil {
+	if n.spec.Arch == "" && n.modelRefusal == nil {
 		if err := n.fetch(ctx); err != nil {
 			return nil, err
 		}
@@ -109,12 +109,12 @@ func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 	}
 	maps.Copy(m.Settings, n.backboneSettings())
 	// A convolutional network without a pooling of its own is pooled by the mean, as timm and transformers do.
-	if arch, known := model.Find(n.spec.Arch); known && arch.Patch == 0 && arch.Pool == nil {
+	if arch, found := model.Find(n.spec.Arch); found && arch.Patch == 0 && arch.Pool == nil {
 		m.OwnPool = "mean"
 	}
-	if n.pixels != nil && n.badPixels == nil {
+	if n.pixels != nil && n.pixelsRefusal == nil {
 		maps.Copy(m.Settings, n.pixels.settings())
-	} else if n.badPixels == nil {
+	} else if n.pixelsRefusal == nil {
 		m.Guess = n.guessPixels
 	}
 	return m, nil
@@ -149,17 +149,18 @@ func (n *Network) backboneSettings() map[string]string {
 	return settings
 }
 
-// guessPixels implements recipe.ModelFacts.Guess.
-func (n *Network) guessPixels(arch string) (settings map[string]string, whose string) {
-	p, whose := guess(arch, n.side)
+// guessPixels returns the usual preprocessing of an architecture, and the name of that convention. It is recipe.ModelFacts.Guess.
+func (n *Network) guessPixels(arch string) (settings map[string]string, convention string) {
+	p, convention := guess(arch, n.side)
 	settings = p.settings()
-	if whose == "ImageNet" && n.modelType == "" { // the defaults of recipes are ImageNet's
+	if convention == "ImageNet" && n.modelType == "" { // the defaults of recipes are ImageNet's
 		delete(settings, "data.mean")
 		delete(settings, "data.std")
 	}
-	return settings, whose
+	return settings, convention
 }
 
+// note tells the user something about the model.
 func (n *Network) note(format string, args ...any) {
 	if n.progress != nil {
 		n.progress.Note(n.Name + ": " + fmt.Sprintf(format, args...) + ".")
@@ -174,6 +175,7 @@ func (p *pixels) settings() map[string]string {
 	}
 }
 
+// list writes numbers as a list of YAML.
 func list(x []float64) string { return strings.ReplaceAll(fmt.Sprint(x), " ", ", ") }
 
 // recognise finds the architecture that the weights fit, for a model that has no configuration file.

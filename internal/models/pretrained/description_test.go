@@ -44,9 +44,9 @@ func settingsOf(ctx context.Context, name string, given ...string) (settings []s
 	}
 	settings = overrides(m.Settings)
 	if m.Guess != nil {
-		guessed, whose := m.Guess(n.spec.Arch)
+		guessed, convention := m.Guess(n.spec.Arch)
 		settings = append(settings, overrides(guessed)...)
-		all.Note("guessing as for " + whose + ": " + strings.Join(overrides(guessed), " "))
+		all.Note("guessing as for " + convention + ": " + strings.Join(overrides(guessed), " "))
 	}
 	return strings.Fields(strings.ReplaceAll(strings.Join(settings, " "), ", ", ",")), strings.Join(all, "\n"), nil
 }

@@ -59,9 +59,9 @@ type Export struct {
 	// Diagonal is set only in an exported file. It has the bits of float32 values: see FoldIdentity.
 	Diagonal []uint32 `json:"residual_diagonal,omitempty"`
 
-	recipe *recipe.Recipe
-	rank   int  // rank of the LoRA adapters that the export has unmerged
-	inFile bool // the Export comes from the metadata of the weights file
+	recipe *recipe.Recipe // Recipe after parsing, with model.lora set to 0
+	rank   int            // rank of the LoRA adapters that the export has unmerged
+	inFile bool           // the Export comes from the metadata of the weights file
 }
 
 // Origin identifies the model that was exported, so that the export can search that model's indexes.
@@ -119,7 +119,8 @@ func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
 	if n.export.Format < 2 {
 		name = FlatOriginalsFile
 	}
-	if path, err = n.file(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	path, err = n.file(ctx, name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
 	if err := n.fetch(ctx); err != nil {
@@ -143,7 +144,8 @@ func (n *Network) restore(e *Export, tensors []checkpoint.Tensor) ([]checkpoint.
 	if e.Originals != "" {
 		originals, err = weights.Load(n.originals)
 	}
-	return append(slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(e.Converted, t.Name) }), originals...), err
+	unconverted := slices.DeleteFunc(tensors, func(t checkpoint.Tensor) bool { return slices.Contains(e.Converted, t.Name) })
+	return append(unconverted, originals...), err
 }
 
 // exportedRecipe returns the recipe of an exported model, with its head.

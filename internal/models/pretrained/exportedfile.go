@@ -18,7 +18,7 @@ const maxHeader = 16 << 20
 
 // fileExport returns the Export in the metadata of the model's safetensors file, or nil if it has none.
 func (n *Network) fileExport(ctx context.Context) (*Export, error) {
-	name := n.single
+	name := n.namedFile
 	if name == "" {
 		name = weightFiles[0]
 	}

@@ -17,8 +17,8 @@ import (
 type fields struct {
 	where   string // the file and the path in it, as the beginning of a message
 	values  map[string]any
-	used    map[string]bool
-	refusal *error // shared with nested objects
+	used    map[string]bool // the keys that have been read; see unread
+	refusal *error          // shared with nested objects
 }
 
 func parseFields(file string, text []byte) (fields, error) {
@@ -32,8 +32,8 @@ func parseFields(file string, text []byte) (fields, error) {
 	return f, nil
 }
 
-// fresh returns the same object with a refusal of its own, which is still empty.
-func (f fields) fresh() fields {
+// withOwnRefusal returns the same object with a refusal of its own, which is still empty.
+func (f fields) withOwnRefusal() fields {
 	f.refusal = new(error)
 	return f
 }
@@ -42,6 +42,7 @@ func (f fields) err() error { return *f.refusal }
 
 func (f fields) has(key string) bool { return f.values[key] != nil }
 
+// get returns the value of a field, or nil, and marks the field as read.
 func (f fields) get(key string) any {
 	f.used[key] = true
 	return f.values[key]
@@ -54,13 +55,14 @@ func (f fields) refuse(key, why string, args ...any) {
 	}
 }
 
+// show writes a value as JSON, for messages and for comparing values of different Go types.
 func show(value any) string {
 	text, _ := json.Marshal(value) // it has come from JSON
 	return string(text)
 }
 
-// typed returns a field that must have the JSON type T, which kind names in the refusal. A missing field gives otherwise.
-func typed[T any](f fields, key, kind string, otherwise T) T {
+// typed returns a field that must have the JSON type T, which kind names in the refusal. A missing field gives fallback.
+func typed[T any](f fields, key, kind string, fallback T) T {
 	v, ok := f.get(key).(T)
 	if ok {
 		return v
@@ -68,24 +70,25 @@ func typed[T any](f fields, key, kind string, otherwise T) T {
 	if f.has(key) {
 		f.refuse(key, "it must be %s", kind)
 	}
-	return otherwise
+	return fallback
 }
 
-func (f fields) text(key, otherwise string) string    { return typed(f, key, "a string", otherwise) }
-func (f fields) flag(key string, otherwise bool) bool { return typed(f, key, "a boolean", otherwise) }
+func (f fields) text(key, fallback string) string    { return typed(f, key, "a string", fallback) }
+func (f fields) flag(key string, fallback bool) bool { return typed(f, key, "a boolean", fallback) }
 
-func (f fields) number(key string, otherwise float64) float64 {
-	return typed(f, key, "a number", otherwise)
+func (f fields) number(key string, fallback float64) float64 {
+	return typed(f, key, "a number", fallback)
 }
 
+// object returns a nested object, which is empty if the field is missing.
 func (f fields) object(key string) fields {
 	return fields{f.where + key + ".", typed(f, key, "an object", map[string]any{}), map[string]bool{}, f.refusal}
 }
 
 // numbers returns a list of n numbers. A single number stands for n equal ones.
-func (f fields) numbers(key string, n int, otherwise []float64) []float64 {
+func (f fields) numbers(key string, n int, fallback []float64) []float64 {
 	if !f.has(key) {
-		return otherwise
+		return fallback
 	}
 	list, ok := f.get(key).([]any)
 	if !ok {
@@ -99,31 +102,34 @@ func (f fields) numbers(key string, n int, otherwise []float64) []float64 {
 	}
 	if len(all) != n || len(list) != n {
 		f.refuse(key, "it must be %d numbers", n)
-		return otherwise
+		return fallback
 	}
 	return all
 }
 
-// integers returns a list of non-negative integers that is as long as its default, otherwise.
-func (f fields) integers(key string, otherwise ...int) (all []int) {
-	for _, x := range f.numbers(key, len(otherwise), nil) {
-		if x != math.Trunc(x) || x < 0 || x > 1<<24 {
+// maxInteger is more than any size or count in a model's configuration.
+const maxInteger = 1 << 24
+
+// integers returns a list of non-negative integers that is as long as its default, fallback.
+func (f fields) integers(key string, fallback ...int) (all []int) {
+	for _, x := range f.numbers(key, len(fallback), nil) {
+		if x != math.Trunc(x) || x < 0 || x > maxInteger {
 			f.refuse(key, "it must count something")
-			return otherwise
+			return fallback
 		}
 		all = append(all, int(x))
 	}
 	if all == nil {
-		return otherwise
+		return fallback
 	}
 	return all
 }
 
-func (f fields) integer(key string, otherwise int) int { return f.integers(key, otherwise)[0] }
+func (f fields) integer(key string, fallback int) int { return f.integers(key, fallback)[0] }
 
 // side returns the side of a square, which is a number or a pair.
-func (f fields) side(key string, otherwise int) int {
-	pair := f.integers(key, otherwise, otherwise)
+func (f fields) side(key string, fallback int) int {
+	pair := f.integers(key, fallback, fallback)
 	if pair[0] != pair[1] {
 		f.refuse(key, "metrix takes only squares from this file")
 	}
@@ -137,16 +143,16 @@ func (f fields) expect(key string, values ...any) {
 	}
 }
 
-// expectOr is expect for a field whose default, otherwise, may itself be unsupported. A missing field is checked as that default.
-func (f fields) expectOr(key string, otherwise any, values ...any) {
+// expectOr is expect for a field whose default in the other library may be unsupported. A missing field is checked as that default.
+func (f fields) expectOr(key string, libraryDefault any, values ...any) {
 	if !f.has(key) {
-		f.values[key] = otherwise
+		f.values[key] = libraryDefault
 	}
 	f.expect(key, values...)
 }
 
-// unset refuses each of the fields that is set to anything but false, 0 or an empty value.
-func (f fields) unset(keys ...string) {
+// expectUnset refuses each of the fields that is set to anything but false, 0 or an empty value.
+func (f fields) expectUnset(keys ...string) {
 	for _, key := range keys {
 		if v := f.get(key); v != nil && !reflect.ValueOf(v).IsZero() && show(v) != "{}" && show(v) != "[]" {
 			f.refuse(key, "metrix does not support this")

@@ -27,16 +27,16 @@ type Network struct {
 	Name   string // the model's name in recipes, with the commit if it has one
 	SHA256 string // hash of the weights; known at the latest when Recipe has succeeded
 
-	file     opener
-	client   *hub.Client // nil unless the model is on the Hub
-	single   string      // the file of weights, if the user has named one
-	shards   []string    // local paths of the weights files
-	skipped  error       // why a better file of weights, if there is one, was not taken
-	progress hub.Progress
+	file      opener
+	client    *hub.Client // nil unless the model is on the Hub
+	namedFile string      // the file of weights, if the user has named one
+	shards    []string    // local paths of the weights files
+	fetchErr  error       // why a better file of weights, if there is one, was not taken
+	progress  hub.Progress
 
 	// loadConfig sets the following fields.
 	configLoaded bool
-	err          error
+	err          error   // the error of loadConfig
 	export       *Export // nil unless metrix has exported the model
 	hasHead      bool    // the weights have an embedding layer, and no configuration describes them
 	originals    string  // local path of the export's OriginalsFile
@@ -58,18 +58,20 @@ func unavailable(err error) bool {
 func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, err error) {
 	n = &Network{Name: text, progress: progress}
 	info, err := os.Stat(text)
-	switch name, named := hub.Parse(text); {
+	hubName, isHubName := parseHubName(text)
+	switch {
 	case err == nil && !info.IsDir():
-		n.file, n.single = local(filepath.Dir(text)), filepath.Base(text)
+		n.file = local(filepath.Dir(text))
+		n.namedFile = filepath.Base(text)
 	case err == nil:
 		n.file = local(text)
-	// The text is a name on the Hub, unless it looks like a missing path: a weights file, or OWNER/NAME where OWNER is a local folder.
-	case named && !isWeightsFile(text) && (text != name.Repo || !isFolder(filepath.Dir(text))):
-		return n, n.open(ctx, name)
+	case isHubName:
+		return n, n.open(ctx, hubName)
 	case bucket.Is(text):
 		folder := text
 		if isWeightsFile(text) {
-			folder, n.single = text[:len(text)-len(path.Base(text))-1], path.Base(text)
+			n.namedFile = path.Base(text)
+			folder = strings.TrimSuffix(text, "/"+n.namedFile)
 		}
 		store, err := bucket.Open(ctx, folder)
 		if err != nil && strings.HasPrefix(text, "http") {
@@ -83,12 +85,12 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 	default:
 		return nil, missing(text)
 	}
-	if n.single == "" && n.has(ctx, "manifest.json") { // a checkpoint of metrix
+	if n.namedFile == "" && n.has(ctx, "manifest.json") { // a checkpoint of metrix
 		return nil, nil
 	}
 	// A folder with neither weights nor a configuration is no pretrained model. cacheFolder then returns nil, unless it has advice.
 	switch err := n.fetch(ctx); {
-	case errors.Is(err, errNoWeights) && n.single != "":
+	case errors.Is(err, errNoWeights) && n.namedFile != "":
 		return nil, missing(text)
 	case errors.Is(err, errNoWeights) && !n.has(ctx, "config.json") && !n.has(ctx, "open_clip_config.json"):
 		return nil, cacheFolder(text)
@@ -101,6 +103,16 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 	return n, nil
 }
 
+// parseHubName returns the name on the Hub that text stands for. ok is false if text looks like a missing path instead: a file of
+// weights, or a plain OWNER/NAME where OWNER is a local folder.
+func parseHubName(text string) (name hub.Name, ok bool) {
+	name, ok = hub.Parse(text)
+	if !ok || isWeightsFile(text) {
+		return name, false
+	}
+	return name, text != name.Repo || !isFolder(filepath.Dir(text))
+}
+
 // open gets a model from the Hub. Weights are large, so for a model whose configuration is refused they are fetched only on demand.
 func (n *Network) open(ctx context.Context, name hub.Name) error {
 	n.client = hub.New(name, n.progress)
@@ -109,7 +121,7 @@ func (n *Network) open(ctx context.Context, name hub.Name) error {
 		return err
 	}
 	n.Name = n.client.Name().String()
-	if n.badModel != nil || n.badPixels != nil {
+	if n.modelRefusal != nil || n.pixelsRefusal != nil {
 		return nil
 	}
 	return n.fetch(ctx)
@@ -163,6 +175,7 @@ func isFolder(path string) bool {
 	return err == nil && info.IsDir()
 }
 
+// local returns the opener of a folder on this machine.
 func local(folder string) opener {
 	return func(_ context.Context, name string) (string, error) {
 		path := filepath.Join(folder, name)
@@ -170,6 +183,8 @@ func local(folder string) opener {
 		return path, err
 	}
 }
+
+const maxConfigBytes = 16 << 20
 
 // read returns the contents of a small file, or nil if the file does not exist.
 func (n *Network) read(ctx context.Context, open opener, name string) ([]byte, error) {
@@ -185,7 +200,7 @@ func (n *Network) read(ctx context.Context, open opener, name string) ([]byte, e
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
-	if size > 16<<20 {
+	if size > maxConfigBytes {
 		return nil, fmt.Errorf("%s of %s has %d bytes; it cannot be what it says", name, n.Name, size)
 	}
 	return io.ReadAll(f)

@@ -24,34 +24,34 @@ var (
 
 // guess returns the usual preprocessing of an architecture, and the name of that convention, such as "CLIP". side is the side
 // of the model's input, or 0.
-func guess(arch string, side int) (p pixels, whose string) {
+func guess(arch string, side int) (p pixels, convention string) {
 	switch {
 	case isCLIP(arch):
-		p, whose = clipPixels, "CLIP"
+		p, convention = clipPixels, "CLIP"
 	case strings.HasPrefix(arch, "siglip"):
-		p, whose = siglipPixels, "SigLIP"
+		p, convention = siglipPixels, "SigLIP"
 	default:
 		return imageNet, "ImageNet"
 	}
 	if side > 0 {
 		p.size, p.resize = side, side
 	}
-	return p, whose
+	return p, convention
 }
 
 // normalise reads the mean and the standard deviation.
-func (p *pixels) normalise(f fields, mean, std string, otherwise pixels) {
-	p.mean, p.std = f.numbers(mean, 3, otherwise.mean), f.numbers(std, 3, otherwise.std)
+func (p *pixels) normalise(f fields, mean, std string, fallback pixels) {
+	p.mean, p.std = f.numbers(mean, 3, fallback.mean), f.numbers(std, 3, fallback.std)
 	if slices.Min(p.std) <= 0 {
 		f.refuse(std, "it must be positive")
 	}
 }
 
 // filterOf reads the name of a filter, or Pillow's number for it.
-func filterOf(f fields, key, otherwise string) string {
+func filterOf(f fields, key, fallback string) string {
 	switch show(f.get(key)) {
 	case "null", `"random"`: // a random filter is only for training
-		return otherwise
+		return fallback
 	case `"bilinear"`, "2":
 		return dataset.FilterExact
 	case `"bicubic"`, "3":
@@ -60,7 +60,7 @@ func filterOf(f fields, key, otherwise string) string {
 		return dataset.FilterLanczos
 	}
 	f.refuse(key, "metrix has the filters bilinear, bicubic and lanczos")
-	return otherwise
+	return fallback
 }
 
 // cropShare reads crop_pct, the share of the resized side that the centre crop keeps.

@@ -187,7 +187,7 @@ func FuzzConfig(f *testing.F) {
 		d.describeProcessor("preprocessor_config.json", more)
 		d.describeProcessor("processor_config.json", more)
 		for _, d := range []description{d, describeOpenCLIP(text)} {
-			require.True(t, d.badModel != nil || d.spec.Arch != "")
+			require.True(t, d.modelRefusal != nil || d.spec.Arch != "")
 		}
 		names, _ := shardNames(more)
 		for _, name := range names {

@@ -12,9 +12,9 @@ import (
 // readProcessor reads the settings of transformers' image processor, if there are any. Version 5 of transformers saves them
 // inside processor_config.json, which is therefore tried first.
 func (n *Network) readProcessor(ctx context.Context) error {
-	text, first := n.read(ctx, n.file, "processor_config.json")
-	if first != nil && !unavailable(first) {
-		return first
+	text, firstErr := n.read(ctx, n.file, "processor_config.json")
+	if firstErr != nil && !unavailable(firstErr) {
+		return firstErr
 	}
 	if text != nil && n.describeProcessor("processor_config.json", text) {
 		return nil
@@ -25,7 +25,7 @@ func (n *Network) readProcessor(ctx context.Context) error {
 		text, err = n.read(ctx, n.client.Recheck, file)
 	}
 	if text == nil {
-		return cmp.Or(err, first)
+		return cmp.Or(err, firstErr)
 	}
 	n.describeProcessor(file, text)
 	return nil
@@ -36,7 +36,7 @@ func (n *Network) readProcessor(ctx context.Context) error {
 func (d *description) describeProcessor(file string, text []byte) bool {
 	f, err := parseFields(file, text)
 	if err != nil {
-		d.badPixels = err
+		d.pixelsRefusal = err
 		return true
 	}
 	if file == "processor_config.json" {
@@ -46,14 +46,15 @@ func (d *description) describeProcessor(file string, text []byte) bool {
 		f = f.object("image_processor")
 	}
 	d.pixels = processorPixels(f, d.modelType, d.side)
-	d.badPixels = f.err()
+	d.pixelsRefusal = f.err()
 	return true
 }
 
 // processorClass has the defaults of a class of image processors.
 type processorClass struct {
-	pixels             // resize is the default of the file's size, and size is the default of its crop_size
-	square, crops bool // square: a single number as size means both sides; crops: the centre is cropped
+	pixels      // resize is the default of the file's size, and size is the default of its crop_size
+	square bool // a single number as size means both sides
+	crops  bool // the centre is cropped
 }
 
 // classOf returns the defaults of a processor class by its lower-case name, without a suffix such as ImageProcessor.
@@ -85,37 +86,13 @@ var usualClasses = map[string]string{
 // processorPixels returns the preprocessing of a transformers image processor, for a model of modelType. input is the side of
 // the model's input, or 0 if unknown. A processor that neither crops nor has a size resizes to that side.
 func processorPixels(f fields, modelType string, input int) *pixels {
-	name := f.text("image_processor_type", f.text("feature_extractor_type", ""))
-	for _, end := range []string{"Fast", "Pil", "ImageProcessor", "FeatureExtractor"} {
-		name = strings.TrimSuffix(name, end)
-	}
-	family, _, _ := strings.Cut(modelType, "_")
-	name = cmp.Or(strings.ToLower(name), usualClasses[family], "vit")
-	class, familiar := classOf(name)
+	name := processorName(f, modelType)
+	class, isKnownClass := classOf(name)
 	if !class.crops {
 		class.resize = cmp.Or(input, class.resize)
 	}
-
 	p := &pixels{fit: dataset.FitCropDown, filter: filterOf(f, "resample", class.filter)}
-	side, square := processorSize(f, "size", class.resize, f.flag("default_to_square", class.square) && name != "convnext")
-	p.size, p.resize = side, side
-	// side is the size that images are resized to, and the network's input unless a crop follows. Without a crop, the resize must
-	// give a square.
-	switch crops := f.flag("do_center_crop", class.crops); {
-	case name == "convnext" && !square: // ConvNeXt crops nothing at 384 pixels or more
-		if square = side >= 384; !square {
-			p.resize = int(float64(side) / cropShare(f))
-		}
-	case crops:
-		if p.size, _ = processorSize(f, "crop_size", class.size, true); p.size > side {
-			f.refuse("crop_size", "that is more than size, and metrix does not pad images")
-		}
-	case !square:
-		f.refuse("size", "without do_center_crop images keep their proportions, and metrix needs one size for all")
-	}
-	if square {
-		p.fit = dataset.FitSqueeze
-	}
+	p.readResizeAndCrop(f, class, name == "convnext")
 	p.mean, p.std = []float64{0, 0, 0}, []float64{1, 1, 1}
 	if f.flag("do_normalize", true) {
 		p.normalise(f, "image_mean", "image_std", class.pixels)
@@ -125,9 +102,9 @@ func processorPixels(f fields, modelType string, input int) *pixels {
 	if math.Abs(f.number("rescale_factor", 1.0/255)*255-1) > 1e-6 {
 		f.refuse("rescale_factor", "metrix computes with 1/255")
 	}
-	f.unset("pad_size")
-	if !familiar { // neither the class's defaults nor its other fields are known
-		f.unset(f.unread("processor_class", "_valid_processor_keys", "do_convert_rgb", "crop_size", "image_mean", "image_std", "data_format", "image_seq_length")...)
+	f.expectUnset("pad_size")
+	if !isKnownClass { // neither the class's defaults nor its other fields are known
+		f.expectUnset(f.unread("processor_class", "_valid_processor_keys", "do_convert_rgb", "crop_size", "image_mean", "image_std", "data_format", "image_seq_length")...)
 		for _, key := range []string{"size", "resample", "image_mean", "image_std"} {
 			if !f.has(key) {
 				f.refuse(key, "metrix does not know the default of this image processor")
@@ -137,8 +114,44 @@ func processorPixels(f fields, modelType string, input int) *pixels {
 	return p
 }
 
+// processorName returns the name of the processor's class, in the form that classOf takes.
+func processorName(f fields, modelType string) string {
+	name := f.text("image_processor_type", f.text("feature_extractor_type", ""))
+	for _, suffix := range []string{"Fast", "Pil", "ImageProcessor", "FeatureExtractor"} {
+		name = strings.TrimSuffix(name, suffix)
+	}
+	family, _, _ := strings.Cut(modelType, "_")
+	return cmp.Or(strings.ToLower(name), usualClasses[family], "vit")
+}
+
+// readResizeAndCrop sets the sizes and the fit. Images are first resized to the file's size. That gives the network's input, unless
+// a crop follows.
+func (p *pixels) readResizeAndCrop(f fields, class processorClass, isConvNeXt bool) {
+	const convNeXtUncroppedSide = 384 // From this side on, ConvNeXt's processor squeezes images instead of cropping them.
+	numberIsSquare := f.flag("default_to_square", class.square) && !isConvNeXt
+	side, square := processorSize(f, "size", class.resize, numberIsSquare)
+	p.size, p.resize = side, side
+	crops := f.flag("do_center_crop", class.crops)
+	switch {
+	case isConvNeXt && !square && side >= convNeXtUncroppedSide:
+		square = true
+	case isConvNeXt && !square: // Here the file's size is that of the crop.
+		p.resize = int(float64(side) / cropShare(f))
+	case crops:
+		p.size, _ = processorSize(f, "crop_size", class.size, true)
+		if p.size > side {
+			f.refuse("crop_size", "that is more than size, and metrix does not pad images")
+		}
+	case !square:
+		f.refuse("size", "without do_center_crop images keep their proportions, and metrix needs one size for all")
+	}
+	if square {
+		p.fit = dataset.FitSqueeze
+	}
+}
+
 // processorSize reads a size: a number, a pair or an object. square is false if the side is only the shorter one.
-func processorSize(f fields, key string, otherwise int, numberIsSquare bool) (side int, square bool) {
+func processorSize(f fields, key string, fallback int, numberIsSquare bool) (side int, square bool) {
 	switch f.get(key).(type) {
 	case map[string]any:
 		size := f.object(key)
@@ -147,11 +160,11 @@ func processorSize(f fields, key string, otherwise int, numberIsSquare bool) (si
 		if !square {
 			side = size.integer("shortest_edge", 0)
 		}
-		size.unset(size.unread()...)
+		size.expectUnset(size.unread()...)
 	case []any:
-		side, square = f.side(key, otherwise), true
+		side, square = f.side(key, fallback), true
 	default:
-		side, square = f.integer(key, otherwise), numberIsSquare
+		side, square = f.integer(key, fallback), numberIsSquare
 	}
 	if side == 0 {
 		f.refuse(key, "it must give a number of pixels")

@@ -22,23 +22,23 @@ func describeTimm(f fields) (d description) {
 	args := f.object("model_args")
 	// timm keeps weights that were trained with QuickGELU under names without it, and says so in a note.
 	tag := cfg.text("tag", "")
-	quick := strings.Contains(strings.ToLower(show(cfg.get("notes"))), "quickgelu") || tag == "openai" || strings.HasPrefix(tag, "metaclip_")
-	d.spec = timmModel(f, "architecture", args, quick)
+	quickGELU := strings.Contains(strings.ToLower(show(cfg.get("notes"))), "quickgelu") || tag == "openai" || strings.HasPrefix(tag, "metaclip_")
+	d.spec = timmModel(f, "architecture", args, quickGELU)
 	if isCLIP(d.spec.Arch) { // otherwise a classifier has replaced the projection
 		f.expect("num_classes", projections[d.spec.Width], 0)
 	}
 	// At the top, global_pool only describes the model that was saved; timm does not build with it.
-	if own := timmPool(d.spec.Arch); !args.has("global_pool") && cmp.Or(f.text("global_pool", ""), own) != own {
+	if publishedPool := timmPool(d.spec.Arch); !args.has("global_pool") && cmp.Or(f.text("global_pool", ""), publishedPool) != publishedPool {
 		d.notes = append(d.notes, fmt.Sprintf("config.json has global_pool: %.20s, but metrix pools as the authors of the architecture do (%s)",
-			show(f.get("global_pool")), own))
+			show(f.get("global_pool")), publishedPool))
 	}
-	d.badModel = f.err()
+	d.modelRefusal = f.err()
 	if slices.ContainsFunc([]string{"input_size", "mean", "std"}, cfg.has) {
 		// The preprocessing is refused separately from the model, so from here on cfg and args report to a new refusal.
-		cfg = cfg.fresh()
+		cfg = cfg.withOwnRefusal()
 		args.refusal = cfg.refusal
 		d.pixels = timmPixels(cfg, args)
-		d.badPixels = cfg.err()
+		d.pixelsRefusal = cfg.err()
 	}
 	return d
 }
@@ -54,57 +54,76 @@ var (
 
 func isCLIP(arch string) bool { return strings.Contains(arch, "clip_") }
 
-// timmModel returns the spec of what timm.create_model builds from the name in the field key and from args. quick says that
-// a CLIP has QuickGELU.
-func timmModel(f fields, key string, args fields, quick bool) (s model.Spec) {
-	name, _, _ := strings.Cut(f.text(key, ""), ".") // without its tag
-	vit, other := timmTransformer.FindStringSubmatch(strings.ToLower(name)), timmFamily.FindStringSubmatch(name)
-	// The groups of vit are the size, the patch, the registers and the suffix. Those of other are the size, the patch and the family.
-	activation, patch := "gelu", 0
-	switch {
-	// metrix's ViTs with patches of 14 pixels are those of DINOv2, so the name must have both or neither.
-	case vit != nil && (vit[2] == "14") == (vit[4] == "dinov2"):
-		patch, _ = strconv.Atoi(vit[2]) // the pattern guarantees a number
-		s = ofFamily("vit", patch, widths[vit[1]])
-		s.Registers, _ = strconv.Atoi(vit[3]) // 0 if the name has no registers
-	case other != nil:
-		// named says that the name itself ends in clip_quickgelu. metrix's family clip has QuickGELU, and openclip has GELU.
-		family, _, named := strings.Cut(other[3], "_")
+// timmArchitecture is what the name of a timm model says about it.
+type timmArchitecture struct {
+	spec       model.Spec // Arch is empty if the name is of no known form
+	patch      int        // side of a vision transformer's patches; 0 for other networks
+	activation string     // the value of timm's argument act_layer that metrix computes
+}
+
+// parseTimmName reads the name of a timm model, without its tag. args and quickGELU are those of timmModel.
+func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
+	if groups := timmTransformer.FindStringSubmatch(strings.ToLower(name)); groups != nil {
+		size, suffix := groups[1], groups[4]
+		patch, _ := strconv.Atoi(groups[2])     // the pattern guarantees a number
+		registers, _ := strconv.Atoi(groups[3]) // 0 if the name has no registers
+		// metrix's ViTs with patches of 14 pixels are those of DINOv2, so the name must have both or neither.
+		if (patch == 14) == (suffix == "dinov2") {
+			spec := ofFamily("vit", patch, widths[size])
+			spec.Registers = registers
+			return timmArchitecture{spec, patch, "gelu"}
+		}
+	}
+	if groups := timmFamily.FindStringSubmatch(name); groups != nil {
+		size := groups[1]
+		patch, _ := strconv.Atoi(groups[2])
+		family, nameHasQuickGELU := strings.CutSuffix(groups[3], "_quickgelu")
+		activation := "gelu"
+		// metrix's family clip has QuickGELU, and openclip has GELU. The argument act_layer overrides the name.
 		switch {
 		case family == "siglip":
 			activation = "gelu_tanh"
-		case family == "clip" && (args.get("act_layer") == "quick_gelu" || !args.has("act_layer") && (named || quick)):
+		case family == "clip" && (args.get("act_layer") == "quick_gelu" || !args.has("act_layer") && (nameHasQuickGELU || quickGELU)):
 			activation = "quick_gelu"
 		case family == "clip":
 			family = "openclip"
 		}
-		patch, _ = strconv.Atoi(other[2])
-		s = ofFamily(family, patch, widths[other[1]])
+		spec := ofFamily(family, patch, widths[size])
 		if family == "dinov3" {
-			s.Registers = 4
+			spec.Registers = 4
 		}
+		return timmArchitecture{spec, patch, activation}
+	}
+	switch {
 	case strings.HasPrefix(name, "convnext_"):
-		s.Arch = name
+		return timmArchitecture{spec: model.Spec{Arch: name}, activation: "gelu"}
 	case strings.HasPrefix(name, "resnet"):
-		s, activation = model.Spec{Arch: name, Width: 64}, "relu"
+		return timmArchitecture{spec: model.Spec{Arch: name, Width: 64}, activation: "relu"}
 	}
-	s = known(s, f, key)
-	if patch > 0 {
-		for _, arg := range []struct {
-			key   string
-			value any
-		}{
-			{"patch_size", patch}, {"embed_dim", s.Width}, {"depth", depth(s.Width)}, {"num_heads", s.Width / 64}, {"mlp_ratio", 4},
-			{"reg_tokens", s.Registers}, {"fc_norm", false},
-		} {
-			args.expect(arg.key, arg.value)
-		}
+	return timmArchitecture{activation: "gelu"}
+}
+
+// timmModel returns the spec of what timm.create_model builds from the name in the field key and from args. quickGELU says that
+// a CLIP has QuickGELU even if its name does not.
+func timmModel(f fields, key string, args fields, quickGELU bool) model.Spec {
+	name, _, _ := strings.Cut(f.text(key, ""), ".") // without its tag
+	arch := parseTimmName(name, args, quickGELU)
+	s := checkKnown(arch.spec, f, key)
+	isTransformer := arch.patch > 0
+	if isTransformer {
+		args.expect("patch_size", arch.patch)
+		args.expect("embed_dim", s.Width)
+		args.expect("depth", depth(s.Width))
+		args.expect("num_heads", s.Width/64)
+		args.expect("mlp_ratio", 4)
+		args.expect("reg_tokens", s.Registers)
+		args.expect("fc_norm", false)
 	}
-	args.expect("act_layer", activation)
+	args.expect("act_layer", arch.activation)
 	args.expect("in_chans", 3)
 	// timm's mean of the patches equals metrix's if it is taken after the final norm. In a ViT, timm moves that norm unless
 	// fc_norm is false.
-	if args.get("global_pool") == "avg" && patch > 0 && !isCLIP(s.Arch) && (args.has("fc_norm") || strings.HasPrefix(s.Arch, "dinov3")) {
+	if args.get("global_pool") == "avg" && isTransformer && !isCLIP(s.Arch) && (args.has("fc_norm") || strings.HasPrefix(s.Arch, "dinov3")) {
 		s.Pool = "mean"
 	} else {
 		args.expect("global_pool", timmPool(s.Arch), "")
@@ -134,7 +153,9 @@ func timmPixels(cfg, args fields) *pixels {
 	p := &pixels{fit: dataset.FitCrop, filter: filterOf(cfg, "interpolation", dataset.FilterBicubic)}
 	p.normalise(cfg, "mean", "std", imageNet)
 	shape := cfg.integers("input_size", 3, 224, 224)
-	if p.size = shape[1]; shape[0] != 3 || shape[1] != shape[2] || p.size == 0 {
+	channels, height, width := shape[0], shape[1], shape[2]
+	p.size = height
+	if channels != 3 || height != width || height == 0 {
 		cfg.refuse("input_size", "metrix takes only squares of three channels from this file")
 	}
 	// A model of a fixed size takes only the size that it was built for, which img_size may have changed.

@@ -1,6 +1,7 @@
 package pretrained
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -12,7 +13,7 @@ import (
 // fields that its models read are checked. Missing fields have the library's defaults.
 func describeTransformers(f fields) (d description) {
 	d.modelType = f.text("model_type", "")
-	v := visionTower(f, d.modelType)
+	vision := visionTower(f, d.modelType)
 	switch d.modelType {
 	case "resnet":
 		d.spec = resnet(f)
@@ -20,35 +21,36 @@ func describeTransformers(f fields) (d description) {
 		d.spec = convnext(f)
 	// These models resize their position embeddings without antialiasing, which model.positions calls plain.
 	case "vit", "dinov2", "clip", "clip_vision_model", "siglip", "siglip_vision_model":
-		d.spec, d.side, d.positions = transformer(f, v, d.modelType), v.side("image_size", 0), "plain"
+		d.spec, d.side, d.positions = transformer(f, vision, d.modelType), vision.side("image_size", 0), "plain"
 	case "vit_msn", "vit_mae", "deit", "dinov2_with_registers", "dinov3_vit":
-		d.spec, d.side = transformer(f, v, d.modelType), v.side("image_size", 0)
+		d.spec, d.side = transformer(f, vision, d.modelType), vision.side("image_size", 0)
 	case "siglip2", "siglip2_vision_model":
 		f.refuse("model_type", "that is SigLIP 2 NaFlex, and metrix computes the SigLIP 2 models of a fixed resolution")
 	default:
 		// The spec is empty, so this refuses the model type.
-		known(d.spec, f, "model_type")
+		checkKnown(d.spec, f, "model_type")
 	}
-	v.expect("num_channels", 3)
-	f.unset("quantization_config", "pruned_heads")
-	f.object("auto_map").unset("AutoModel") // Python code that replaces the model
-	d.badModel = f.err()
+	vision.expect("num_channels", 3)
+	f.expectUnset("quantization_config", "pruned_heads")
+	f.object("auto_map").expectUnset("AutoModel") // Python code that replaces the model
+	d.modelRefusal = f.err()
 	return d
 }
 
 // visionTower is the configuration of the image encoder, where there is a text encoder as well.
-func visionTower(f fields, kind string) fields {
-	if kind != "clip" && kind != "siglip" {
+func visionTower(f fields, modelType string) fields {
+	if modelType != "clip" && modelType != "siglip" {
 		return f
 	}
-	v := f.object("vision_config")
-	maps.Copy(v.values, f.object("vision_config_dict").values) // older files have this field, which takes precedence
-	return v
+	vision := f.object("vision_config")
+	maps.Copy(vision.values, f.object("vision_config_dict").values) // older files have this field, which takes precedence
+	return vision
 }
 
-// transformer returns the spec of the vision transformer that v, the vision tower of f, describes.
-func transformer(f, v fields, kind string) model.Spec {
-	family, _, _ := strings.Cut(kind, "_")
+// transformer returns the spec of the vision transformer that vision describes. f is the whole file.
+func transformer(f, vision fields, modelType string) model.Spec {
+	family, _, _ := strings.Cut(modelType, "_")
+	// name is metrix's name for the family, and eps lists the epsilons of the layer norms that are accepted.
 	name, activation, eps := "vit", "gelu", []any{model.LayerNormEps}
 	// These are the defaults of transformers for a ViT. The cases below set those of the other families.
 	width, heads, mlp, patch, registers := 768, 12, 3072, 16, 0
@@ -56,82 +58,89 @@ func transformer(f, v fields, kind string) model.Spec {
 	case "vit", "deit":
 		eps = append(eps, 1e-12) // the default of transformers, with which embeddings differ by 2e-6
 	case "dinov2":
-		if kind == "dinov2_with_registers" {
+		if modelType == "dinov2_with_registers" {
 			registers = 4
 		} else {
 			patch = 14
 		}
 	case "dinov3":
-		name, eps, width, heads, mlp = family, []any{1e-5}, 384, 6, 1536
-		v.expect("rope_theta", 100)
+		name = family
+		eps = []any{1e-5}
+		width, heads, mlp = 384, 6, 1536
+		vision.expect("rope_theta", 100)
 	case "clip":
-		name, activation, eps, patch = family, "quick_gelu", []any{1e-5}, 32
-		if v.get("hidden_act") == "gelu" {
+		name, activation = family, "quick_gelu"
+		eps = []any{1e-5}
+		patch = 32
+		if vision.get("hidden_act") == "gelu" {
 			name, activation = "openclip", "gelu"
 		}
 	case "siglip":
 		name, activation = family, "gelu_pytorch_tanh"
-		v.expect("vision_use_head", true)
+		vision.expect("vision_use_head", true)
 	}
-	width, patch = v.integer("hidden_size", width), v.side("patch_size", patch)
-	if sizes[width] == "" {
-		return known(model.Spec{}, v, "hidden_size")
+	width, patch = vision.integer("hidden_size", width), vision.side("patch_size", patch)
+	if sizeLetters[width] == "" {
+		return checkKnown(model.Spec{}, vision, "hidden_size")
 	}
 	s := ofFamily(name, patch, width)
 	if name == "vit" && (patch == 14) != (family == "dinov2") { // metrix's ViTs with patches of 14 pixels have layer scale
 		s.Arch = ""
 	}
-	s.Registers = v.integer("num_register_tokens", registers)
-	s = known(s, v, "patch_size")
-	v.expect("hidden_act", activation)
-	v.expect("layer_norm_eps", eps...)
+	s.Registers = vision.integer("num_register_tokens", registers)
+	s = checkKnown(s, vision, "patch_size")
+	vision.expect("hidden_act", activation)
+	vision.expect("layer_norm_eps", eps...)
 	// expectOr takes the library's default for a missing field, and then the value that metrix supports.
-	v.expectOr("num_hidden_layers", 12, depth(width))
-	v.expectOr("num_attention_heads", heads, width/64)
+	vision.expectOr("num_hidden_layers", 12, depth(width))
+	vision.expectOr("num_attention_heads", heads, width/64)
 	if family == "dinov2" {
-		v.expect("mlp_ratio", 4)
+		vision.expect("mlp_ratio", 4)
 	} else {
-		v.expectOr("intermediate_size", mlp, 4*width)
+		vision.expectOr("intermediate_size", mlp, 4*width)
 	}
 	if family == "clip" {
 		f.expectOr("projection_dim", 512, projections[width])
 	}
 	for _, key := range []string{"qkv_bias", "proj_bias", "mlp_bias"} {
-		v.expect(key, true)
+		vision.expect(key, true)
 	}
-	v.unset("use_swiglu_ffn", "use_gated_mlp")
+	vision.expectUnset("use_swiglu_ffn", "use_gated_mlp")
 	return s
 }
 
+// convnext returns the spec of the ConvNeXt that f describes.
 func convnext(f fields) (s model.Spec) {
 	s.Width = f.integers("hidden_sizes", 96, 192, 384, 768)[0]
 	switch depths := f.integers("depths", 3, 3, 9, 3); {
 	case slices.Equal(depths, []int{3, 3, 9, 3}):
 		s.Arch = "convnext_tiny"
 	case slices.Equal(depths, []int{3, 3, 27, 3}):
-		if s.Arch = map[int]string{128: "convnext_base", 192: "convnext_large"}[s.Width]; s.Arch == "" {
-			s.Arch = "convnext_small"
-		}
+		byWidth := map[int]string{128: "convnext_base", 192: "convnext_large"}
+		s.Arch = cmp.Or(byWidth[s.Width], "convnext_small")
 	}
 	f.expect("hidden_sizes", doubling(s.Width))
 	f.expect("hidden_act", "gelu")
 	f.expect("patch_size", 4)
 	f.expect("num_stages", 4)
 	f.expect("layer_norm_eps", model.LayerNormEps, 1e-12) // the default of the last norm, see transformer
-	return known(s, f, "depths")
+	return checkKnown(s, f, "depths")
 }
 
+// resnet returns the spec of the ResNet that f describes.
 func resnet(f fields) model.Spec {
 	s := model.Spec{Width: f.integer("embedding_size", 64)}
-	first, names := s.Width, map[string]string{"[2,2,2,2]": "resnet18", "[3,4,6,3]": "resnet34"}
+	firstStageChannels := s.Width
+	byDepths := map[string]string{"[2,2,2,2]": "resnet18", "[3,4,6,3]": "resnet34"}
 	if f.text("layer_type", "bottleneck") == "bottleneck" {
-		first, names = 4*first, map[string]string{"[3,4,6,3]": "resnet50", "[3,4,23,3]": "resnet101", "[3,8,36,3]": "resnet152"}
+		firstStageChannels *= 4
+		byDepths = map[string]string{"[3,4,6,3]": "resnet50", "[3,4,23,3]": "resnet101", "[3,8,36,3]": "resnet152"}
 	}
-	s.Arch = names[show(f.integers("depths", 3, 4, 6, 3))]
-	f.expectOr("hidden_sizes", doubling(256), doubling(first))
+	s.Arch = byDepths[show(f.integers("depths", 3, 4, 6, 3))]
+	f.expectOr("hidden_sizes", doubling(256), doubling(firstStageChannels))
 	f.expect("hidden_act", "relu")
-	f.unset("downsample_in_first_stage", "downsample_in_bottleneck")
-	return known(s, f, "depths")
+	f.expectUnset("downsample_in_first_stage", "downsample_in_bottleneck")
+	return checkKnown(s, f, "depths")
 }
 
 // doubling returns the channels of four stages, each twice as wide as the stage before.

@@ -42,33 +42,33 @@ func (n *Network) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var all string
+	var hashes string
 	for _, path := range paths {
 		sum, err := hash(path)
 		if err != nil {
 			return err
 		}
-		all += sum
+		hashes += sum
 	}
 	if len(paths) > 1 {
-		sum := sha256.Sum256([]byte(all))
-		all = hex.EncodeToString(sum[:])
+		sum := sha256.Sum256([]byte(hashes))
+		hashes = hex.EncodeToString(sum[:])
 	}
-	n.shards, n.SHA256 = paths, all
+	n.shards, n.SHA256 = paths, hashes
 	return nil
 }
 
 // findWeights returns the local paths of the best weights that are available: one file, or its shards.
 func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 	wanted := weightFiles
-	if n.single != "" {
-		wanted = []string{n.single}
+	if n.namedFile != "" {
+		wanted = []string{n.namedFile}
 	}
 	for _, name := range wanted {
 		switch path, err := n.file(ctx, name); {
 		// A file that may exist but cannot be fetched is skipped, and its error is kept in case no other file will do.
 		case unavailable(err):
-			n.skipped = cmp.Or(n.skipped, err)
+			n.fetchErr = cmp.Or(n.fetchErr, err)
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return nil, err
@@ -78,9 +78,10 @@ func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 			return []string{path}, nil
 		}
 	}
-	return nil, cmp.Or(n.skipped, fmt.Errorf("%s %w", n.Name, errNoWeights))
+	return nil, cmp.Or(n.fetchErr, fmt.Errorf("%s %w", n.Name, errNoWeights))
 }
 
+// findShards returns the local paths of the shards that an index file lists.
 func (n *Network) findShards(ctx context.Context, index string) (paths []string, err error) {
 	text, err := n.read(ctx, n.file, index)
 	if err != nil {
@@ -125,6 +126,7 @@ func shardNames(text []byte) ([]string, error) {
 	return names, nil
 }
 
+// hash returns the SHA-256 of a file.
 func hash(path string) (string, error) {
 	f, _, err := disk.Open(path)
 	if err != nil {
@@ -142,20 +144,20 @@ func (n *Network) Tensors(ctx context.Context, sha256 string) (all []checkpoint.
 		return nil, err
 	}
 	if sha256 != "" && sha256 != n.SHA256 {
-		return nil, cmp.Or(n.skipped, // the right file may be the one that could not be fetched
+		return nil, cmp.Or(n.fetchErr, // the right file may be the one that could not be fetched
 			fmt.Errorf("the weights in %s are not those with which the run began (SHA-256 %.12s instead of %.12s); give the same file, or begin a new run", n.Name, n.SHA256, sha256))
 	}
-	seen := map[string]string{}
+	shardOfTensor := map[string]string{}
 	for _, path := range n.shards {
 		tensors, err := weights.Load(path)
 		if err != nil {
 			return nil, err
 		}
 		for _, t := range tensors {
-			if other := seen[t.Name]; other != "" && other != path {
+			if other := shardOfTensor[t.Name]; other != "" && other != path {
 				return nil, fmt.Errorf("the tensor %.80q is in both %s and %s; save the model again", t.Name, other, path)
 			}
-			seen[t.Name] = path
+			shardOfTensor[t.Name] = path
 		}
 		all = append(all, tensors...)
 	}
