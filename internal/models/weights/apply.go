@@ -3,6 +3,7 @@ package weights
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -48,7 +49,8 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	// The tensors first get metrix's names, by the kind of network. A network with tokens is a vision transformer.
 	case network.Tokens:
 		var err error
-		if tensors, err = transformer(network, tensors); err != nil {
+		tensors, err = transformer(network, tensors)
+		if err != nil {
 			return Report{}, err
 		}
 	case strings.HasPrefix(network.Name, "convnext"):
@@ -56,7 +58,7 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	default:
 		tensors = renamed(tensors, resnetName)
 	}
-	prefix, err := wrapper(network, tensors)
+	prefix, err := wrapperPrefix(network, tensors)
 	if err != nil {
 		return Report{}, err
 	}
@@ -80,7 +82,7 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	for _, b := range network.Buffers {
 		a.want(b, buffers)
 	}
-	a.leftOver(network)
+	a.classifyLeftOvers(network)
 	if err := a.problem(network); err != nil {
 		return Report{}, err
 	}
@@ -105,26 +107,26 @@ func renamed(tensors []checkpoint.Tensor, name func(string) string) []checkpoint
 	return out
 }
 
-// wrapper returns the prefix under which most of the network's parameters are found among the tensors. A training script
+// wrapperPrefix returns the prefix under which most of the network's parameters are found among the tensors. A training script
 // that wraps the network in its own modules leaves a prefix such as "module.backbone.".
-func wrapper(network *model.Network, tensors []checkpoint.Tensor) (string, error) {
-	found := map[string]int{}
+func wrapperPrefix(network *model.Network, tensors []checkpoint.Tensor) (string, error) {
+	matchesByPrefix := map[string]int{}
 	for _, t := range tensors {
 		for _, p := range network.Params {
 			if before, ok := strings.CutSuffix(t.Name, p.Name); ok && (before == "" || strings.HasSuffix(before, ".")) {
-				found[before]++
+				matchesByPrefix[before]++
 			}
 		}
 	}
 	best, rival := "", ""
 	// A prefix must match more parameters than no prefix does, and more than half of all: one stage of another network has some
 	// matching names too. rival is a second prefix that matches as many as the best.
-	most := max(found[""], len(network.Params)/2)
-	for _, prefix := range slices.Sorted(maps.Keys(found)) {
-		switch n := found[prefix]; {
-		case n > most:
-			best, rival, most = prefix, "", n
-		case n == most && best != "":
+	bestMatches := max(matchesByPrefix[""], len(network.Params)/2)
+	for _, prefix := range slices.Sorted(maps.Keys(matchesByPrefix)) {
+		switch n := matchesByPrefix[prefix]; {
+		case n > bestMatches:
+			best, rival, bestMatches = prefix, "", n
+		case n == bestMatches && best != "":
 			rival = prefix
 		}
 	}
@@ -136,9 +138,9 @@ func wrapper(network *model.Network, tensors []checkpoint.Tensor) (string, error
 
 // applier collects the tensors that fit the network, and the names of those that do not.
 type applier struct {
-	byName                    map[string]checkpoint.Tensor
+	byName                    map[string]checkpoint.Tensor // the tensors that no parameter has taken yet
 	copies                    []pendingCopy
-	missing, misshapen, extra []string
+	missing, misshapen, extra []string // names for the error; extra tensors belong to a layer of the network that has no place for them
 	report                    Report
 }
 
@@ -168,9 +170,11 @@ func (a *applier) matchInnerBlocks(network *model.Network) {
 		}
 	}
 	for _, p := range network.Params {
+		if root(p.Name) != innerNorm {
+			continue
+		}
 		// The weight or bias of an inner norm is that of the final norm, norm.weight or norm.bias.
-		final, found := a.byName["norm"+p.Name[max(0, strings.LastIndex(p.Name, ".")):]]
-		if found && root(p.Name) == innerNorm {
+		if final, found := a.byName["norm"+path.Ext(p.Name)]; found {
 			a.byName[p.Name] = final
 		}
 	}
@@ -180,40 +184,48 @@ func (a *applier) matchInnerBlocks(network *model.Network) {
 // inner blocks show by their norms. In a ResNet they have no parameters, and show in the input size of the embedding layer.
 func (a *applier) differsInInnerBlocks(network *model.Network) bool {
 	if network.Tokens {
-		_, stored := a.byName[innerNorm+".0.weight"]
-		return stored != slices.ContainsFunc(network.Params, func(p model.Param) bool { return root(p.Name) == innerNorm })
+		_, inTensors := a.byName[innerNorm+".0.weight"]
+		inNetwork := slices.ContainsFunc(network.Params, func(p model.Param) bool { return root(p.Name) == innerNorm })
+		return inTensors != inNetwork
 	}
-	stored := a.byName[embedding+".weight"].Shape
+	storedShape := a.byName[embedding+".weight"].Shape
 	at := slices.IndexFunc(network.Params, func(p model.Param) bool { return p.Name == embedding+".weight" })
-	if len(stored) != 2 || at < 0 {
+	if len(storedShape) != 2 || at < 0 {
 		return false
 	}
-	own := network.Params[at].Shape[1]
+	storedInputs, networkInputs := storedShape[1], network.Params[at].Shape[1]
 	// The two inner stages have a half and a quarter of the last stage's channels, so with them there are 7/4 as many features.
-	return 7*min(own, stored[1]) == 4*max(own, stored[1])
+	return 7*min(networkInputs, storedInputs) == 4*max(networkInputs, storedInputs)
 }
 
 // keepsEmbedding reports whether the embedding layer keeps its initial values: the tensors have no part of that layer, or have
 // all of it with the same inputs but another number of dimensions.
 func (a *applier) keepsEmbedding(network *model.Network) bool {
-	own, there, dims := 0, 0, map[int]bool{}
+	hasLayer := false
+	var storedDims []int // number of outputs of the stored weight and bias, as far as they exist
 	for _, p := range network.Params {
 		if root(p.Name) != embedding {
 			continue
 		}
-		own++
+		hasLayer = true
 		t, ok := a.byName[p.Name]
 		if !ok {
 			continue
 		}
-		there++
 		if len(t.Shape) != len(p.Shape) || !slices.Equal(t.Shape[1:], p.Shape[1:]) {
 			return false
 		}
-		dims[t.Shape[0]] = true
+		storedDims = append(storedDims, t.Shape[0])
 	}
-	// The layer has two tensors, the weight and the bias.
-	return own > 0 && there == 0 || there == 2 && len(dims) == 1 && !dims[network.Dim]
+	if len(storedDims) == 0 {
+		return hasLayer
+	}
+	return len(storedDims) == 2 && storedDims[0] == storedDims[1] && storedDims[0] != network.Dim
+}
+
+// isOptional reports whether a parameter may be missing from the tensors. It then keeps its initial values.
+func isOptional(name string) bool {
+	return strings.Contains(name, ".lora_") || name == "pool.p" || root(name) == "embedding_norm"
 }
 
 // want queues the copy of the tensor for p into block, or records that the tensor is missing or has another shape.
@@ -221,7 +233,7 @@ func (a *applier) want(p model.Param, block []float32) {
 	t, ok := a.byName[p.Name]
 	delete(a.byName, p.Name)
 	switch {
-	case !ok && (strings.Contains(p.Name, ".lora_") || p.Name == "pool.p" || root(p.Name) == "embedding_norm"): // these parameters keep their initial values
+	case !ok && isOptional(p.Name):
 	case !ok:
 		a.missing = append(a.missing, p.Name)
 	case !slices.Equal(t.Shape, p.Shape) || len(t.Data) != p.Size:
@@ -231,8 +243,8 @@ func (a *applier) want(p model.Param, block []float32) {
 	}
 }
 
-// leftOver classifies the tensors that the network did not ask for: extra if they belong to one of its layers, otherwise ignored.
-func (a *applier) leftOver(network *model.Network) {
+// classifyLeftOvers classifies the tensors that the network did not ask for: extra if they belong to one of its layers, otherwise ignored.
+func (a *applier) classifyLeftOvers(network *model.Network) {
 	layers := map[string]bool{}
 	for _, p := range network.Params {
 		layers[root(p.Name)] = true

@@ -97,14 +97,14 @@ func Export(path string, format Format, m Model, overwrite bool) (err error) {
 		}
 		defer release()
 	}
-	if err := free(path, overwrite); err != nil {
+	if err := checkWritable(path, overwrite); err != nil {
 		return err
 	}
 	return disk.WriteOutput(path, func(f *os.File) error { return errors.Join(write(f, format, m), f.Sync()) })
 }
 
-// free checks that path may become the exported file.
-func free(path string, overwrite bool) error {
+// checkWritable checks that path may become the exported file.
+func checkWritable(path string, overwrite bool) error {
 	info, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

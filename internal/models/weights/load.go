@@ -31,7 +31,8 @@ func Load(path string) ([]checkpoint.Tensor, error) {
 }
 
 func load(r *io.SectionReader) ([]checkpoint.Tensor, error) {
-	head := make([]byte, 512)
+	const tarHeaderBytes, tarMagicOffset = 512, 257
+	head := make([]byte, tarHeaderBytes)
 	n, err := r.ReadAt(head, 0)
 	if err != nil && err != io.EOF {
 		return nil, err
@@ -43,10 +44,10 @@ func load(r *io.SectionReader) ([]checkpoint.Tensor, error) {
 		return nil, errors.New("it is a pointer of Git LFS in place of the weights; fetch them with `git lfs pull`")
 	case bytes.HasPrefix(head, []byte("PK\x03\x04")):
 		return readTorch(openZip, r)
-	case len(head) == 512 && bytes.Equal(head[257:262], []byte("ustar")):
+	case len(head) == tarHeaderBytes && bytes.HasPrefix(head[tarMagicOffset:], []byte("ustar")):
 		return nil, fmt.Errorf("it is a tar archive; unpack it, unless it is of PyTorch before 0.1.10 (2017), whose files are not read: " +
 			"save it again in Python, torch.save(torch.load(FILE, weights_only=False), FILE)")
-	case len(head) > 8 && head[8] == '{':
+	case len(head) > lengthBytes && head[lengthBytes] == '{':
 		return checkpoint.ReadTensors(r, r.Size())
 	case bytes.HasPrefix(head, []byte("\x80")):
 		return readTorch(openStream, r)

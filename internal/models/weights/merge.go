@@ -18,17 +18,19 @@ func Merge(m Model, plain *model.Network) Model {
 	for _, p := range plain.Params {
 		dst := p.Slice(params)
 		copy(dst, byName[p.Name].Slice(m.Params))
-		layer := p.Name[:max(0, len(p.Name)-len(".weight"))]
-		down, adapted := byName[layer+".lora_a.weight"]
-		if !adapted {
+		layer, isWeight := strings.CutSuffix(p.Name, ".weight")
+		down, hasAdapter := byName[layer+".lora_a.weight"]
+		if !isWeight || !hasAdapter {
 			continue
 		}
+		// The weight W is outputs x inputs, A is rank x inputs, and B is outputs x rank. W becomes W + BA.
 		a, b := down.Slice(m.Params), byName[layer+".lora_b.weight"].Slice(m.Params)
-		rank, in := down.Shape[0], down.Shape[1]
+		rank, inputs := down.Shape[0], down.Shape[1]
 		for i := range dst {
+			row, column := i/inputs, i%inputs
 			sum := float64(dst[i])
 			for k := range rank {
-				sum += float64(b[i/in*rank+k]) * float64(a[k*in+i%in])
+				sum += float64(b[row*rank+k]) * float64(a[k*inputs+column])
 			}
 			dst[i] = float32(sum)
 		}
@@ -39,12 +41,12 @@ func Merge(m Model, plain *model.Network) Model {
 // Adapted returns the tensors of a model that Merge drops or changes: LoRA's matrices, and the weights that they adapt.
 func Adapted(m Model) []checkpoint.Tensor {
 	all := Tensors(m.Network, m.Params, m.Buffers)
-	beside := map[string]bool{}
+	isAffected := map[string]bool{}
 	for _, t := range all {
 		if layer, _, isAdapter := strings.Cut(t.Name, ".lora_"); isAdapter {
-			beside[t.Name] = true
-			beside[layer+".weight"] = true
+			isAffected[t.Name] = true
+			isAffected[layer+".weight"] = true
 		}
 	}
-	return slices.DeleteFunc(all, func(t checkpoint.Tensor) bool { return !beside[t.Name] })
+	return slices.DeleteFunc(all, func(t checkpoint.Tensor) bool { return !isAffected[t.Name] })
 }

@@ -13,22 +13,22 @@ const lengthBytes = 8
 
 // withMetadata passes a safetensors file on, and adds metadata to its header.
 type withMetadata struct {
-	w        io.Writer
-	metadata map[string]string
-	start    []byte // the file's first bytes, buffered until they include the whole header
-	passed   bool   // the header is written
+	w             io.Writer
+	metadata      map[string]string
+	buffered      []byte // the file's first bytes, buffered until they include the whole header
+	headerWritten bool
 }
 
 func (m *withMetadata) Write(p []byte) (int, error) {
-	if m.passed {
+	if m.headerWritten {
 		return m.w.Write(p)
 	}
-	m.start = append(m.start, p...)
-	if len(m.start) < lengthBytes {
+	m.buffered = append(m.buffered, p...)
+	if len(m.buffered) < lengthBytes {
 		return len(p), nil
 	}
-	end := lengthBytes + int(binary.LittleEndian.Uint64(m.start))
-	if len(m.start) < end {
+	end := lengthBytes + int(binary.LittleEndian.Uint64(m.buffered))
+	if len(m.buffered) < end {
 		return len(p), nil
 	}
 	metadata := maps.Clone(m.metadata)
@@ -38,12 +38,12 @@ func (m *withMetadata) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	header := append([]byte(`{"__metadata__":`), text...)
-	header = append(append(header, ','), bytes.TrimPrefix(m.start[lengthBytes:end], []byte("{"))...)
+	header = append(append(header, ','), bytes.TrimPrefix(m.buffered[lengthBytes:end], []byte("{"))...)
 	for len(header)%8 != 0 {
 		header = append(header, ' ')
 	}
 	file := append(binary.LittleEndian.AppendUint64(nil, uint64(len(header))), header...)
-	m.passed = true
-	_, err = m.w.Write(append(file, m.start[end:]...))
+	m.headerWritten = true
+	_, err = m.w.Write(append(file, m.buffered[end:]...))
 	return len(p), err
 }

@@ -21,11 +21,12 @@ const (
 // Batch norms stay operations of their own with the running statistics; runtimes fold them into the
 // convolutions themselves.
 func writeONNX(w io.Writer, m Model) error {
-	g := &graph{network: m.Network, params: m.Params, buffers: m.Buffers, have: map[string]bool{}, last: map[string]bool{}}
+	g := &graph{network: m.Network, params: m.Params, buffers: m.Buffers, hasConstant: map[string]bool{}, hasChannelsLast: map[string]bool{}}
 	v := value{name: inputName, shape: m.Network.Input}
 	for _, s := range []model.Stage{model.Backbone, model.Head} {
 		var err error
-		if v, err = g.layers(m.Network.Layers(s), v); err != nil {
+		v, err = g.layers(m.Network.Layers(s), v)
+		if err != nil {
 			return err
 		}
 	}
@@ -38,51 +39,54 @@ func writeONNX(w io.Writer, m Model) error {
 // value is a tensor that flows between nodes. Its layout is N x C x H x W, or N x H x C for tokens, or N x C if it is flat.
 type value struct {
 	name  string
-	shape model.Shape
+	shape model.Shape // shape of one row
 	flat  bool
 }
 
-// layers writes a sequence of layers. g.last records which values have their channels last; a layer keeps the layout of its input.
+// layers writes a sequence of layers, and transposes a feature map where a layer needs another layout. A layer's output has the
+// layout of its input.
 func (g *graph) layers(layers []model.Layer, v value) (value, error) {
 	for _, l := range layers {
-		var err error
-		v = g.toLayout(v, channelsLast(l, g.last[v.name]))
-		last := g.last[v.name]
-		if v, err = g.layer(l, v); err != nil {
-			return v, err
+		input := g.toLayout(v, needsChannelsLast(l, g.hasChannelsLast[v.name]))
+		inputHasChannelsLast := g.hasChannelsLast[input.name]
+		output, err := g.layer(l, input)
+		if err != nil {
+			return output, err
 		}
-		g.last[v.name] = last
+		g.hasChannelsLast[output.name] = inputHasChannelsLast
+		v = output
 	}
 	return v, nil
 }
 
-// channelsLast reports whether a layer needs a feature map as N x H x W x C. is gives the current layout, which a GELU keeps.
-func channelsLast(l model.Layer, is bool) bool {
+// needsChannelsLast reports whether a layer needs a feature map as N x H x W x C. A GELU takes the current layout.
+func needsChannelsLast(l model.Layer, hasChannelsLast bool) bool {
 	switch l := l.(type) {
 	case *model.LayerNorm, *model.Scale:
 		return true
 	case *model.Linear:
 		return l.Each
 	case *model.GELU:
-		return is
+		return hasChannelsLast
 	}
 	return false
 }
 
-// toLayout transposes a feature map, if necessary, so that its channels come last (if last is true) or first.
-func (g *graph) toLayout(v value, last bool) value {
-	if g.network.Tokens || v.flat || g.last[v.name] == last {
+// toLayout transposes a feature map, if necessary, so that its channels come last or first.
+func (g *graph) toLayout(v value, channelsLast bool) value {
+	if g.network.Tokens || v.flat || g.hasChannelsLast[v.name] == channelsLast {
 		return v
 	}
 	order := []int{0, 3, 1, 2}
-	if last {
+	if channelsLast {
 		order = []int{0, 2, 3, 1}
 	}
 	v.name = g.transpose("", v.name, order...)
-	g.last[v.name] = last
+	g.hasChannelsLast[v.name] = channelsLast
 	return v
 }
 
+// layer writes the nodes of one layer, whose input is v, and returns its output.
 func (g *graph) layer(l model.Layer, v value) (value, error) {
 	out := l.Output(v.shape)
 	switch l := l.(type) {
@@ -112,7 +116,7 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 		return g.flatten(value{g.gem(l, v), out, false}), nil
 	case *model.Linear:
 		if l.Each {
-			return value{g.each(l, v), out, v.flat}, nil
+			return value{g.linearPerToken(l, v), out, v.flat}, nil
 		}
 		return value{g.linear(l, g.flatten(v)), out, true}, nil
 	case *model.Tokens:
@@ -209,11 +213,13 @@ func (g *graph) residual(l *model.Residual, v value) (value, error) {
 	if err != nil {
 		return v, err
 	}
-	main, short = g.toLayout(main, false), g.toLayout(short, false)
+	const channelsLast = false // The branches may end in different layouts.
+	main = g.toLayout(main, channelsLast)
+	short = g.toLayout(short, channelsLast)
 	return value{g.node("Add", l.Name, []string{main.name, short.name}), main.shape, main.flat}, nil
 }
 
-// gem writes the exponent twice, as p and as 1/p.
+// gem writes the generalised mean, (mean of x^p)^(1/p). The file has both p and 1/p as constants.
 func (g *graph) gem(l *model.GeM, v value) string {
 	positive := g.node("Max", "pool.positive", []string{v.name, g.floats("pool.least", []float32{model.GeMEps}, 1)})
 	powers := g.node("Pow", "pool.powers", []string{positive, g.param(l.P)})

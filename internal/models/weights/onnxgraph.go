@@ -26,8 +26,8 @@ type graph struct {
 	params, buffers []float32
 	nodes           []*onnx.NodeProto
 	tensors         []*onnx.TensorProto
-	have            map[string]bool // names of the float constants that have been added
-	last            map[string]bool // names of feature maps whose channels come last
+	hasConstant     map[string]bool // names of the float constants that have been added
+	hasChannelsLast map[string]bool // names of feature maps whose channels come last
 	paddings        int             // model.Pad layers so far, one for each pooling of a network with inner blocks
 }
 
@@ -69,26 +69,29 @@ func (g *graph) param(ref model.Ref, dims ...int) string {
 	return g.floats(p.Name, p.Slice(g.params), dims...)
 }
 
+// buffer adds a running statistic as a constant, and returns its name.
 func (g *graph) buffer(ref model.Ref) string {
 	b := g.network.Buffers[ref]
 	return g.floats(b.Name, b.Slice(g.buffers), b.Shape...)
 }
 
+// floats adds a constant of float32 values, unless one of that name exists, and returns its name.
 func (g *graph) floats(name string, data []float32, dims ...int) string {
-	if !g.have[name] {
-		g.have[name] = true
+	if !g.hasConstant[name] {
+		g.hasConstant[name] = true
 		g.tensors = append(g.tensors, &onnx.TensorProto{Name: name, Dims: int64s(dims), DataType: int32(onnx.TensorProto_FLOAT), FloatData: data})
 	}
 	return name
 }
 
+// ints adds a vector of integers as a constant, and returns its name.
 func (g *graph) ints(name string, data ...int) string {
 	g.tensors = append(g.tensors, &onnx.TensorProto{Name: name, Dims: []int64{int64(len(data))}, DataType: int32(onnx.TensorProto_INT64), Int64Data: int64s(data)})
 	return name
 }
 
-// rows describes an input or output of the graph: a variable batch dimension, followed by extents.
-func rows(name string, extents ...int) []*onnx.ValueInfoProto {
+// batchedValue describes an input or output of the graph: a variable batch dimension, followed by extents.
+func batchedValue(name string, extents ...int) []*onnx.ValueInfoProto {
 	shape := &onnx.TensorShapeProto{Dim: []*onnx.TensorShapeProto_Dimension{{Value: &onnx.TensorShapeProto_Dimension_DimParam{DimParam: "N"}}}}
 	for _, d := range int64s(extents) {
 		shape.Dim = append(shape.Dim, &onnx.TensorShapeProto_Dimension{Value: &onnx.TensorShapeProto_Dimension_DimValue{DimValue: d}})
@@ -104,7 +107,7 @@ func (g *graph) write(w io.Writer, metadata map[string]string) error {
 		IrVersion: irVersion, ProducerName: "metrix", OpsetImport: []*onnx.OperatorSetIdProto{{Version: onnxOpset}},
 		Graph: &onnx.GraphProto{
 			Name: g.network.Name, Node: g.nodes, Initializer: g.tensors,
-			Input: rows(inputName, in.C, in.H, in.W), Output: rows(outputName, g.network.Dim),
+			Input: batchedValue(inputName, in.C, in.H, in.W), Output: batchedValue(outputName, g.network.Dim),
 		},
 	}
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {

@@ -26,32 +26,32 @@ func (g *graph) transpose(name, from string, order ...int) string {
 // tokens turns a feature map into tokens. It pads the patches in front for the class token and the registers, and then adds
 // a table that has those tokens and the position embeddings.
 func (g *graph) tokens(l *model.Tokens, v value) string {
-	// skip is the number of tokens before the patches, and class is 1 if one of them is a class token, or else 0.
-	skip, patches := l.Before(), v.shape.H*v.shape.W
-	class := skip - l.Registers
-	var parts []string
-	if class > 0 {
+	// prefixTokens is the number of tokens before the patches, and classTokens is 1 if one of them is a class token, or else 0.
+	prefixTokens, patches := l.Before(), v.shape.H*v.shape.W
+	classTokens := prefixTokens - l.Registers
+	var parts []string // the parts of the table, each 1 x tokens x channels
+	if classTokens > 0 {
 		parts = append(parts, g.param(l.Class))
 	}
-	if class > 0 && l.Position != model.None {
+	if classTokens > 0 && l.Position != model.None {
 		parts[0] = g.node("Add", "tokens.class", []string{parts[0], g.slice("tokens.first", g.param(l.Position), 1, 0, 1)})
 	}
 	if l.Registers > 0 {
 		parts = append(parts, g.param(l.Register))
 	}
 	if l.Position != model.None {
-		parts = append(parts, g.slice("tokens.rest", g.param(l.Position), 1, class, class+patches))
+		parts = append(parts, g.slice("tokens.rest", g.param(l.Position), 1, classTokens, classTokens+patches))
 	} else {
 		parts = append(parts, g.floats("tokens.nowhere", make([]float32, patches*l.Channels), 1, patches, l.Channels))
 	}
 	table := g.node("Concat", "tokens.table", parts, intOf("axis", 1))
 	x := g.transpose("tokens.turn", g.reshape("tokens.row", v.name, 0, l.Channels, patches), 0, 2, 1)
-	x = g.node("Pad", "tokens.room", []string{x, g.ints("tokens.pads", 0, skip, 0, 0, 0, 0)})
+	x = g.node("Pad", "tokens.room", []string{x, g.ints("tokens.pads", 0, prefixTokens, 0, 0, 0, 0)})
 	return g.node("Add", "tokens", []string{x, table})
 }
 
-// each applies a linear layer to every token.
-func (g *graph) each(l *model.Linear, v value) string {
+// linearPerToken applies a linear layer to every token.
+func (g *graph) linearPerToken(l *model.Linear, v value) string {
 	y := g.node("MatMul", l.Name, []string{v.name, g.transpose(l.Name+".turn", g.param(l.W), 1, 0)})
 	if l.B == model.None {
 		return y
@@ -76,45 +76,56 @@ func (g *graph) gelu(l *model.GELU, v value) string {
 
 // rotary applies rotary position embeddings to queries and keys. It views tokens as N x tokens x heads x halves x points.
 func (g *graph) rotary(l *model.Rotary, v value) string {
-	// The channels are the queries, the keys and the values. heads counts the heads of the first two, which are rotated, and half is
-	// half of a head's channels.
-	tokens, heads, half := v.shape.H, 2*l.Heads, v.shape.C/3/l.Heads/2
-	angles := l.Angles(tokens, 2*half)
-	// table returns f of the angle for each token and point. The tokens in front of the patches are not rotated, and get before.
-	table := func(name string, f func(float64) float64, before float32) string {
-		values := make([]float32, tokens*half)
+	// The channels are the queries, the keys and the values. Only the heads of the first two are rotated.
+	tokens, rotatedHeads := v.shape.H, 2*l.Heads
+	points := v.shape.C / 3 / l.Heads / 2 // A head's channels are the two coordinates of this many points.
+	angles := l.Angles(tokens, 2*points)
+	// table returns f of the angle for each token and point. The tokens in front of the patches are not rotated, and get ofZero.
+	table := func(name string, f func(float64) float64, ofZero float32) string {
+		values := make([]float32, tokens*points)
 		for i := range values {
-			values[i] = before
-			if i/half >= l.Skip {
-				values[i] = float32(f(angles[i/half-l.Skip][i%half]))
+			token, point := i/points, i%points
+			values[i] = ofZero
+			if token >= l.Skip {
+				values[i] = float32(f(angles[token-l.Skip][point]))
 			}
 		}
-		return g.floats(name, values, 1, tokens, 1, 1, half)
+		return g.floats(name, values, 1, tokens, 1, 1, points)
 	}
-	cosine, sine := table("rope.cosine", math.Cos, 1), table("rope.sine", math.Sin, 0)
-	back := table("rope.back", func(x float64) float64 { return -math.Sin(x) }, 0)
-	x := g.reshape(l.Name+".heads", v.name, 0, tokens, 3*l.Heads, 2, half)
-	both := g.slice(l.Name+".asked", x, 2, 0, heads)
+	cosine := table("rope.cosine", math.Cos, 1)
+	sine := table("rope.sine", math.Sin, 0)
+	negatedSine := table("rope.back", func(x float64) float64 { return -math.Sin(x) }, 0)
+	const headAxis, halfAxis = 2, 3
+	x := g.reshape(l.Name+".heads", v.name, 0, tokens, 3*l.Heads, 2, points)
+	queriesAndKeys := g.slice(l.Name+".asked", x, headAxis, 0, rotatedHeads)
 	// The halves a and b of each head become a cos - b sin and a sin + b cos.
-	a, b := g.slice(l.Name+".first", both, 3, 0, 1), g.slice(l.Name+".second", both, 3, 1, 2)
-	sum := func(by, and string) string {
-		return g.node("Add", "", []string{g.node("Mul", "", []string{a, by}), g.node("Mul", "", []string{b, and})})
+	a := g.slice(l.Name+".first", queriesAndKeys, halfAxis, 0, 1)
+	b := g.slice(l.Name+".second", queriesAndKeys, halfAxis, 1, 2)
+	weightedSum := func(factorOfA, factorOfB string) string {
+		return g.node("Add", "", []string{g.node("Mul", "", []string{a, factorOfA}), g.node("Mul", "", []string{b, factorOfB})})
 	}
-	turned := g.node("Concat", l.Name+".turned", []string{sum(cosine, back), sum(sine, cosine)}, intOf("axis", 3))
-	all := g.node("Concat", l.Name+".all", []string{turned, g.slice(l.Name+".values", x, 2, heads, 3*l.Heads)}, intOf("axis", 2))
+	rotated := g.node("Concat", l.Name+".turned", []string{weightedSum(cosine, negatedSine), weightedSum(sine, cosine)}, intOf("axis", halfAxis))
+	values := g.slice(l.Name+".values", x, headAxis, rotatedHeads, 3*l.Heads)
+	all := g.node("Concat", l.Name+".all", []string{rotated, values}, intOf("axis", headAxis))
 	return g.reshape(l.Name, all, 0, tokens, v.shape.C)
 }
 
-// heads splits the channels of tokens into `of` equal parts, such as queries, keys and values, and returns part i as
-// N x tokens x heads x channels, with its axes permuted by order.
-func (g *graph) heads(name, part string, v value, i, of, heads int, order ...int) string {
-	tokens, size := v.shape.H, v.shape.C/of/heads
-	x := g.reshape(name+part+".heads", v.name, 0, tokens, of, heads, size)
-	one := g.reshape(name+part+".one", g.slice(name+part+".slice", x, 2, i, i+1), 0, tokens, heads, size)
-	return g.transpose(name+part, one, order...)
+// These permutations turn N x tokens x heads x channels into the operands of attention.
+var (
+	tokensByChannels = []int{0, 2, 1, 3} // N x heads x tokens x channels, for queries and values
+	channelsByTokens = []int{0, 2, 3, 1} // N x heads x channels x tokens, for keys, which the product needs transposed
+)
+
+// heads splits the channels of tokens into equal parts, such as queries, keys and values. It returns the part with the given index
+// as N x tokens x heads x channels, with its axes permuted by order.
+func (g *graph) heads(name string, v value, index, parts, heads int, order []int) string {
+	tokens, headChannels := v.shape.H, v.shape.C/parts/heads
+	x := g.reshape(name+".heads", v.name, 0, tokens, parts, heads, headChannels)
+	part := g.reshape(name+".one", g.slice(name+".slice", x, 2, index, index+1), 0, tokens, heads, headChannels)
+	return g.transpose(name, part, order...)
 }
 
-// attend computes softmax(q k / sqrt(size)) v.
+// attend computes softmax(q k / sqrt(size)) v, as N x tokens x heads x channels. size is the number of channels of a head.
 func (g *graph) attend(name, q, k, v string, size int) string {
 	scores := g.node("MatMul", name+".products", []string{q, k})
 	scores = g.node("Mul", name+".scores", []string{scores, g.floats(name+".root", []float32{float32(1 / math.Sqrt(float64(size)))}, 1)})
@@ -122,23 +133,28 @@ func (g *graph) attend(name, q, k, v string, size int) string {
 	return g.transpose(name+".tokens", g.node("MatMul", name, []string{weights, v}), 0, 2, 1, 3)
 }
 
-// attention writes self-attention. The channels of v are the queries, the keys and the values. Queries and values are permuted to
-// N x heads x tokens x channels, and keys to N x heads x channels x tokens, which transposes them for the product.
+// attention writes self-attention. The channels of v are the queries, the keys and the values.
 func (g *graph) attention(l *model.Attention, v value) string {
-	channels := v.shape.C / 3
-	q, k := g.heads(l.Name, ".q", v, 0, 3, l.Heads, 0, 2, 1, 3), g.heads(l.Name, ".k", v, 1, 3, l.Heads, 0, 2, 3, 1)
-	y := g.attend(l.Name, q, k, g.heads(l.Name, ".v", v, 2, 3, l.Heads, 0, 2, 1, 3), channels/l.Heads)
+	const parts = 3
+	channels := v.shape.C / parts
+	queries := g.heads(l.Name+".q", v, 0, parts, l.Heads, tokensByChannels)
+	keys := g.heads(l.Name+".k", v, 1, parts, l.Heads, channelsByTokens)
+	values := g.heads(l.Name+".v", v, 2, parts, l.Heads, tokensByChannels)
+	y := g.attend(l.Name, queries, keys, values, channels/l.Heads)
 	return g.reshape(l.Name+".joint", y, 0, v.shape.H, channels)
 }
 
 // attentionPool writes pooling by attention with one learned query. The channels of v are the keys and the values.
 func (g *graph) attentionPool(l *model.AttentionPool, v value) string {
-	channels, size := v.shape.C/2, v.shape.C/2/l.Heads
+	const parts = 2
+	channels := v.shape.C / parts
+	size := channels / l.Heads
 	q := g.node("MatMul", l.Name+".query", []string{g.param(l.Latent), g.transpose(l.Name+".turn", g.param(l.Q), 1, 0)})
 	q = g.node("Add", l.Name+".asked", []string{q, g.param(l.B)})
 	q = g.reshape(l.Name+".q", q, 1, l.Heads, 1, size)
-	k, values := g.heads(l.Name, ".k", v, 0, 2, l.Heads, 0, 2, 3, 1), g.heads(l.Name, ".v", v, 1, 2, l.Heads, 0, 2, 1, 3)
-	return g.reshape(l.Name+".joint", g.attend(l.Name, q, k, values, size), 0, channels)
+	keys := g.heads(l.Name+".k", v, 0, parts, l.Heads, channelsByTokens)
+	values := g.heads(l.Name+".v", v, 1, parts, l.Heads, tokensByChannels)
+	return g.reshape(l.Name+".joint", g.attend(l.Name, q, keys, values, size), 0, channels)
 }
 
 // poolName returns the node name of the next pooling. The network's own pooling comes first, and may be of another kind than
@@ -150,6 +166,7 @@ func (g *graph) poolName() string {
 	return fmt.Sprint("pool_", g.paddings)
 }
 
+// poolTokens writes the class token, the mean of the patches, or both concatenated.
 func (g *graph) poolTokens(l *model.PoolTokens, v value) string {
 	name := g.poolName()
 	var parts []string

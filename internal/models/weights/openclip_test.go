@@ -25,5 +25,5 @@ func TestOpenCLIPNames(t *testing.T) {
 	} {
 		file, want = append(file, checkpoint.Tensor{Name: "visual." + theirs}), append(want, checkpoint.Tensor{Name: ours})
 	}
-	assert.Equal(t, want, encoder(file))
+	assert.Equal(t, want, imageEncoder(file))
 }

@@ -35,8 +35,8 @@ type machine struct {
 	r          byteReader
 	left       int // bytes that may still be read, of maxPickle
 	stack      []any
-	marks      []int
-	memo       map[int]any
+	marks      []int                     // heights of the stack at the MARK instructions that are still open
+	memo       map[int]any               // values that the pickle has stored to use them again
 	persistent func(id any) (any, error) // resolves a persistent ID, which refers to data outside the pickle
 }
 
@@ -68,55 +68,39 @@ func (m *machine) run(code byte) (err error) {
 		m.bytes(1)
 	case 0x95: // FRAME, whose length matters only to readers that buffer
 		m.bytes(8)
-	// NONE
-	case 'N':
+	case 'N': // NONE
 		m.push(nil)
-	// BINFLOAT
-	case 'G':
+	case 'G': // BINFLOAT
 		m.bytes(8)
 		m.push(nil)
-	// NEWTRUE, NEWFALSE
-	case 0x88, 0x89:
+	case 0x88, 0x89: // NEWTRUE, NEWFALSE
 		m.push(code == 0x88)
-	// BININT1
-	case 'K':
+	case 'K': // BININT1
 		m.push(m.number(1))
-	// BININT2
-	case 'M':
+	case 'M': // BININT2
 		m.push(m.number(2))
-	// BININT
-	case 'J':
+	case 'J': // BININT
 		m.push(int(int32(m.number(4))))
-	// LONG1
-	case 0x8a:
+	case 0x8a: // LONG1
 		m.push(long(m.bytes(m.number(1))))
-	// SHORT_BINSTRING, SHORT_BINBYTES, SHORT_BINUNICODE
-	case 'U', 'C', 0x8c:
+	case 'U', 'C', 0x8c: // SHORT_BINSTRING, SHORT_BINBYTES, SHORT_BINUNICODE
 		m.push(string(m.bytes(m.number(1))))
-	// BINSTRING, BINBYTES, BINUNICODE
-	case 'T', 'B', 'X':
+	case 'T', 'B', 'X': // BINSTRING, BINBYTES, BINUNICODE
 		m.push(string(m.bytes(m.number(4))))
-	// GLOBAL
-	case 'c':
+	case 'c': // GLOBAL
 		m.push(class(m.line() + "." + m.line()))
-	// STACK_GLOBAL
-	case 0x93:
+	case 0x93: // STACK_GLOBAL
 		name := m.pop().(string)
 		m.push(class(m.pop().(string) + "." + name))
-	// BINPUT
-	case 'q':
+	case 'q': // BINPUT
 		m.memo[m.number(1)] = m.top()
-	// LONG_BINPUT
-	case 'r':
+	case 'r': // LONG_BINPUT
 		m.memo[m.number(4)] = m.top()
-	// MEMOIZE
-	case 0x94:
+	case 0x94: // MEMOIZE
 		m.memo[len(m.memo)] = m.top()
-	// BINGET
-	case 'h':
+	case 'h': // BINGET
 		m.push(m.memo[m.number(1)])
-	// LONG_BINGET
-	case 'j':
+	case 'j': // LONG_BINGET
 		m.push(m.memo[m.number(4)])
 	default:
 		return m.build(code)
@@ -127,42 +111,31 @@ func (m *machine) run(code byte) (err error) {
 // build executes an instruction that makes or fills an object.
 func (m *machine) build(code byte) error {
 	switch code {
-	// MARK
-	case '(':
+	case '(': // MARK
 		m.marks = append(m.marks, len(m.stack))
-	// EMPTY_LIST, EMPTY_TUPLE, EMPTY_SET
-	case ']', ')', 0x8f:
+	case ']', ')', 0x8f: // EMPTY_LIST, EMPTY_TUPLE, EMPTY_SET
 		m.push(&list{})
-	// TUPLE, FROZENSET
-	case 't', 0x91:
+	case 't', 0x91: // TUPLE, FROZENSET
 		m.push(&list{m.marked()})
-	// TUPLE1, TUPLE2, TUPLE3
-	case 0x85, 0x86, 0x87:
-		m.push(&list{m.take(int(code) - 0x84)})
-	// APPEND
-	case 'a':
+	case 0x85, 0x86, 0x87: // TUPLE1, TUPLE2, TUPLE3
+		m.push(&list{m.take(int(code-0x85) + 1)})
+	case 'a': // APPEND
 		m.add(m.take(1))
-	// APPENDS, ADDITEMS
-	case 'e', 0x90:
+	case 'e', 0x90: // APPENDS, ADDITEMS
 		m.add(m.marked())
-	// EMPTY_DICT
-	case '}':
+	case '}': // EMPTY_DICT
 		m.push(&dict{})
-	// SETITEM
-	case 's':
+	case 's': // SETITEM
 		m.set(m.take(2))
-	// SETITEMS
-	case 'u':
+	case 'u': // SETITEMS
 		m.set(m.marked())
 	case 'b': // BUILD sets an object's state, which no tensor needs
 		m.pop()
-	// BINPERSID
-	case 'Q':
+	case 'Q': // BINPERSID
 		value, err := m.persistent(m.pop())
 		m.push(value)
 		return err
-	// REDUCE, NEWOBJ
-	case 'R', 0x81:
+	case 'R', 0x81: // REDUCE, NEWOBJ
 		arguments := m.pop().(*list)
 		value, err := call(m.pop(), arguments.items)
 		m.push(value)
@@ -213,7 +186,8 @@ func (m *machine) set(pairs []any) {
 
 // bytes reads n bytes of the program.
 func (m *machine) bytes(n int) []byte {
-	if m.left -= n; m.left < 0 {
+	m.left -= n
+	if m.left < 0 {
 		panic(fmt.Sprintf("it is longer than %d bytes", maxPickle))
 	}
 	b := make([]byte, n)

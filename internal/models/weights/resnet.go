@@ -11,28 +11,31 @@ var huggingFaceResNet = regexp.MustCompile(
 
 // resnetName turns a name that huggingFaceResNet matches into torchvision's name, which metrix uses. Other names stay unchanged.
 func resnetName(name string) string {
-	if m := huggingFaceResNet.FindStringSubmatch(name); m != nil {
-		return torchvisionName(m[1], m[2], m[3], m[4] == "convolution") + "." + m[5]
+	groups := huggingFaceResNet.FindStringSubmatch(name)
+	if groups == nil {
+		return name
 	}
-	return name
+	stage, block, layer, kind, tensor := groups[1], groups[2], groups[3], groups[4], groups[5]
+	convolution, norm := torchvisionNames(stage, block, layer)
+	if kind == "convolution" {
+		return convolution + "." + tensor
+	}
+	return norm + "." + tensor
 }
 
-// torchvisionName returns the name of a convolution, or of the norm after it. It names the network's first layer if stage is
-// empty, the block's shortcut if n is empty, and otherwise layer n of the block.
-func torchvisionName(stage, block, n string, convolution bool) string {
+// torchvisionNames returns the names of a convolution and of the norm after it. The arguments are numbers that count from 0. An empty
+// stage means the network's first layer, and an empty layer the block's shortcut.
+func torchvisionNames(stage, block, layer string) (convolution, norm string) {
 	if stage == "" {
-		return map[bool]string{true: "conv1", false: "bn1"}[convolution]
+		return "conv1", "bn1"
 	}
-	next := func(number string) string {
+	plusOne := func(number string) string {
 		i, _ := strconv.Atoi(number) // the pattern guarantees a number
 		return strconv.Itoa(i + 1)
 	}
-	name := "layer" + next(stage) + "." + block + "."
-	switch {
-	case n == "":
-		return name + map[bool]string{true: "downsample.0", false: "downsample.1"}[convolution]
-	case convolution:
-		return name + "conv" + next(n)
+	prefix := "layer" + plusOne(stage) + "." + block + "."
+	if layer == "" {
+		return prefix + "downsample.0", prefix + "downsample.1"
 	}
-	return name + "bn" + next(n)
+	return prefix + "conv" + plusOne(layer), prefix + "bn" + plusOne(layer)
 }

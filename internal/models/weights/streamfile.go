@@ -15,17 +15,19 @@ const streamMagic = "\x6c\xfc\x9c\x46\xf9\x20\x6a\xa8\x50\x19"
 // keys; then the storages in that order, each an 8-byte count and its values.
 func openStream(section *io.SectionReader) (torchFile, error) {
 	r, all := bufio.NewReaderSize(section, 1<<20), storages{}
-	var values [4]any
+	const magicPickle, objectPickle = 0, 3
+	var values [objectPickle + 1]any
 	for i := range values {
 		var err error
-		if values[i], err = unpickle(r, all.persistent); err != nil {
+		values[i], err = unpickle(r, all.persistent)
+		if err != nil {
 			return torchFile{}, err
 		}
-		if i == 0 && values[0] != streamMagic {
+		if i == magicPickle && values[i] != streamMagic {
 			return torchFile{}, fmt.Errorf("it is a pickle, but not one that torch.save wrote")
 		}
 	}
-	return torchFile{values[3], func(wanted []*storage) error { return fillStream(r, all, wanted) }}, nil
+	return torchFile{values[objectPickle], func(wanted []*storage) error { return fillStream(r, all, wanted) }}, nil
 }
 
 // fillStream reads the data of the wanted storages and skips the others. The storages follow each other in the stream.

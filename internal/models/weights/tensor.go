@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
+// maxRank is the most axes that a tensor may have.
 const maxRank = 16
 
 // kind is the type of a storage's values.
@@ -55,8 +56,8 @@ func (s *storage) read(r io.Reader) error {
 type tensor struct {
 	name string
 	*storage
-	start         int
-	shape, stride []int
+	start         int   // index of the first value in the storage
+	shape, stride []int // strides count values, not bytes
 }
 
 // rebuildTensor makes a tensor of (storage, offset, shape, stride, ...).
@@ -74,6 +75,7 @@ func rebuildTensor(arguments []any) (any, error) {
 	return &tensor{storage: s, start: start, shape: shape, stride: stride}, nil
 }
 
+// ints returns the elements of a shape or a stride, and whether they are at most maxRank integers.
 func ints(v any) ([]int, bool) {
 	elements := items(v)
 	out, ok := make([]int, len(elements)), len(elements) <= maxRank

@@ -25,12 +25,13 @@ func readTorch(open func(r *io.SectionReader) (torchFile, error), r *io.SectionR
 		return nil, err
 	}
 	var wanted []*storage
-	room := r.Size()
+	bytesLeft := r.Size()
 	for _, t := range tensors {
 		if s := t.storage; !s.wanted {
 			s.wanted = true
 			wanted = append(wanted, s)
-			if room -= int64(s.size) * int64(s.kind.width); room < 0 {
+			bytesLeft -= int64(s.size) * int64(s.kind.width)
+			if bytesLeft < 0 {
 				return nil, fmt.Errorf("storage %.40q claims %d values of %d bytes; the file has no room for them", s.key, s.size, s.kind.width)
 			}
 		}
@@ -44,7 +45,7 @@ func readTorch(open func(r *io.SectionReader) (torchFile, error), r *io.SectionR
 // storages has the storages that a pickle refers to, by key.
 type storages map[string]*storage
 
-// persistent resolves a reference:
+// persistent resolves a persistent ID of a pickle, which is one of these tuples:
 //
 //	("storage", kind, key, location, size[, None])
 //	("module", module, source file, source)
@@ -109,8 +110,8 @@ func items(v any) []any {
 	return nil
 }
 
-// nested lists the keys under which training scripts keep the state dict in a checkpoint.
-var nested = []string{"state_dict", "model_state_dict", "model", "net", "network", "teacher"}
+// stateDictKeys lists the keys under which training scripts keep the state dict in a checkpoint.
+var stateDictKeys = []string{"state_dict", "model_state_dict", "model", "net", "network", "teacher"}
 
 // stateDict finds the tensors in what a file holds.
 func stateDict(root any) ([]*tensor, error) {
@@ -124,19 +125,19 @@ func stateDict(root any) ([]*tensor, error) {
 	if tensors := d.tensors(); len(tensors) > 0 {
 		return tensors, nil
 	}
-	for _, key := range nested {
+	for _, key := range stateDictKeys {
 		for i, k := range d.keys {
 			if inner, ok := d.values[i].(*dict); ok && k == key && len(inner.tensors()) > 0 {
 				return inner.tensors(), nil
 			}
 		}
 	}
-	return nil, fmt.Errorf("the file's dict holds no tensors, nor does its entry %s", strings.Join(nested, ", "))
+	return nil, fmt.Errorf("the file's dict holds no tensors, nor does its entry %s", strings.Join(stateDictKeys, ", "))
 }
 
 // tensors returns the dict's tensors that have a string as key. Of two with the same key, the later one wins.
 func (d *dict) tensors() (out []*tensor) {
-	at := map[string]int{}
+	indexOfName := map[string]int{}
 	for i, value := range d.values {
 		name, isText := d.keys[i].(string)
 		t, isTensor := value.(*tensor)
@@ -145,11 +146,11 @@ func (d *dict) tensors() (out []*tensor) {
 		}
 		named := *t
 		named.name = name
-		if k, twice := at[name]; twice {
+		if k, twice := indexOfName[name]; twice {
 			out[k] = &named
 			continue
 		}
-		at[name] = len(out)
+		indexOfName[name] = len(out)
 		out = append(out, &named)
 	}
 	return out

@@ -64,9 +64,9 @@ var timmNames = strings.NewReplacer(
 	"gamma_2", "ls2.gamma",
 )
 
-// encoder gives the tensors of an image encoder timm's names, and gives position embeddings and class token timm's shapes.
+// imageEncoder gives the tensors of an image encoder timm's names, and gives position embeddings and class token timm's shapes.
 // It drops the text encoder of CLIP and SigLIP.
-func encoder(tensors []checkpoint.Tensor) []checkpoint.Tensor {
+func imageEncoder(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	out := make([]checkpoint.Tensor, 0, len(tensors))
 	for _, t := range renamed(openCLIPTower(tensors), timmNames.Replace) {
 		if strings.Contains(t.Name, "text_model.") {
@@ -85,52 +85,67 @@ func encoder(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 // transformer gives tensors of a vision transformer the names and shapes of the network: queries, keys and values
 // become one tensor, and positions are resized to the network's patches.
 func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpoint.Tensor, error) {
-	own := map[string]model.Param{}
+	params := map[string]model.Param{}
 	for _, p := range network.Params {
-		own[p.Name] = p
+		params[p.Name] = p
 	}
-	tensors = encoder(tensors)
-	out, byName := make([]checkpoint.Tensor, 0, len(tensors)), map[string]checkpoint.Tensor{}
+	tensors = imageEncoder(tensors)
+	byName := map[string]checkpoint.Tensor{}
 	for _, t := range tensors {
 		byName[t.Name] = t
 	}
-	_, biased := own["blocks.0.attn.qkv.bias"]
+	_, hasQKVBias := params["blocks.0.attn.qkv.bias"]
+	_, hasClassToken := params["cls_token"]
+	out := make([]checkpoint.Tensor, 0, len(tensors))
 	for _, t := range tensors {
-		// The cases, in order: a bias that the network lacks is dropped if it is zero; a query's tensor takes in those of its keys and
-		// values, which are then skipped; SigLIP's pooling is split up; CLIP's projection is renamed; positions are resized; and register
-		// tokens are refused if the network has none.
-		switch before, after, joint := strings.Cut(t.Name, ".attn.q."); {
-		case !biased && qkvBias.MatchString(t.Name):
+		switch {
+		// A bias that the network lacks is dropped if it is zero. This case comes first, since the next two match biases too.
+		case !hasQKVBias && qkvBias.MatchString(t.Name):
 			if slices.ContainsFunc(t.Data, func(v float32) bool { return v != 0 }) {
 				return nil, fmt.Errorf("weights: %s is not 0, and the model %s has no such bias", t.Name, network.Name)
 			}
 			continue
-		case joint:
-			t.Name, t.Shape = before+".attn.qkv."+after, slices.Clone(t.Shape)
-			for _, part := range []string{".attn.k.", ".attn.v."} {
-				other := byName[before+part+after]
-				if len(other.Shape) == 0 || len(other.Shape) != len(t.Shape) || !slices.Equal(other.Shape[1:], t.Shape[1:]) {
-					return nil, fmt.Errorf("weights: the queries, keys and values of %s do not go together", before)
-				}
-				t.Shape[0] += other.Shape[0]
-				t.Data = slices.Concat(t.Data, other.Data)
+		case strings.Contains(t.Name, ".attn.q."):
+			var err error
+			t, err = joinQKV(t, byName)
+			if err != nil {
+				return nil, err
 			}
+		// joinQKV takes the keys and the values.
 		case strings.Contains(t.Name, ".attn.k.") || strings.Contains(t.Name, ".attn.v."):
 			continue
 		case strings.Contains(t.Name, "head.attention.in_proj_"):
 			out = append(out, poolingQuery(t)...)
 			continue
-		case strings.HasSuffix(t.Name, "head.weight") && slices.Equal(t.Shape, own["proj.weight"].Shape): // timm stores CLIP's projection as a classifier with a bias of 0
+		// timm stores CLIP's projection as a classifier with a bias of 0.
+		case strings.HasSuffix(t.Name, "head.weight") && slices.Equal(t.Shape, params["proj.weight"].Shape):
 			t.Name = strings.TrimSuffix(t.Name, "head.weight") + "proj.weight"
 		case strings.HasSuffix(t.Name, "pos_embed"):
-			_, class := own["cls_token"]
-			t = resizePositions(t, own["pos_embed"].Shape, class, patchGrid(network))
-		case strings.HasSuffix(t.Name, "reg_token") && own["reg_token"].Size == 0 && len(t.Shape) == 3 && t.Shape[1] > 0:
+			t = resizePositions(t, params["pos_embed"].Shape, hasClassToken, patchGrid(network))
+		// The tensor is 1 x registers x channels, and the network has no register tokens.
+		case strings.HasSuffix(t.Name, "reg_token") && params["reg_token"].Size == 0 && len(t.Shape) == 3 && t.Shape[1] > 0:
 			return nil, fmt.Errorf("weights: they are of a model with register tokens: set model.registers to %d", t.Shape[1])
 		}
 		out = append(out, t)
 	}
 	return out, nil
+}
+
+// joinQKV concatenates the weight or bias of a block's queries with those of its keys and values, along the first axis.
+func joinQKV(queries checkpoint.Tensor, byName map[string]checkpoint.Tensor) (checkpoint.Tensor, error) {
+	block, weightOrBias, _ := strings.Cut(queries.Name, ".attn.q.")
+	joined := queries
+	joined.Name = block + ".attn.qkv." + weightOrBias
+	joined.Shape = slices.Clone(queries.Shape)
+	for _, part := range []string{".attn.k.", ".attn.v."} {
+		other := byName[block+part+weightOrBias]
+		if len(other.Shape) == 0 || len(other.Shape) != len(queries.Shape) || !slices.Equal(other.Shape[1:], queries.Shape[1:]) {
+			return joined, fmt.Errorf("weights: the queries, keys and values of %s do not go together", block)
+		}
+		joined.Shape[0] += other.Shape[0]
+		joined.Data = slices.Concat(joined.Data, other.Data)
+	}
+	return joined, nil
 }
 
 // qkvBias matches the biases of queries, keys and values, which DINOv3 has published as zeros.
@@ -153,28 +168,28 @@ func poolingQuery(t checkpoint.Tensor) []checkpoint.Tensor {
 // resizePositions resizes position embeddings to shape: one for the class token if the network has one, followed by those of
 // the grid of patches, which is interpolated from the file's square grid. If the file has none for the class token, as in timm's
 // networks with registers, that one is 0. A tensor whose shape makes no sense is returned unchanged.
-func resizePositions(t checkpoint.Tensor, shape []int, class bool, grid model.Shape) checkpoint.Tensor {
+func resizePositions(t checkpoint.Tensor, shape []int, hasClassToken bool, grid model.Shape) checkpoint.Tensor {
 	if len(shape) != 3 || len(t.Shape) != 3 || t.Shape[0] != 1 || t.Shape[2] != shape[2] || t.Shape[1] < 1 || len(t.Data) != t.Shape[1]*t.Shape[2] {
 		return t
 	}
 	channels, patches, data := shape[2], t.Shape[1], t.Data
-	var first []float32
-	if class {
-		first = make([]float32, channels)
+	var classPosition []float32
+	if hasClassToken {
+		classPosition = make([]float32, channels)
 	}
 	// If the number of positions is no square, the first one is the class token's.
-	if side(patches) == 0 && class {
+	if side(patches) == 0 && hasClassToken {
 		patches--
-		first, data = data[:channels], data[channels:]
+		classPosition, data = data[:channels], data[channels:]
 	}
-	from := side(patches)
-	if from == 0 {
+	storedSide := side(patches)
+	if storedSide == 0 {
 		return t
 	}
-	if from != grid.H || from != grid.W {
-		data = resizeGrid(data, channels, antialiased(from, grid.H), antialiased(from, grid.W))
+	if storedSide != grid.H || storedSide != grid.W {
+		data = resizeGrid(data, channels, antialiased(storedSide, grid.H), antialiased(storedSide, grid.W))
 	}
-	return checkpoint.Tensor{Name: t.Name, Shape: shape, Data: slices.Concat(first, data)}
+	return checkpoint.Tensor{Name: t.Name, Shape: shape, Data: slices.Concat(classPosition, data)}
 }
 
 // patchGrid returns the shape of the feature map from which a vision transformer makes its tokens.
@@ -201,32 +216,35 @@ func side(n int) int {
 // PlainPositions resizes position embeddings to a network's patches as Hugging Face's Dinov2Model does: bicubically from the
 // nearest 4 x 4 positions, without antialiasing even when the grid shrinks. Apply on its own resizes them as timm does.
 func PlainPositions(network *model.Network, tensors []checkpoint.Tensor) []checkpoint.Tensor {
-	tensors = encoder(tensors)
-	class := 0
-	for _, p := range network.Params {
-		if p.Name == "cls_token" {
-			class = 1
-		}
-		if p.Name != "pos_embed" {
+	tensors = imageEncoder(tensors)
+	at := slices.IndexFunc(network.Params, func(p model.Param) bool { return p.Name == "pos_embed" })
+	if at < 0 {
+		return tensors
+	}
+	shape := network.Params[at].Shape // 1 x positions x channels
+	channels, grid := shape[2], patchGrid(network)
+	classTokens := 0
+	if slices.ContainsFunc(network.Params, func(p model.Param) bool { return p.Name == "cls_token" }) {
+		classTokens = 1
+	}
+	for i, t := range tensors {
+		if !strings.HasSuffix(t.Name, "pos_embed") || len(t.Shape) != 3 || t.Shape[2] != channels || len(t.Data) != t.Shape[1]*channels {
 			continue
 		}
-		for i, t := range tensors {
-			if !strings.HasSuffix(t.Name, "pos_embed") || len(t.Shape) != 3 || t.Shape[2] != p.Shape[2] || len(t.Data) != t.Shape[1]*t.Shape[2] {
-				continue
-			}
-			channels, from, to := t.Shape[2], side(t.Shape[1]-class), patchGrid(network)
-			if from > 0 && (from != to.H || from != to.W) {
-				data := slices.Concat(t.Data[:class*channels], resizeGrid(t.Data[class*channels:], channels, plain(from, to.H), plain(from, to.W)))
-				tensors[i] = checkpoint.Tensor{Name: t.Name, Shape: p.Shape, Data: data}
-			}
+		storedSide := side(t.Shape[1] - classTokens)
+		if storedSide == 0 || storedSide == grid.H && storedSide == grid.W {
+			continue
 		}
+		ofClassToken, ofPatches := t.Data[:classTokens*channels], t.Data[classTokens*channels:]
+		ofPatches = resizeGrid(ofPatches, channels, plainBicubic(storedSide, grid.H), plainBicubic(storedSide, grid.W))
+		tensors[i] = checkpoint.Tensor{Name: t.Name, Shape: shape, Data: slices.Concat(ofClassToken, ofPatches)}
 	}
 	return tensors
 }
 
-// plain returns the weights of Keys' cubic kernel with a = -3/4, indexed by target and source position. Sources beyond the
+// plainBicubic returns the weights of Keys' cubic kernel with a = -3/4, indexed by target and source position. Sources beyond the
 // border repeat the border.
-func plain(from, to int) [][]float64 {
+func plainBicubic(from, to int) [][]float64 {
 	const a = -0.75
 	filter := make([][]float64, to)
 	for i := range filter {
@@ -265,7 +283,8 @@ func antialiased(from, to int) [][]float64 {
 	return filter
 }
 
-// resizeGrid resizes a square of vectors by the weights of a filter for each direction.
+// resizeGrid resizes x, a square grid of side x side x channels values, to height x width x channels. down has the filter weights
+// for the vertical direction, height x side, and across those for the horizontal one, width x side.
 func resizeGrid(x []float32, channels int, down, across [][]float64) []float32 {
 	from, height, width := len(down[0]), len(down), len(across)
 	y, sum := make([]float32, 0, height*width*channels), make([]float64, channels)
