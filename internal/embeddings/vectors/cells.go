@@ -9,9 +9,9 @@ import (
 // ValuesOf returns the elements of a cell that is a JSON array, or nil if the cell is plain text. A long array of numbers counts as
 // plain text.
 func ValuesOf(cell string) []string {
-	const mostOtherBytes = 256
+	const maxBytesOfOtherArrays = 256 // limit for an array that does not begin with a string
 	var elements []json.RawMessage
-	mayBeArray := strings.HasPrefix(cell, `["`) || strings.HasPrefix(cell, "[") && len(cell) <= mostOtherBytes
+	mayBeArray := strings.HasPrefix(cell, `["`) || strings.HasPrefix(cell, "[") && len(cell) <= maxBytesOfOtherArrays
 	if !mayBeArray || json.Unmarshal([]byte(cell), &elements) != nil || len(elements) == 0 {
 		return nil
 	}

@@ -28,15 +28,14 @@ func (c Changes) String() string {
 }
 
 // Compare counts the changes from old to now. An image of now without a key cannot be read and counts as absent.
-func Compare(old, now *Table) (c Changes) {
-	if len(old.Contents) == 0 && old.Root != now.Root && old.Len() > 0 { // without keys, only names tell that a folder has moved
-		moved := *old
-		moved.Root = now.Root
-		if c = Compare(&moved, now); c.Removed < old.Len() {
-			return c
+func Compare(old, now *Table) Changes {
+	// If the old index has no keys, only the relative paths can show that its folder has moved. That is assumed if any of them stays.
+	if len(old.Contents) == 0 && old.Root != now.Root && old.Len() > 0 {
+		if ifMoved := Compare(old.withRoot(now.Root), now); ifMoved.Removed < old.Len() {
+			return ifMoved
 		}
-		c = Changes{}
 	}
+	var c Changes
 	// Every readable row of now counts as added at first. Those that match an old row are subtracted below.
 	for _, key := range now.Contents {
 		if key != (Key{}) {
@@ -66,18 +65,25 @@ func Compare(old, now *Table) (c Changes) {
 	return c
 }
 
+// withRoot returns a shallow copy of the table whose paths start from another folder.
+func (t Table) withRoot(root string) *Table {
+	t.Root = root
+	return &t
+}
+
 // countRemoved counts the rows without a match. Rows that another program has repeated count once, and not at all if one of them stays.
 func (t *Table) countRemoved(matches []int) int {
-	of := func(i int) likeness { return likeness{RowID: t.ID(i), content: t.content(i)} } // the boxes of earlier releases differ only by their keys
-	removed := map[likeness]bool{}
+	// Earlier releases stored no boxes, so the boxes of one file differ only by their keys there.
+	identity := func(i int) matchKey { return matchKey{RowID: t.ID(i), content: t.content(i)} }
+	removed := map[matchKey]bool{}
 	for i, row := range matches {
 		if row < 0 {
-			removed[of(i)] = true
+			removed[identity(i)] = true
 		}
 	}
 	for i := 0; len(removed) > 0 && i < len(matches); i++ {
 		if matches[i] >= 0 {
-			delete(removed, of(i))
+			delete(removed, identity(i))
 		}
 	}
 	return len(removed)
@@ -87,19 +93,19 @@ func (t *Table) countRemoved(matches []int) int {
 // as empty.
 func (t *Table) hasCells(i int, other *Table, row int) bool {
 	for name, cells := range other.Columns {
-		own := ""
+		cell := ""
 		if t.Columns[name] != nil {
-			own = t.Columns[name][i]
+			cell = t.Columns[name][i]
 		}
-		if own != cells[row] {
+		if cell != cells[row] {
 			return false
 		}
 	}
 	return true
 }
 
-// likeness is the key by which Match pairs an old row with a new one. Each round of matching sets only some of its fields.
-type likeness struct {
+// matchKey is the key by which Match pairs an old row with a new one. Each round of matching sets only some of its fields.
+type matchKey struct {
 	RowID
 	content Key
 	label   string
@@ -110,38 +116,39 @@ func (t *Table) class(i int) string { return dataset.CanonicalLabel(t.Labels[i])
 
 // Match returns for each row of old the row of now that it has become, or -1. Rows of now without a key are absent.
 func Match(old, now *Table) []int {
-	likenesses := []func(t *Table, i int) likeness{ // the surest first
-		func(t *Table, i int) likeness { return likeness{RowID: t.ID(i)} },
+	keyFuncs := []func(t *Table, i int) matchKey{ // the surest first
+		func(t *Table, i int) matchKey { return matchKey{RowID: t.ID(i)} },
 		// Earlier releases have stored no boxes, but the keys depend on them.
-		func(t *Table, i int) likeness {
-			return likeness{RowID: RowID{Place: t.Place(i)}, content: t.content(i)}
+		func(t *Table, i int) matchKey {
+			return matchKey{RowID: RowID{Place: t.Place(i)}, content: t.content(i)}
 		},
 		// A box was redrawn.
-		func(t *Table, i int) likeness { return likeness{RowID: RowID{Place: t.Place(i)}, label: t.class(i)} },
-		func(t *Table, i int) likeness { return likeness{RowID: RowID{Place: t.Place(i)}} },
+		func(t *Table, i int) matchKey { return matchKey{RowID: RowID{Place: t.Place(i)}, label: t.class(i)} },
+		func(t *Table, i int) matchKey { return matchKey{RowID: RowID{Place: t.Place(i)}} },
 		// A file has moved.
-		func(t *Table, i int) likeness { return likeness{content: t.content(i), label: t.class(i)} },
-		func(t *Table, i int) likeness { return likeness{content: t.content(i)} },
+		func(t *Table, i int) matchKey { return matchKey{content: t.content(i), label: t.class(i)} },
+		func(t *Table, i int) matchKey { return matchKey{content: t.content(i)} },
 	}
-	// Each round pairs the rows that are still unmatched and have the same likeness, in the order of the rows.
-	matches, taken := slices.Repeat([]int{-1}, old.Len()), make([]bool, now.Len())
-	for _, of := range likenesses {
-		free := map[likeness][]int{}
+	// Each round pairs the rows that are still unmatched and have the same matchKey, in the order of the rows.
+	matches := slices.Repeat([]int{-1}, old.Len())
+	isMatched := make([]bool, now.Len())
+	for _, matchKeyOf := range keyFuncs {
+		unmatchedRows := map[matchKey][]int{}
 		for row, key := range now.Contents {
-			if key != (Key{}) && !taken[row] {
-				like := of(now, row)
-				free[like] = append(free[like], row)
+			if key != (Key{}) && !isMatched[row] {
+				k := matchKeyOf(now, row)
+				unmatchedRows[k] = append(unmatchedRows[k], row)
 			}
 		}
-		for i := 0; len(free) > 0 && i < old.Len(); i++ {
+		for i := 0; len(unmatchedRows) > 0 && i < old.Len(); i++ {
 			if matches[i] >= 0 {
 				continue
 			}
-			like := of(old, i)
-			if rows := free[like]; len(rows) > 0 {
+			k := matchKeyOf(old, i)
+			if rows := unmatchedRows[k]; len(rows) > 0 {
 				matches[i] = rows[0]
-				taken[rows[0]] = true
-				free[like] = rows[1:]
+				isMatched[rows[0]] = true
+				unmatchedRows[k] = rows[1:]
 			}
 		}
 	}
@@ -157,7 +164,7 @@ func CheckRemoval(file string, old, now *Table) error {
 		return fmt.Errorf("%s has the embeddings of %s, and %d of its %d images would be removed because they are not in %s; give a folder "+
 			"that contains both, choose another file with --out, or add --force to remove them", file, old.Data, removed, old.Len(), now.Data)
 	}
-	return checkMany(file, old, now, removed, "add --force")
+	return checkManyRemoved(file, old, now, removed, "add --force")
 }
 
 // CheckRebuild refuses to replace old by now if many images would be removed. toRemove says how to allow that. An image also counts
@@ -165,17 +172,16 @@ func CheckRemoval(file string, old, now *Table) error {
 func CheckRebuild(file string, old, now *Table, toRemove string) error {
 	removed := Compare(old, now).Removed
 	if removed > 0 && old.Root != now.Root {
-		moved := *old
-		moved.Root = now.Root
-		removed = min(removed, Compare(&moved, now).Removed)
+		removed = min(removed, Compare(old.withRoot(now.Root), now).Removed)
 	}
-	return checkMany(file, old, now, removed, toRemove)
+	return checkManyRemoved(file, old, now, removed, toRemove)
 }
 
-// checkMany refuses the removal of more than half of the old images, or of more than a tenth if that is at least many images.
-func checkMany(file string, old, now *Table, removed int, toRemove string) error {
-	const many = 100 // From here on, a tenth of the images is too much.
-	if 2*removed <= old.Len() && (removed < many || 10*removed <= old.Len()) {
+// checkManyRemoved refuses the removal of more than half of the old images, or of more than a tenth if that is at least 100 images.
+func checkManyRemoved(file string, old, now *Table, removed int, toRemove string) error {
+	const many = 100
+	overHalf, overTenth := 2*removed > old.Len(), 10*removed > old.Len()
+	if !overHalf && (!overTenth || removed < many) {
 		return nil
 	}
 	cause := fmt.Sprintf("they are missing or broken; check that all disks and shares below %s are mounted", old.Root)

@@ -37,6 +37,7 @@ func (t *Target) Header(ctx context.Context) (*Table, error) {
 	return new(withRows.withoutRows()), nil
 }
 
+// headerText returns the JSON of the header: from the manifest, or else from the first part or the single file.
 func (t *Target) headerText(ctx context.Context) ([]byte, error) {
 	address, name := path.Split(t.Address)
 	if m := t.Manifest; m != nil {
@@ -68,8 +69,8 @@ func HeaderOf(ctx context.Context, folder *parts.Folder, name string) ([]byte, e
 
 func headerOfParquet(f io.ReaderAt, size int64) (text []byte, err error) {
 	defer func() { // The Parquet module panics on some damaged files.
-		if wrong := recover(); wrong != nil {
-			err = fmt.Errorf("%v", wrong)
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%v", cause)
 		}
 	}()
 	file, err := parquet.OpenFile(f, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
@@ -83,7 +84,7 @@ func headerOfParquet(f io.ReaderAt, size int64) (text []byte, err error) {
 // headerOfNumPy returns the table's JSON, cut before the key "paths" of its first column. A JSON string cannot contain that key,
 // because its quotes would be escaped.
 func headerOfNumPy(f io.ReaderAt) ([]byte, error) {
-	const mostBytes = 16 << 10
+	const maxHeaderBytes = 16 << 10
 	vectors, err := readArray(f, 0)
 	if err != nil {
 		return nil, err
@@ -92,7 +93,7 @@ func headerOfNumPy(f io.ReaderAt) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := make([]byte, min(table.rows, mostBytes))
+	text := make([]byte, min(table.rows, maxHeaderBytes))
 	if _, err := f.ReadAt(text, table.start); err != nil {
 		return nil, err
 	}

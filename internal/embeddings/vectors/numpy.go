@@ -25,12 +25,13 @@ func numpyHead(kind string, rows, dim int) []byte {
 	if dim > 0 {
 		columns = strconv.Itoa(dim)
 	}
-	// 10 is the size of numpyMagic and of the length itself, which the length does not count.
-	b := binary.LittleEndian.AppendUint16([]byte(numpyMagic), numpyHeader-10)
+	const prefixBytes = len(numpyMagic) + 2 // The length counts neither the magic string nor its own two bytes.
+	b := binary.LittleEndian.AppendUint16([]byte(numpyMagic), uint16(numpyHeader-prefixBytes))
 	b = fmt.Appendf(b, "{'descr': '%s', 'fortran_order': False, 'shape': (%d, %s), }", kind, rows, columns)
 	return append(fmt.Appendf(b, "%*s", numpyHeader-1-len(b), ""), '\n')
 }
 
+// NumPy's names for little-endian float32 and for uint8.
 const (
 	numpyFloat = "<f4"
 	numpyByte  = "|u1"

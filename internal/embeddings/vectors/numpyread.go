@@ -32,37 +32,37 @@ type array struct {
 
 // readArray reads the header at an offset, in any version of NumPy's format.
 func readArray(f io.ReaderAt, offset int64) (a array, err error) {
-	const magic, longest = "\x93NUMPY", 1 << 16
-	var begin [12]byte
-	if _, err := f.ReadAt(begin[:], offset); err != nil {
+	const magic, maxHeaderBytes = "\x93NUMPY", 1 << 16
+	var prefix [12]byte
+	if _, err := f.ReadAt(prefix[:], offset); err != nil {
 		return a, fmt.Errorf("it ends before its arrays do: %w", err)
 	}
 	// The magic string is followed by two bytes of version and by the header's length, which has 2 bytes in version 1, and 4 later.
-	fixed, length := int64(10), int64(binary.LittleEndian.Uint16(begin[8:]))
-	if begin[len(magic)] > 1 {
-		fixed, length = 12, int64(binary.LittleEndian.Uint32(begin[8:]))
+	prefixBytes, length := int64(10), int64(binary.LittleEndian.Uint16(prefix[8:]))
+	if prefix[len(magic)] > 1 {
+		prefixBytes, length = 12, int64(binary.LittleEndian.Uint32(prefix[8:]))
 	}
-	if string(begin[:len(magic)]) != magic || length > longest {
+	if string(prefix[:len(magic)]) != magic || length > maxHeaderBytes {
 		return a, errors.New("it does not hold an array of NumPy where it should")
 	}
 	header := make([]byte, length)
-	if _, err := f.ReadAt(header, offset+fixed); err != nil {
+	if _, err := f.ReadAt(header, offset+prefixBytes); err != nil {
 		return a, fmt.Errorf("it ends before its arrays do: %w", err)
 	}
 	kind, shape := numpyType.FindSubmatch(header), numpyShape.FindSubmatch(header)
 	if kind == nil || shape == nil {
 		return a, fmt.Errorf("it holds an array that metrix cannot read, %.100q; save the embeddings as float32 and the JSON as uint8", bytes.TrimSpace(header))
 	}
-	number := func(digits []byte, absent int64) int64 {
+	number := func(digits []byte, fallback int64) int64 {
 		n, err := strconv.ParseInt(string(digits), 10, 64)
 		if err != nil {
-			return absent
+			return fallback
 		}
 		return n
 	}
 	return array{
 		kind: string(kind[2]), width: number(kind[3], 0), fortran: numpyFortran.Match(header),
-		rows: number(shape[1], 1), dim: number(shape[2], 0), start: offset + fixed + length,
+		rows: number(shape[1], 1), dim: number(shape[2], 0), start: offset + prefixBytes + length,
 	}, nil
 }
 
@@ -83,26 +83,39 @@ func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
 		return nil, 0, fmt.Errorf("it says that it has %d embeddings of %d values, and it has %d bytes", a.rows, a.dim, size)
 	}
 	s, n := &Set{Dim: int(a.dim)}, int(a.rows)
-	if err := readNumPyTable(&s.Table, f, a.start+a.width*a.rows*a.dim, size); err != nil || s.check(n) != nil {
+	err = readNumPyTable(&s.Table, f, a.start+a.width*a.rows*a.dim, size)
+	if err != nil || s.check(n) != nil {
 		return s, n, err
 	}
-	block := max(1, visitFloats/s.Dim)
-	if visit == nil {
-		s.X = make([]float32, n*s.Dim)
-		for lo := 0; lo < n && err == nil; lo += block {
-			err = a.readRows(s.X[lo*s.Dim:min(lo+block, n)*s.Dim], f, lo)
-		}
-		return s, n, err
+	if visit != nil {
+		return s, n, a.visitRows(f, s.Contents, visit)
 	}
-	x := make([]float32, block*s.Dim)
-	for lo := 0; lo < len(s.Contents) && err == nil; lo += block {
-		keys := s.Contents[lo:min(lo+block, n)]
-		err = a.readRows(x[:len(keys)*s.Dim], f, lo)
-		if err == nil {
-			err = visit(keys, x[:len(keys)*s.Dim])
-		}
+	s.X = make([]float32, n*s.Dim)
+	block := a.blockRows()
+	for lo := 0; lo < n && err == nil; lo += block {
+		err = a.readRows(s.X[lo*s.Dim:min(lo+block, n)*s.Dim], f, lo)
 	}
 	return s, n, err
+}
+
+// blockRows is the number of rows that are read at a time.
+func (a array) blockRows() int { return max(1, visitFloats/int(a.dim)) }
+
+// visitRows gives the rows of an array of floats to visit, with their keys. An index without keys has nothing to visit.
+func (a array) visitRows(f io.ReaderAt, keys []Key, visit visitor) error {
+	block, dim := a.blockRows(), int(a.dim)
+	buffer := make([]float32, block*dim)
+	for lo := 0; lo < len(keys); lo += block {
+		hi := min(lo+block, len(keys))
+		x := buffer[:(hi-lo)*dim]
+		if err := a.readRows(x, f, lo); err != nil {
+			return err
+		}
+		if err := visit(keys[lo:hi], x); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readRows fills dst with consecutive rows of an array of floats, beginning with row first.
@@ -170,6 +183,7 @@ func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	return nil
 }
 
+// fromUTF32 converts the characters of a NumPy string to UTF-8.
 func fromUTF32(wide []byte) (text []byte) {
 	for i := 0; i < len(wide); i += 4 {
 		text = utf8.AppendRune(text, rune(binary.LittleEndian.Uint32(wide[i:])))

@@ -39,16 +39,17 @@ func (s *Set) findBlank() int {
 		return -1
 	}
 	vector := func(row int) []float32 { return s.X[row*s.Dim:][:s.Dim] }
-	seen := map[[2]float32]int{}
+	// The first and last values of a vector serve as its hash.
+	rowByEnds := map[[2]float32]int{}
 	for row, key := range s.Contents {
 		if !slices.Contains([]string{".png", ".webp", ".gif"}, strings.ToLower(filepath.Ext(s.Paths[row]))) {
 			continue
 		}
 		ends := [2]float32{vector(row)[0], vector(row)[s.Dim-1]}
-		if other, found := seen[ends]; found && s.Contents[other] != key && slices.Equal(vector(other), vector(row)) {
+		if other, found := rowByEnds[ends]; found && s.Contents[other] != key && slices.Equal(vector(other), vector(row)) {
 			return other
 		}
-		seen[ends] = row
+		rowByEnds[ends] = row
 	}
 	return -1
 }

@@ -22,7 +22,8 @@ const (
 // BoxColumns names the four numbers of a Box, as a dataset's table does.
 func BoxColumns() []string { return []string{"x_1", "y_1", "x_2", "y_2"} }
 
-func isOwnColumn(name string) bool {
+// isFixedColumn reports whether a name is that of a fixed column or a box column.
+func isFixedColumn(name string) bool {
 	switch name {
 	case columnPath, columnLabel, columnSplit, columnEmbedding, columnContent:
 		return true
@@ -48,6 +49,7 @@ func (g *orderedGroup) add(name string, node parquet.Node) {
 
 func (g *orderedGroup) Fields() []parquet.Field { return g.fields }
 
+// schemaOf returns the columns of the Parquet file of a table.
 func schemaOf(t *Table) *parquet.Schema {
 	g := &orderedGroup{Group: parquet.Group{}}
 	repetitive := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
@@ -72,12 +74,13 @@ func schemaOf(t *Table) *parquet.Schema {
 	return parquet.NewSchema("record", g)
 }
 
+// parquetSink is the sink of a .parquet file.
 type parquetSink struct {
 	out   *parquet.GenericWriter[any]
 	table *Table
 	names []string // sorted names of table.Columns
 	dim   int
-	rows  []parquet.Row
+	rows  []parquet.Row // buffer of write
 }
 
 func createParquet(f *os.File, t *Table, dim int) (sink, error) {
@@ -101,6 +104,7 @@ func (p *parquetSink) write(x []float32, first int) error {
 // appendRow appends the values of row i, in the order of schemaOf.
 func (p *parquetSink) appendRow(row parquet.Row, i int, vector []float32) parquet.Row {
 	t, column := p.table, 0
+	// Parquet's definition level is 1 for a value that is present in an optional column, and otherwise 0.
 	add := func(v parquet.Value, definition int) {
 		row = append(row, v.Level(0, definition, column))
 		column++

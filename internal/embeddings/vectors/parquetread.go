@@ -18,8 +18,8 @@ import (
 // readParquet reads a Parquet index column by column, whatever types another program has given the columns.
 func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, err error) {
 	defer func() { // The Parquet module panics on some damaged files.
-		if wrong := recover(); wrong != nil {
-			s, err = nil, fmt.Errorf("its pages cannot be read: %v", wrong)
+		if cause := recover(); cause != nil {
+			s, err = nil, fmt.Errorf("its pages cannot be read: %v", cause)
 		}
 	}()
 	file, err := parquet.OpenFile(f, size)
@@ -70,7 +70,7 @@ func eachValue(file *parquet.File, leaf *parquet.Column, use func([]parquet.Valu
 
 // readColumns reads all columns with one value in a row, as text.
 func (t *Table) readColumns(file *parquet.File) error {
-	own := map[string][]string{}
+	fixedColumns := map[string][]string{}
 	for _, column := range file.Root().Columns() {
 		name := column.Name()
 		// pandas stores the index of a data frame in columns with this prefix.
@@ -87,8 +87,8 @@ func (t *Table) readColumns(file *parquet.File) error {
 		if err != nil {
 			return err
 		}
-		if isOwnColumn(name) {
-			own[name] = cells
+		if isFixedColumn(name) {
+			fixedColumns[name] = cells
 			continue
 		}
 		if t.Columns == nil {
@@ -96,19 +96,19 @@ func (t *Table) readColumns(file *parquet.File) error {
 		}
 		t.Columns[name] = cells
 	}
-	t.Paths, t.Labels, t.Splits = own[columnPath], own[columnLabel], own[columnSplit]
+	t.Paths, t.Labels, t.Splits = fixedColumns[columnPath], fixedColumns[columnLabel], fixedColumns[columnSplit]
 	if t.Paths == nil {
 		return fmt.Errorf("it has no rows, or no column %q", columnPath)
 	}
 	t.fillIn()
-	for _, cell := range own[columnContent] {
+	for _, cell := range fixedColumns[columnContent] {
 		var key Key
 		if err := key.UnmarshalText([]byte(cell)); err != nil {
 			return err
 		}
 		t.Contents = append(t.Contents, key)
 	}
-	return t.parseBoxes(own)
+	return t.parseBoxes(fixedColumns)
 }
 
 // cellOf is a value as text. pandas stores whole numbers as floats if some are missing.
@@ -122,6 +122,7 @@ func cellOf(v parquet.Value) string {
 	return v.String()
 }
 
+// parseBoxes sets Boxes from the cells of the box columns, if there are any. An empty cell counts as 0.
 func (t *Table) parseBoxes(columns map[string][]string) (err error) {
 	names := BoxColumns()
 	if columns[names[0]] == nil {
@@ -151,59 +152,77 @@ func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (row
 	if leaf == nil || !leaf.Leaf() {
 		return 0, fmt.Errorf("it has no column %q with lists of numbers", columnEmbedding)
 	}
-	number, err := floatOf(leaf.Type())
+	toFloat, err := floatOf(leaf.Type())
 	if err != nil {
 		return 0, err
 	}
-	length, visited := 0, 0 // values of the current row so far; rows that were given to visit
-	// endRow checks the row that was just read; the first row sets the dimension. With a visitor, s.X is only a buffer, which is
-	// handed over when it has visitFloats values, and after the last row. A file without keys gives the visitor none.
-	endRow := func() error {
-		if rows == 0 {
-			s.Dim = length
-			s.reserve(size, visit)
-		}
-		if rows >= s.Len() || length != s.Dim || length == 0 {
-			return fmt.Errorf("row %d of %d has %d values, and the first has %d", rows+1, s.Len(), length, s.Dim)
-		}
-		rows++
-		length = 0
-		if visit == nil || len(s.X) < visitFloats && rows < s.Len() {
-			return nil
-		}
-		keys, x := s.Contents[min(visited, len(s.Contents)):min(rows, len(s.Contents))], s.X
-		s.X, visited = s.X[:0], rows
-		return visit(keys, x)
-	}
+	r := embeddingReader{set: s, fileSize: size, visit: visit}
 	err = eachValue(file, leaf, func(values []parquet.Value) error {
 		for _, v := range values {
 			// The values of all lists come as one stream, in which the repetition level 0 begins a new row.
-			if v.RepetitionLevel() == 0 && length > 0 {
-				if err := endRow(); err != nil {
+			if v.RepetitionLevel() == 0 && r.rowLength > 0 {
+				if err := r.endRow(); err != nil {
 					return err
 				}
 			}
 			if v.IsNull() {
-				return fmt.Errorf("the embedding of row %d is missing or has a null", rows+1)
+				return fmt.Errorf("the embedding of row %d is missing or has a null", r.rows+1)
 			}
-			s.X = append(s.X, number(v))
-			length++
+			s.X = append(s.X, toFloat(v))
+			r.rowLength++
 		}
 		return nil
 	})
 	if err != nil {
 		return 0, err
 	}
-	err = endRow()
-	return rows, err
+	err = r.endRow()
+	return r.rows, err
+}
+
+// embeddingReader divides the values that are appended to set.X into rows. With a visitor, set.X is only a buffer.
+type embeddingReader struct {
+	set      *Set
+	fileSize int64
+	visit    visitor // may be nil
+
+	rowLength   int // values of the current row so far
+	rows        int // complete rows
+	visitedRows int // rows that were given to visit
+}
+
+// endRow checks the row that was just read; the first row sets the dimension. It hands the buffer to the visitor when that has
+// visitFloats values, and after the last row.
+func (r *embeddingReader) endRow() error {
+	s := r.set
+	if r.rows == 0 {
+		s.Dim = r.rowLength
+		if r.visit == nil {
+			s.reserve(r.fileSize)
+		}
+	}
+	if r.rows >= s.Len() || r.rowLength != s.Dim || r.rowLength == 0 {
+		return fmt.Errorf("row %d of %d has %d values, and the first has %d", r.rows+1, s.Len(), r.rowLength, s.Dim)
+	}
+	r.rows++
+	r.rowLength = 0
+	if r.visit == nil || len(s.X) < visitFloats && r.rows < s.Len() {
+		return nil
+	}
+	var keys []Key // A file without keys gives the visitor none.
+	if len(s.Contents) > 0 {
+		keys = s.Contents[r.visitedRows:r.rows]
+	}
+	x := s.X
+	s.X = s.X[:0]
+	r.visitedRows = r.rows
+	return r.visit(keys, x)
 }
 
 // reserve makes room for all vectors, as far as a file of this size can have them without compression.
-func (s *Set) reserve(size int64, visit visitor) {
-	if visit == nil {
-		// A value takes at least 2 bytes, as float16.
-		s.X = append(make([]float32, 0, min(int64(s.Len())*int64(s.Dim), size/2)), s.X...)
-	}
+func (s *Set) reserve(fileSize int64) {
+	const leastValueBytes = 2 // as float16
+	s.X = append(make([]float32, 0, min(int64(s.Len())*int64(s.Dim), fileSize/leastValueBytes)), s.X...)
 }
 
 // floatOf returns the function that converts the values of a Parquet type to float32.

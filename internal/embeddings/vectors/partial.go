@@ -29,13 +29,13 @@ import (
 // file, which disk.Claim ensures; its goroutines may add rows concurrently. On a file system without locks, Finish notices rows
 // that another process has overwritten.
 type Partial struct {
-	path  string
-	own   string // path of the partial file
-	maker Maker
-	kind  format
-	dim   int
-	file  *os.File
-	id    [sha256.Size]byte // hash at the start of the file
+	indexPath   string // path of the index that Finish writes
+	partialPath string
+	maker       Maker
+	kind        format
+	dim         int
+	file        *os.File
+	id          [sha256.Size]byte // hash at the start of the file
 
 	nameless bool // the file is temporary, has no name and cannot be resumed; see Target.Scratch
 	// Outdated says that an earlier release has begun the file. It laid all transparent images over white, so some of its vectors may
@@ -43,8 +43,8 @@ type Partial struct {
 	Outdated bool
 
 	mu   sync.Mutex
-	rows map[Key]int
-	next int // index of the next row; above len(rows) if two processes have written the same key
+	rows map[Key]int // index in the file of each key's row
+	next int         // index of the next row; above len(rows) if a key is in the file twice, or was forgotten
 }
 
 // Begin creates the partial file for the index at path, or resumes an existing one of the same network and precision.
@@ -53,7 +53,7 @@ func Begin(path string, m Maker, dim int, precision string) (*Partial, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := scratch.WithRoom(p.name(), p.open); err != nil {
+	if err := scratch.WithRoom(p.partialPath, p.open); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -62,22 +62,22 @@ func Begin(path string, m Maker, dim int, precision string) (*Partial, error) {
 // open opens the partial file. It is readable by no more users than the index that it will replace.
 func (p *Partial) open() (err error) {
 	mode := fs.FileMode(0o666)
-	if old, err := os.Stat(p.path); err == nil {
+	if old, err := os.Stat(p.indexPath); err == nil {
 		mode = old.Mode()&mode | 0o600
 	}
-	err = disk.Unshare(p.name())
+	err = disk.Unshare(p.partialPath)
 	if err == nil {
-		p.file, err = os.OpenFile(p.name(), os.O_RDWR|os.O_CREATE, mode)
+		p.file, err = os.OpenFile(p.partialPath, os.O_RDWR|os.O_CREATE, mode)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; choose another file with --out", err)
 	}
 	// A file that an earlier release began has an ID without the precision, and is resumed under that ID.
-	if earlier := partialID(p.maker, p.dim); p.reread(make([]byte, len(earlier)), 0, earlier[:]) == nil {
-		p.id = earlier
+	if earlierID := partialID(p.maker, p.dim); p.checkID(earlierID) == nil {
+		p.id = earlierID
 		p.Outdated = true
 	}
-	if err := p.find(p.id[:]); err != nil {
+	if err := p.loadKeys(); err != nil {
 		return errors.Join(err, p.file.Close())
 	}
 	return nil
@@ -100,7 +100,7 @@ const partialSuffix = ".partial"
 func newPartial(path string, m Maker, dim int, precision string) (*Partial, error) {
 	kind, err := formatOf(path)
 	id := partialID(m, dim, precision)
-	return &Partial{path: path, own: vfs.WorkName(path, partialSuffix), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
+	return &Partial{indexPath: path, partialPath: vfs.WorkName(path, partialSuffix), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
 }
 
 // partialID hashes what decides the vectors. Releases without Table.BlackGrounds left out the precision.
@@ -108,15 +108,16 @@ func partialID(about ...any) [sha256.Size]byte {
 	return sha256.Sum256(fmt.Appendln(nil, append([]any{"metrix partial", Format}, about...)...))
 }
 
-func (p *Partial) name() string { return p.own }
-
 // rowSize is the number of bytes of a row: its key, the vector and a checksum of both.
 func (p *Partial) rowSize() int { return len(Key{}) + 4*p.dim + crc32.Size }
 
+// offset is the position of a row in the file, after the hash at its start.
 func (p *Partial) offset(row int) int64 { return sha256.Size + int64(row)*int64(p.rowSize()) }
 
-// find loads the keys of the file's rows, up to the first damaged row. If the file does not begin with id, it starts an empty file.
-func (p *Partial) find(id []byte) error {
+// loadKeys loads the keys of the file's rows, up to the first damaged row. If the file does not begin with p.id, it starts an
+// empty file.
+func (p *Partial) loadKeys() error {
+	id := p.id[:]
 	in, row := bufio.NewReaderSize(p.file, 1<<20), make([]byte, max(p.rowSize(), len(id)))
 	if _, err := io.ReadFull(in, row[:len(id)]); err != nil || !bytes.Equal(row[:len(id)], id) {
 		if err := p.file.Truncate(0); err != nil {
@@ -205,8 +206,9 @@ func (p *Partial) Drain(out io.Writer) error {
 
 // AddDrained adds the rows that Drain has written, of which it reads size bytes from in.
 func (p *Partial) AddDrained(in io.Reader, size int64) error {
-	const mostBytes = 4 << 20
-	buffer := make([]byte, min(size, int64(p.rowSize()*(mostBytes/p.rowSize()+1))))
+	const bufferBytes = 4 << 20 // rounded up to whole rows
+	bufferRows := bufferBytes/p.rowSize() + 1
+	buffer := make([]byte, min(size, int64(bufferRows*p.rowSize())))
 	for ; size > 0; size -= int64(len(buffer)) {
 		buffer = buffer[:min(size, int64(len(buffer)))]
 		if _, err := io.ReadFull(in, buffer); err != nil {
@@ -228,18 +230,18 @@ func (p *Partial) AddDrained(in io.Reader, size int64) error {
 	return nil
 }
 
-// AddOld adds the rows of the index that p will replace, a few at a time. It calls added with the number of rows of each step.
-func (p *Partial) AddOld(ctx context.Context, added func(rows int)) error {
-	old, err := p.addAll(added, func(visit visitor) (*Set, error) { return readAt(ctx, p.path, visit) })
+// AddOld adds the rows of the index that p will replace, a few at a time. It calls reportAdded with the number of rows of each step.
+func (p *Partial) AddOld(ctx context.Context, reportAdded func(rows int)) error {
+	old, err := p.addAll(reportAdded, func(visit visitor) (*Set, error) { return readAt(ctx, p.indexPath, visit) })
 	if err != nil {
 		return err
 	}
-	return p.maker.Check(p.path, old.Maker) // Another command may have replaced the index.
+	return p.maker.Check(p.indexPath, old.Maker) // Another command may have replaced the index.
 }
 
 // addAll adds the rows that read visits, and returns their table.
-func (p *Partial) addAll(added func(rows int), read func(visitor) (*Set, error)) (*Table, error) {
-	var failed error // an error of adding, as opposed to one of reading
+func (p *Partial) addAll(reportAdded func(rows int), read func(visitor) (*Set, error)) (*Table, error) {
+	var addErr error // It is returned without the advice that read adds to errors of the file.
 	s, err := read(func(keys []Key, x []float32) error {
 		if len(keys) == 0 {
 			return nil
@@ -247,11 +249,11 @@ func (p *Partial) addAll(added func(rows int), read func(visitor) (*Set, error))
 		if len(x) != len(keys)*p.dim {
 			return fmt.Errorf("its embeddings have %d values and not %d", len(x)/len(keys), p.dim)
 		}
-		failed = p.Add(keys, x)
-		added(len(keys))
-		return failed
+		addErr = p.Add(keys, x)
+		reportAdded(len(keys))
+		return addErr
 	})
-	return tableOf(s, cmp.Or(failed, err))
+	return tableOf(s, cmp.Or(addErr, err))
 }
 
 // Close keeps the partial file for a later Begin if it has rows, and deletes it otherwise.
@@ -260,7 +262,7 @@ func (p *Partial) Close() error {
 		return p.file.Close()
 	}
 	if p.Len() == 0 {
-		return errors.Join(p.file.Close(), os.Remove(p.name()))
+		return errors.Join(p.file.Close(), os.Remove(p.partialPath))
 	}
 	return errors.Join(p.file.Sync(), p.file.Close())
 }
@@ -272,8 +274,9 @@ const finishRows = 1024
 // except for the images without a vector, whose paths Finish returns.
 func (p *Partial) Finish(t Table) (missing []string, err error) {
 	defer p.file.Close()
-	err = disk.WriteOutput(p.path, func(f *os.File) (err error) {
-		if missing, err = p.copyTo(f, t); err == nil && len(missing) == t.Len() {
+	err = disk.WriteOutput(p.indexPath, func(f *os.File) (err error) {
+		missing, err = p.copyTo(f, t)
+		if err == nil && len(missing) == t.Len() {
 			err = fmt.Errorf("none of the %d images can be read", t.Len())
 		}
 		return errors.Join(err, f.Sync())
@@ -282,10 +285,10 @@ func (p *Partial) Finish(t Table) (missing []string, err error) {
 	if err != nil && len(missing) < t.Len() {
 		return nil, err
 	}
-	return missing, errors.Join(err, os.Remove(p.name()))
+	return missing, errors.Join(err, os.Remove(p.partialPath))
 }
 
-// copyTo writes the rows of the images that have a vector.
+// copyTo writes an index of the images that have a vector, and returns the paths of the others.
 func (p *Partial) copyTo(f *os.File, all Table) (missing []string, err error) {
 	t := all.withoutRows()
 	t.Format = Format
@@ -305,7 +308,9 @@ func (p *Partial) write(f *os.File, kind format, t *Table) error {
 	if err != nil {
 		return err
 	}
-	x, row, written := make([]float32, 0, finishRows*p.dim), make([]byte, p.rowSize()), 0
+	x := make([]float32, 0, finishRows*p.dim) // the vectors that wait to be written
+	row := make([]byte, p.rowSize())
+	written := 0 // number of rows
 	for i, key := range t.Contents {
 		if err := p.reread(row, p.offset(p.rows[key]), key[:]); err != nil {
 			return err
@@ -325,10 +330,15 @@ func (p *Partial) write(f *os.File, kind format, t *Table) error {
 	if err := out.write(x, written); err != nil {
 		return err
 	}
-	if err := p.reread(make([]byte, len(p.id)), 0, p.id[:]); err != nil { // the rows could be those of another network
+	if err := p.checkID(p.id); err != nil { // the rows could be those of another network
 		return err
 	}
 	return out.close()
+}
+
+// checkID fails unless the file begins with id.
+func (p *Partial) checkID(id [sha256.Size]byte) error {
+	return p.reread(make([]byte, len(id)), 0, id[:])
 }
 
 // reread fills dst with bytes that were written before. It fails unless they still start with prefix.
@@ -341,5 +351,5 @@ func (p *Partial) reread(dst []byte, offset int64, prefix []byte) error {
 }
 
 func (p *Partial) overwritten() error {
-	return fmt.Errorf("%s was damaged or changed by another command, so %s is left as it was; repeat this one when no other writes it", p.name(), p.path)
+	return fmt.Errorf("%s was damaged or changed by another command, so %s is left as it was; repeat this one when no other writes it", p.partialPath, p.indexPath)
 }

@@ -27,8 +27,8 @@ const orderColumn = "_row"
 const partBytes = 2 << 30
 
 // WritePart writes the given rows of a table as a part, except for the rows without a vector. All parts of a table have the same
-// columns. inIndex has the position of each of these rows in the whole index.
-func (p *Partial) WritePart(f *os.File, all *Table, rows, inIndex []int) error {
+// columns. indexPositions has the position of each of these rows in the whole index.
+func (p *Partial) WritePart(f *os.File, all *Table, rows, indexPositions []int) error {
 	t := all.withoutRows()
 	t.Format = Format
 	t.Order = orderColumn
@@ -43,14 +43,14 @@ func (p *Partial) WritePart(f *os.File, all *Table, rows, inIndex []int) error {
 	if all.Boxes != nil {
 		t.Boxes = []Box{}
 	}
-	var places []string
+	var positions []string
 	for k, i := range rows {
 		if p.Has(all.Contents[i]) {
 			t.Append(all.Row(i))
-			places = append(places, strconv.Itoa(inIndex[k]))
+			positions = append(positions, strconv.Itoa(indexPositions[k]))
 		}
 	}
-	t.Columns[t.Order] = places
+	t.Columns[t.Order] = positions
 	return p.write(f, formats[PartExtension], &t)
 }
 
@@ -67,7 +67,8 @@ func TableOfParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest) 
 // CountRows counts the rows of all parts, by their footers.
 func CountRows(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (int, error) {
 	counts := make([]int, len(m.Parts))
-	err := parallel.Each(ctx, 16, len(counts), func(i int) error {
+	const concurrentReads = 16
+	err := parallel.Each(ctx, concurrentReads, len(counts), func(i int) error {
 		file, err := folder.Read(ctx, m.Parts[i])
 		if err != nil {
 			return err
@@ -83,10 +84,11 @@ func CountRows(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (in
 	return rows, err
 }
 
+// rowsOfPart reads the number of rows from the footer of a part.
 func rowsOfPart(f io.ReaderAt, size int64, name string) (rows int, err error) {
 	defer func() { // The Parquet module panics on some damaged files.
-		if wrong := recover(); wrong != nil {
-			err = fmt.Errorf("%v", wrong)
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%v", cause)
 		}
 		if err != nil {
 			err = fmt.Errorf("%s cannot be read: %w; if it is damaged, remove it and repeat `metrix embed`", name, err)
@@ -99,6 +101,7 @@ func rowsOfPart(f io.ReaderAt, size int64, name string) (rows int, err error) {
 	return int(file.NumRows()), nil
 }
 
+// manifestAt is parts.Folder.Manifest for the folder at an address.
 func manifestAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {
@@ -108,6 +111,7 @@ func manifestAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	return folder.Manifest(ctx)
 }
 
+// currentAt is parts.Folder.Current for the folder at an address.
 func currentAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {
@@ -124,7 +128,8 @@ func readFolder(ctx context.Context, address string, visit visitor) (*Set, error
 		return nil, err
 	}
 	defer folder.Close()
-	for tries := 3; ; tries-- {
+	const maxAttempts = 3
+	for attempt := 1; ; attempt++ {
 		m, err := folder.Manifest(ctx)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("%s is a folder without an index (%w); `metrix embed` makes one", address, err)
@@ -133,7 +138,7 @@ func readFolder(ctx context.Context, address string, visit visitor) (*Set, error
 			return nil, err
 		}
 		s, err := readParts(ctx, folder, m, visit)
-		if tries == 1 || !errors.Is(err, fs.ErrNotExist) {
+		if attempt == maxAttempts || !errors.Is(err, fs.ErrNotExist) {
 			return s, err
 		}
 	}
@@ -142,18 +147,18 @@ func readFolder(ctx context.Context, address string, visit visitor) (*Set, error
 // ErrNoRows is the error of parts that are all empty.
 var ErrNoRows = errors.New("none of the images can be read")
 
-// placed is a row of a part, with its position in the whole index.
-type placed struct {
-	place int // position in the index
-	read  int // number of rows that were read before it, in all parts
-	table *Table
-	row   int
+// partRow is a row of a part, with its position in the whole index.
+type partRow struct {
+	position  int // position in the index
+	readOrder int // number of rows that were read before it, in all parts
+	table     *Table
+	row       int // index in table
 }
 
 // readParts reads all parts, and puts their rows in the index's order. A visitor gets the vectors part by part instead.
 func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, visit visitor) (*Set, error) {
 	var all *Set
-	var rows []placed
+	var rows []partRow
 	for k, name := range m.Parts {
 		part, err := readPart(ctx, folder, name, visit)
 		if err != nil {
@@ -162,30 +167,30 @@ func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, vis
 		if part == nil {
 			continue
 		}
-		places := part.takeOrder()
+		positions := part.takeOrder()
 		if all == nil {
 			all = &Set{Table: part.withoutRows(), Dim: part.Dim}
-			all.X = slices.Grow(all.X, len(part.X)*(len(m.Parts)-k))
+			all.X = slices.Grow(all.X, len(part.X)*(len(m.Parts)-k)) // Parts have about the same size.
 		}
-		if part.Maker != all.Maker || part.Plan != all.Plan || part.Dim != all.Dim || len(places) != part.Len() {
+		if part.Maker != all.Maker || part.Plan != all.Plan || part.Dim != all.Dim || len(positions) != part.Len() {
 			return nil, fmt.Errorf("%s does not belong to the other parts; remove it and repeat `metrix embed`", folder.Address(name))
 		}
 		all.BlackGrounds = all.BlackGrounds && part.BlackGrounds // An earlier release may have written some parts.
 		all.X = append(all.X, part.X...)
 		part.X = nil
-		for row, text := range places {
-			place, _ := strconv.Atoi(text) // A row without a position comes first.
-			rows = append(rows, placed{place, len(rows), &part.Table, row})
+		for row, text := range positions {
+			position, _ := strconv.Atoi(text) // A row without a position comes first.
+			rows = append(rows, partRow{position, len(rows), &part.Table, row})
 		}
 	}
 	if all == nil {
 		return nil, ErrNoRows
 	}
-	slices.SortStableFunc(rows, func(a, b placed) int { return cmp.Compare(a.place, b.place) })
-	from := make([]int, len(rows))
+	slices.SortStableFunc(rows, func(a, b partRow) int { return cmp.Compare(a.position, b.position) })
+	from := make([]int, len(rows)) // where each row's vector is now in all.X
 	for i, r := range rows {
 		all.Append(r.table.Row(r.row))
-		from[i] = r.read
+		from[i] = r.readOrder
 	}
 	if visit == nil {
 		permuteRows(all.X, all.Dim, from)
@@ -217,13 +222,13 @@ func readPart(ctx context.Context, folder *parts.Folder, name string, visit visi
 
 // takeOrder removes the column that Order names, and returns it.
 func (t *Table) takeOrder() []string {
-	places := t.Columns[t.Order]
+	positions := t.Columns[t.Order]
 	delete(t.Columns, t.Order)
 	t.Order = ""
 	if len(t.Columns) == 0 {
 		t.Columns = nil
 	}
-	return places
+	return positions
 }
 
 // permuteRows makes row i of x what was row from[i], in place. It overwrites from.

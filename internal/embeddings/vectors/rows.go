@@ -84,13 +84,13 @@ func (t *Table) content(i int) Key {
 // Append adds a row. If the new row or the earlier rows lack a column, their cells in it are empty. A column that is named like a
 // fixed column of the file gets the suffix _1.
 func (t *Table) Append(r Row) {
-	before := t.Len()
+	index := t.Len()
 	t.Paths = append(t.Paths, r.Path)
 	t.Labels = append(t.Labels, r.Label)
 	t.Splits = append(t.Splits, r.Split)
 	t.Contents = append(t.Contents, r.Content)
 	if t.Boxes == nil && r.Box != (Box{}) {
-		t.Boxes = make([]Box, before, before+1)
+		t.Boxes = make([]Box, index, index+1)
 	}
 	if t.Boxes != nil {
 		t.Boxes = append(t.Boxes, r.Box)
@@ -104,19 +104,19 @@ func (t *Table) Append(r Row) {
 			t.Columns = map[string][]string{}
 		}
 		if t.Columns[name] == nil {
-			t.Columns[name] = make([]string, before+1)
+			t.Columns[name] = make([]string, index+1)
 		}
-		t.Columns[name][before] = text
+		t.Columns[name][index] = text
 	}
 }
 
 // Conform gives a table exactly the named columns and, if boxes is set, a box for each row. New cells and boxes are empty.
 func (t *Table) Conform(columns []string, boxes bool) {
-	own := t.Columns
+	oldColumns := t.Columns
 	t.Columns = map[string][]string{}
 	for _, name := range columns {
-		t.Columns[name] = own[name]
-		if own[name] == nil {
+		t.Columns[name] = oldColumns[name]
+		if oldColumns[name] == nil {
 			t.Columns[name] = make([]string, t.Len())
 		}
 	}
@@ -136,9 +136,9 @@ func (t *Table) Grow(n int) {
 // freeName returns the name under which a column is stored. A name that clashes with a fixed column gets the suffix _1, repeatedly
 // if another column in all has that name.
 func freeName(name string, all map[string]string) string {
-	for taken := isOwnColumn(name); taken; {
+	for clashes := isFixedColumn(name); clashes; {
 		name += "_1"
-		_, taken = all[name]
+		_, clashes = all[name]
 	}
 	return name
 }

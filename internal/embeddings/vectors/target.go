@@ -67,12 +67,12 @@ func (t *Target) onDisk() bool { return t.parent.Store() == nil }
 // survey finds what exists at Address, and chooses Folder. An existing index keeps its form. A new index is in parts if it is
 // Parquet and tasks share it.
 func (t *Target) survey(ctx context.Context) (err error) {
-	t.version, err = t.look(ctx)
+	t.version, err = t.fileVersion(ctx)
 	if err != nil {
 		return err
 	}
 	t.Exists = t.version != ""
-	if !t.onDisk() || !t.Task.Alone() {
+	if !t.onDisk() || !t.Task.Alone() { // The work is done in parts. Unless Folder is changed below, they are joined into one file.
 		t.Folder = vfs.WorkName(t.Address, stagedSuffix)
 	}
 	if t.Exists || path.Ext(t.Address) != PartExtension {
@@ -93,14 +93,16 @@ func (t *Target) survey(ctx context.Context) (err error) {
 	return nil
 }
 
-// look returns the version of the file, which is empty if there is none.
-func (t *Target) look(ctx context.Context) (string, error) {
+// fileVersion returns the version of the file, which is empty if there is none.
+func (t *Target) fileVersion(ctx context.Context) (string, error) {
 	object, err := t.parent.Stat(ctx, t.name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", nil
-	case t.onDisk() && (err != nil || path.Ext(t.Address) == PartExtension && isDir(t.Address)):
+	case t.onDisk() && err != nil:
 		return "", nil // Whoever writes there meets the error, too.
+	case t.onDisk() && path.Ext(t.Address) == PartExtension && isDir(t.Address):
+		return "", nil // A folder of parts is no file.
 	}
 	return fmt.Sprint(object.Size, " ", object.Version), err
 }
@@ -115,27 +117,27 @@ func (t *Target) Old(ctx context.Context) (*Table, error) {
 
 // Changed reports whether the file was written since OpenTarget.
 func (t *Target) Changed(ctx context.Context) (bool, error) {
-	version, err := t.look(ctx)
+	version, err := t.fileVersion(ctx)
 	return err == nil && version != t.version, err
 }
 
 // Published reports whether the index with the given plan, a hash of its model and its images, was completed since OpenTarget.
 // The error is a parts.ErrOvertaken if an index with another plan was.
 func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
-	// now is a copy of the target that describes what is there at present, so that Header reads the new index. That is either a new
+	// current is a copy of the target that describes what is there at present, so that Header reads the new index. That is either a new
 	// file, or parts with a new manifest.
-	now := *t
+	current := *t
 	changed, err := t.Changed(ctx)
 	if changed {
-		now.Manifest = nil
+		current.Manifest = nil
 	} else if err == nil && t.InParts() {
-		now.Manifest, err = currentAt(ctx, t.Address)
-		changed = !now.Manifest.Same(t.Manifest)
+		current.Manifest, err = currentAt(ctx, t.Address)
+		changed = !current.Manifest.Same(t.Manifest)
 	}
 	if !changed || err != nil {
 		return false, err
 	}
-	header, err := now.Header(ctx)
+	header, err := current.Header(ctx)
 	if err == nil && header.Plan != plan {
 		err = fmt.Errorf("%s %w", t.Address, parts.ErrOvertaken)
 	}
@@ -172,10 +174,11 @@ func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 		return nil, fmt.Errorf("%w; choose another file with --out", err)
 	}
 	p, err := newPartial(t.Address, m, dim, "")
-	if err = errors.Join(err, os.Remove(file.Name())); err == nil {
+	err = errors.Join(err, os.Remove(file.Name()))
+	if err == nil {
 		p.file = file
 		p.nameless = true
-		err = p.find(p.id[:])
+		err = p.loadKeys()
 	}
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
@@ -200,7 +203,7 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	}
 	switch {
 	case !t.onDisk():
-		// t.version is the object's size, a space and the store's own version (see look).
+		// t.version is the object's size, a space and the store's own version (see fileVersion).
 		_, version, _ := strings.Cut(t.version, " ")
 		return vfs.UploadIf(ctx, t.parent.Store(), t.name, version, fill)
 	case t.InParts():

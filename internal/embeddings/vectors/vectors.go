@@ -186,6 +186,7 @@ func read(path, name string, visit visitor) (*Set, error) {
 	return s, nil
 }
 
+// readChecked reads a file, and refuses one of a newer format or with columns of different lengths.
 func (kind format) readChecked(f io.ReaderAt, size int64, name string, visit visitor) (*Set, error) {
 	s, rows, err := kind.read(f, size, visit)
 	if s != nil && s.Format > Format {
