@@ -17,7 +17,7 @@ import (
 // The key of an image, table.Contents[i], is a hash of its file's contents. A zero key has two meanings, one after the other:
 //
 //   - Before the image is read, its key is not known yet. readKeys, embedBlock or load reads it.
-//   - After that, the file cannot be used. read has reported it and cleared its key, and the image gets no vector.
+//   - After that, the file cannot be used. leaveOut has reported it and cleared its key, and the image gets no vector.
 
 // maxFaults is how many files a disk may fail to deliver. Beyond that, the disk is at fault and the command fails.
 const maxFaults = 20
@@ -44,70 +44,79 @@ func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n in
 	if len(rows) == 0 {
 		return ctx.Err()
 	}
-	// hashes is how often each image is read only to be hashed. The prefetcher must know of all reads, including the one for pixels.
-	hashes := w.readsForSums(rows[0])
+	// hashReads is how often each image is read only to be hashed. The prefetcher must know of all reads, including the one for pixels.
+	hashReads := w.readsForSums(rows[0])
 	if w.lacksKey(rows[0]) {
-		hashes += w.readsForKey(rows[0])
+		hashReads += w.readsForKey(rows[0])
 	}
-	ahead := w.lookahead(rows, 1+hashes)
+	ahead := w.lookahead(rows, 1+hashReads)
 	defer ahead.close()
 	w.embedded += len(rows)
 	return w.encoder.Blocks(ctx, len(rows), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
 		defer embedded(hi - lo)
 		defer ahead.finish(lo, hi)
 		// Hashing reads the files before embedBlock loads any image, so their prefetch must begin here.
-		if hashes > 0 {
+		if hashReads > 0 {
 			ahead.reach(lo)
 		}
 		return w.embedBlock(ctx, e, rows[lo:hi], func(k int) { ahead.reach(lo + k) })
 	})
 }
 
-// embedBlock embeds a block of images and adds their vectors to the partial file at once. It calls reach(k) before it loads
-// image part[k].
-func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, part []int, reach func(k int)) error {
-	dim := w.encoder.Dim
-	x := make([]float32, len(part)*dim)
-	for at := 0; at < len(part) && e.Cache != nil; at++ { // a cached image is not loaded
-		if i := part[at]; w.table.Contents[i] == (vectors.Key{}) {
-			w.table.Contents[i], _ = w.images[i].key() // load reports the error
+// embedBlock embeds the images of some rows, and adds their vectors to the partial file at once. It calls beforeLoad(k) before it
+// loads the image of rows[k].
+func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, rows []int, beforeLoad func(k int)) error {
+	// An image whose features are cached is not loaded, so its key must be read here.
+	if e.Cache != nil {
+		for _, row := range rows {
+			if w.lacksKey(row) {
+				w.table.Contents[row], _ = w.images[row].key() // load reports the error
+			}
 		}
 	}
+	dim := w.encoder.Dim
+	x := make([]float32, len(rows)*dim)
 	// Sum names an image in the feature cache, and Intact says whether its vector may be stored there. An image without a key is
 	// unusable, and has no place in the cache.
-	err := e.EmbedSource(ctx, x, len(part), evaluate.Source{
+	err := e.EmbedSource(ctx, x, len(rows), evaluate.Source{
 		Sum: func(k int) (string, error) {
-			if im := w.images[part[k]]; w.table.Contents[part[k]] != (vectors.Key{}) {
-				return im.split.Sum(im.at)
+			if w.lacksKey(rows[k]) {
+				return "", nil
 			}
-			return "", nil
+			im := w.images[rows[k]]
+			return im.split.Sum(im.at)
 		},
-		Intact: func(k int) bool { return w.table.Contents[part[k]] != vectors.Key{} },
+		Intact: func(k int) bool { return !w.lacksKey(rows[k]) },
 		Load: func(ctx context.Context, pixels []float32, k int) error {
-			reach(k)
+			beforeLoad(k)
 			clear(pixels) // An image that is left out stays blank.
-			return w.load(ctx, pixels, part[k], e.Transform)
+			return w.load(ctx, pixels, rows[k], e.Transform)
 		},
 	})
 	if err != nil {
 		return err
 	}
+	// All images have been read, so one without a key is unusable. The vectors of the others are compacted in place.
 	var keys []vectors.Key
-	rows := x[:0]
-	for k, i := range part {
-		if key := w.table.Contents[i]; key != (vectors.Key{}) { // All images have been read, so one without a key is unusable.
-			keys, rows = append(keys, key), append(rows, x[k*dim:(k+1)*dim]...)
+	usable := x[:0]
+	for k, row := range rows {
+		if !w.lacksKey(row) {
+			keys = append(keys, w.table.Contents[row])
+			usable = append(usable, x[k*dim:(k+1)*dim]...)
 		}
 	}
-	return w.partial.Add(keys, rows)
+	return w.partial.Add(keys, usable)
 }
 
 // load prepares image i for the network, unless it is left out. The key is read before the pixels: if the file changes in
 // between, the next update sees that.
 func (w *indexing) load(ctx context.Context, pixels []float32, i int, t *dataset.Transform) error {
-	if w.table.Contents[i] == (vectors.Key{}) { // The key has not been read yet.
-		if err := w.readKey(ctx, i); err != nil || w.table.Contents[i] == (vectors.Key{}) { // The image is unusable.
+	if w.lacksKey(i) { // The key has not been read yet.
+		if err := w.readKey(ctx, i); err != nil {
 			return err
+		}
+		if w.lacksKey(i) { // The image is unusable.
+			return nil
 		}
 	}
 	return w.read(ctx, i, func(im setImage) error {
@@ -118,13 +127,22 @@ func (w *indexing) load(ctx context.Context, pixels []float32, i int, t *dataset
 		t.Eval(pixels, img)
 		// A faint image is nearly black, because its 16-bit file uses only the low bits. It is embedded, and counted for a warning.
 		if why := im.split.Faint(im.at, img); why != "" {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			before, path := w.faint[why], w.table.Paths[i]
-			w.faint[why] = faintImages{before.count + 1, min(cmp.Or(before.example, path), path)}
+			w.countFaint(why, w.table.Paths[i])
 		}
 		return nil
 	})
+}
+
+// countFaint counts a faint image. The example is the first path in sorted order, whichever goroutine comes first.
+func (w *indexing) countFaint(why, path string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	faint := w.faint[why]
+	faint.count++
+	if faint.example == "" || path < faint.example {
+		faint.example = path
+	}
+	w.faint[why] = faint
 }
 
 func (w *indexing) readKey(ctx context.Context, i int) error {
@@ -137,26 +155,33 @@ func (w *indexing) readKey(ctx context.Context, i int) error {
 // read calls use, which reads image i, and retries it if a disk fails. An image whose file cannot be used is reported and loses
 // its key.
 func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) error {
-	var denied error
+	var permissionErr error
 	err := dataset.Persistently(ctx, func() error {
 		err := use(w.images[i])
 		if errors.Is(err, fs.ErrPermission) { // waiting does not help
-			denied, err = err, nil
+			permissionErr, err = err, nil
 		}
 		return err
 	})
-	var file *dataset.FileError
+	var fileErr *dataset.FileError
 	// The file existed at the start and is out of reach now. Many such files mean that the storage is down.
-	if errors.As(err, &file) && !file.Broken && w.images[i].planned {
+	if errors.As(err, &fileErr) && !fileErr.Broken && w.images[i].existedAtStart {
 		if err := w.checkVanished(i); err != nil {
 			return err
 		}
 		err = use(w.images[i]) // The network share may be back already.
 	}
-	// An error in a pack, or one that is not about this file, fails the command. Otherwise only this image is left out.
-	if err = cmp.Or(err, denied); w.images[i].packed || !errors.As(err, new(*dataset.FileError)) {
+	// Without an error, the image was read. An error in a pack, or one that is not about this file, fails the command.
+	err = cmp.Or(err, permissionErr)
+	if w.images[i].packed || !errors.As(err, new(*dataset.FileError)) {
 		return err
 	}
+	return w.leaveOut(i, err, permissionErr != nil)
+}
+
+// leaveOut clears the key of image i, and reports why it cannot be read. It fails once the disk has had too many faults. isDenied
+// says that the user has no permission to read the file.
+func (w *indexing) leaveOut(i int, err error, isDenied bool) error {
 	w.table.Contents[i] = vectors.Key{}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -171,8 +196,8 @@ func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) er
 	if dataset.Unusable(err) {
 		return nil
 	}
-	w.unread = append(w.unread, i)
-	if denied == nil {
+	w.unreadableNow = append(w.unreadableNow, i)
+	if !isDenied {
 		w.faults++
 	}
 	if w.faults > maxFaults {

@@ -23,14 +23,14 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 		if p.hasOutdated() { // Other tasks have replaced some of the vectors that this task has kept.
 			p.partial.Clear()
 		}
-		p.whole, err = p.partial.AddParts(ctx, folder, m)
+		p.finalTable, err = p.partial.AddParts(ctx, folder, m)
 	case p.update.hasOld():
-		p.whole, err = vectors.TableOfParts(ctx, folder, m)
+		p.finalTable, err = vectors.TableOfParts(ctx, folder, m)
 	default:
 		p.rows, err = vectors.CountRows(ctx, folder, m)
 	}
-	if p.whole != nil {
-		p.rows = p.whole.Len()
+	if p.finalTable != nil {
+		p.rows = p.finalTable.Len()
 	}
 	switch {
 	case errors.Is(err, vectors.ErrNoRows), err == nil && p.rows == 0:
@@ -39,10 +39,10 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 		return err
 	default:
 		// guard refuses an index in which too many images are unreadable, or from which too many old rows would vanish.
-		err = p.guard(p.whole, p.total-p.rows, p.total)
+		err = p.guard(p.finalTable, p.total-p.rows, p.total)
 	}
 	if err != nil {
-		p.refused = m.Parts
+		p.refusedParts = m.Parts
 		return err
 	}
 	p.finished = true
@@ -52,10 +52,10 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 		return err
 	}
 	if p.target.Task.Alone() { // One task writes the same file as on a disk, without the plan, which only serves to coordinate tasks.
-		p.whole.Plan = ""
-		p.whole.Update = ""
+		p.finalTable.Plan = ""
+		p.finalTable.Update = ""
 	}
-	return p.target.Publish(ctx, p.partial, *p.whole)
+	return p.target.Publish(ctx, p.partial, *p.finalTable)
 }
 
 // discardRefused deletes the parts that finish has refused, once the other tasks can learn why. An index in parts is then as it was,
@@ -65,7 +65,7 @@ func (p *inParts) discardRefused(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(folder.Discard(ctx, p.refused), folder.Close())
+	return errors.Join(folder.Discard(ctx, p.refusedParts), folder.Close())
 }
 
 // becomeFile replaces a new index in parts by one file, for a task that turns out to share its output folder with no other task.
@@ -77,9 +77,9 @@ func (p *inParts) becomeFile(ctx context.Context, m *parts.Manifest) error {
 		return err
 	}
 	defer folder.Close()
-	whole, err := p.partial.AddParts(ctx, folder, m)
+	table, err := p.partial.AddParts(ctx, folder, m)
 	if err == nil {
-		err = t.Publish(ctx, p.partial, *whole)
+		err = t.Publish(ctx, p.partial, *table)
 	}
 	if err != nil {
 		// If the index is not complete in either form, the error stands. Otherwise the parts remain the index.

@@ -19,36 +19,37 @@ import (
 const fewUnreadable = 10
 
 // guard refuses the new table t if too many images are unreadable, or if too many rows of the old index would be removed or
-// relabelled (checkTable). rows is the number of rows in the dataset, and lacking is how many of them have no vector. t may be nil
+// relabelled (checkTable). rows is the number of rows in the dataset, and withoutVector is how many of them have no vector. t may be nil
 // if there is no old index.
-func (w *indexing) guard(t *vectors.Table, lacking, rows int) error {
-	removal, unreadable := w.checkTable(t), w.checkReadable(lacking, rows)
+func (w *indexing) guard(t *vectors.Table, withoutVector, rows int) error {
+	tableErr, readErr := w.checkTable(t), w.checkReadable(withoutVector, rows)
 	switch {
-	case unreadable == nil:
-		return removal
-	case removal == nil:
-		return unreadable
+	case readErr == nil:
+		return tableErr
+	case tableErr == nil:
+		return readErr
 	}
-	return usererror.Mark(fmt.Errorf("%w. Also, %w", unreadable, removal))
+	return usererror.Mark(fmt.Errorf("%w. Also, %w", readErr, tableErr))
 }
 
 // guardKeys calls guard for the task's own table, all of whose keys have been read.
 func (w *indexing) guardKeys() error {
-	lacking := 0
+	withoutVector := 0
 	for row := range w.table.Len() {
 		if w.lacksKey(row) {
-			lacking++
+			withoutVector++
 		}
 	}
-	return w.guard(&w.table, lacking, w.table.Len())
+	return w.guard(&w.table, withoutVector, w.table.Len())
 }
 
 // checkReadable refuses an index if too many images cannot be read. That includes unreadable images that keep their old
 // embeddings, and files in unsupported formats. If no row is left, --skip-broken would not help, so it is left to the writing
 // of the index to fail.
-func (w *indexing) checkReadable(lacking, rows int) error {
-	unreadable, all := lacking+w.kept+len(w.unsupported), rows+len(w.unsupported)
-	if w.skipBroken || lacking == rows || unreadable <= fewUnreadable || 10*unreadable <= all {
+func (w *indexing) checkReadable(withoutVector, rows int) error {
+	unreadable := withoutVector + w.keptUnreadable + len(w.unsupported)
+	all := rows + len(w.unsupported)
+	if w.skipBroken || withoutVector == rows || unreadable <= fewUnreadable || 10*unreadable <= all {
 		return nil
 	}
 	remedy := "repair them"
@@ -75,9 +76,9 @@ func withoutConverted(files, rows []string) []string {
 	})
 }
 
-// doubtsRebuild reports whether the paths alone suggest that a rebuild removes too many images. The images may only have moved,
+// rebuildSeemsToRemoveMany reports whether the paths alone suggest that a rebuild removes too many images. The images may only have moved,
 // so the keys then settle the question before anything is embedded.
-func (w *indexing) doubtsRebuild() bool {
+func (w *indexing) rebuildSeemsToRemoveMany() bool {
 	if u := w.update; !u.hasOld() || !u.Replaces || u.Old.Len() == 0 {
 		return false
 	}

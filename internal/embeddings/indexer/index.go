@@ -35,27 +35,27 @@ type indexing struct {
 	threads int
 	remote  bool // the images are in a bucket
 	raw     bool // the images are in a raw pack, so reading a key reads the pixels
-	ordered bool // the images are the rows of a table or of shards
+	ordered bool // the images are the rows of a table or of shards, so a user may join the embeddings to them by position
 
 	pieces *Pieces // nil unless the images are read one piece at a time
 	scans  *scans  // nil unless the scans of shards have the vectors of all images
 
-	start    time.Time
-	embedded int      // number of images that this task has given to the network
-	redone   int      // number of images that are embedded again, since an earlier release read them as blank
-	missing  []string // paths of the images that this task has left out
+	start      time.Time
+	embedded   int      // number of images that this task has given to the network
+	reembedded int      // number of images that are embedded again, since an earlier release read them as blank
+	missing    []string // paths of the images that this task has left out
 
 	warnedOfLabels bool // checkTable has warned of lost labels
 
-	skipBroken  bool     // any number of images may be unreadable
-	unsupported []string // files that get no row because of their format
-	kept        int      // number of rows of an update that cannot be read now, and keep their vectors
+	skipBroken     bool     // any number of images may be unreadable
+	unsupported    []string // files that get no row because of their format
+	keptUnreadable int      // number of rows of an update that cannot be read now, and keep their vectors
 
-	mu       sync.Mutex             // guards show and the following fields
-	unread   []int                  // images that exist but cannot be read now
-	faults   int                    // number of unread images that failed for another reason than permission
-	vanished map[string]bool        // files that existed at the start and are gone
-	faint    map[string]faintImages // faint images, by the reason that dataset.Split.Faint gives
+	mu            sync.Mutex             // guards show and the following fields
+	unreadableNow []int                  // images that exist but cannot be read now
+	faults        int                    // number of those images that failed for another reason than permission
+	vanished      map[string]bool        // files that existed at the start and are gone
+	faint         map[string]faintImages // faint images, by the reason that dataset.Split.Faint gives
 	// broken collects the errors of broken images while a shard is scanned, when it is not yet known whether they are rows of
 	// the dataset. It is nil if broken images are reported at once.
 	broken map[int]error
@@ -95,6 +95,7 @@ func (w *indexing) useSource(source Source) (err error) {
 	return err
 }
 
+// dropLongColumns removes the columns that are too large to store, and tells the user.
 func (w *indexing) dropLongColumns(t *vectors.Table) {
 	for _, name := range vectors.DropLongColumns(t) {
 		w.show.Line("The column %q is not stored, because it has a cell of more than %d bytes.", name, vectors.MaxCell)
@@ -111,10 +112,9 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 	if err := w.checkReadable(0, w.table.Len()); err != nil {
 		return err
 	}
-	// keepPaths keeps the paths relative to the old index's root. notePlanned records which files exist now, so that a network share
-	// that fails later can be told from files that were never there.
 	w.update.keepPaths(&w.table)
-	if err := w.notePlanned(ctx); err != nil {
+	// A network share that fails later must be told from files that were never there.
+	if err := w.noteExisting(ctx); err != nil {
 		return err
 	}
 	w.dropLongColumns(&w.table)
@@ -128,12 +128,12 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 		return err
 	}
 	w.ordered = len(w.missing) > 0 && source.Order() != nil
-	w.tellLeftOut()
+	w.reportLeftOut()
 	return nil
 }
 
-// tellLeftOut reports the images that are missing, faint or embedded again.
-func (w *indexing) tellLeftOut() {
+// reportLeftOut reports the images that are missing, faint or embedded again.
+func (w *indexing) reportLeftOut() {
 	show := w.show
 	if len(w.missing) > 0 {
 		show.Line("%d images cannot be read and are left out, such as %s", len(w.missing), w.missing[0])
@@ -141,8 +141,8 @@ func (w *indexing) tellLeftOut() {
 	if len(w.missing) > 0 && w.ordered {
 		show.Line("The rows of the skipped images are dropped, so join the embeddings to the table by path and not by position.")
 	}
-	if w.redone > 0 {
-		show.Line("%d images that an earlier release read as blank are embedded again, on a black ground.", w.redone)
+	if w.reembedded > 0 {
+		show.Line("%d images that an earlier release read as blank are embedded again, on a black ground.", w.reembedded)
 	}
 	for _, why := range slices.Sorted(maps.Keys(w.faint)) {
 		show.Line("%d images, such as %s, are read as %s", w.faint[why].count, w.faint[why].example, why)
@@ -163,12 +163,12 @@ func (w *indexing) writeFile(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	w.tellWritten(w.table.Len()-len(w.missing), &w.table)
+	w.reportWritten(w.table.Len()-len(w.missing), &w.table)
 	return nil
 }
 
-// tellWritten reports the size of the written index and what has changed. table is needed only for an update.
-func (w *indexing) tellWritten(rows int, table *vectors.Table) {
+// reportWritten reports the size of the written index and what has changed. table is needed only for an update.
+func (w *indexing) reportWritten(rows int, table *vectors.Table) {
 	w.show.Line("%s: %d vectors of %d values, %.0f images/s", w.target.Address, rows, w.encoder.Dim, w.rate())
 	if u := w.update; u.hasOld() && u.Replaces && rows < u.Old.Len() {
 		w.show.Line("That is %d fewer than the index had before.", u.Old.Len()-rows)
@@ -176,13 +176,14 @@ func (w *indexing) tellWritten(rows int, table *vectors.Table) {
 	w.update.tell(w.show, table)
 }
 
+// rate is the number of images that this task has embedded per second.
 func (w *indexing) rate() float64 { return float64(w.embedded) / time.Since(w.start).Seconds() }
 
 // embedAll fills the partial file and the keys of the table.
 func (w *indexing) embedAll(ctx context.Context) error {
 	todo := w.readingOrder()
 	// Keys are needed first if vectors can be reused, which are found by key, or if a rebuild seems to remove too many images.
-	if w.hasVectors() || w.partial.Len() > 0 || w.doubtsRebuild() {
+	if w.reusesVectors() || w.partial.Len() > 0 || w.rebuildSeemsToRemoveMany() {
 		if err := w.readKeys(ctx, todo); err != nil {
 			return err
 		}
@@ -214,16 +215,16 @@ func (w *indexing) hasVector(row int) bool { return w.partial.Has(w.table.Conten
 
 // checkUpdate completes the table, whose keys were read, with the rows that an update keeps. It refuses one that looks like an accident.
 func (w *indexing) checkUpdate() error {
-	w.kept = w.update.keep(&w.table, w.unread, w.set)
-	if w.kept > 0 {
-		w.show.Line("%d images cannot be read now and keep their embeddings.", w.kept)
+	w.keptUnreadable = w.update.keep(&w.table, w.unreadableNow, w.set)
+	if w.keptUnreadable > 0 {
+		w.show.Line("%d images cannot be read now and keep their embeddings.", w.keptUnreadable)
 		w.table.BlackGrounds = w.update.Old.BlackGrounds // The next update checks these images for transparency.
 	}
 	return w.guardKeys()
 }
 
-// hasVectors reports whether addOld has any vectors to add.
-func (w *indexing) hasVectors() bool { return w.update.keepsVectors() || w.scans != nil }
+// reusesVectors reports whether vectors come from the old index or from the scans of shards, so that addOld has some to add.
+func (w *indexing) reusesVectors() bool { return w.update.keepsVectors() || w.scans != nil }
 
 // addOld adds the vectors of the scans, and those that an update keeps, to the partial file.
 func (w *indexing) addOld(ctx context.Context) error {

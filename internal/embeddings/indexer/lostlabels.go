@@ -25,7 +25,8 @@ func (w *indexing) checkTable(t *vectors.Table) error {
 // Otherwise it returns "".
 func lostLabels(old, now *vectors.Table) string {
 	labelled := countLabels(old)
-	if labelled == 0 || 2*(now.Len()-countLabels(now)) <= labelled {
+	unlabelledNow := now.Len() - countLabels(now)
+	if labelled == 0 || 2*unlabelledNow <= labelled { // Too few rows lack a label, so the rows need not be matched.
 		return ""
 	}
 	lost, example := 0, ""

@@ -36,7 +36,7 @@ func (w *indexing) onBlack(ctx context.Context, rows []int) (found []int, err er
 			found = append(found, row)
 		}
 	}
-	w.redone += len(found)
+	w.reembedded += len(found)
 	return found, err
 }
 
@@ -46,12 +46,13 @@ func (w *indexing) forgetOutdated(ctx context.Context, rows []int) error {
 	if !w.hasOutdated() || w.scans != nil || w.raw {
 		return nil
 	}
-	slices.Sort(w.unread)
-	kept := slices.DeleteFunc(slices.Clone(rows), func(row int) bool {
-		_, unread := slices.BinarySearch(w.unread, row)
-		return row >= len(w.images) || !w.hasVector(row) || unread
+	slices.Sort(w.unreadableNow)
+	// Only an image that has a vector and can be read now needs a look.
+	reusedRows := slices.DeleteFunc(slices.Clone(rows), func(row int) bool {
+		_, isUnreadable := slices.BinarySearch(w.unreadableNow, row)
+		return row >= len(w.images) || !w.hasVector(row) || isUnreadable
 	})
-	outdated, err := w.onBlack(ctx, kept)
+	outdated, err := w.onBlack(ctx, reusedRows)
 	for _, row := range outdated {
 		w.partial.Forget(w.table.Contents[row])
 	}

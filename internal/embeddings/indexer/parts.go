@@ -16,32 +16,28 @@ import (
 // inParts is an index that is written in parts.
 type inParts struct {
 	*indexing
-	count, total int // number of parts, and of rows in all parts
+	count int // number of parts
+	total int // number of rows in all parts, including images that cannot be read
 	// rowsOf returns the rows of the table that belong to a part, and their positions in the whole index. It may replace the table
 	// first.
-	rowsOf func(part int) (rows, places []int, err error)
+	rowsOf func(part int) (rows, positions []int, err error)
 
-	finished bool           // this task has found all parts, and checked them
-	rows     int            // number of rows of the finished index
-	whole    *vectors.Table // table of the finished index, if it was read
-	refused  []string       // names of the parts, if this task has found that they must not be published
+	finished     bool           // this task has found all parts, and checked them
+	rows         int            // number of rows of the finished index
+	finalTable   *vectors.Table // table of the finished index, if it was read
+	refusedParts []string       // names of the parts, if this task has found that they must not be published
 }
 
 // writeParts writes this task's share of the parts, and returns when the index is complete.
 func (w *indexing) writeParts(ctx context.Context) (err error) {
-	order, size := w.readingOrder(), partRows(len(w.images))
+	order := w.readingOrder()
 	if w.table.Plan == "" {
 		w.table.Plan, err = w.plan(ctx, order)
+		if err != nil {
+			return err
+		}
 	}
-	// The keys are read first if vectors can be reused, or if the paths suggest that a rebuild removes too many images.
-	doubts := w.doubtsRebuild()
-	if err == nil && (w.hasVectors() || doubts) {
-		err = w.readKeys(ctx, order)
-	}
-	if err == nil && doubts {
-		err = w.guardKeys()
-	}
-	if err != nil {
+	if err := w.readKeysIfNeeded(ctx, order); err != nil {
 		return err
 	}
 	// id names the job that the tasks share. For an update it also covers the images' contents, since these may have changed under
@@ -64,10 +60,26 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 	for row := len(order); row < w.table.Len(); row++ { // Only the old index has these rows.
 		order = append(order, row)
 	}
-	ranges := slices.Collect(slices.Chunk(order, size))
+	ranges := slices.Collect(slices.Chunk(order, partRows(len(w.images))))
 	p := &inParts{indexing: w, count: len(ranges), total: len(order)}
-	p.rowsOf = func(part int) (rows, places []int, err error) { return ranges[part], ranges[part], nil }
+	p.rowsOf = func(part int) (rows, positions []int, err error) { return ranges[part], ranges[part], nil }
 	return p.run(ctx, id)
+}
+
+// readKeysIfNeeded reads the keys of the rows before anything is embedded. They are needed if vectors can be reused, or if the
+// paths suggest that a rebuild removes too many images.
+func (w *indexing) readKeysIfNeeded(ctx context.Context, rows []int) error {
+	seemsToRemoveMany := w.rebuildSeemsToRemoveMany()
+	if !w.reusesVectors() && !seemsToRemoveMany {
+		return nil
+	}
+	if err := w.readKeys(ctx, rows); err != nil {
+		return err
+	}
+	if seemsToRemoveMany {
+		return w.guardKeys()
+	}
+	return nil
 }
 
 // run writes this task's parts of the job with the given ID, and reports the outcome.
@@ -89,22 +101,29 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 		return err
 	}
 	outcome, err := p.do(ctx, id)
-	if err != nil && !usererror.Is(err) && len(w.missing) >= max(1, w.embedded) { // Another task may have discarded the empty parts.
+	// If this task could read none of its images, another task may have discarded its empty parts, which explains the error.
+	readNone := len(w.missing) >= max(1, w.embedded)
+	if err != nil && !usererror.Is(err) && readNone {
 		err = fmt.Errorf("%w; the images of this task cannot be read, such as %s", err, w.missing[0])
 	}
 	if err != nil {
 		return explainOthers(err)
 	}
+	p.report(outcome)
+	return nil
+}
+
+// report tells the user that the index is complete. Only the task that has finished it knows its size.
+func (p *inParts) report(outcome parts.Outcome) {
 	if p.finished {
-		w.tellWritten(p.rows, p.whole)
-	}
-	if lost := p.total - p.rows; p.finished && lost > len(w.missing) {
-		w.show.Line("In all parts, %d images could not be read and are left out; --update tries them again.", lost)
+		p.reportWritten(p.rows, p.finalTable)
+		if lost := p.total - p.rows; lost > len(p.missing) {
+			p.show.Line("In all parts, %d images could not be read and are left out; --update tries them again.", lost)
+		}
 	}
 	if !p.finished || outcome.Written < p.count {
-		w.show.Line("%s is complete; this task has written %d of its %d parts.", w.target.Address, outcome.Written, p.count)
+		p.show.Line("%s is complete; this task has written %d of its %d parts.", p.target.Address, outcome.Written, p.count)
 	}
-	return nil
 }
 
 // do runs the parts.Job with the given ID. It discards refused parts, and joins parts that no other task shares into one file.
@@ -126,7 +145,7 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 		task = parts.Task{}
 	}
 	outcome, err := job.Do(ctx, task)
-	if err != nil && p.refused != nil {
+	if err != nil && p.refusedParts != nil {
 		return outcome, errors.Join(err, p.discardRefused(ctx))
 	}
 	// The rest concerns only a new index in parts, for which several tasks were started. Unshared says that this task has seen no sign
@@ -204,18 +223,19 @@ func explainOthers(err error) error {
 
 // countParts returns a Job.Progress callback that counts only the parts which were missing at its first call.
 func countParts(ctx context.Context, what string) func(finished, total int) {
-	var written func(n int)
-	before := 0
+	var reportWritten func(n int)
+	finishedBefore := 0
 	return func(finished, total int) {
-		if written == nil {
-			written = progress.Begin(ctx, what, total-finished)
-			before = finished
+		if reportWritten == nil {
+			reportWritten = progress.Begin(ctx, what, total-finished)
+			finishedBefore = finished
 		}
-		written(finished - before)
-		before = finished
+		reportWritten(finished - finishedBefore)
+		finishedBefore = finished
 	}
 }
 
+// writePart embeds the images of one part, and writes the part to f. It is the Write callback of the parts.Job.
 func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 	// Another task may have published the index as one file meanwhile (see becomeFile).
 	if p.target.InParts() && !p.target.Exists && !p.target.Task.Alone() {
@@ -227,7 +247,7 @@ func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 			return err
 		}
 	}
-	rows, places, err := p.rowsOf(part)
+	rows, positions, err := p.rowsOf(part)
 	if err != nil {
 		return err
 	}
@@ -236,7 +256,7 @@ func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 		return err
 	}
 	todo := slices.Clone(rows)
-	if p.hasVectors() {
+	if p.reusesVectors() {
 		// Skip the rows that only the old index has, the unreadable images, and those whose vectors are reused.
 		todo = slices.DeleteFunc(todo, func(row int) bool { return row >= len(p.images) || p.lacksKey(row) || p.hasVector(row) })
 	} else {
@@ -250,5 +270,5 @@ func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 			p.missing = append(p.missing, p.table.Paths[row])
 		}
 	}
-	return p.partial.WritePart(f, &p.table, rows, places)
+	return p.partial.WritePart(f, &p.table, rows, positions)
 }

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	usualParts   = 64      // enough parts for the tasks of a job, and a killed task loses little
-	mostPartRows = 1 << 16 // 100 MB with 384 dimensions
-	statWorkers  = 32      // goroutines that stat files, which may be on a network
+	targetParts = 64      // enough parts for the tasks of a job, and a killed task loses little
+	maxPartRows = 1 << 16 // 100 MB with 384 dimensions
+	statWorkers = 32      // goroutines that stat files, which may be on a network
 )
 
 // partRows returns the number of rows of a part, in an index of n rows. Parts are whole blocks, so an image is embedded in the
 // same batch as when one file is written.
 func partRows(n int) int {
 	const block = evaluate.BlockRows
-	blocks := (n + usualParts*block - 1) / (usualParts * block)
-	return min(mostPartRows, max(1, blocks)*block)
+	blocks := (n + targetParts*block - 1) / (targetParts * block)
+	return min(maxPartRows, max(1, blocks)*block)
 }
 
 // stamp returns a value that changes when the image does, if possible without reading the image. For a pack, it is the stored

@@ -61,7 +61,8 @@ func (w *indexing) lookahead(rows []int, reads int) *lookahead {
 		_, length := w.images[row].split.Extent(w.images[row].at)
 		bytes += length
 		next.hi++
-		if next.hi == len(rows) || bytes >= announcedBytes || !w.remote && next.hi-next.lo == announcedImages {
+		isFull := bytes >= announcedBytes || !w.remote && next.hi-next.lo == announcedImages
+		if isFull || next.hi == len(rows) {
 			l.lists = append(l.lists, next)
 			next.lo = next.hi
 			bytes = 0
@@ -86,7 +87,7 @@ func (l *lookahead) reach(k int) {
 	first := l.listOf(k)
 	for n := first; n <= first+listsAhead && n < len(l.lists); n++ {
 		list := &l.lists[n]
-		if list.releases != nil || list.finished == list.hi-list.lo {
+		if list.releases != nil || list.isFinished() {
 			continue
 		}
 		bySplit := map[*dataset.Split][]int{}
@@ -109,7 +110,7 @@ func (l *lookahead) finish(lo, hi int) {
 	for n := l.listOf(lo); n < len(l.lists) && l.lists[n].lo < hi; n++ {
 		list := &l.lists[n]
 		list.finished += min(hi, list.hi) - max(lo, list.lo)
-		if list.finished == list.hi-list.lo {
+		if list.isFinished() {
 			list.release()
 		}
 	}
@@ -124,6 +125,9 @@ func (l *lookahead) close() {
 	}
 }
 
+func (a *announcement) isFinished() bool { return a.finished == a.hi-a.lo }
+
+// release lets the storage drop what it has prefetched for these rows.
 func (a *announcement) release() {
 	for _, release := range a.releases {
 		release()

@@ -14,10 +14,10 @@ import (
 
 // setImage is an image of one of the splits of a set.
 type setImage struct {
-	split       *dataset.Split
-	at          int
-	packed, raw bool // whether the image is in a pack, and in a raw pack
-	planned     bool // whether the image's file existed at the start
+	split          *dataset.Split
+	at             int  // index in split.Images
+	packed, raw    bool // whether the image is in a pack, and in a raw pack
+	existedAtStart bool // whether the image's file existed at the start
 }
 
 func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.split, im.at, im.raw) }
@@ -26,21 +26,9 @@ func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.spl
 // with a row for each image, still without keys.
 func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, error) {
 	set := source.Set
-	// BlackGrounds marks the index as free of the blank transparent images that releases up to 0.7.0 embedded.
-	t := vectors.Table{Maker: e.Maker, Checkpoint: e.Path, Reading: source.record(), Fit: e.Network.ChosenFit(), BlackGrounds: true}
-	t.Precision = e.Recipe.Engine.Precision
-	if address := e.Network.Address(); bucket.Is(address) {
-		t.CheckpointAddress = address
-	}
-	t.Data = vfs.Abs(cmp.Or(source.Data, "."))
-	t.Root = vfs.Abs(cmp.Or(set.Root, "."))
-	if set.Layout == dataset.LayoutPack { // An update must find the rows of earlier releases, which took even a URL for a path.
-		root, err := filepath.Abs(set.Root)
-		if err != nil {
-			return nil, t, err
-		}
-		t.Root = root
-		t.Packed = &vectors.Reading{Found: set.Origin().Layout, Pattern: set.Origin().Pattern}
+	t, err := newTable(e, source)
+	if err != nil {
+		return nil, t, err
 	}
 	splits := []*dataset.Split{set.Train, set.Test}
 	if set.Rest != nil {
@@ -48,14 +36,14 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 	}
 	_, raw := set.Packed()
 	var all []setImage
-	// below has the folder of each split, relative to the set's root, from which the paths of the index start.
-	below := map[*dataset.Split]string{}
+	// splitFolders has the folder of each split, relative to the set's root, from which the paths of the index start.
+	splitFolders := map[*dataset.Split]string{}
 	for _, split := range splits {
 		relative, err := filepath.Rel(set.Root, split.Root)
 		if err != nil {
 			return nil, t, err
 		}
-		below[split] = relative
+		splitFolders[split] = relative
 		for i := range split.Images {
 			all = append(all, setImage{split: split, at: i, packed: set.Layout == dataset.LayoutPack, raw: raw})
 		}
@@ -64,26 +52,49 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 		all = permute(all, order)
 	}
 	t.Grow(len(all))
-	for _, one := range all {
-		im := one.split.Images[one.at]
+	for _, entry := range all {
+		im := entry.split.Images[entry.at]
 		row := vectors.Row{
-			Path:    disk.Text(filepath.ToSlash(filepath.Join(below[one.split], filepath.FromSlash(im.Path)))),
-			Label:   disk.Text(one.split.Classes[im.Class]),
+			Path:    disk.Text(filepath.ToSlash(filepath.Join(splitFolders[entry.split], filepath.FromSlash(im.Path)))),
+			Label:   disk.Text(entry.split.Classes[im.Class]),
 			Box:     vectors.BoxOf(im.Box),
-			Columns: one.split.Columns(one.at),
+			Columns: entry.split.Columns(entry.at),
 		}
 		// A halved set has no splits of its own: only the order of its classes divides it. Its rows then get no split.
 		if !set.Halved || source.Halves {
-			row.Split = set.Part(one.split, one.at)
+			row.Split = set.Part(entry.split, entry.at)
 		}
 		t.Append(row)
 		// Restricted records that cameras, episodes or groups limit which images a query may be compared with when the index is scored.
 		// The groups of a pack count only if the pack has no columns, from which they could be read again.
-		t.Restricted = t.Restricted || im.Camera > 0 || im.Episode > 0 || im.Group > 0 && one.packed && len(row.Columns) == 0
+		losesGroup := im.Group > 0 && entry.packed && len(row.Columns) == 0
+		t.Restricted = t.Restricted || im.Camera > 0 || im.Episode > 0 || losesGroup
 	}
 	return all, t, nil
 }
 
+// newTable returns the header of the index that e makes of a source.
+func newTable(e *encoder.Encoder, source Source) (vectors.Table, error) {
+	set := source.Set
+	t := vectors.Table{
+		Maker: e.Maker, Checkpoint: e.Path, Reading: source.record(), Fit: e.Network.ChosenFit(), Precision: e.Recipe.Engine.Precision,
+		Data: vfs.Abs(cmp.Or(source.Data, ".")), Root: vfs.Abs(cmp.Or(set.Root, ".")),
+		BlackGrounds: true, // The index has none of the blank transparent images that releases up to 0.7.0 embedded.
+	}
+	if address := e.Network.Address(); bucket.Is(address) {
+		t.CheckpointAddress = address
+	}
+	if set.Layout != dataset.LayoutPack {
+		return t, nil
+	}
+	t.Packed = &vectors.Reading{Found: set.Origin().Layout, Pattern: set.Origin().Pattern}
+	// An update must find the rows of earlier releases, which took even the URL of a pack for a path.
+	var err error
+	t.Root, err = filepath.Abs(set.Root)
+	return t, err
+}
+
+// permute returns the values at the given indices.
 func permute[T any](values []T, order []int) []T {
 	out := make([]T, len(order))
 	for i, from := range order {

@@ -35,13 +35,14 @@ func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces)
 		Address: t.Scans(), ID: w.pieces.vectorsID(w.encoder), Parts: shards.Len(), Ext: ".scan",
 		Published: w.published(), Supersede: w.deletesOthers(), Note: w.show.Line,
 	}
+	fewLocalShards := shards.Len() < t.Task.Count && !bucket.Is(w.pieces.source.Data)
 	// The first two cases concern an index that exists: it is this very index, or the user has not asked to replace it.
 	switch {
 	case w.isLate():
 		err = w.completeAlready(ctx, w.table.Plan)
 	case u != nil && u.Refusal != nil:
 		return usererror.Mark(u.Refusal)
-	case !w.encoder.BatchInvariant, shards.Len() < t.Task.Count && !bucket.Is(w.pieces.source.Data) && !t.HasScans():
+	case !w.encoder.BatchInvariant, fewLocalShards && !t.HasScans():
 		err = w.writeWhole(ctx)
 	default:
 		err = w.scanAndJoin(ctx, shards, job)
@@ -65,7 +66,7 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 		return usererror.Mark(err)
 	}
 	defer w.partial.Close()
-	kept := map[vectors.Key]bool{}
+	oldKeys := map[vectors.Key]bool{}
 	if w.update.keepsVectors() {
 		if err := w.loadOld(ctx); err != nil {
 			return err
@@ -73,7 +74,7 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 		// A scan omits the vectors that the old index has, so it is valid only together with that index. The ID says so.
 		job.ID = planOfUpdate(job.ID, w.update.Old)
 		for _, key := range w.update.Old.Contents {
-			kept[key] = true
+			oldKeys[key] = true
 		}
 	}
 	job.ID += w.target.Version()
@@ -81,7 +82,7 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 	job.Write = func(ctx context.Context, shard int, f *os.File) error {
 		w.partial.Clear() // Drop the vectors of a scan that was abandoned.
 		return shards.Scan(ctx, shard, f, func(images *dataset.Set, out io.Writer) (map[int]error, error) {
-			return w.embedScanned(progress.With(ctx, nil), images, kept, out)
+			return w.embedScanned(progress.With(ctx, nil), images, oldKeys, out)
 		})
 	}
 	joined := false
@@ -95,7 +96,7 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 		return explainOthers(err)
 	}
 	if !joined {
-		w.tellLeftOut()
+		w.reportLeftOut()
 	}
 	if !joined || outcome.Written < shards.Len() {
 		w.show.Line("%s is complete; this task has embedded %d of the %d shards.", w.target.Address, outcome.Written, shards.Len())
@@ -103,8 +104,8 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 	return nil
 }
 
-// embedScanned is a dataset.ScanVisitor that writes the vectors of the images that are not kept.
-func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, kept map[vectors.Key]bool, out io.Writer) (map[int]error, error) {
+// embedScanned is a dataset.ScanVisitor that writes the vectors of the images whose keys are not in oldKeys.
+func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, oldKeys map[vectors.Key]bool, out io.Writer) (map[int]error, error) {
 	if err := w.takePiece(images); err != nil {
 		return nil, err
 	}
@@ -113,17 +114,17 @@ func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, kept m
 	if err := w.readKeys(ctx, rows); err != nil {
 		return nil, err
 	}
-	var todo, known []int
+	var todo, oldRows []int
 	for _, row := range rows {
-		if kept[w.table.Contents[row]] {
-			known = append(known, row)
+		if oldKeys[w.table.Contents[row]] {
+			oldRows = append(oldRows, row)
 		} else {
 			todo = append(todo, row)
 		}
 	}
 	// Releases up to 0.7.0 embedded some transparent images as blank. Those that are now laid over black are embedded again.
 	if w.hasOutdated() {
-		outdated, err := w.onBlack(ctx, known)
+		outdated, err := w.onBlack(ctx, oldRows)
 		if err != nil {
 			return nil, err
 		}
@@ -145,8 +146,8 @@ func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s
 	s.bytes = scanned.Written
 	source := w.pieces.source
 	source.Set = scanned.Set
-	if u := w.update; u.hasOld() && !u.Rereads && u.Old.Reading != nil && inPaths(u.Old.Reading.Found) && u.Old.Reading.Found != source.Layout {
-		return dataset.ErrWhole // The layout differs from the old index's. ReopenSource can keep the old one, but only for a whole set.
+	if w.update.mustKeepOtherLayout(source.Layout) {
+		return dataset.ErrWhole // ReopenSource can keep the old layout, but only for a whole set.
 	}
 	if text := source.LeftOut(); text != "" {
 		w.show.Line("%s", text)
@@ -171,7 +172,7 @@ func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s
 func (w *indexing) joinRanges(ctx context.Context, scanned dataset.Scanned) error {
 	total := scanned.Summary.Rows
 	size := partRows(total)
-	return w.writePieces(ctx, w.table.Plan, (total+size-1)/size, scanned.Summary, func(part int) (places []int, err error) {
+	return w.writePieces(ctx, w.table.Plan, (total+size-1)/size, scanned.Summary, func(part int) (positions []int, err error) {
 		source := w.pieces.source
 		source.Set, err = scanned.Read(part*size, min((part+1)*size, total))
 		if err == nil {
@@ -181,9 +182,9 @@ func (w *indexing) joinRanges(ctx context.Context, scanned dataset.Scanned) erro
 			return nil, err
 		}
 		for row := range w.images {
-			places = append(places, part*size+row)
+			positions = append(positions, part*size+row)
 		}
-		return places, w.readKeys(progress.With(ctx, nil), w.readingOrder())
+		return positions, w.readKeys(progress.With(ctx, nil), w.readingOrder())
 	})
 }
 
@@ -193,7 +194,8 @@ func (s *scans) addTo(ctx context.Context, partial *vectors.Partial) error {
 		return nil
 	}
 	added := progress.Begin(ctx, "shards joined", len(s.bytes))
-	return parallel.Each(ctx, 8, len(s.bytes), func(k int) error {
+	const concurrentReads = 8
+	return parallel.Each(ctx, concurrentReads, len(s.bytes), func(k int) error {
 		defer added(1)
 		file, err := s.folder.Read(ctx, s.Manifest.Parts[k])
 		if err != nil {

@@ -33,9 +33,21 @@ type Update struct {
 	Replaces bool
 }
 
+// hasOld reports whether there is an old index with a table. u may be nil.
 func (u *Update) hasOld() bool { return u != nil && u.Old != nil }
 
+// keepsVectors reports whether the vectors of the old index are reused. u may be nil.
 func (u *Update) keepsVectors() bool { return u != nil && !u.Replaces }
+
+// mustKeepOtherLayout reports whether the old index has its labels from paths in another layout than the detected one, and the user
+// has not asked to read them anew.
+func (u *Update) mustKeepOtherLayout(detected string) bool {
+	if !u.hasOld() || u.Rereads || u.Old.Reading == nil {
+		return false
+	}
+	old := u.Old.Reading.Found
+	return hasLabelsInPaths(old) && old != detected
+}
 
 // loadOld reads the rows of the old index.
 func (w *indexing) loadOld(ctx context.Context) (err error) {
@@ -95,13 +107,13 @@ func (u *Update) tell(show Progress, t *vectors.Table) {
 }
 
 // keep gives the images that exist but cannot be read now their old keys, and so their old embeddings, and returns their number.
-// These images are the rows of t in unread, and the old rows in folders that the set could not list, which are appended to t.
-func (u *Update) keep(t *vectors.Table, unread []int, set *dataset.Set) (kept int) {
-	if !u.keepsVectors() || len(unread)+len(set.Denied) == 0 {
+// These images are the rows of t in unreadableNow, and the old rows in folders that the set could not list, which are appended to t.
+func (u *Update) keep(t *vectors.Table, unreadableNow []int, set *dataset.Set) (kept int) {
+	if !u.keepsVectors() || len(unreadableNow)+len(set.Denied) == 0 {
 		return 0
 	}
 	rows := map[vectors.RowID]int{}
-	for _, i := range unread {
+	for _, i := range unreadableNow {
 		rows[t.ID(i)] = i
 	}
 	for i, key := range u.Old.Contents {
@@ -112,7 +124,8 @@ func (u *Update) keep(t *vectors.Table, unread []int, set *dataset.Set) (kept in
 		}
 		// set.Denied has the folders that the user may not read, relative to the root.
 		for _, folder := range set.Denied {
-			if below, ok := strings.CutPrefix(filepath.ToSlash(place), filepath.ToSlash(filepath.Join(t.Root, disk.Text(folder)))+"/"); ok {
+			prefix := filepath.ToSlash(filepath.Join(t.Root, disk.Text(folder))) + "/"
+			if below, isInside := strings.CutPrefix(filepath.ToSlash(place), prefix); isInside {
 				row := u.Old.Row(i)
 				row.Path = disk.Text(folder) + "/" + below
 				t.Append(row)
@@ -142,9 +155,11 @@ func (u *Update) checkReading(file string, t *vectors.Table) error {
 	old, found := u.Old.Reading, t.Reading.Found
 	why := "it does not record how its labels were read"
 	switch {
-	// The layout is not the cause if an index without a record now has labels that do not come from paths, if the layout is unchanged,
-	// or if the labels do not come from paths and the data is at another address.
-	case old == nil && !inPaths(found), old != nil && old.Found == found, u.Old.Data != t.Data && !inPaths(found):
+	case old == nil && !hasLabelsInPaths(found): // The labels are stated, such as in a table, and not guessed from paths.
+		return nil
+	case old != nil && old.Found == found: // The layout is unchanged.
+		return nil
+	case u.Old.Data != t.Data && !hasLabelsInPaths(found): // The user has given other data that states its labels.
 		return nil
 	case old != nil:
 		why = "its labels were read in the layout " + old.Found

@@ -26,29 +26,28 @@ func (im setImage) isGone() bool {
 	return err != nil && !errors.Is(err, fs.ErrPermission)
 }
 
-// notePlanned marks as planned the images whose files exist at the start. A table may also name files that do not exist.
-func (w *indexing) notePlanned(ctx context.Context) error {
+// noteExisting records which images have files at the start. A table may also name files that do not exist.
+func (w *indexing) noteExisting(ctx context.Context) error {
 	if w.scans != nil || w.set.Layout == dataset.LayoutPack {
 		return nil
 	}
 	return parallel.Each(ctx, statWorkers, len(w.images), func(i int) error {
 		im := &w.images[i]
-		im.planned = !im.isGone()
-		if !im.planned && inPaths(w.set.Layout) { // The file was listed, so it has vanished already, unless it is a dangling link.
+		im.existedAtStart = !im.isGone()
+		if !im.existedAtStart && hasLabelsInPaths(w.set.Layout) { // The file was listed, so it has vanished already, unless it is a dangling link.
 			_, err := os.Lstat(im.split.File(im.at))
-			im.planned = err != nil
+			im.existedAtStart = err != nil
 		}
 		return nil
 	})
 }
 
-// checkVanished fails if the planned image i, which cannot be read, is one of many that have vanished.
+// checkVanished fails if image i, whose file existed at the start and cannot be read now, is one of many that have vanished.
 func (w *indexing) checkVanished(i int) error {
-	const few = 2
 	near := w.images[max(0, i-neighbours):min(i+neighbours, len(w.images))]
 	gone := map[string]bool{} // The boxes of a photograph share its file.
 	for _, im := range near {
-		if im.planned && im.isGone() {
+		if im.existedAtStart && im.isGone() {
 			gone[im.split.File(im.at)] = true
 		}
 	}
@@ -56,7 +55,9 @@ func (w *indexing) checkVanished(i int) error {
 	defer w.mu.Unlock()
 	maps.Copy(w.vanished, gone)
 	// The image counts as deleted if few files have vanished, both among its neighbours and in the whole task.
-	if len(gone) <= max(few, min(maxFaults, len(near)/10)) && len(w.vanished) <= max(maxFaults, len(w.images)/100) {
+	allowedNearby := max(2, min(maxFaults, len(near)/10))
+	allowedInTask := max(maxFaults, len(w.images)/100)
+	if len(gone) <= allowedNearby && len(w.vanished) <= allowedInTask {
 		return nil
 	}
 	return fmt.Errorf("at least %d images have vanished since the command began, such as %s; check the disk or the share, and repeat the command",
