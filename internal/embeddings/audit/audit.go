@@ -24,16 +24,17 @@ type Audit struct {
 	set     *vectors.Set
 	threads int
 	classes []class
-	of      []int // index in classes of each image's class
+	classOf []int // index in classes of each image's class
 	halves  [2]half
 }
 
 // half is either the training images of the set or all its other images. The two halves have separate classes.
 type half struct {
-	images  [2]int // range of rows, [lo, hi)
-	classes []int
+	lo, hi  int   // the half has the rows [lo, hi)
+	classes []int // indices in Audit.classes
 }
 
+// class is a class of one half.
 type class struct {
 	name   string
 	images []int
@@ -43,35 +44,43 @@ type class struct {
 // New prepares the audit of a set whose training images come first. Images without a label are an error. An image is compared
 // with the classes of its own half or, if together is set, with all classes.
 func New(set *vectors.Set, together bool, threads int) (*Audit, error) {
-	a := &Audit{set: set, threads: threads, of: make([]int, set.Len())}
-	first := slices.IndexFunc(set.Splits, func(split string) bool { return split != "train" })
-	if first < 0 || together {
-		first = set.Len()
+	a := &Audit{set: set, threads: threads, classOf: make([]int, set.Len())}
+	trainingImages := slices.IndexFunc(set.Splits, func(split string) bool { return split != "train" })
+	if trainingImages < 0 || together { // All images are in the first half.
+		trainingImages = set.Len()
 	}
+	a.halves = [2]half{{lo: 0, hi: trainingImages}, {lo: trainingImages, hi: set.Len()}}
 	names := classNames(set.Labels)
-	for h, images := range [2][2]int{{0, first}, {first, set.Len()}} {
-		a.halves[h].images = images
-		numbers := map[string]int{}
-		for i := images[0]; i < images[1]; i++ {
-			name := names[i]
-			if name == "" {
-				return nil, fmt.Errorf("%s has no class, so nothing can contradict it", set.Paths[i])
-			}
-			c, ok := numbers[name]
-			if !ok {
-				c = len(a.classes)
-				numbers[name] = c
-				a.classes = append(a.classes, class{name: name, sum: make([]float32, set.Dim)})
-				a.halves[h].classes = append(a.halves[h].classes, c)
-			}
-			a.of[i] = c
-			a.classes[c].images = append(a.classes[c].images, i)
-			for k, v := range a.row(i) {
-				a.classes[c].sum[k] += v
-			}
+	for h := range a.halves {
+		if err := a.addClasses(&a.halves[h], names); err != nil {
+			return nil, err
 		}
 	}
 	return a, nil
+}
+
+// addClasses groups the images of a half into classes. names has the class name of every image of the set.
+func (a *Audit) addClasses(h *half, names []string) error {
+	indexOfName := map[string]int{}
+	for i := h.lo; i < h.hi; i++ {
+		name := names[i]
+		if name == "" {
+			return fmt.Errorf("%s has no class, so nothing can contradict it", a.set.Paths[i])
+		}
+		c, ok := indexOfName[name]
+		if !ok {
+			c = len(a.classes)
+			indexOfName[name] = c
+			a.classes = append(a.classes, class{name: name, sum: make([]float32, a.set.Dim)})
+			h.classes = append(h.classes, c)
+		}
+		a.classOf[i] = c
+		a.classes[c].images = append(a.classes[c].images, i)
+		for k, v := range a.row(i) {
+			a.classes[c].sum[k] += v
+		}
+	}
+	return nil
 }
 
 // classNames returns the labels, each respelt like the first label of its class.
@@ -107,55 +116,70 @@ type Suspect struct {
 // Suspects returns all suspects, the worst first. Only the first worst suspects have Own and Other, with up to evidence
 // images each.
 func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, error) {
-	var all []Suspect
-	var margins []float64
+	var rivals []rival
 	for _, h := range a.halves {
-		means := retrieval.Rows{Dim: a.set.Dim}
-		for _, c := range h.classes {
-			means.X = append(means.X, unit(a.classes[c].sum)...)
-		}
-		images := retrieval.Rows{Dim: a.set.Dim, X: a.set.X[h.images[0]*a.set.Dim : h.images[1]*a.set.Dim]}
-		// The two nearest classes suffice: at most one of them is the image's own, and only the nearest other class is used.
-		near, err := retrieval.Search(ctx, images, means, 0, images.Len(), 2, a.options(ctx, "images compared with classes", images.Len()))
+		some, err := a.rivals(ctx, h)
 		if err != nil {
 			return nil, err
 		}
-		for q, list := range near {
-			i := h.images[0] + q
-			own := a.classes[a.of[i]]
-			for _, n := range list {
-				other := a.classes[h.classes[n.Index]]
-				// An image that is alone in its class has no other image to be compared with, so it is never a suspect.
-				if h.classes[n.Index] == a.of[i] || len(own.images) < 2 {
-					continue
-				}
-				score := float64(n.Score) - withoutItself(own.sum, a.row(i))
-				margins = append(margins, -score)
-				if score > 0 {
-					// Own and Other are whole classes here. They are narrowed down after the suspects have been sorted.
-					all = append(all, Suspect{Image: i, Class: own.name, Like: other.name, Score: score, Own: own.images, Other: other.images})
-				}
-				break
-			}
-		}
+		rivals = append(rivals, some...)
 	}
-	slices.SortStableFunc(all, func(x, y Suspect) int { return cmp.Compare(y.Score, x.Score) })
-	beyond := sureThreshold(margins)
-	for k := range all {
-		s := &all[k]
-		s.Sure = s.Score > beyond
-		if k >= worst {
-			s.Own, s.Other = nil, nil
+	margins := make([]float64, len(rivals))
+	for k, r := range rivals {
+		margins[k] = -r.score
+	}
+	threshold := sureThreshold(margins)
+
+	rivals = slices.DeleteFunc(rivals, func(r rival) bool { return !(r.score > 0) })
+	slices.SortStableFunc(rivals, func(x, y rival) int { return cmp.Compare(y.score, x.score) })
+	var all []Suspect
+	for k, r := range rivals {
+		own, other := a.classes[a.classOf[r.image]], a.classes[r.class]
+		s := Suspect{Image: r.image, Class: own.name, Like: other.name, Score: r.score, Sure: r.score > threshold}
+		if k < worst {
+			s.Own = a.nearest(r.image, own.images, evidence)
+			s.Other = a.nearest(r.image, other.images, evidence)
+		}
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+// rival is the class that is nearest to an image, apart from its own.
+type rival struct {
+	image, class int
+	score        float64 // see Suspect.Score; here it may be negative
+}
+
+// rivals returns the rival of each image of a half. An image that is alone in its class has no other image to be compared with, so
+// it gets none.
+func (a *Audit) rivals(ctx context.Context, h half) (all []rival, err error) {
+	means := retrieval.Rows{Dim: a.set.Dim}
+	for _, c := range h.classes {
+		means.X = append(means.X, unit(a.classes[c].sum)...)
+	}
+	images := retrieval.Rows{Dim: a.set.Dim, X: a.set.X[h.lo*a.set.Dim : h.hi*a.set.Dim]}
+	const nearestClasses = 2 // At most one of them is the image's own.
+	near, err := retrieval.Search(ctx, images, means, 0, images.Len(), nearestClasses, a.options(ctx, "images compared with classes", images.Len()))
+	if err != nil {
+		return nil, err
+	}
+	for q, list := range near {
+		i := h.lo + q
+		own := a.classes[a.classOf[i]]
+		at := slices.IndexFunc(list, func(n retrieval.Neighbor) bool { return h.classes[n.Index] != a.classOf[i] })
+		if at < 0 || len(own.images) < 2 {
 			continue
 		}
-		s.Own, s.Other = a.nearest(s.Image, s.Own, evidence), a.nearest(s.Image, s.Other, evidence)
+		score := float64(list[at].Score) - cosineWithoutItself(own.sum, a.row(i))
+		all = append(all, rival{image: i, class: h.classes[list[at].Index], score: score})
 	}
 	return all, nil
 }
 
 // These constants say how well a network must separate the classes before it may contradict a label.
 const (
-	leastRight   = 0.7 // least share of the images that are nearest to their own class
+	minAccuracy  = 0.7 // least share of the images that are nearest to their own class
 	sureQuantile = 0.9 // quantile of the images' margins that the score of a sure suspect exceeds
 )
 
@@ -164,8 +188,8 @@ const (
 // correctly labelled images do. If the network does not separate the classes, the threshold is infinite.
 func sureThreshold(margins []float64) float64 {
 	slices.Sort(margins)
-	wrong, _ := slices.BinarySearch(margins, 0)
-	if len(margins) == 0 || float64(wrong) > (1-leastRight)*float64(len(margins)) {
+	misclassified, _ := slices.BinarySearch(margins, 0)
+	if len(margins) == 0 || float64(misclassified) > (1-minAccuracy)*float64(len(margins)) {
 		return math.Inf(1)
 	}
 	return margins[int(sureQuantile*float64(len(margins)))]
@@ -173,7 +197,7 @@ func sureThreshold(margins []float64) float64 {
 
 // nearest returns the n images of a list that are most similar to image i, without i itself.
 func (a *Audit) nearest(i int, images []int, n int) []int {
-	return a.towards(slices.DeleteFunc(slices.Clone(images), func(k int) bool { return k == i }), a.row(i), n)
+	return a.mostSimilar(slices.DeleteFunc(slices.Clone(images), func(k int) bool { return k == i }), a.row(i), n)
 }
 
 // Pair is two classes whose images are as similar to each other as the images within a class are.
@@ -185,11 +209,11 @@ type Pair struct {
 	ImagesA []int `json:"images_a"`
 	ImagesB []int `json:"images_b"`
 
-	classes [2]int
+	classes [2]int // indices of A and B in Audit.classes
 }
 
-// candidates is how many classes each class is compared with.
-const candidates = 10
+// pairCandidates is how many classes each class is compared with.
+const pairCandidates = 10
 
 // Pairs returns all pairs of classes that look alike, the worst first. Only the first worst pairs have ImagesA and ImagesB,
 // with up to evidence images each.
@@ -197,22 +221,23 @@ func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) 
 	sums := retrieval.Rows{Dim: a.set.Dim}
 	// With IDs, the search does not find a class as its own neighbour.
 	for i, c := range a.classes {
-		sums.X, sums.IDs = append(sums.X, unit(c.sum)...), append(sums.IDs, int64(i))
+		sums.X = append(sums.X, unit(c.sum)...)
+		sums.IDs = append(sums.IDs, int64(i))
 	}
-	near, err := retrieval.Search(ctx, sums, sums, 0, len(a.classes), candidates, a.options(ctx, "classes compared", len(a.classes)))
+	near, err := retrieval.Search(ctx, sums, sums, 0, len(a.classes), pairCandidates, a.options(ctx, "classes compared", len(a.classes)))
 	if err != nil {
 		return nil, err
 	}
-	seen := map[[2]int]bool{}
+	isCompared := map[[2]int]bool{}
 	all := []Pair{}
 	for i, list := range near {
 		for _, n := range list {
 			key := [2]int{min(i, int(n.Index)), max(i, int(n.Index))}
 			x, y := a.classes[key[0]], a.classes[key[1]]
-			if seen[key] || len(x.images) < 2 || len(y.images) < 2 {
+			if isCompared[key] || len(x.images) < 2 || len(y.images) < 2 {
 				continue
 			}
-			seen[key] = true
+			isCompared[key] = true
 			between := dot(x.sum, y.sum) / float64(len(x.images)*len(y.images))
 			if score := between - (x.cohesion()+y.cohesion())/2; score >= 0 {
 				all = append(all, Pair{A: x.name, B: y.name, Score: score, classes: key})
@@ -222,7 +247,8 @@ func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) 
 	slices.SortStableFunc(all, func(x, y Pair) int { return cmp.Compare(y.Score, x.Score) })
 	for k, p := range all[:min(worst, len(all))] {
 		x, y := a.classes[p.classes[0]], a.classes[p.classes[1]]
-		all[k].ImagesA, all[k].ImagesB = a.towards(x.images, y.sum, evidence), a.towards(y.images, x.sum, evidence)
+		all[k].ImagesA = a.mostSimilar(x.images, y.sum, evidence)
+		all[k].ImagesB = a.mostSimilar(y.images, x.sum, evidence)
 	}
 	return all, nil
 }
@@ -234,8 +260,8 @@ func (c class) cohesion() float64 {
 	return (dot(c.sum, c.sum) - n) / (n * (n - 1))
 }
 
-// towards returns the n images of a list that are most similar to the vector x. In a tie, the earlier image comes first.
-func (a *Audit) towards(images []int, x []float32, n int) []int {
+// mostSimilar returns the n images of a list that are most similar to the vector x. In a tie, the earlier image comes first.
+func (a *Audit) mostSimilar(images []int, x []float32, n int) []int {
 	best, scores := []int{}, []float64{}
 	for _, i := range images {
 		score, at := dot(a.row(i), x), len(best)
@@ -243,7 +269,8 @@ func (a *Audit) towards(images []int, x []float32, n int) []int {
 			at--
 		}
 		keep := min(n, len(best)+1)
-		best, scores = slices.Insert(best, at, i)[:keep], slices.Insert(scores, at, score)[:keep]
+		best = slices.Insert(best, at, i)[:keep]
+		scores = slices.Insert(scores, at, score)[:keep]
 	}
 	return best
 }
@@ -265,8 +292,8 @@ func unit(x []float32) []float32 {
 	return out
 }
 
-// withoutItself returns the cosine between x and sum - x, where x is one of the terms of sum.
-func withoutItself(sum, x []float32) float64 {
+// cosineWithoutItself returns the cosine between x and sum - x, where x is one of the terms of sum.
+func cosineWithoutItself(sum, x []float32) float64 {
 	xx, xs, ss := dot(x, x), dot(x, sum), dot(sum, sum)
 	return (xs - xx) / math.Sqrt(max(ss-2*xs+xx, 1e-12)*xx)
 }

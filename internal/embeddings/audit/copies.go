@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/retrieval"
 )
 
 // Copy is two images that look the same, although they are of different classes, or only one of them is a training image.
@@ -35,32 +36,22 @@ func (a *Audit) Copies(ctx context.Context, load func(i int) (*image.RGBA, error
 	if err != nil {
 		return nil, err
 	}
-	// found has the candidates: similar neighbours of different classes, or of which only one is a training image.
-	// small gets a key for each image whose thumbnail is needed.
-	found := map[Copy]bool{}
-	small := map[int][]uint8{}
-	for i, list := range near {
-		for _, n := range list {
-			k := int(n.Index)
-			if n.Score >= copySimilarity && (a.of[i] != a.of[k] || (a.set.Splits[i] == "train") != (a.set.Splits[k] == "train")) {
-				found[Copy{Images: [2]int{min(i, k), max(i, k)}}] = true
-			}
-		}
-	}
 	all := []Copy{}
-	for c := range found {
-		if i, k := c.Images[0], c.Images[1]; len(a.set.Contents) > 0 && a.set.Contents[i] == a.set.Contents[k] { // The files are identical.
+	var doubtful []Copy // the candidates whose thumbnails must be compared
+	for c := range a.copyCandidates(near) {
+		if len(a.set.Contents) > 0 && a.set.Contents[c.Images[0]] == a.set.Contents[c.Images[1]] { // The files are identical.
 			all = append(all, c)
-			delete(found, c)
 		} else {
-			small[i], small[k] = nil, nil
+			doubtful = append(doubtful, c)
 		}
 	}
-	if err := thumbnails(ctx, a.threads, small, load); err != nil {
+	thumbnails, err := a.thumbnails(ctx, doubtful, load)
+	if err != nil {
 		return nil, err
 	}
-	for c := range found {
-		if c.Difference = difference(small[c.Images[0]], small[c.Images[1]]); c.Difference <= copyDifference {
+	for _, c := range doubtful {
+		c.Difference = difference(thumbnails[c.Images[0]], thumbnails[c.Images[1]])
+		if c.Difference <= copyDifference {
 			all = append(all, c)
 		}
 	}
@@ -70,15 +61,33 @@ func (a *Audit) Copies(ctx context.Context, load func(i int) (*image.RGBA, error
 	return all, nil
 }
 
-// thumbnails sets small[i] to the RGB samples of a thumbnail of image i, for every key i of the map.
-func thumbnails(ctx context.Context, threads int, small map[int][]uint8, load func(i int) (*image.RGBA, error)) error {
-	var images []int
-	for i := range small {
-		images = append(images, i)
+// copyCandidates returns the pairs of similar neighbours that are of different classes, or of which only one is a training image.
+// near has the neighbours of each image.
+func (a *Audit) copyCandidates(near [][]retrieval.Neighbor) map[Copy]bool {
+	isTraining := func(i int) bool { return a.set.Splits[i] == "train" }
+	pairs := map[Copy]bool{}
+	for i, list := range near {
+		for _, n := range list {
+			k := int(n.Index)
+			if n.Score >= copySimilarity && (a.classOf[i] != a.classOf[k] || isTraining(i) != isTraining(k)) {
+				pairs[Copy{Images: [2]int{min(i, k), max(i, k)}}] = true
+			}
+		}
 	}
+	return pairs
+}
+
+// thumbnails returns the RGB samples of a thumbnail of each image of some pairs, by image.
+func (a *Audit) thumbnails(ctx context.Context, pairs []Copy, load func(i int) (*image.RGBA, error)) (map[int][]uint8, error) {
+	var images []int
+	for _, pair := range pairs {
+		images = append(images, pair.Images[:]...)
+	}
+	slices.Sort(images)
+	images = slices.Compact(images)
 	samples := make([][]uint8, len(images))
 	loaded := progress.Begin(ctx, "possible duplicates loaded", len(images))
-	err := parallel.Each(ctx, threads, len(images), func(at int) error {
+	err := parallel.Each(ctx, a.threads, len(images), func(at int) error {
 		defer loaded(1)
 		img, err := load(images[at])
 		if err != nil {
@@ -94,16 +103,17 @@ func thumbnails(ctx context.Context, threads int, small map[int][]uint8, load fu
 		}
 		return nil
 	})
+	byImage := map[int][]uint8{}
 	for at, i := range images {
-		small[i] = samples[at]
+		byImage[i] = samples[at]
 	}
-	return err
+	return byImage, err
 }
 
 // difference is the mean squared difference of two thumbnails as a share of the smaller variance of the two: 0 for
 // equal images, about 2 for unrelated ones.
 func difference(x, y []uint8) float64 {
-	if x == nil || y == nil {
+	if x == nil || y == nil { // An image that cannot be read counts as unrelated.
 		return 2
 	}
 	if bytes.Equal(x, y) {

@@ -51,6 +51,7 @@ func (a *Audit) neighbours(ctx context.Context, k int, exact bool) ([][]retrieva
 	if err != nil {
 		return nil, err
 	}
+	// An image is in several cells, whose neighbours are merged.
 	near := make([][]retrieval.Neighbor, n)
 	for i, b := range blocks {
 		for q, image := range b.queries {
@@ -75,12 +76,12 @@ func nearestOf(list []retrieval.Neighbor, k int) []retrieval.Neighbor {
 func (a *Audit) equals() [][]int32 {
 	keys := make([]vectors.Key, a.set.Len())
 	parallel.For(a.threads, len(keys), func(_, i int) { keys[i] = vectors.KeyOf(dtype.Bytes(a.row(i))) })
-	equals, firsts := make([][]int32, len(keys)), map[vectors.Key]int{}
+	equals, firstImages := make([][]int32, len(keys)), map[vectors.Key]int{}
 	for i, key := range keys {
-		if _, seen := firsts[key]; !seen {
-			firsts[key] = i
+		if _, seen := firstImages[key]; !seen {
+			firstImages[key] = i
 		}
-		equals[firsts[key]] = append(equals[firsts[key]], int32(i))
+		equals[firstImages[key]] = append(equals[firstImages[key]], int32(i))
 	}
 	return equals
 }
@@ -115,15 +116,19 @@ type block struct{ queries, cell []int32 }
 // cells builds the inverted file from the first image of each distinct vector, and returns its cells, cut into blocks.
 func (a *Audit) cells(ctx context.Context, rows retrieval.Rows, equals [][]int32) (blocks []block, err error) {
 	n := rows.Len()
-	firsts := slices.DeleteFunc(random.Of(0, random.Cluster).Perm(n), func(image int) bool { return equals[image] == nil })
-	chosen := make([]int32, min(len(firsts), int(probes*math.Sqrt(float64(len(firsts))))))
-	for i, image := range firsts[:len(chosen)] {
-		chosen[i] = int32(image)
+	firstImages := slices.DeleteFunc(random.Of(0, random.Cluster).Perm(n), func(image int) bool { return equals[image] == nil })
+	// firstImages is in random order, so its beginning is a random sample.
+	centroidImages := make([]int32, min(len(firstImages), int(probes*math.Sqrt(float64(len(firstImages))))))
+	for i, image := range firstImages[:len(centroidImages)] {
+		centroidImages[i] = int32(image)
 	}
-	centroids := rows.Select(chosen)
+	centroids := rows.Select(centroidImages)
 	centroids.IDs = nil // Without IDs, an image that is a centroid finds itself, and so is in its own cell.
 	nearest, err := retrieval.Search(ctx, rows, centroids, 0, n, probes, a.options(ctx, "images indexed", n))
-	cells := make([][]int32, len(chosen))
+	if err != nil {
+		return nil, err
+	}
+	cells := make([][]int32, len(centroidImages))
 	for image, list := range nearest {
 		if equals[image] == nil {
 			continue
@@ -137,5 +142,5 @@ func (a *Audit) cells(ctx context.Context, rows retrieval.Rows, equals [][]int32
 			blocks = append(blocks, block{queries, cell})
 		}
 	}
-	return blocks, err
+	return blocks, nil
 }

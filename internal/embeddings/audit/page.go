@@ -33,19 +33,19 @@ type pageData struct {
 
 // WritePage writes the report as one HTML file, which works without a server. The page lets the user decide on the findings,
 // and save the table with these decisions.
-func (r *Report) WritePage(path string, index *vectors.Set, pics *serve.Images, table *Table) error {
+func (r *Report) WritePage(path string, index *vectors.Set, images *serve.Images, table *Table) error {
 	data := pageData{Table: string(table.CSV), Images: table.images, Labels: classNames(index.Labels), Changed: table.changed}
 	id := sha256.New()
-	place, err := filepath.Abs(path)
+	absolutePath, err := filepath.Abs(path)
 	if err == nil {
-		err = json.NewEncoder(id).Encode([]any{place, index.Maker, index.Contents, data.Table, r})
+		err = json.NewEncoder(id).Encode([]any{absolutePath, index.Maker, index.Contents, data.Table, r})
 	}
 	if err != nil {
 		return err
 	}
 	data.ID = fmt.Sprintf("%.16x", id.Sum(nil))
 	page := template.Must(template.New("audit").Funcs(template.FuncMap{
-		"picture": func(i int) template.URL { return serve.DataURL(pics.Image(i)) },
+		"picture": func(i int) template.URL { return serve.DataURL(images.Image(i)) },
 		"path":    func(i int) string { return index.Paths[i] },
 		"file":    func(i int) string { return disk.Text(index.File(i)) },
 		"class":   func(i int) string { return data.Labels[i] },

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/usererror"
 )
 
-// Report is what metrix audit finds. Images are numbers of rows in the file of vectors.
+// Report is what metrix audit finds. Its findings name an image by its row in the index.
 type Report struct {
 	Data     string    `json:"data"`
 	Images   int       `json:"images"`
@@ -35,7 +35,7 @@ const evidence = 3
 
 // Examine counts the findings of each kind, and lists up to worst of each, the worst first. With together, an image is compared
 // with all classes; otherwise training images are compared only with training classes, and other images with the other classes.
-func Examine(ctx context.Context, index *vectors.Set, pics *serve.Images, together bool, worst, threads int) (*Report, error) {
+func Examine(ctx context.Context, index *vectors.Set, images *serve.Images, together bool, worst, threads int) (*Report, error) {
 	a, err := New(index, together, threads)
 	if err != nil {
 		return nil, usererror.Mark(err)
@@ -47,7 +47,7 @@ func Examine(ctx context.Context, index *vectors.Set, pics *serve.Images, togeth
 	if r.Pairs, err = a.Pairs(ctx, worst, evidence); err != nil {
 		return nil, err
 	}
-	if r.Copies, err = a.Copies(ctx, pics.Image); err != nil {
+	if r.Copies, err = a.Copies(ctx, images.Image); err != nil {
 		return nil, err
 	}
 	r.shorten(worst)

@@ -28,8 +28,8 @@ const (
 	pathColumn = iota
 	labelColumn
 	splitColumn
-	// ownColumns is the number of these columns.
-	ownColumns
+	// fixedColumns is the number of these columns.
+	fixedColumns
 )
 
 // Table returns the table of the report. whole is the CSV text of the entire dataset, from dataset.Set.Table. A line of it is dropped
@@ -44,33 +44,20 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 	if err != nil {
 		return nil, err
 	}
-	t := &Table{images: []int{}, changed: map[int]string{}}
 	suspects := map[int]Suspect{}
 	// r.unlisted has the suspects that were cut from the report to shorten it. The table marks them too.
 	for _, s := range slices.Concat(r.Suspects, r.unlisted) {
 		suspects[s.Image] = s
-		switch {
-		case s.Sure && relabel:
-			t.changed[s.Image] = s.Like
-		case s.Sure:
-			t.changed[s.Image] = ""
-		}
 	}
-	header := []string{"path", "label", "split", "was", "looks_like", "score"}
-	columns := otherColumns(source, ownColumns)
-	for _, at := range columns {
-		name := source[0][at]
-		for slices.Contains(header, name) {
-			name += "_1"
-		}
-		header = append(header, name)
-	}
-	lines, boxColumn := [][]string{header}, slices.Index(source[0], vectors.BoxColumns()[0])
+	t := &Table{images: []int{}, changed: newLabels(suspects, relabel)}
+	columns := otherColumns(source, fixedColumns)
+	lines := [][]string{tableHeader(source[0], columns)}
+	boxColumn := slices.Index(source[0], vectors.BoxColumns()[0])
 	for _, line := range source[1:] {
 		image, label, split := -1, line[labelColumn], line[splitColumn]
 		// candidates are the rows of the index with this line's file and box. There are several if the dataset repeats the image.
 		if candidates, wasAudited := rows[placeOfLine(line, boxColumn)]; wasAudited && label != "" {
-			if candidates == nil {
+			if candidates == nil { // The image could not be read.
 				continue
 			}
 			image = mostAlike(index, candidates, label, split)
@@ -95,12 +82,41 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 	return t, err
 }
 
+// newLabels returns the label that each sure suspect gets, by image: the class that it looks like with relabel, and otherwise "".
+func newLabels(suspects map[int]Suspect, relabel bool) map[int]string {
+	labels := map[int]string{}
+	for image, s := range suspects {
+		switch {
+		case s.Sure && relabel:
+			labels[image] = s.Like
+		case s.Sure:
+			labels[image] = ""
+		}
+	}
+	return labels
+}
+
+// tableHeader returns the names of the audit's own columns, followed by some columns of the dataset's header. A name that is taken
+// gets the suffix _1.
+func tableHeader(datasetHeader []string, columns []int) []string {
+	header := []string{"path", "label", "split", "was", "looks_like", "score"}
+	for _, at := range columns {
+		name := datasetHeader[at]
+		for slices.Contains(header, name) {
+			name += "_1"
+		}
+		header = append(header, name)
+	}
+	return header
+}
+
 // place identifies an image by its file, as readLines returns it, and its box.
 type place struct {
 	file string
 	box  vectors.Box
 }
 
+// placeOf returns the place of an image. A CSV reader turns CR LF into LF even within a cell, so the same is done to the file's name.
 func placeOf(file string, box vectors.Box) place {
 	return place{strings.ReplaceAll(disk.Text(file), "\r\n", "\n"), box}
 }
