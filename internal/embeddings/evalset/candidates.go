@@ -26,7 +26,10 @@ type unseenQueries struct {
 // unseen leaves out the candidates that the model has seen. A published benchmark has a few copies of training images among its
 // queries, so it keeps all queries unless the model was fitted on more than half of them.
 func (c candidates) unseen(e split.Exposure) unseenQueries {
-	if c.sums == nil || c.published && 2*e.Fitted.Among(pick(c.sums, c.Queries)) <= len(c.Queries) {
+	if c.sums == nil { // Without hashes, no image can be recognised.
+		return unseenQueries{Fold: c.Fold}
+	}
+	if c.published && 2*e.Fitted.Among(pick(c.sums, c.Queries)) <= len(c.Queries) {
 		return unseenQueries{Fold: c.Fold}
 	}
 	fold, fitted := e.Unseen(c.Fold, c.sums, c.imageSums)

@@ -21,8 +21,8 @@ import (
 // No query finds its own file, its group, or an image of its class from its camera.
 type Search struct {
 	Queries, Gallery retrieval.Rows
-	Known            int // number of queries, at the start, whose classes the index has
-	Cameras          bool
+	Known            int  // number of queries, at the start, whose classes the index has
+	Cameras          bool // the rows have cameras
 }
 
 // Search returns the search of the queries in an index, given their embeddings. The vectors of the index are overwritten.
@@ -37,7 +37,7 @@ func (q *Queries) Search(ctx context.Context, embedded retrieval.Rows, index *ve
 	test, sums := testOf(queries.all(), gallery.all(), len(classes))
 	// Files with the same contents are linked, so that a query does not find its own copy in the index.
 	test.Identical = split.IdenticalInAnyClass(sums)
-	s = Search{Known: known, Cameras: q.ofIndex != nil && test.HasCameras()}
+	s = Search{Known: known, Cameras: q.indexRelations != nil && test.HasCameras()}
 	s.Queries, s.Gallery = withIDs(test, queries.rows, gallery.rows)
 	if known == queries.rows.Len() { // Impostors are scored even without a match.
 		err = checkScorable(test, "search in the index")
@@ -52,26 +52,26 @@ func (q *Queries) Search(ctx context.Context, embedded retrieval.Rows, index *ve
 }
 
 // labelledRows returns the labelled rows of an index. It compacts their vectors in place, and so overwrites index.X.
-func (q *Queries) labelledRows(index *vectors.Set, classes classNumbers) *savedRows {
-	s := &savedRows{rows: retrieval.Rows{X: index.X[:0], Dim: index.Dim}, table: index.Table}
+func (q *Queries) labelledRows(index *vectors.Set, classes classNumbers) *storedRows {
+	s := &storedRows{rows: retrieval.Rows{X: index.X[:0], Dim: index.Dim}, table: index.Table}
 	for row, label := range index.Labels {
 		if label == "" {
 			continue
 		}
-		s.chosen = append(s.chosen, row)
+		s.tableRows = append(s.tableRows, row)
 		s.rows.X = append(s.rows.X, index.X[row*index.Dim:][:index.Dim]...)
 		s.rows.Labels = append(s.rows.Labels, classes.of(label))
 		if len(index.Contents) > 0 {
 			s.sums = append(s.sums, contentSum(&index.Table, row))
 		}
 	}
-	s.relations = pick(q.ofIndex, s.chosen)
+	s.relations = pick(q.indexRelations, s.tableRows)
 	return s
 }
 
 // readableRows returns the queries whose images can be read, and how many of them are of classes that the index has.
-func (q *Queries) readableRows(embedded retrieval.Rows, classes classNumbers) (s *savedRows, known int) {
-	s = &savedRows{rows: retrieval.Rows{Dim: embedded.Dim}}
+func (q *Queries) readableRows(embedded retrieval.Rows, classes classNumbers) (s *storedRows, known int) {
+	s = &storedRows{rows: retrieval.Rows{Dim: embedded.Dim}}
 	for i, im := range q.Split.Images {
 		// Lost returns the error of an image that could not be read while it was embedded.
 		if q.Lost(i) != nil {
@@ -80,20 +80,20 @@ func (q *Queries) readableRows(embedded retrieval.Rows, classes classNumbers) (s
 		if i < q.Known {
 			known++
 		}
-		s.chosen = append(s.chosen, i)
+		s.tableRows = append(s.tableRows, i)
 		s.rows.X = append(s.rows.X, embedded.X[i*embedded.Dim:][:embedded.Dim]...)
 		s.rows.Labels = append(s.rows.Labels, classes.of(disk.Text(q.Classes[im.Class])))
 	}
-	s.sums = pick(q.sums, s.chosen)
-	s.relations = pick(q.relations, s.chosen)
+	s.sums = pick(q.sums, s.tableRows)
+	s.relations = pick(q.relations, s.tableRows)
 	return s, known
 }
 
 // readRelations reads the cameras and groups of an index. If it has any, those of the queries are read from the path data.
 func (q *Queries) readRelations(ctx context.Context, data string, index *vectors.Table) error {
-	// lost says that the indexed images had cameras or groups which the index does not store.
-	ofIndex, lost := relationsOf(index)
-	if ofIndex == nil && !lost {
+	// indexLostRelations says that the indexed images had cameras or groups which the index does not store.
+	indexRelations, indexLostRelations := relationsOf(index)
+	if indexRelations == nil && !indexLostRelations {
 		return nil
 	}
 	set := q.Set
@@ -110,23 +110,23 @@ func (q *Queries) readRelations(ctx context.Context, data string, index *vectors
 	// were not read with a pattern, the index's pattern is applied to them.
 	t.Reading = &vectors.Reading{Label: q.reading.Label, Pattern: cmp.Or(set.Origin().Pattern, sourceOf(index).Pattern)}
 	t.Restricted = index.Restricted
-	ofSet, _ := relationsOf(t)
-	if lost && (ofSet != nil || q.HasCameras()) {
+	setRelations, _ := relationsOf(t)
+	if indexLostRelations && (setRelations != nil || q.HasCameras()) {
 		return errors.New("the images of the index have cameras or groups that it does not hold, so the scores would be too high; " +
 			"embed their folder or their table")
 	}
 	byKey := map[string]relation{}
-	for row, r := range ofSet {
+	for row, r := range setRelations {
 		byKey[keys[row]] = r
 	}
 	for i := range q.Split.Images {
 		q.relations = append(q.relations, byKey[keyOf(set, q.Split, i)])
 	}
-	q.ofIndex = ofIndex
+	q.indexRelations = indexRelations
 	return nil
 }
 
-// tableOf describes the images of a set as an index does, and returns the keyOf each image.
+// tableOf describes the images of a set as an index does, and returns the key of each image (see keyOf).
 func tableOf(set *dataset.Set) (t *vectors.Table, keys []string) {
 	t = new(vectors.Table)
 	for _, s := range []*dataset.Split{set.Train, set.Test, cmp.Or(set.Rest, new(dataset.Split))} {

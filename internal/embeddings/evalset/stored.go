@@ -71,10 +71,10 @@ func (o *origin) open(ctx context.Context) *trained.Network {
 	return model
 }
 
-// Read reads the embeddings of the queries from file, and those of the gallery from other. If other is empty, the gallery is in
+// Read reads the embeddings of the queries from file, and those of the gallery from galleryFile. If that is empty, the gallery is in
 // file too. which is the value of --split.
-func Read(ctx context.Context, file, other, which string, threads int) (queries, gallery retrieval.Rows, notes Notes, err error) {
-	if file == other {
+func Read(ctx context.Context, file, galleryFile, which string, threads int) (queries, gallery retrieval.Rows, notes Notes, err error) {
+	if file == galleryFile {
 		return queries, gallery, notes, errors.New("--gallery and --embeddings are the same file, so every query would find itself: leave out --gallery")
 	}
 	classes := classNumbers{}
@@ -87,24 +87,24 @@ func Read(ctx context.Context, file, other, which string, threads int) (queries,
 		notes.remark(fmt.Sprintf("%d of the file's %d rows are scored; the others have no label, have yes in left_out, or are of another split than --split selects.",
 			s.rows.Len(), s.table.Len()))
 	}
-	search := storedSearch{name: "file " + file, unseen: asksForUnseen(which), threads: threads}
-	if other == "" {
+	search := storedSearch{name: "file " + file, skipsFitted: asksForUnseen(which), threads: threads}
+	if galleryFile == "" {
 		search.queries, search.gallery = s.divide()
 		notes.Gallery = fmt.Sprintf("the %d rows of the file's split gallery", len(search.gallery.at))
 		if len(search.gallery.at) == s.rows.Len() {
 			notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", s.rows.Len())
 		}
 	} else {
-		g, err := notes.read(other, which, classes)
+		g, err := notes.read(galleryFile, which, classes)
 		if err == nil {
-			err = s.checkGallery(file, g, other)
+			err = s.checkGallery(file, g, galleryFile)
 		}
 		if err != nil {
 			return queries, gallery, notes, err
 		}
 		search.queries, search.gallery = s.all(), g.all()
-		search.name = "search of " + file + " in " + other
-		notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", g.rows.Len(), max(g.rows.Len(), g.table.Len()), other)
+		search.name = "search of " + file + " in " + galleryFile
+		notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", g.rows.Len(), max(g.rows.Len(), g.table.Len()), galleryFile)
 	}
 	search.classes = len(classes)
 	notes.Network = cmp.Or(search.gallery.maker, s.maker).open(ctx)
@@ -114,7 +114,7 @@ func Read(ctx context.Context, file, other, which string, threads int) (queries,
 }
 
 // read calls readStored, and normalises the rows to unit length.
-func (n *Notes) read(path, which string, classes classNumbers) (*savedRows, error) {
+func (n *Notes) read(path, which string, classes classNumbers) (*storedRows, error) {
 	s, err := readStored(path, which, classes)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -130,14 +130,14 @@ func (n *Notes) read(path, which string, classes classNumbers) (*savedRows, erro
 }
 
 // checkGallery refuses a gallery whose embeddings are of another model than the queries in s.
-func (s *savedRows) checkGallery(file string, gallery *savedRows, other string) error {
+func (s *storedRows) checkGallery(file string, gallery *storedRows, galleryFile string) error {
 	if s.maker != nil && gallery.maker != nil {
-		if err := s.maker.Check(other, gallery.maker.Maker); err != nil {
+		if err := s.maker.Check(galleryFile, gallery.maker.Maker); err != nil {
 			return fmt.Errorf("%s cannot be searched in its gallery: %w", file, err)
 		}
 	}
 	if s.rows.Dim != gallery.rows.Dim {
-		return fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same model", file, s.rows.Dim, other, gallery.rows.Dim)
+		return fmt.Errorf("%s holds rows of %d values and %s rows of %d: embed both with the same model", file, s.rows.Dim, galleryFile, gallery.rows.Dim)
 	}
 	return nil
 }
@@ -170,37 +170,37 @@ const (
 	labelsTensor     = "labels"     // N whole numbers
 )
 
-// savedRows are embeddings from a file, which metrix embed or another program has written.
-type savedRows struct {
+// storedRows are embeddings from a file, which metrix embed or another program has written.
+type storedRows struct {
 	rows  retrieval.Rows
 	names []evaluate.Name // name of each row
 
 	// The following fields are set only for a file of metrix embed.
-	table     vectors.Table
-	chosen    []int      // index of each row in table
-	parts     []string   // split of each row, such as query or gallery
-	maker     *origin    // model that made the embeddings
-	sums      []uint64   // content hash of each row's image
-	relations []relation // camera and group of each row
-	trained   split.Seen // hashes of the file's training images, if other rows are scored
+	table        vectors.Table
+	tableRows    []int      // index of each row in table
+	splits       []string   // split of each row, such as query or gallery
+	maker        *origin    // model that made the embeddings
+	sums         []uint64   // content hash of each row's image
+	relations    []relation // camera and group of each row
+	trainingSums split.Seen // hashes of the file's training images, if other rows are scored
 }
 
 // readStored reads a file of embeddings. which, the value of --split, selects rows of a file of metrix embed. classes numbers
 // the labels.
-func readStored(path, which string, classes classNumbers) (savedRows, error) {
+func readStored(path, which string, classes classNumbers) (storedRows, error) {
 	switch strings.ToLower(filepath.Ext(vectors.Clean(path))) {
 	case ".npy", ".parquet":
 		set, err := vectors.Read(path)
 		if err != nil {
-			return savedRows{}, err
+			return storedRows{}, err
 		}
 		return chooseVectors(set, which, classes)
 	}
 	if which != "" {
-		return savedRows{}, errors.New("--split has no effect: this file does not say which split an image belongs to")
+		return storedRows{}, errors.New("--split has no effect: this file does not say which split an image belongs to")
 	}
 	rows, err := readTensors(path, classes)
-	s := savedRows{rows: rows}
+	s := storedRows{rows: rows}
 	labels := make([]string, len(classes))
 	for label, number := range classes {
 		labels[number] = label
@@ -213,52 +213,62 @@ func readStored(path, which string, classes classNumbers) (savedRows, error) {
 
 // chooseVectors returns the vectors of the split that --split names. The default is the test images, or all images if there are
 // no test images. Images without a class cannot be scored and are left out, as are those marked in the column left_out.
-func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s savedRows, err error) {
+func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s storedRows, err error) {
 	rows := withoutLeftOut(&set.Table, bySplit(set.Splits))
-	tests := func(part string) bool { return part == "test" || part == "query" || part == "gallery" }
-	wanted := func(part string) bool { return true }
-	switch {
-	case which == splitTrain:
-		wanted = func(part string) bool { return part == "train" || part == "val" }
-	case which == splitTest, which == "" && slices.ContainsFunc(rows, func(i int) bool { return tests(set.Splits[i]) }):
-		wanted = tests
-	case which == splitVal:
-		wanted = func(part string) bool { return part == "val" }
-	case which != "" && which != SplitAll:
-		return s, checkSplit(which)
+	if err := checkSplit(which); err != nil {
+		return s, err
+	}
+	if which == "" && slices.ContainsFunc(rows, func(i int) bool { return selects(splitTest, set.Splits[i]) }) {
+		which = splitTest
 	}
 	s.rows.Dim, s.table = set.Dim, set.Table
 	s.maker = &origin{set.Maker, cmp.Or(set.CheckpointAddress, set.Checkpoint)}
-	var forTraining []uint64
-	// The unscored training rows are hashed, so that their copies among the queries can be left out.
+	var trainingSums []uint64
 	for _, i := range rows {
 		name := set.Labels[i]
-		trains := set.Splits[i] == splitTrain || set.Splits[i] == splitVal
-		if name != "" && trains && !wanted(set.Splits[i]) && len(set.Contents) > 0 {
-			forTraining = append(forTraining, contentSum(&set.Table, i))
-		}
-		if name == "" || !wanted(set.Splits[i]) {
+		if name == "" {
 			continue
 		}
-		s.chosen = append(s.chosen, i)
+		if !selects(which, set.Splits[i]) {
+			// The unscored training rows are hashed, so that their copies among the queries can be left out.
+			if selects(splitTrain, set.Splits[i]) && len(set.Contents) > 0 {
+				trainingSums = append(trainingSums, contentSum(&set.Table, i))
+			}
+			continue
+		}
+		s.tableRows = append(s.tableRows, i)
 		s.rows.X = append(s.rows.X, set.X[i*set.Dim:(i+1)*set.Dim]...)
-		s.rows.Labels, s.parts = append(s.rows.Labels, classes.of(name)), append(s.parts, set.Splits[i])
+		s.rows.Labels = append(s.rows.Labels, classes.of(name))
+		s.splits = append(s.splits, set.Splits[i])
 		s.names = append(s.names, nameOf(&set.Table, i))
 		if len(set.Contents) > 0 {
 			s.sums = append(s.sums, contentSum(&set.Table, i))
 		}
 	}
-	if len(s.parts) == 0 {
+	if len(s.splits) == 0 {
 		return s, errors.New("it has no such image with a class, so nothing can be scored; embed a folder with one folder per class")
 	}
-	s.trained = s.trained.With(forTraining)
+	s.trainingSums = s.trainingSums.With(trainingSums)
 	relations, lost := relationsOf(&set.Table)
 	if lost {
 		return s, errors.New("its images have cameras, groups or episodes that it does not hold, so its scores would be too high; " +
 			"score the images with metrix eval MODEL DATA")
 	}
-	s.relations = pick(relations, s.chosen)
+	s.relations = pick(relations, s.tableRows)
 	return s, nil
+}
+
+// selects reports whether a value of --split includes the rows of an index that have the given split. "" and "all" include every row.
+func selects(which, rowSplit string) bool {
+	switch which {
+	case splitTrain:
+		return rowSplit == "train" || rowSplit == "val"
+	case splitVal:
+		return rowSplit == "val"
+	case splitTest:
+		return rowSplit == "test" || rowSplit == "query" || rowSplit == "gallery"
+	}
+	return true
 }
 
 // withoutLeftOut filters a list of an index's rows: it deletes the rows that are marked in the column left_out.
@@ -281,16 +291,14 @@ func nameOf(t *vectors.Table, row int) evaluate.Name {
 // bySplit returns the row indices of a file, sorted by split: train, val, query, gallery and then the others. The file itself
 // may be in the order of the dataset's table.
 func bySplit(splits []string) []int {
-	rows, rank := make([]int, len(splits)), map[string]int{"train": -4, "val": -3, "query": -2, "gallery": -1}
-	for i := range rows {
-		rows[i] = i
-	}
+	rank := map[string]int{"train": -4, "val": -3, "query": -2, "gallery": -1} // Any other split has the rank 0.
+	rows := indexRange(0, len(splits))
 	slices.SortStableFunc(rows, func(a, b int) int { return rank[splits[a]] - rank[splits[b]] })
 	return rows
 }
 
-// seenVectors returns a warning if the model that made a file was trained on some of the given rows, or may have been.
-func seenVectors(t *vectors.Table, rows []int) string {
+// warnOfSeenRows returns a warning if the model that made a file was trained on some of the given rows, or may have been.
+func warnOfSeenRows(t *vectors.Table, rows []int) string {
 	if !filepath.IsAbs(t.Checkpoint) { // the name of a published model
 		return ""
 	}
@@ -313,24 +321,24 @@ func seenVectors(t *vectors.Table, rows []int) string {
 		return fmt.Sprintf(seenImages, record.Seen.Among(sums), len(rows))
 	}
 	// The rows of bounding boxes and of raw packs lack the hashes of their files, so the images may have been seen all the same.
-	if both := trained.ClassesOf(m).Among(slices.Collect(maps.Keys(labels))); len(both) > 0 {
+	if shared := trained.ClassesOf(m).Among(slices.Collect(maps.Keys(labels))); len(shared) > 0 {
 		return fmt.Sprintf("%d of these %d classes are named like training classes of the model; if it was trained on these images, the scores are too high.",
-			len(both), len(labels))
+			len(shared), len(labels))
 	}
 	return ""
 }
 
 // divide returns the queries and the gallery among the rows. Both are all rows, unless the file has the splits query and gallery.
-func (s *savedRows) divide() (queries, gallery selection) {
+func (s *storedRows) divide() (queries, gallery selection) {
 	// The rows are sorted by split (see bySplit), so the queries come directly before the gallery.
-	first := slices.Index(s.parts, "gallery")
-	if first < 1 || s.parts[0] != "query" {
+	first := slices.Index(s.splits, "gallery")
+	if first < 1 || s.splits[0] != "query" {
 		return s.all(), s.all()
 	}
 	return selection{s, indexRange(0, first)}, selection{s, indexRange(first, s.rows.Len())}
 }
 
-func (s *savedRows) all() selection { return selection{s, indexRange(0, s.rows.Len())} }
+func (s *storedRows) all() selection { return selection{s, indexRange(0, s.rows.Len())} }
 
 // readTensors reads the embeddings and labels of a safetensors file.
 func readTensors(path string, classes classNumbers) (rows retrieval.Rows, err error) {
@@ -361,6 +369,7 @@ func readTensors(path string, classes classNumbers) (rows retrieval.Rows, err er
 	return rows, err
 }
 
+// pickTensor returns the tensor with a name, or an error that lists some of the others.
 func pickTensor(tensors []checkpoint.Tensor, name string) (checkpoint.Tensor, error) {
 	var names []string
 	for _, t := range tensors {

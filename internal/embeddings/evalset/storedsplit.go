@@ -50,7 +50,7 @@ func relationsOf(t *vectors.Table) (all []relation, lost bool) {
 
 // selection is a subset of a file's rows. at has their indices, in ascending order.
 type selection struct {
-	*savedRows
+	*storedRows
 	at []int
 }
 
@@ -74,10 +74,11 @@ func (s selection) embeddings() retrieval.Rows {
 func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) {
 	test, parts := &dataset.Split{Classes: make([]string, classes)}, []selection{queries}
 	// If the queries are the gallery, the split has each row once, and QueryImages stays 0.
-	if queries.savedRows != gallery.savedRows || !slices.Equal(queries.at, gallery.at) {
+	if queries.storedRows != gallery.storedRows || !slices.Equal(queries.at, gallery.at) {
 		test.QueryImages = len(queries.at)
 		parts = append(parts, gallery)
 	}
+	// Cameras and groups are numbered in the order of their first appearance. The number 0 means none.
 	cameras, groups := map[string]int{"": 0}, map[string]int{"": 0}
 	number := func(numbers map[string]int, name string) int {
 		if _, has := numbers[name]; !has {
@@ -89,14 +90,15 @@ func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) 
 	for _, part := range parts {
 		for _, i := range part.at {
 			// The paths are made up, and serve only to tell the images apart. A row that is both a query and in the gallery has one path.
-			im, sum := dataset.Image{Path: strconv.Itoa(i), Class: int(part.rows.Labels[i])}, uint64(0)
-			if part.savedRows != queries.savedRows {
+			im := dataset.Image{Path: strconv.Itoa(i), Class: int(part.rows.Labels[i])}
+			if part.storedRows != queries.storedRows {
 				im.Path = "gallery/" + im.Path
 			}
 			if part.relations != nil {
 				im.Camera = number(cameras, part.relations[i].camera)
 				im.Group = number(groups, part.relations[i].group)
 			}
+			var sum uint64
 			if part.sums != nil {
 				sum = part.sums[i]
 			}
@@ -118,7 +120,7 @@ type storedSearch struct {
 	queries, gallery selection
 	classes          int    // number of classes
 	name             string // name is what errors call the search.
-	unseen           bool   // unseen says that the rows which the model was fitted on are not used as queries.
+	skipsFitted      bool   // the rows that the model was fitted on are not used as queries
 	threads          int
 }
 
@@ -129,15 +131,15 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 	published := dataset.IsPublished(sourceOf(&q.table).Found)
 	// exposure has the images that count as seen: the training rows of the file, and the images that the model was fitted on.
 	// Queries among them are left out. A published benchmark is scored as it is, without links between identical images.
-	exposure := split.Exposure{Images: q.trained}
-	if s.unseen && n.Network != nil {
+	exposure := split.Exposure{Images: q.trainingSums}
+	if s.skipsFitted && n.Network != nil {
 		record, err := recordOf(n.Network)
 		if err != nil {
 			return queries, gallery, err
 		}
 		exposure.Fitted = record.SeenWith("")
 	}
-	kept := candidates{split.Fold{Queries: q.at}, q.sums, q.sums, published}.unseenOrFitted(exposure)
+	kept := candidates{Fold: split.Fold{Queries: q.at}, sums: q.sums, imageSums: q.sums, published: published}.unseenOrFitted(exposure)
 	if err := kept.check(s.name); err != nil {
 		return queries, gallery, err
 	}
@@ -148,7 +150,7 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 	}
 	n.remark(kept.String())
 	if kept.fitted == 0 { // Otherwise the model's record has recognised its images, and none of them is left.
-		n.remark(seenVectors(&q.table, pick(q.chosen, q.at)))
+		n.remark(warnOfSeenRows(&q.table, pick(q.tableRows, q.at)))
 	}
 	n.remark(sentence(evaluate.CopiesIn(test, sums)))
 	n.Cameras = test.HasCameras()

@@ -32,7 +32,8 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	if asksForUnseen(which) {
 		exposure.Fitted = c.record.SeenWith("")
 	}
-	if sums, err = images.leaveOutSeen(exposure, sums); err != nil {
+	sums, err = images.leaveOutSeen(exposure, sums)
+	if err != nil {
 		return Images{}, err
 	}
 	imageSums := split.ImageSums(images.Split, sums)
@@ -60,20 +61,21 @@ func (c choice) withModel(ctx context.Context, which string) (choice, Images, er
 	}
 	var plan *split.Plan
 	if tested != nil {
-		if plan, err = record.HeldOut(ctx, c.set, tested.Recipe); err != nil {
+		plan, err = record.HeldOut(ctx, c.set, tested.Recipe)
+		if err != nil {
 			return c, Images{}, err
 		}
 	}
 	if plan == nil {
 		// The run's record has just been checked, so c.images need not look for a drawn split again.
-		c.drewNone = tested != nil
+		c.drewNoTest = tested != nil
 		images, err := c.images(ctx, which)
 		return c, images, err
 	}
 	c.network = tested
 	c.record = record
 	images := heldOut(plan)
-	if c.geometry {
+	if c.geometry { // The training images are needed too.
 		images, err = c.images(ctx, which)
 	}
 	images.note("The refit has included them, so the model from before the refit is scored.")
@@ -87,19 +89,20 @@ func (c choice) hash(ctx context.Context, images Images) (sums []uint64, exposur
 		sums, err = hashSplit(ctx, images.Split)
 		return sums, exposure, err
 	}
-	ofSet, err := split.Hash(ctx, c.set)
+	setSums, err := split.Hash(ctx, c.set)
 	if err != nil {
 		return nil, exposure, err
 	}
 	sumsOf := func(s *dataset.Split) (sums []uint64) {
 		for i := range s.Images {
-			sums = append(sums, ofSet[c.set.Place(s, i)])
+			sums = append(sums, setSums[c.set.Place(s, i)])
 		}
 		return sums
 	}
 	return sumsOf(images.Split), exposureTo(images.training, sumsOf(images.training)), nil
 }
 
+// hashSplit returns the content hash of each image of a split.
 func hashSplit(ctx context.Context, s *dataset.Split) ([]uint64, error) {
 	return split.Hash(ctx, &dataset.Set{Train: s, Test: s.Select(nil)})
 }
@@ -112,7 +115,10 @@ func exposureTo(training *dataset.Split, sums []uint64) split.Exposure {
 // leaveOutSeen removes the queries that the model has seen. These images stay in the gallery. It returns the content hashes of
 // the new split.
 func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64, error) {
-	all := candidates{split.Fold{Queries: indexRange(0, c.Queries()), Known: c.Known}, sums, split.ImageSums(c.Split, sums), c.published}
+	all := candidates{
+		Fold: split.Fold{Queries: indexRange(0, c.Queries()), Known: c.Known},
+		sums: sums, imageSums: split.ImageSums(c.Split, sums), published: c.published,
+	}
 	kept := all.unseen(exposure)
 	if err := kept.check(c.describe()); err != nil || len(kept.Queries) == c.Queries() {
 		return sums, err
@@ -162,7 +168,7 @@ func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, qu
 	// How near is near-identical depends on the model: training pulls the images of a class together, so the limit is much tighter
 	// for a trained model than for the features of a pretrained one.
 	limit := float32(evaluate.NearInEmbeddings)
-	if n != nil && n.Published && !n.FromExport {
+	if n != nil && n.HasNoRun() {
 		limit = evaluate.NearInFeatures
 	}
 	pairs, err := evaluate.FindNear(ctx, test, queries, gallery, limit, threads)
@@ -175,17 +181,17 @@ func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, qu
 // checkScorable refuses a test on which every model scores the same, as a run does. Each dataset of a combined pack must give a score.
 func checkScorable(test *dataset.Split, name string) error {
 	relations, gallery := evaluate.RelationsOf(test), indexRange(test.Gallery(), len(test.Images))
-	queries := map[string][]int{}
+	queriesByDataset := map[string][]int{}
 	for q := range test.Queries() {
-		queries[test.Dataset(q)] = append(queries[test.Dataset(q)], q)
+		queriesByDataset[test.Dataset(q)] = append(queriesByDataset[test.Dataset(q)], q)
 	}
-	for _, own := range slices.Sorted(maps.Keys(queries)) {
-		called := name
-		if own != "" {
-			called = "part " + own + " of the " + name
+	for _, datasetName := range slices.Sorted(maps.Keys(queriesByDataset)) {
+		partName := name
+		if datasetName != "" {
+			partName = "part " + datasetName + " of the " + name
 		}
 		// Hides says which images of a class may not find each other, such as those of one group.
-		flaw, remedy := split.Flaw(test.Images, split.Fold{Queries: queries[own], Gallery: gallery}, called, relations.Hides)
+		flaw, remedy := split.Flaw(test.Images, split.Fold{Queries: queriesByDataset[datasetName], Gallery: gallery}, partName, relations.Hides)
 		if flaw != "" {
 			return nothingToScore(flaw, remedy)
 		}
