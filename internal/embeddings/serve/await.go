@@ -12,7 +12,7 @@ import (
 // AwaitShelf is like OpenShelf, for a server that may start after its model was replaced and before its index was. It waits until
 // the two match or ctx ends, unless the model is pinned, which means that it is never reloaded. It must be called only once.
 func (s *Server) AwaitShelf(ctx context.Context, origin Origin) (*Shelf, error) {
-	tried, _ := origin.look(ctx) // OpenShelf reports the error
+	lastAttempt, _ := origin.currentVersions(ctx) // OpenShelf reports the error
 	shelf, err := OpenShelf(ctx, origin, s.config.Threads)
 	if origin.Pinned || !errors.As(err, new(mismatch)) {
 		return shelf, err
@@ -20,11 +20,11 @@ func (s *Server) AwaitShelf(ctx context.Context, origin Origin) (*Shelf, error) 
 	close(s.mismatched)
 	for err != nil {
 		slog.Warn("not ready: waiting until the model and the index match", "reason", usererror.Sentence(err))
-		var retry <-chan time.Time
+		var retry <-chan time.Time          // A nil channel never fires.
 		if !errors.As(err, new(mismatch)) { // For example, a file is just being replaced.
 			retry = time.After(retryInterval)
 		}
-		tried = origin.awaitChange(ctx, tried, retry)
+		lastAttempt = origin.awaitChange(ctx, lastAttempt, retry)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -43,10 +43,10 @@ func (o Origin) awaitChange(ctx context.Context, before versions, retry <-chan t
 			return before
 		case <-tick:
 		}
-		seen, err := o.look(ctx)
-		gone := seen.model == "" && before.model != "" // The path of a missing model must not be taken for the name of a pretrained one.
-		if err == nil && seen != before && !gone {
-			return seen
+		latest, err := o.currentVersions(ctx)
+		gone := latest.model == "" && before.model != "" // The path of a missing model must not be taken for the name of a pretrained one.
+		if err == nil && latest != before && !gone {
+			return latest
 		}
 	}
 }

@@ -37,7 +37,8 @@ func (x *Index) rowOf(path string, box *Box) (int, error) {
 	if box != nil {
 		wanted = *box
 	}
-	first, several := -1, false
+	first := -1              // the first row with this path and another box
+	hasSeveralBoxes := false // the path has more than one such box
 	for row, other := range x.Paths {
 		switch {
 		case other != path:
@@ -46,7 +47,7 @@ func (x *Index) rowOf(path string, box *Box) (int, error) {
 		case first < 0:
 			first = row
 		case boxOf(&x.Table, row) != boxOf(&x.Table, first):
-			several = true
+			hasSeveralBoxes = true
 		}
 	}
 	switch {
@@ -54,7 +55,7 @@ func (x *Index) rowOf(path string, box *Box) (int, error) {
 		return 0, notIndexed{fmt.Errorf("there is no image %.200q; POST searches for an image of your own", path)}
 	case box != nil:
 		return 0, notIndexed{fmt.Errorf("the image %q has no box %v in the index", path, wanted)}
-	case several:
+	case hasSeveralBoxes:
 		return 0, fmt.Errorf("the image %q has several boxes in the index; name one, such as box=%v", path, boxOf(&x.Table, first))
 	}
 	return first, nil

@@ -12,22 +12,22 @@ import (
 // Any other array is a list, such as ["red", "wool"], whose elements have nothing to do with those of other columns.
 
 // addLines records the values of a cell that has several. code is the number that the column has given to the cell's text.
-// c.lines gets the value of each line, and c.holders gets, for each value, the codes of the cells that hold it.
+// c.lines gets the value of each line, and c.cellsWithValue gets, for each value, the codes of the cells that hold it.
 func (c *column) addLines(code int32, cell string) {
 	values := vectors.ValuesOf(cell)
 	if values == nil {
 		return
 	}
 	// An array of lines is told from a list by its spelling: it is exactly what usertext.JSON writes.
-	ofLines := usertext.JSON(values) == cell
+	isArrayOfLines := usertext.JSON(values) == cell
 	for k, value := range values {
 		values[k] = c.normal(value)
 	}
-	if ofLines {
+	if isArrayOfLines {
 		c.lines[code] = values
 	}
 	for _, value := range slices.Compact(slices.Sorted(slices.Values(values))) {
-		c.holders[value] = append(c.holders[value], code)
+		c.cellsWithValue[value] = append(c.cellsWithValue[value], code)
 	}
 }
 
@@ -65,7 +65,7 @@ func (p *plan) linePasses(row int32, line, lines int) bool {
 // linesOf returns the value of each line of a row. It returns nil if the cell is plain text, or if the filter matches it as a whole.
 func (c *condition) linesOf(row int32) []string {
 	code := c.column.codes[row]
-	if c.whole[code] {
+	if c.exactCodes[code] {
 		return nil
 	}
 	return c.column.lines[code]

@@ -14,8 +14,8 @@ type certificate struct {
 
 	mu      sync.Mutex
 	pair    *tls.Certificate // last certificate whose two files belonged together
-	read    time.Time
-	failure string // error of the last reading; empty if it succeeded
+	readAt  time.Time        // when the files were last read
+	failure string           // error of the last reading; empty if it succeeded
 }
 
 // TLSConfig returns a configuration whose certificate is reloaded for new connections, at most once in a pollInterval.
@@ -24,17 +24,17 @@ func TLSConfig(certFile, keyFile string) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &certificate{certFile: certFile, keyFile: keyFile, pair: &pair, read: time.Now()}
+	c := &certificate{certFile: certFile, keyFile: keyFile, pair: &pair, readAt: time.Now()}
 	return &tls.Config{GetCertificate: c.current}, nil
 }
 
 func (c *certificate) current(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.read) < pollInterval {
+	if time.Since(c.readAt) < pollInterval {
 		return c.pair, nil
 	}
-	c.read = time.Now()
+	c.readAt = time.Now()
 	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		if c.failure != err.Error() {

@@ -12,30 +12,40 @@ import (
 
 // An object with many rare fields is one column of JSON in an index. A query names its fields like columns, as in details.colour.
 
-// longestField is the greatest length of a field's name in a filter, in bytes.
-const longestField = 256
+// maxFieldName is the greatest length of a field's name in a filter, in bytes.
+const maxFieldName = 256
 
 // column returns the column or the field with the given name, or nil.
 func (x *Index) column(name string) *column {
-	prepared := x.columns[name]
+	prepare := x.columns[name]
 	if owner, _, isField := strings.Cut(name, "."); isField && x.Columns[owner] != nil {
 		if field := x.fields()[name]; field != nil {
-			prepared = field
+			prepare = field
 		}
 	}
-	if prepared == nil {
+	if prepare == nil {
 		return nil
 	}
-	return prepared()
+	return prepare()
 }
 
 // fieldsOf finds the fields of the JSON objects in a table's columns. Each field is prepared as a column when it is first used.
 func fieldsOf(t *vectors.Table) map[string]func() *column {
-	cells := map[string]map[int][]string{} // values by field and row, one for each line of the row
+	fields := map[string]func() *column{}
+	for name, byRow := range fieldValues(t) {
+		fields[name] = sync.OnceValue(func() *column { return fieldColumn(t, name, byRow) })
+	}
+	return fields
+}
+
+// fieldValues returns the values of all fields, by the field's name and the row. A row that merges several lines of the dataset's
+// table has a value for each line.
+func fieldValues(t *vectors.Table) map[string]map[int][]string {
+	cells := map[string]map[int][]string{}
 	for name, texts := range t.Columns {
 		for row, text := range texts {
 			lines := []string{text}
-			// A row that merges several lines of the dataset's table has a JSON array of strings, each of which is one line's object.
+			// A row with several lines has a JSON array of strings, each of which is one line's object.
 			if strings.HasPrefix(text, `["{`) {
 				lines = vectors.ValuesOf(text)
 			}
@@ -52,22 +62,21 @@ func fieldsOf(t *vectors.Table) map[string]func() *column {
 			}
 		}
 	}
-	fields := map[string]func() *column{}
-	for name, byRow := range cells {
-		fields[name] = sync.OnceValue(func() *column {
-			texts := make([]string, t.Len())
-			copy(texts, t.Columns[name]) // Some shards may have given the field a column.
-			for row, lines := range byRow {
-				texts[row] = lines[0]
-				// If the lines differ in this field, the cell is an array with the value of each line, as in any other column.
-				if slices.Max(lines) != slices.Min(lines) {
-					texts[row] = usertext.JSON(lines)
-				}
-			}
-			return newColumn(texts)
-		})
+	return cells
+}
+
+// fieldColumn makes a column of one field of fieldValues.
+func fieldColumn(t *vectors.Table, name string, byRow map[int][]string) *column {
+	texts := make([]string, t.Len())
+	copy(texts, t.Columns[name]) // Some shards may have given the field a column.
+	for row, lines := range byRow {
+		texts[row] = lines[0]
+		// If the lines differ in this field, the cell is an array with the value of each line, as in any other column.
+		if slices.Max(lines) != slices.Min(lines) {
+			texts[row] = usertext.JSON(lines)
+		}
 	}
-	return fields
+	return newColumn(texts)
 }
 
 // eachField calls visit for each field of text, if text is a JSON object, and reports whether it is one. Nested objects are

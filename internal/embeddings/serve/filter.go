@@ -35,8 +35,8 @@ type condition struct {
 	codes []int32
 	rows  int
 
-	values map[string]bool // wanted values, in their normal form
-	whole  map[int32]bool  // codes of the cells that equal a wanted value as a whole
+	values     map[string]bool // wanted values, in their normal form
+	exactCodes map[int32]bool  // codes of the cells that equal a wanted value as a whole
 }
 
 // bitset is a set of numbers below its size.
@@ -79,13 +79,16 @@ func (x *Index) plan(q Query) (*plan, error) {
 
 // parseFilter splits COLUMN=VALUE at the first equals sign that follows the name of a column, as both may contain one.
 func (x *Index) parseFilter(filter string) (*column, string, error) {
-	for name, rest, found := strings.Cut(filter, "="); found && len(name) <= x.longestName+longestField; {
-		if c := x.column(name); c != nil {
-			return c, rest, nil
+	for at, char := range filter {
+		if at > x.longestName+maxFieldName {
+			break
 		}
-		var more string
-		more, rest, found = strings.Cut(rest, "=")
-		name += "=" + more
+		if char != '=' {
+			continue
+		}
+		if c := x.column(filter[:at]); c != nil {
+			return c, filter[at+1:], nil
+		}
 	}
 	name, _, found := strings.Cut(filter, "=")
 	if !found {
@@ -112,18 +115,18 @@ func (p *plan) allow(c *column, value string) {
 	at := slices.IndexFunc(p.conditions, func(other *condition) bool { return other.column == c })
 	if at < 0 {
 		at = len(p.conditions)
-		p.conditions = append(p.conditions, &condition{column: c, allowed: newBitset(len(c.codeOf)), values: map[string]bool{}, whole: map[int32]bool{}})
+		p.conditions = append(p.conditions, &condition{column: c, allowed: newBitset(len(c.codeOf)), values: map[string]bool{}, exactCodes: map[int32]bool{}})
 	}
-	own := p.conditions[at]
+	cond := p.conditions[at]
 	value = c.normal(value)
-	own.values[value] = true
+	cond.values[value] = true
 	// The value is met by the cell that equals it, and by the cells that hold it among several values, such as ["41","42"].
 	if code, ok := c.codeOf[value]; ok {
-		own.whole[code] = true
-		own.allow(code)
+		cond.exactCodes[code] = true
+		cond.allow(code)
 	}
-	for _, code := range c.holders[value] {
-		own.allow(code)
+	for _, code := range c.cellsWithValue[value] {
+		cond.allow(code)
 		p.byLine = true
 	}
 }
@@ -147,8 +150,8 @@ func (p *plan) matches(row int32) bool {
 	return !p.byLine || len(p.conditions) == 1 || p.oneLinePasses(row)
 }
 
-// mostRows returns an upper bound on the number of matching rows. all is the number of rows in the index.
-func (p *plan) mostRows(all int) int {
+// maxRows returns an upper bound on the number of matching rows. all is the number of rows in the index.
+func (p *plan) maxRows(all int) int {
 	if len(p.conditions) == 0 {
 		return all
 	}
@@ -157,6 +160,7 @@ func (p *plan) mostRows(all int) int {
 
 // matchingRows lists the rows that match, ascending. The plan must have a condition. The list is never nil.
 func (p *plan) matchingRows() []int32 {
+	// Only the rows of the strictest condition are tested. Marking them in a bitset puts them in ascending order.
 	first := p.conditions[0]
 	marked := newBitset(len(first.column.codes))
 	for _, code := range first.codes {
@@ -166,7 +170,7 @@ func (p *plan) matchingRows() []int32 {
 	}
 	rows := make([]int32, 0, first.rows)
 	for i, word := range marked {
-		for ; word != 0; word &= word - 1 {
+		for ; word != 0; word &= word - 1 { // Each round clears the lowest bit.
 			row := int32(64*i + bits.TrailingZeros64(word))
 			if p.matches(row) {
 				rows = append(rows, row)

@@ -14,7 +14,7 @@ import (
 
 const (
 	ignoredHeader = "Metrix-Ignored-Parameters"
-	mostIgnored   = 32 // most ignored parameters in a request
+	maxIgnored    = 32 // most ignored parameters in a request
 )
 
 // otherNames are what other search APIs call our parameters, in lower case and without separators.
@@ -36,13 +36,15 @@ func resemblesOurs(name string) bool {
 
 // withinOneTypo reports whether a and b differ by at most one added, dropped or replaced letter, or by two swapped letters.
 func withinOneTypo(a, b string) bool {
+	// What remains without the common prefix and suffix is the difference.
 	for a != "" && b != "" && a[0] == b[0] {
 		a, b = a[1:], b[1:]
 	}
 	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
 		a, b = a[:len(a)-1], b[:len(b)-1]
 	}
-	return max(len(a), len(b)) <= 1 || len(a) == 2 && len(b) == 2 && a[0] == b[1] && a[1] == b[0]
+	swapped := len(a) == 2 && len(b) == 2 && a[0] == b[1] && a[1] == b[0]
+	return max(len(a), len(b)) <= 1 || swapped
 }
 
 // ignore notes a parameter that the route does not take, or refuses it.
@@ -52,8 +54,8 @@ func (q *question) ignore(name string) error {
 	case resemblesOurs(name):
 		return q.unknown(name)
 	case slices.Contains(q.ignored, name):
-	case len(q.ignored) == mostIgnored:
-		return fmt.Errorf("the request has more than %d parameters that this route does not take; leave them out", mostIgnored)
+	case len(q.ignored) == maxIgnored:
+		return fmt.Errorf("the request has more than %d parameters that this route does not take; leave them out", maxIgnored)
 	default:
 		q.ignored = append(q.ignored, name)
 	}

@@ -59,9 +59,9 @@ func (p *Images) openPack() {
 	}
 }
 
-// packed returns the split of the pack that has row i, and the image's index in it. The split is nil if the pack has another image
+// findInPack returns the split of the pack that has row i, and the image's index in it. The split is nil if the pack has another image
 // there.
-func (p *Images) packed(i int) (*dataset.Split, int) {
+func (p *Images) findInPack(i int) (*dataset.Split, int) {
 	// at counts the images of the training split, the test split and the rest, in that order.
 	at := i
 	if i < len(p.order) {
@@ -93,11 +93,11 @@ func (p *Images) Close() error {
 	return p.files.Close()
 }
 
-// Image returns image i of the table, cropped to its box. Packs hold no broken images, so their order is that of the table.
+// Image returns image i of the table, cropped to its box.
 func (p *Images) Image(i int) (*image.RGBA, error) {
 	p.opening.Do(p.openPack)
 	if p.pack != nil {
-		if split, at := p.packed(i); split != nil {
+		if split, at := p.findInPack(i); split != nil {
 			return split.Decode(at)
 		}
 		return nil, fmt.Errorf("%s is another pack than the one whose images were embedded", p.table.Data)

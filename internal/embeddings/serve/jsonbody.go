@@ -43,14 +43,16 @@ func (q *question) readJSON(object []byte) error {
 func itemsOf(container []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		// Only separators at depth 1 end an item. A backslash skips the escaped character, and brackets in strings do not count.
-		depth, start, quoted := 0, 1, false
+		depth := 0
+		start := 1 // offset of the current item, at first behind the opening bracket
+		inString := false
 		for i := 0; i < len(container); i++ {
 			switch c := container[i]; {
 			case c == '"':
-				quoted = !quoted
+				inString = !inString
 			case c == '\\':
 				i++
-			case quoted:
+			case inString:
 			case c == '[' || c == '{':
 				depth++
 			case depth > 1 && (c == ']' || c == '}'):

@@ -32,10 +32,10 @@ var (
 // deadlines for both transfers.
 type exchange struct {
 	http.ResponseWriter
-	control  *http.ResponseController
-	body     io.ReadCloser
-	inFlight *atomic.Int64 // bytes in flight in the whole server
-	held     int64         // this exchange's share of inFlight
+	control   *http.ResponseController
+	body      io.ReadCloser
+	inFlight  *atomic.Int64 // bytes in flight in the whole server
+	heldBytes int64         // this exchange's share of inFlight
 
 	upload, download transfer
 }
@@ -63,7 +63,7 @@ func (t *transfer) deadline() time.Time {
 func (s *Server) limit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := &exchange{ResponseWriter: w, control: http.NewResponseController(w), body: http.MaxBytesReader(w, r.Body, MaxBody), inFlight: &s.inFlight}
-		defer func() { x.inFlight.Add(-x.held) }()
+		defer func() { x.inFlight.Add(-x.heldBytes) }()
 		if r.ContentLength != 0 { // This also covers a body that only the HTTP server reads, to discard it.
 			_ = x.control.SetReadDeadline(x.upload.deadline())
 		}
@@ -83,18 +83,22 @@ func (s *Server) limit(next http.Handler) http.Handler {
 	})
 }
 
-// fits reports whether an exchange may hold own bytes when the whole server then holds all bytes.
-func fits(own, all int64) bool {
-	return all <= maxInFlight && (own <= largeBytes || all <= maxInFlight/4*3)
+// fits reports whether an exchange may hold exchangeBytes when the whole server then holds serverBytes.
+func fits(exchangeBytes, serverBytes int64) bool {
+	if exchangeBytes > largeBytes {
+		return serverBytes <= maxInFlight/4*3
+	}
+	return serverBytes <= maxInFlight
 }
 
 // reserve counts n more bytes as in flight if they fit, and reports whether they did.
 func (x *exchange) reserve(n int) bool {
-	if !fits(x.held+int64(n), x.inFlight.Add(int64(n))) {
+	serverBytes := x.inFlight.Add(int64(n))
+	if !fits(x.heldBytes+int64(n), serverBytes) {
 		x.inFlight.Add(-int64(n))
 		return false
 	}
-	x.held += int64(n)
+	x.heldBytes += int64(n)
 	return true
 }
 
@@ -106,8 +110,9 @@ func (x *exchange) Read(p []byte) (int, error) {
 	if err == io.EOF { // Otherwise the deadline would cancel the request while its answer is computed.
 		_ = x.control.SetReadDeadline(time.Time{})
 	}
+	reserved := x.reserve(n)
 	switch {
-	case !x.reserve(n):
+	case !reserved:
 		return n, errBusy
 	case errors.As(err, new(*http.MaxBytesError)):
 		return n, errTooLarge
@@ -130,7 +135,8 @@ func (x *exchange) Write(p []byte) (written int, err error) {
 		var n int
 		// Each write is one second's worth at minimumRate, so that the deadline moves on while a slow client makes progress.
 		n, err = x.ResponseWriter.Write(p[written:min(len(p), written+minimumRate)])
-		written, x.download.bytes = written+n, x.download.bytes+int64(n)
+		written += n
+		x.download.bytes += int64(n)
 	}
 	return written, err
 }

@@ -21,23 +21,23 @@ import (
 // model is an encoder that embeds the images of many requests in batches.
 type model struct {
 	*encoder.Encoder
-	loaded time.Time
+	loaded time.Time // when the model was opened
 
-	batches  int                          // number of images that keep all devices and threads busy
-	decoding *semaphore.Weighted          // limits the images that are being decoded
-	decoded  *semaphore.Weighted          // limits the images that are being decoded or wait for the network
-	embeds   *queue[[]float32, []float32] // batches the forward passes, from pixels to vectors
+	busyImages  int                          // number of images that keep all devices and threads busy
+	decodeSlots *semaphore.Weighted          // limits the images that are being decoded
+	pixelSlots  *semaphore.Weighted          // limits the images that are being decoded or wait for the network
+	embeds      *queue[[]float32, []float32] // batches the forward passes, from pixels to vectors
 
 	users   sync.WaitGroup // requests that use the model
-	running sync.WaitGroup
+	running sync.WaitGroup // goroutines that run the forward passes
 	stop    context.CancelFunc
 }
 
 // startModel starts a goroutine for each embedder of an encoder. The model owns the encoder, which close frees.
 func startModel(e *encoder.Encoder, threads int) *model {
-	m := &model{Encoder: e, loaded: time.Now(), batches: len(e.Embedders)*evaluate.BlockRows + threads}
-	m.decoding = semaphore.NewWeighted(int64(threads))
-	m.decoded = semaphore.NewWeighted(int64(2 * m.batches))
+	m := &model{Encoder: e, loaded: time.Now(), busyImages: len(e.Embedders)*evaluate.BlockRows + threads}
+	m.decodeSlots = semaphore.NewWeighted(int64(threads))
+	m.pixelSlots = semaphore.NewWeighted(int64(2 * m.busyImages))
 	m.embeds = newQueue[[]float32, []float32](evaluate.BlockRows)
 	var ctx context.Context
 	ctx, m.stop = context.WithCancel(context.Background())
@@ -88,7 +88,7 @@ func (m *model) checkUnchanged() error {
 // embed calls use with the vector of each image, from several goroutines. It is safe for concurrent use.
 func (m *model) embed(ctx context.Context, images [][]byte, use func(ctx context.Context, i int, x []float32) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(m.batches) // so that the images of other requests get their turn
+	g.SetLimit(m.busyImages) // so that the images of other requests get their turn
 	for i, encoded := range images {
 		g.Go(func() error {
 			x, err := m.vector(ctx, encoded, imageName(i, len(images)))
@@ -111,16 +111,16 @@ func imageName(i, all int) string {
 
 // vector embeds an image. Decoded images are much larger than their files, so only some are in memory at a time.
 func (m *model) vector(ctx context.Context, encoded []byte, name string) ([]float32, error) {
-	if err := m.decoded.Acquire(ctx, 1); err != nil {
+	if err := m.pixelSlots.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer m.decoded.Release(1)
-	if err := m.decoding.Acquire(ctx, 1); err != nil {
+	defer m.pixelSlots.Release(1)
+	if err := m.decodeSlots.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	pixels := m.newPixels()
 	err := func() error {
-		defer m.decoding.Release(1)
+		defer m.decodeSlots.Release(1)
 		return m.Prepare(pixels, encoded)
 	}()
 	if err != nil {

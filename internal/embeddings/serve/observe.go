@@ -63,7 +63,9 @@ func (s *Server) observe(routes *http.ServeMux, next http.Handler) http.Handler 
 		}
 		status := cmp.Or(o.status, http.StatusOK)
 		_, pattern := routes.Handler(r)
-		if !strings.Contains(pattern, " /") || status/100 == 3 && status != http.StatusNotModified { // a redirect's pattern can be the client's path
+		// Clients must not choose the metric's label. A route's pattern has the form "METHOD /PATH", and a redirect's can be the client's path.
+		isRedirect := status/100 == 3 && status != http.StatusNotModified
+		if !strings.Contains(pattern, " /") || isRedirect {
 			pattern = "other"
 		}
 		s.instruments.requests.Record(r.Context(), time.Since(began).Seconds(),
@@ -83,7 +85,7 @@ type boundedLog struct {
 	to *slog.Logger
 
 	mu    sync.Mutex
-	kinds map[int]logWindow
+	kinds map[int]logWindow // by HTTP status; 0 is for failed connections
 }
 
 // logWindow counts the lines of one kind in a minute.
@@ -92,6 +94,7 @@ type logWindow struct {
 	logged, omitted int
 }
 
+// warn logs a line, unless its kind has used up its lines of this minute.
 func (l *boundedLog) warn(kind int, message string, args ...any) {
 	omitted, admitted := l.admit(kind)
 	if !admitted {

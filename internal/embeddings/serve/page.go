@@ -44,7 +44,7 @@ func (x *Index) pageFields() []field {
 	fields := []field{}
 	if len(x.names) > 1 {
 		name := "class"
-		if slices.Contains(x.ColumnNames(), name) {
+		if slices.Contains(x.ColumnNames(), name) { // A column of the table has taken that name.
 			name = "label"
 		}
 		fields = append(fields, field{name, x.names[:min(len(x.names), classesShown)], true})
@@ -53,11 +53,11 @@ func (x *Index) pageFields() []field {
 		values := x.Columns[name]
 		distinct := map[string]bool{}
 		for row := 0; row < len(values) && len(distinct) < valuesShown; row++ {
-			several := vectors.ValuesOf(values[row])
-			if several == nil {
+			elements := vectors.ValuesOf(values[row])
+			if elements == nil {
 				distinct[values[row]] = true
 			}
-			for _, value := range several[:min(len(several), valuesShown)] {
+			for _, value := range elements[:min(len(elements), valuesShown)] {
 				distinct[value] = true
 			}
 		}

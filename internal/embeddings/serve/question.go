@@ -31,7 +31,7 @@ type question struct {
 	large bool
 
 	routeParameters []string          // parameters that the route accepts
-	given           map[string]string // values of the single-valued parameters that were given
+	singleValues    map[string]string // values of the single-valued parameters that were given
 	ignored         []string          // given parameters that the route does not accept
 }
 
@@ -39,6 +39,7 @@ func (q *question) knows(name string) bool {
 	return slices.Contains(q.routeParameters, name) || slices.Contains(clientParameters, name)
 }
 
+// unknown returns the error for a parameter that the route does not take.
 func (q *question) unknown(name string) error {
 	if len(q.routeParameters) == 0 {
 		return fmt.Errorf("%.100q is no parameter of this route, which takes none", name)
@@ -56,7 +57,7 @@ func (q *question) set(name string, values ...string) error {
 		return q.ignore(name)
 	}
 	for _, value := range values {
-		before, repeated := q.given[name]
+		earlierValue, repeated := q.singleValues[name]
 		switch {
 		case len(value) > maxTextBytes:
 			return errLongText
@@ -65,10 +66,10 @@ func (q *question) set(name string, values ...string) error {
 			q.Classes = append(q.Classes, value)
 		case name == "filter":
 			q.Filters = append(q.Filters, value)
-		case repeated && before != value:
-			return fmt.Errorf("%s is given as both %.100q and %.100q; give it once", name, before, value)
+		case repeated && earlierValue != value:
+			return fmt.Errorf("%s is given as both %.100q and %.100q; give it once", name, earlierValue, value)
 		default:
-			q.given[name] = value
+			q.singleValues[name] = value
 			if err := q.setOne(name, value); err != nil {
 				return err
 			}
@@ -80,22 +81,23 @@ func (q *question) set(name string, values ...string) error {
 	return nil
 }
 
+// setOne parses the value of a single-valued parameter.
 func (q *question) setOne(name, value string) (err error) {
 	switch name {
 	case "top":
 		q.Top, err = strconv.Atoi(value)
 		if err != nil || q.Top < 1 || q.Top > maxTop {
-			return fmt.Errorf("top is %s; it must be a whole number from 1 to %d", shown(value), maxTop)
+			return fmt.Errorf("top is %s; it must be a whole number from 1 to %d", describeValue(value), maxTop)
 		}
 	case "dimensions":
 		q.dimensions, err = strconv.Atoi(value)
 		if err != nil || q.dimensions < 1 {
-			return fmt.Errorf("dimensions is %s; it must be a whole number of 1 or more", shown(value))
+			return fmt.Errorf("dimensions is %s; it must be a whole number of 1 or more", describeValue(value))
 		}
 	case "encoding_format":
 		q.format = value
 		if value != "" && value != "float" && value != "base64" {
-			return fmt.Errorf("encoding_format is %s; it must be float or base64", shown(value))
+			return fmt.Errorf("encoding_format is %s; it must be float or base64", describeValue(value))
 		}
 	case "threshold":
 		q.threshold, err = ParseThreshold(value)
@@ -114,14 +116,14 @@ func (q *question) setOne(name, value string) (err error) {
 			q.large, err = true, nil
 		}
 		if err != nil {
-			return fmt.Errorf("large is %s; it must be 1 or 0", shown(value))
+			return fmt.Errorf("large is %s; it must be 1 or 0", describeValue(value))
 		}
 	}
 	return err
 }
 
-// shown formats a value for an error message: a whole number as it is, and the beginning of anything else in quotes.
-func shown(value string) string {
+// describeValue formats a value for an error message: a whole number as it is, and the beginning of anything else in quotes.
+func describeValue(value string) string {
 	if _, err := strconv.Atoi(value); err == nil && len(value) < 100 {
 		return value
 	}

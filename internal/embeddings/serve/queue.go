@@ -26,20 +26,9 @@ func newQueue[Q, A any](maxBatch int) *queue[Q, A] {
 // run answers requests until ctx ends. Several goroutines may run a queue; batch returns an answer to each question.
 func (q *queue[Q, A]) run(ctx context.Context, batch func([]Q) ([]A, error)) {
 	for {
-		var requests []request[Q, A]
-		select {
-		case r := <-q.waiting:
-			requests = append(requests, r)
-		case <-ctx.Done():
+		requests := q.nextBatch(ctx)
+		if requests == nil {
 			return
-		}
-		for more := true; more && len(requests) < q.maxBatch; {
-			select {
-			case r := <-q.waiting:
-				requests = append(requests, r)
-			default:
-				more = false
-			}
 		}
 		questions := make([]Q, len(requests))
 		for i, r := range requests {
@@ -54,6 +43,25 @@ func (q *queue[Q, A]) run(ctx context.Context, batch func([]Q) ([]A, error)) {
 			r.answer <- a
 		}
 	}
+}
+
+// nextBatch waits for a request, and returns it with the others that are waiting. It returns nil if ctx ends first.
+func (q *queue[Q, A]) nextBatch(ctx context.Context) (requests []request[Q, A]) {
+	select {
+	case r := <-q.waiting:
+		requests = append(requests, r)
+	case <-ctx.Done():
+		return nil
+	}
+	for len(requests) < q.maxBatch {
+		select {
+		case r := <-q.waiting:
+			requests = append(requests, r)
+		default:
+			return requests
+		}
+	}
+	return requests
 }
 
 // ask returns the answer to a question, or ctx's error.

@@ -11,8 +11,8 @@ import (
 // ranking keeps the k best of the rows that it is offered. In a tie, the row that was offered first ranks higher.
 type ranking struct {
 	k     int
-	floor float32 // score that a row must beat
-	near  []retrieval.Neighbor
+	floor float32              // score that a row must beat
+	near  []retrieval.Neighbor // the best rows so far, the best first
 
 	// groups is the column to group by, or nil. Only the best row with each value is kept. Rows without a value are not grouped.
 	groups *column
@@ -30,13 +30,19 @@ func newRanking(k int, groups *column) ranking {
 	return r
 }
 
+// offer adds a row if it is among the k best so far.
 func (r *ranking) offer(n retrieval.Neighbor) {
-	if !(n.Score > r.floor) || r.groups != nil && !r.replaceInGroup(n) {
+	if !(n.Score > r.floor) { // This also rejects NaN.
 		return
+	}
+	if r.groups != nil {
+		if bestOfGroup := r.replaceInGroup(n); !bestOfGroup {
+			return
+		}
 	}
 	at := sort.Search(len(r.near), func(i int) bool { return n.Score > r.near[i].Score })
 	r.near = slices.Insert(r.near, at, n)
-	if len(r.near) > r.k && r.groups != nil {
+	if len(r.near) > r.k && r.groups != nil { // The last row drops out, and its group with it.
 		delete(r.best, r.groups.codes[r.near[r.k].Index])
 	}
 	if len(r.near) >= r.k {

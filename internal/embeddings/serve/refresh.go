@@ -52,56 +52,57 @@ func (s *Shelf) Watch(ctx context.Context) {
 	}
 }
 
-// look returns the current versions of the origin's model and index.
-func (o Origin) look(ctx context.Context) (seen versions, err error) {
+// currentVersions returns the current versions of the origin's model and index.
+func (o Origin) currentVersions(ctx context.Context) (latest versions, err error) {
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
 	if !o.Pinned {
-		seen.model, err = versionOf(ctx, o.Model)
+		latest.model, err = versionOf(ctx, o.Model)
 	}
 	if err == nil && o.Index != "" {
-		seen.index, err = versionOf(ctx, o.Index)
+		latest.index, err = versionOf(ctx, o.Index)
 	}
-	return seen, err
+	return latest, err
 }
 
 // refresh loads what has changed at the origin, and reports whether it has read anything. A new index goes live with the model that
 // made it, whether that is the live model or the origin's new one. Until they match, the old pair answers and is stale.
 func (s *Shelf) refresh(ctx context.Context) bool {
 	before := s.now.Load()
-	seen, err := s.origin.look(ctx)
+	latest, err := s.origin.currentVersions(ctx)
 	s.loading.Lock()
 	defer s.loading.Unlock()
-	// s.tried has the versions of the last attempt. After a failed check it is cleared, so that the next successful check loads and ends
-	// the stale state. The same versions are loaded again only once s.retry has passed; a mismatch sets no retry.
 	switch {
-	case s.now.Load() != before: // a request has loaded an index, which may be newer than what was seen
+	case s.now.Load() != before: // a request has loaded an index, which may be newer than latest
 		return false
 	case err != nil:
-		s.tried, s.retry = versions{}, time.Now()
+		// The last attempt is forgotten, so that the next successful check loads and ends the stale state.
+		s.lastAttempt = versions{}
+		s.retry = time.Now()
 		s.markStale(ctx, fmt.Errorf("the model and the index cannot be checked for changes: %w", err))
 		return false
-	case seen == s.tried && (s.retry.IsZero() || time.Now().Before(s.retry)):
+	case latest == s.lastAttempt && (s.retry.IsZero() || time.Now().Before(s.retry)): // Nothing has changed, and no retry is due.
 		return false
 	}
-	err = s.load(ctx, seen)
-	s.tried, s.retry = seen, time.Time{}
-	if err != nil && !errors.As(err, new(mismatch)) {
+	err = s.load(ctx, latest)
+	s.lastAttempt = latest
+	s.retry = time.Time{}
+	if err != nil && !errors.As(err, new(mismatch)) { // Reading the same files again cannot mend a mismatch.
 		s.retry = time.Now().Add(retryInterval)
 	}
 	s.markStale(ctx, err)
-	return seen != before.from
+	return latest != before.from
 }
 
-// load brings the live pair as close to the versions in seen as it can. Its error says why it could not reach them.
-func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
+// load brings the live pair as close to the latest versions as it can. Its error says why it could not reach them.
+func (s *Shelf) load(ctx context.Context, latest versions) (err error) {
 	old := s.now.Load()
-	if seen == old.from {
+	if latest == old.from {
 		return nil
 	}
 	var set *vectors.Set
 	switch {
-	case seen.index != old.from.index:
+	case latest.index != old.from.index:
 		set, err = vectors.Fetch(ctx, s.origin.Index)
 	case old.index != nil:
 		set = old.index.Set
@@ -113,17 +114,17 @@ func (s *Shelf) load(ctx context.Context, seen versions) (err error) {
 	oldMismatch := s.match(old.model.Encoder, set)
 	// The live model is kept if it has made the index, is unchanged at the origin, and was opened for the index's precision.
 	// A pinned model is never opened again, so it is kept whatever the precision, and a mismatch with it is final.
-	if oldMismatch == nil && seen.model == old.from.model && (s.origin.Pinned || old.hasPrecisionOf(set)) {
-		return s.put(old.model, set, seen)
+	if oldMismatch == nil && latest.model == old.from.model && (s.origin.Pinned || old.hasPrecisionOf(set)) {
+		return s.put(old.model, set, latest)
 	}
 	if s.origin.Pinned {
 		return oldMismatch
 	}
-	err = s.loadModel(ctx, set, seen)
+	err = s.loadModel(ctx, set, latest)
 	// The origin's model cannot go live, but the live model has made the new index. That index goes live, and the error still
 	// marks the pair as stale.
-	if err != nil && oldMismatch == nil && seen.index != old.from.index {
-		return cmp.Or(s.put(old.model, set, versions{old.from.model, seen.index}), err)
+	if err != nil && oldMismatch == nil && latest.index != old.from.index {
+		return cmp.Or(s.put(old.model, set, versions{old.from.model, latest.index}), err)
 	}
 	return err
 }
@@ -134,16 +135,16 @@ func (p *pair) hasPrecisionOf(set *vectors.Set) bool {
 }
 
 // loadModel makes the origin's model live, if it has made the index.
-func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, seen versions) error {
+func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, latest versions) error {
 	// The path of a missing model must not be taken for the name of a pretrained one.
-	if seen.model == "" && s.now.Load().from.model != "" {
+	if latest.model == "" && s.now.Load().from.model != "" {
 		return mismatch{fmt.Errorf("the model %s is gone", s.origin.Model)}
 	}
 	m, err := s.openModel(ctx, set, func(e *encoder.Encoder) error { return s.match(e, set) })
 	if err != nil {
 		return err
 	}
-	if err := s.put(m, set, seen); err != nil {
+	if err := s.put(m, set, latest); err != nil {
 		return errors.Join(err, m.close())
 	}
 	return nil
@@ -185,18 +186,21 @@ func (s *Shelf) markStale(ctx context.Context, why error) {
 // else is left to refresh.
 func (s *Shelf) reloadSmallIndex(ctx context.Context) {
 	info, err := os.Stat(s.origin.Index)
-	if err != nil || info.IsDir() || info.Size() > smallIndex || fileVersion(info) == s.now.Load().from.index || !s.loading.TryLock() {
+	if err != nil || info.IsDir() || info.Size() > smallIndex || fileVersion(info) == s.now.Load().from.index {
+		return
+	}
+	if !s.loading.TryLock() { // Another goroutine is loading, and this request does not wait for it.
 		return
 	}
 	defer s.loading.Unlock()
-	seen, old := fileVersion(info), s.now.Load()
+	latest, old := fileVersion(info), s.now.Load()
 	// smallVersion keeps every request from reading again an index that could not go live.
-	if seen == s.smallVersion || seen == old.from.index {
+	if latest == s.smallVersion || latest == old.from.index {
 		return
 	}
-	s.smallVersion = seen
+	s.smallVersion = latest
 	set, err := vectors.Fetch(ctx, s.origin.Index)
 	if err == nil && s.match(old.model.Encoder, set) == nil && old.hasPrecisionOf(set) {
-		_ = s.put(old.model, set, versions{old.from.model, seen}) // refresh meets the same error, and reports it
+		_ = s.put(old.model, set, versions{old.from.model, latest}) // refresh meets the same error, and reports it
 	}
 }

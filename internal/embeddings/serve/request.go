@@ -34,7 +34,7 @@ type notFound struct{ error }
 // readQuestion parses a request, given the parameters that its route accepts. Parameters are in the URL, and in the body of a POST.
 // The body is a form, a JSON object or an image; no image begins with a brace.
 func readQuestion(r *http.Request, routeParameters []string) (*question, error) {
-	q := &question{Query: Query{Top: DefaultTop}, routeParameters: routeParameters, given: map[string]string{}}
+	q := &question{Query: Query{Top: DefaultTop}, routeParameters: routeParameters, singleValues: map[string]string{}}
 	err := q.readAddress(r.URL.RawQuery)
 	if err == nil && r.Method == http.MethodPost {
 		err = q.readBody(r)

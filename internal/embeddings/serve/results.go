@@ -50,20 +50,20 @@ func ReadQuery(file string) ([]byte, error) {
 
 // WritePage writes the results as a self-contained HTML page with thumbnails.
 func (r Results) WritePage(path string, index *vectors.Set) error {
-	pics, err := OpenImages(&index.Table)
+	images, err := OpenImages(&index.Table)
 	if err != nil {
 		return err
 	}
-	defer pics.Close()
+	defer images.Close()
 	page := template.Must(template.New("search").Funcs(template.FuncMap{
 		"query": func(file string) template.URL {
 			data, err := ReadQuery(file)
 			if err != nil {
 				return ""
 			}
-			return DataURL(pics.Decode(data))
+			return DataURL(images.Decode(data))
 		},
-		"picture": func(i int) template.URL { return DataURL(pics.Image(i)) },
+		"picture": func(i int) template.URL { return DataURL(images.Image(i)) },
 		"cell":    func(text string) string { return cmp.Or(strings.Join(vectors.ValuesOf(text), ", "), text) },
 	}).Parse(searchTemplate))
 	var b bytes.Buffer

@@ -27,28 +27,27 @@ const (
 // pass over all rows, and a filter is evaluated only for the few rows that would enter a ranking. So a filter adds no work
 // either way.
 func (x *Index) answer(ctx context.Context, all []search, threads int) ([]Found, error) {
-	var runs [][]search // consecutive searches with the same plan
-	rows := 0
+	var groups [][]search // consecutive searches with the same plan
+	filteredRows := 0     // upper bound on the rows that the filters leave, summed over the plans
 	for i, s := range all {
 		if i == 0 || s.plan != all[i-1].plan {
-			runs = append(runs, nil)
-			rows += s.plan.mostRows(x.Len())
+			groups = append(groups, nil)
+			filteredRows += s.plan.maxRows(x.Len())
 		}
-		runs[len(runs)-1] = append(runs[len(runs)-1], s)
+		groups[len(groups)-1] = append(groups[len(groups)-1], s)
 	}
-	// rows bounds the number of rows that the filters leave, summed over the plans. If gathering these is cheaper than a full pass,
-	// each plan scans its own rows.
-	gathers := gatherCost*rows < x.Len()
+	// If gathering the rows that the filters leave is cheaper than a full pass, each plan scans its own rows.
+	gathers := gatherCost*filteredRows < x.Len()
 	if !gathers {
-		runs = [][]search{all}
+		groups = [][]search{all}
 	}
 	var found []Found
-	for _, together := range runs {
+	for _, group := range groups {
 		var among []int32
 		if gathers {
-			among = together[0].plan.matchingRows()
+			among = group[0].plan.matchingRows()
 		}
-		for block := range slices.Chunk(together, scanQueries) {
+		for block := range slices.Chunk(group, scanQueries) {
 			some, err := x.scan(ctx, block, among, threads)
 			if err != nil {
 				return nil, err
@@ -75,6 +74,7 @@ func (x *Index) scan(ctx context.Context, all []search, among []int32, threads i
 	if among != nil {
 		rows = len(among)
 	}
+	// parts has the rankings of every search, for each part of the rows.
 	parts := make([][]rankings, max(1, min(threads, rows/threadRows)))
 	err := parallel.Each(ctx, threads, len(parts), func(part int) (err error) {
 		from, to := run.Part(rows, run.Rank(part), len(parts))
@@ -90,12 +90,12 @@ func (x *Index) scan(ctx context.Context, all []search, among []int32, threads i
 	}
 	found := make([]Found, len(all))
 	for q, s := range all {
-		own := &parts[0][q]
+		merged := &parts[0][q]
 		for _, later := range parts[1:] {
-			own.hits.merge(&later[q].hits)
-			own.candidates.merge(&later[q].candidates)
+			merged.hits.merge(&later[q].hits)
+			merged.candidates.merge(&later[q].candidates)
 		}
-		found[q] = Found{Hits: x.hits(own.hits.near), Prediction: x.predict(s, own.candidates.near)}
+		found[q] = Found{Hits: x.hits(merged.hits.near), Prediction: x.predict(s, merged.candidates.near)}
 	}
 	return found, nil
 }
@@ -120,13 +120,13 @@ func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, 
 				continue
 			}
 			n := retrieval.Neighbor{Index: int32(from + row), Score: scores[q]}
-			own := &ranked[q]
-			own.hits.offer(n)
+			r := &ranked[q]
+			r.hits.offer(n)
 			// A row without a label can be a hit, but cannot give a class.
 			if x.labels.codes[n.Index] != x.labels.blank {
-				own.candidates.offer(n)
+				r.candidates.offer(n)
 			}
-			floors[q] = min(own.hits.floor, own.candidates.floor)
+			floors[q] = min(r.hits.floor, r.candidates.floor)
 		}
 	})
 }

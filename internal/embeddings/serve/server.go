@@ -110,6 +110,7 @@ func (s *Server) Handler() http.Handler {
 	if s.config.Metrics != nil {
 		mux.Handle("GET /metrics", s.config.Metrics)
 	}
+	// A request passes these handlers from the outermost one inwards. So refusals are recorded, and have the CORS headers.
 	handler := s.stripPrefix(s.observe(mux, s.shareWithOrigins(s.limit(s.guard(mux)))))
 	if s.config.TokenInPath {
 		return access.TokenInPath(s.config.Token, handler)
@@ -150,6 +151,7 @@ func (s *Server) onceLoaded(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
+// withIndex refuses the requests of a route if the server has no index.
 func (s *Server) withIndex(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if s.shelf.origin.Index == "" {

@@ -48,7 +48,7 @@ type versions struct{ model, index version }
 type pair struct {
 	model *model
 	index *collection // nil if only embeddings are served
-	from  versions
+	from  versions    // the versions of the files that model and index were read from
 }
 
 // Shelf holds the live pair, with which a server answers, and replaces it when its files have been replaced (see refresh).
@@ -56,23 +56,23 @@ type Shelf struct {
 	origin  Origin
 	threads int
 
-	swapping sync.RWMutex // read-locked while a request registers with the model, so that a replaced model gets no new users
-	now      atomic.Pointer[pair]
+	swapping sync.RWMutex           // read-locked while a request registers with the model, so that a replaced model gets no new users
+	now      atomic.Pointer[pair]   // the live pair
 	stale    atomic.Pointer[string] // why the pair is not what the origin has now; nil if it is
 	retiring sync.WaitGroup         // replaced models that still have requests
 
 	// loading is held while files are read, during which requests go on with the last pair. It guards the following fields.
 	loading sync.Mutex
-	// tried has the versions of the last attempt to load, whether or not it succeeded.
-	tried        versions
-	retry        time.Time // when to load the versions in tried again; zero for never
+	// lastAttempt has the versions of the last attempt to load, whether or not it succeeded.
+	lastAttempt  versions
+	retry        time.Time // when to load the versions of lastAttempt again; zero for never
 	smallVersion version   // version of the small index that a request has last read
 }
 
 // OpenShelf loads a model and its index. Close must be called.
 func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) {
 	s := &Shelf{origin: origin, threads: threads}
-	seen, err := origin.look(ctx) // Get the versions first: the files may be replaced while they are read.
+	latest, err := origin.currentVersions(ctx) // Get the versions first: the files may be replaced while they are read.
 	if err != nil {
 		return nil, usererror.Mark(err)
 	}
@@ -95,10 +95,10 @@ func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.put(m, set, seen); err != nil {
+	if err := s.put(m, set, latest); err != nil {
 		return nil, errors.Join(err, m.close())
 	}
-	s.tried = seen
+	s.lastAttempt = latest
 	return s, nil
 }
 

@@ -41,17 +41,17 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 		fail(w, notFound{err})
 		return
 	}
-	side := 2 * imageSide
+	side := 2 * imageSide // for screens with two pixels per CSS pixel
 	if q.large {
 		side = screenSide
 	}
 	tag := fmt.Sprintf(`"%x-%d"`, p.keyOf(row), side)
-	keep := func() { // A row number may come to mean another image, so browsers must revalidate.
+	setCacheHeaders := func() { // A row number may come to mean another image, so browsers must revalidate.
 		w.Header().Set("ETag", tag)
 		w.Header().Set("Cache-Control", "private, no-cache")
 	}
 	if strings.Contains(r.Header.Get("If-None-Match"), tag) {
-		keep()
+		setCacheHeaders()
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
@@ -68,7 +68,7 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	keep()
+	setCacheHeaders()
 	send(w, "image/jpeg", file)
 }
 
@@ -100,13 +100,13 @@ func (p *pair) keyOf(row int) vectors.Key {
 
 // thumbnails is an LRU cache of thumbnails. It renders one at a time, between queries.
 type thumbnails struct {
-	turn    *semaphore.Weighted
-	waiting atomic.Int64
+	turn    *semaphore.Weighted // held while a thumbnail is rendered
+	waiting atomic.Int64        // number of requests that render or wait for their turn
 
-	mu     sync.Mutex
-	room   int       // bytes that are free
-	recent list.List // thumbnail values, the most recently used first
-	byTag  map[string]*list.Element
+	mu        sync.Mutex
+	freeBytes int
+	recent    list.List // thumbnail values, the most recently used first
+	byTag     map[string]*list.Element
 }
 
 type thumbnail struct {
@@ -115,10 +115,10 @@ type thumbnail struct {
 }
 
 func newThumbnails(bytes int) *thumbnails {
-	return &thumbnails{turn: semaphore.NewWeighted(1), room: bytes, byTag: map[string]*list.Element{}}
+	return &thumbnails{turn: semaphore.NewWeighted(1), freeBytes: bytes, byTag: map[string]*list.Element{}}
 }
 
-// get returns a thumbnail from the cache, or from render.
+// get returns a thumbnail from the cache, or from render. Rendering waits up to thumbnailPatience for a moment without queries.
 func (t *thumbnails) get(ctx context.Context, tag string, queries *activity, render func() ([]byte, error)) ([]byte, error) {
 	if file := t.cached(tag); file != nil {
 		return file, nil
@@ -158,14 +158,14 @@ func (t *thumbnails) cached(tag string) []byte {
 	return e.Value.(thumbnail).file
 }
 
-func (t *thumbnails) add(made thumbnail) {
+func (t *thumbnails) add(entry thumbnail) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.byTag[made.tag] = t.recent.PushFront(made)
-	t.room -= len(made.file) + entryBytes
-	for t.room < 0 {
+	t.byTag[entry.tag] = t.recent.PushFront(entry)
+	t.freeBytes -= len(entry.file) + entryBytes
+	for t.freeBytes < 0 {
 		oldest := t.recent.Remove(t.recent.Back()).(thumbnail)
 		delete(t.byTag, oldest.tag)
-		t.room += len(oldest.file) + entryBytes
+		t.freeBytes += len(oldest.file) + entryBytes
 	}
 }
