@@ -29,15 +29,15 @@ type Embedder struct {
 	encoder *trained.Encoder
 	engines []engine.Engine
 	notes   notes
-	free    chan struct{} // a lock that holds a token while no call is embedding
+	idle    chan struct{} // a lock that holds a token while no call is embedding
 }
 
 // Open opens a network. For a run of metrix, network is the folder of the run or of a checkpoint. For a pretrained model, it is
 // the name on huggingface.co, the folder or the file of weights. Folders can be in an object store, s3://BUCKET/FOLDER. Remote files
 // are downloaded and cached, as Hugging Face's libraries do. The Embedder uses the GPUs that work, or else all cores.
 func Open(ctx context.Context, network string) (*Embedder, error) {
-	var said notes
-	n, err := trained.Open(ctx, network, &said)
+	var openNotes notes
+	n, err := trained.Open(ctx, network, &openNotes)
 	if err != nil {
 		return nil, err
 	}
@@ -46,18 +46,19 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 		devices.UseDefaultPrecision(n.Recipe, "")
 	}
 	threads := runtime.GOMAXPROCS(0)
-	all, at, err := devices.OpenAll(n.Recipe, "auto", threads)
+	engines, placement, err := devices.OpenAll(n.Recipe, "auto", threads)
 	if err != nil {
 		return nil, err
 	}
 	// The note about the chosen devices, such as why GPUs are not used, joins those about the network.
-	if note := at.Note(); note != "" {
-		said.Note(note)
+	if note := placement.Note(); note != "" {
+		openNotes.Note(note)
 	}
-	e := &Embedder{network: n, engines: all, notes: said, free: make(chan struct{}, 1)}
-	e.free <- struct{}{}
-	if e.encoder, err = n.Encoder(all, threads); err != nil {
-		return nil, errors.Join(err, devices.CloseAll(all))
+	e := &Embedder{network: n, engines: engines, notes: openNotes, idle: make(chan struct{}, 1)}
+	e.idle <- struct{}{}
+	e.encoder, err = n.Encoder(engines, threads)
+	if err != nil {
+		return nil, errors.Join(err, devices.CloseAll(engines))
 	}
 	return e, nil
 }
@@ -124,11 +125,11 @@ func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]
 		}
 	}
 	select {
-	case <-e.free:
+	case <-e.idle:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	defer func() { e.free <- struct{}{} }()
+	defer func() { e.idle <- struct{}{} }()
 	// The delivery says how a decoded image is stored before the transform, such as shrunk to a fixed shorter side. Its seed only
 	// chooses replacements for broken training images, so 0 will do.
 	dim, delivery := e.Dim(), e.network.Recipe.Data.Delivery(0)

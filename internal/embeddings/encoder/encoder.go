@@ -38,23 +38,25 @@ type Encoder struct {
 
 // New opens a network for embedding, on all devices.
 func New(n *trained.Network, engineName string, threads int) (*Encoder, error) {
-	all, at, err := devices.OpenAll(n.Recipe, engineName, threads)
+	engines, placement, err := devices.OpenAll(n.Recipe, engineName, threads)
 	if err != nil {
 		return nil, err
 	}
-	return On(n, all, at, threads)
+	return On(n, engines, placement, threads)
 }
 
 // On is like New, but uses engines that are already open.
-func On(n *trained.Network, all []engine.Engine, at devices.Placement, threads int) (_ *Encoder, err error) {
+func On(n *trained.Network, engines []engine.Engine, placement devices.Placement, threads int) (_ *Encoder, err error) {
 	r := n.Recipe
-	if _, err := os.Stat(n.Path); err == nil { // a published network has no path
-		if n.Path, err = filepath.Abs(n.Path); err != nil {
+	if _, err := os.Stat(n.Path); err == nil { // The name of a model on the Hub or in a bucket is no local path.
+		n.Path, err = filepath.Abs(n.Path)
+		if err != nil {
 			return nil, err
 		}
 	}
-	e := &Encoder{Path: n.Path, Published: n.Published, Network: n, Recipe: r, Threshold: n.Threshold(), Placement: at, Engines: all}
-	if e.Encoder, err = n.Encoder(all, threads); err != nil {
+	e := &Encoder{Path: n.Path, Published: n.Published, Network: n, Recipe: r, Threshold: n.Threshold(), Placement: placement, Engines: engines}
+	e.Encoder, err = n.Encoder(engines, threads)
+	if err != nil {
 		return nil, err
 	}
 	e.Maker.Network, e.Maker.Preprocessing = n.Identity()
