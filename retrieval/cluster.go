@@ -38,7 +38,7 @@ func NMI(ctx context.Context, rows Rows, seed uint64, opt Options) (float64, err
 // mutualInformation returns 2 I(a; b) / (H(a) + H(b)), in [0, 1], of two partitions of the same
 // items; 1 if both have a single part.
 func mutualInformation(a, b []int32) float64 {
-	joint := make([]uint64, len(a))
+	joint := make([]uint64, len(a)) // each item's two parts, packed into one number
 	for i := range a {
 		joint[i] = uint64(uint32(a[i]))<<32 | uint64(uint32(b[i]))
 	}
@@ -69,34 +69,42 @@ func cluster(ctx context.Context, rows Rows, k int, seed uint64, opt Options) ([
 	if err := rows.checkFinite("clustered"); err != nil {
 		return nil, err
 	}
-	c := clusterer{rows: rows, opt: opt.fill(rows.Len()), k: k, of: make([]int32, rows.Len())}
-	err := c.seed(ctx, seed)
-	// An error of seed skips the iterations, and is returned after them.
-	c.longer = Rows{Dim: rows.Dim + 1, X: make([]float32, 0, len(rows.X)+rows.Len())}
-	for x := range slices.Chunk(rows.X, rows.Dim) {
-		c.longer.X = append(append(c.longer.X, x...), 1)
+	c := clusterer{rows: rows, opt: opt.fill(rows.Len()), k: k, clusterOf: make([]int32, rows.Len())}
+	if err := c.run(ctx, seed); err != nil {
+		return nil, fmt.Errorf("retrieval: divide %d rows into %d clusters: %w", rows.Len(), k, err)
 	}
-	for i := 0; i < maxIterations && err == nil; i++ {
-		before := slices.Clone(c.of)
-		err = c.iterate(ctx)
-		if i > 0 && slices.Equal(before, c.of) {
+	return c.clusterOf, nil
+}
+
+// run draws the centroids, and iterates until no row changes its cluster.
+func (c *clusterer) run(ctx context.Context, seed uint64) error {
+	if err := c.seed(ctx, seed); err != nil {
+		return err
+	}
+	c.augmented = Rows{Dim: c.rows.Dim + 1, X: make([]float32, 0, len(c.rows.X)+c.rows.Len())}
+	for x := range slices.Chunk(c.rows.X, c.rows.Dim) {
+		c.augmented.X = append(append(c.augmented.X, x...), 1)
+	}
+	for i := range maxIterations {
+		before := slices.Clone(c.clusterOf)
+		if err := c.iterate(ctx); err != nil {
+			return err
+		}
+		if i > 0 && slices.Equal(before, c.clusterOf) {
 			break
 		}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("retrieval: divide %d rows into %d clusters: %w", rows.Len(), k, err)
-	}
-	return c.of, nil
+	return nil
 }
 
 // clusterer is k-means in progress.
 type clusterer struct {
 	rows      Rows
-	longer    Rows // the rows with a 1 appended to each, see assign
+	augmented Rows // the rows with a 1 appended to each, see assign
 	opt       Options
 	k         int
 	centroids []float32 // k x dim
-	of        []int32   // cluster of each row
+	clusterOf []int32   // cluster of each row
 }
 
 // seed draws the centroids by k-means++: the first uniformly among the rows, each other one with a
@@ -162,9 +170,10 @@ func (c *clusterer) iterate(ctx context.Context) error {
 	if err := c.assign(ctx); err != nil {
 		return err
 	}
-	members := maps.Collect(groups(c.of))
+	members := maps.Collect(groups(c.clusterOf))
 	dim := c.rows.Dim
-	return c.opt.blocks(ctx, c.k, 64, func(lo, hi int) {
+	const centroidsPerBlock = 64
+	return c.opt.blocks(ctx, c.k, centroidsPerBlock, func(lo, hi int) {
 		mean := make([]float64, dim)
 		for j := lo; j < hi; j++ {
 			if len(members[int32(j)]) == 0 {
@@ -181,7 +190,7 @@ func (c *clusterer) iterate(ctx context.Context) error {
 // assign moves every row x to its nearest centroid c: the one with the largest <x, c> - |c|^2/2, which is
 // (|x|^2 - |x-c|^2)/2, and the inner product of (x, 1) and (c, -|c|^2/2).
 func (c *clusterer) assign(ctx context.Context) error {
-	centroids := Rows{Dim: c.longer.Dim}
+	centroids := Rows{Dim: c.augmented.Dim}
 	for x := range slices.Chunk(c.centroids, c.rows.Dim) {
 		squared := 0.0
 		for _, v := range x {
@@ -189,9 +198,9 @@ func (c *clusterer) assign(ctx context.Context) error {
 		}
 		centroids.X = append(append(centroids.X, x...), float32(-squared/2))
 	}
-	near, err := Search(ctx, c.longer, centroids, 0, c.longer.Len(), 1, c.opt)
+	near, err := Search(ctx, c.augmented, centroids, 0, c.augmented.Len(), 1, c.opt)
 	for i, list := range near {
-		c.of[i] = list[0].Index
+		c.clusterOf[i] = list[0].Index
 	}
 	return err
 }

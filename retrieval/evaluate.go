@@ -38,54 +38,89 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 		return nil, err
 	}
 	opt = opt.fill(hi - lo)
-	// rescore returns, for a block of queries, the function that replaces a similarity by its re-ranked score, or nil.
-	rescore := func([]int32) func(q, row int, similarity float32) float32 { return nil }
+	var reranked *reranking
 	if opt.Rerank && lo < hi {
-		r, err := newReranking(ctx, queries, gallery, opt)
+		var err error
+		reranked, err = newReranking(ctx, queries, gallery, opt)
 		if err != nil {
 			return nil, err
 		}
-		rescore, opt.queryBlock = r.rescore, min(opt.queryBlock, 2*lanes) // smaller blocks, since re-ranking stores a value for each query and gallery row
+		opt.queryBlock = min(opt.queryBlock, 2*lanes) // Re-ranking stores a value for each query of a block and each gallery row.
 	}
+	e := evaluation{queries: queries, gallery: gallery, classes: maps.Collect(groups(gallery.Labels)), reranked: reranked, opt: opt}
 	// Queries of a class go into the same blocks, so that a block has few matches to look up.
-	order := byLabel(queries.Labels[lo:hi])
-	for i := range order {
-		order[i] += int32(lo)
+	e.order = byLabel(queries.Labels[lo:hi])
+	for i := range e.order {
+		e.order[i] += int32(lo)
 	}
-	classes := maps.Collect(groups(gallery.Labels))
 	out := make([]Result, hi-lo)
-	// The search is symmetric if the queries are the gallery. Each similarity then serves two queries, so the blocks below only find
-	// the matches, and sweepSymmetric counts the other rows. tracks has the tracks of all queries then, and is otherwise nil.
-	var tracks []track
-	if !opt.Rerank && hi-lo == queries.Len() && isSymmetric(queries, gallery, classes) {
-		tracks = make([]track, hi-lo)
-	}
-	err := opt.blocks(ctx, len(order), opt.queryBlock, func(first, last int) {
-		n, block := last-first, order[first:last]
-		r := &ranker{queries, gallery, block, newScorer(opt, queries, block), make([]track, n), make([]float32, n), rescore(block)}
-		r.begin(classes)
-		if tracks != nil {
-			for q, i := range block {
-				tracks[i] = r.tracks[q]
-			}
-			return
-		}
-		r.sweep(ctx)
-		for q, i := range block {
-			out[int(i)-lo] = r.tracks[q].result()
-		}
-		opt.Progress(n)
-	})
-	if err == nil && tracks != nil {
-		err = sweepSymmetric(ctx, queries, gallery, tracks, opt)
-		for i := range tracks {
-			out[i] = tracks[i].result()
-		}
+	var err error
+	if !opt.Rerank && hi-lo == queries.Len() && isSymmetric(queries, gallery, e.classes) {
+		err = e.runSymmetric(ctx, out)
+	} else {
+		err = e.run(ctx, out, lo)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("retrieval: evaluate queries [%d, %d): %w", lo, hi, err)
 	}
 	return out, nil
+}
+
+// evaluation holds what the blocks of queries of one call of Evaluate share.
+type evaluation struct {
+	queries, gallery Rows
+	order            []int32           // indices of the queries to evaluate, sorted by label
+	classes          map[int32][]int32 // the gallery rows of each label
+	reranked         *reranking        // nil without re-ranking
+	opt              Options
+}
+
+// newRanker returns the ranker of the queries order[first:last], whose tracks have their matches.
+func (e *evaluation) newRanker(first, last int) *ranker {
+	block := e.order[first:last]
+	r := &ranker{
+		queries: e.queries, gallery: e.gallery, block: block, scorer: newScorer(e.opt, e.queries, block),
+		tracks: make([]track, len(block)), floors: make([]float32, len(block)),
+	}
+	if e.reranked != nil {
+		r.rescore = e.reranked.rescore(block)
+	}
+	r.begin(e.classes)
+	return r
+}
+
+// run compares each block of queries with the whole gallery. The result of query i goes to out[i-lo].
+func (e *evaluation) run(ctx context.Context, out []Result, lo int) error {
+	return e.opt.blocks(ctx, len(e.order), e.opt.queryBlock, func(first, last int) {
+		r := e.newRanker(first, last)
+		r.sweep(ctx)
+		for q, i := range r.block {
+			out[int(i)-lo] = r.tracks[q].result()
+		}
+		e.opt.Progress(len(r.block))
+	})
+}
+
+// runSymmetric is run for queries that are the whole gallery, where each similarity serves two queries. It first finds the
+// matches of all queries, and sweepSymmetric then counts the other rows.
+func (e *evaluation) runSymmetric(ctx context.Context, out []Result) error {
+	tracks := make([]track, len(out))
+	err := e.opt.blocks(ctx, len(e.order), e.opt.queryBlock, func(first, last int) {
+		r := e.newRanker(first, last)
+		for q, i := range r.block {
+			tracks[i] = r.tracks[q]
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if err := sweepSymmetric(ctx, e.queries, e.gallery, tracks, e.opt); err != nil {
+		return err
+	}
+	for i := range tracks {
+		out[i] = tracks[i].result()
+	}
+	return nil
 }
 
 // byLabel returns the indices of labels, sorted by label, then by index.
@@ -152,7 +187,8 @@ func (t *track) count(index int32, score float32) {
 	}
 	t.ahead[behind]++
 	t.total++
-	for !t.full && t.live > 1 && t.live+t.total > len(t.matches) { // the rank of the last live match is above R
+	// The last live match has the rank live+total. Once that exceeds R, the match no longer counts.
+	for !t.full && t.live > 1 && t.live+t.total > len(t.matches) {
 		t.live--
 		t.total -= int(t.ahead[t.live])
 	}

@@ -44,17 +44,19 @@ func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrai
 	if err := errors.Join(test.checkFinite("test"), train.checkFinite("training")); err != nil {
 		return g, err
 	}
-	if g.Alignment, err = alignment(test, Mixed{}); err != nil {
-		return g, err
-	}
-	if g.Uniformity, err = uniformity(ctx, test, opt); err != nil {
-		return g, err
-	}
-	alone, err := nearest(ctx, test, train, opt)
+	g.Alignment, err = alignment(test, Mixed{})
 	if err != nil {
 		return g, err
 	}
-	g.Utilisation = mean(alone)
+	g.Uniformity, err = uniformity(ctx, test, opt)
+	if err != nil {
+		return g, err
+	}
+	toTraining, err := nearest(ctx, test, train, opt)
+	if err != nil {
+		return g, err
+	}
+	g.Utilisation = mean(toTraining)
 	if mixedTest.Rows.Len() > 0 {
 		a, _ := alignment(test, mixedTest) // cannot fail: the first call has found a pair
 		u, err := uniformity(ctx, Rows{X: slices.Concat(test.X, mixedTest.Rows.X), Dim: test.Dim}, opt)
@@ -64,14 +66,14 @@ func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrai
 		g.AlignmentMixed, g.UniformityMixed = &a, &u
 	}
 	if mixedTrain.Rows.Len() > 0 {
-		with, err := nearest(ctx, test, mixedTrain.Rows, opt)
+		toMixes, err := nearest(ctx, test, mixedTrain.Rows, opt)
 		if err != nil {
 			return g, err
 		}
-		for i, d := range with {
-			with[i] = min(d, alone[i])
+		for i, d := range toMixes {
+			toMixes[i] = min(d, toTraining[i])
 		}
-		u := mean(with)
+		u := mean(toMixes)
 		g.UtilisationMixed = &u
 	}
 	return g, nil
@@ -103,9 +105,9 @@ func alignment(rows Rows, mixed Mixed) (float64, error) {
 		weight += n * (n - 1) / 2
 		for _, v := range mixes[class] {
 			lambda, mix := float64(mixed.Lambda[v]), mixed.Rows.row(v)
-			own := exactDistance(rows.row(int(mixed.First[v])), mix)
-			// The squared distances from the mix to all rows of the class sum to spread + n |centre - mix|^2. own is that to its first partner.
-			sum += lambda * (spread + n*distanceTo(centre, mix) - own)
+			toFirstPartner := exactDistance(rows.row(int(mixed.First[v])), mix)
+			// The squared distances from the mix to all rows of the class sum to spread + n |centre - mix|^2. Its first partner does not count.
+			sum += lambda * (spread + n*distanceTo(centre, mix) - toFirstPartner)
 			weight += lambda * (n - 1)
 		}
 	}
@@ -116,24 +118,24 @@ func alignment(rows Rows, mixed Mixed) (float64, error) {
 }
 
 // spread returns the sum of squared distances of some rows to their mean, which it leaves in centre.
-func (r Rows) spread(of []int32, centre []float64) (sum float64) {
-	r.mean(centre, of)
-	for _, i := range of {
+func (r Rows) spread(members []int32, centre []float64) (sum float64) {
+	r.mean(centre, members)
+	for _, i := range members {
 		sum += distanceTo(centre, r.row(int(i)))
 	}
 	return sum
 }
 
 // mean writes the mean of some rows to dst.
-func (r Rows) mean(dst []float64, of []int32) {
+func (r Rows) mean(dst []float64, members []int32) {
 	clear(dst)
-	for _, i := range of {
+	for _, i := range members {
 		for k, v := range r.row(int(i)) {
 			dst[k] += float64(v)
 		}
 	}
 	for k := range dst {
-		dst[k] /= float64(len(of))
+		dst[k] /= float64(len(members))
 	}
 }
 
@@ -157,10 +159,10 @@ func uniformity(ctx context.Context, rows Rows, opt Options) (float64, error) {
 	opt = opt.fill(n)
 	sums := make([]float64, n)
 	err := opt.blocks(ctx, n, opt.queryBlock, func(lo, hi int) {
-		own := sums[lo:hi]
+		blockSums := sums[lo:hi]
 		newScorer(opt, rows, consecutive(lo, hi)).sweep(ctx, rows.X[lo*rows.Dim:], func(row int, scores []float32) {
 			for q, score := range scores[:min(row, len(scores))] { // only the queries that come before this row
-				own[q] += math.Exp(4*float64(score) - 4)
+				blockSums[q] += math.Exp(4*float64(score) - 4)
 			}
 		})
 		opt.Progress(hi - lo)

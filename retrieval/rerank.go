@@ -30,59 +30,85 @@ type entry struct {
 
 // reranking has the data from which the re-ranked scores of all queries are computed.
 type reranking struct {
-	gallery  int
-	rowOf    []int32   // index of each query in the whole set, which begins with the gallery
-	farthest []float32 // for each row, its largest squared distance to any row
-	v        [][]entry // the sparse vector V of each row
-	inverted [][]entry // inverted index: for each column of V, the gallery rows with a value in it
+	galleryRows int
+	rowOf       []int32   // index of each query in the whole set, which begins with the gallery
+	farthest    []float32 // for each row, its largest squared distance to any row
+	v           [][]entry // the sparse vector V of each row
+	inverted    [][]entry // inverted index: for each column of V, the gallery rows with a value in it
 }
 
 // newReranking computes V for the queries and the gallery. It reports its two searches to opt.Progress, scaled to a total of twice
 // the number of queries.
 func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*reranking, error) {
 	all, rowOf := union(queries, gallery)
-	n, opposite, report := all.Len(), all, opt.Progress
-	var searched atomic.Int64
-	// The searches run on the whole set, so their block size is chosen anew (0), and their progress is scaled to the queries.
-	opt.queryBlock, opt.Progress = 0, func(rows int) {
-		done := int(searched.Add(int64(rows)))
-		report(done*queries.Len()/n - (done-rows)*queries.Len()/n)
-	}
-	// The farthest row of x is the nearest row of -x, and their squared distance is 2 plus twice that score.
-	opposite.X = make([]float32, len(all.X))
-	for i, x := range all.X {
-		opposite.X[i] = -x
-	}
+	n := all.Len()
+	opt.queryBlock = 0 // The searches run on the whole set, so their block size is chosen anew.
+	opt.Progress = scaledProgress(opt.Progress, n, queries.Len())
 	nearest, err := Search(ctx, all, all, 0, n, rerankK1+1, opt)
 	if err != nil {
 		return nil, err
 	}
-	farthest, err := Search(ctx, opposite, all, 0, n, 1, opt)
+	farthest, err := farthestDistances(ctx, all, opt)
 	if err != nil {
 		return nil, err
 	}
-	r := &reranking{gallery: gallery.Len(), rowOf: rowOf, farthest: make([]float32, n), v: make([][]entry, n), inverted: make([][]entry, n)}
-	// own has each V_i before averaging. The second loop averages over the k2 nearest rows, and indexes the gallery's vectors.
-	own := make([][]entry, n)
+	r := &reranking{galleryRows: gallery.Len(), rowOf: rowOf, farthest: farthest, v: make([][]entry, n), inverted: make([][]entry, n)}
+	unaveraged := make([][]entry, n)
 	for i := range n {
-		r.farthest[i] = max(2+2*farthest[i][0].Score, 1e-12)
-		own[i] = r.weigh(all, i, expanded(nearest, int32(i)))
+		unaveraged[i] = r.weigh(all, i, expanded(nearest, int32(i)))
 	}
 	for i := range n {
-		near, sums := nearest[i][:min(rerankK2, len(nearest[i]))], map[int32]float32{}
-		for _, j := range near {
-			for _, e := range own[j.Index] {
-				sums[e.at] += e.value / float32(len(near))
-			}
-		}
-		for _, at := range slices.Sorted(maps.Keys(sums)) {
-			r.v[i] = append(r.v[i], entry{at, sums[at]})
-			if i < r.gallery {
-				r.inverted[at] = append(r.inverted[at], entry{int32(i), sums[at]})
-			}
+		r.v[i] = average(unaveraged, nearest[i][:min(rerankK2, len(nearest[i]))])
+	}
+	for row, v := range r.v[:r.galleryRows] {
+		for _, e := range v {
+			r.inverted[e.at] = append(r.inverted[e.at], entry{int32(row), e.value})
 		}
 	}
 	return r, nil
+}
+
+// scaledProgress returns a progress callback for searches of the whole set. It tells report of queries rows for each search of rows rows.
+func scaledProgress(report func(int), rows, queries int) func(int) {
+	var searched atomic.Int64
+	return func(more int) {
+		after := int(searched.Add(int64(more)))
+		before := after - more
+		report(after*queries/rows - before*queries/rows)
+	}
+}
+
+// farthestDistances returns each row's largest squared distance to any row. The farthest row of x is the nearest row of -x, and
+// their squared distance is 2 plus twice that score.
+func farthestDistances(ctx context.Context, all Rows, opt Options) ([]float32, error) {
+	negated := all
+	negated.X = make([]float32, len(all.X))
+	for i, x := range all.X {
+		negated.X[i] = -x
+	}
+	found, err := Search(ctx, negated, all, 0, all.Len(), 1, opt)
+	if err != nil {
+		return nil, err
+	}
+	distances := make([]float32, len(found))
+	for i, list := range found {
+		distances[i] = max(2+2*list[0].Score, 1e-12) // It is a divisor, so it must not be 0.
+	}
+	return distances, nil
+}
+
+// average returns the mean of the sparse vectors of some rows.
+func average(vectors [][]entry, rows []Neighbor) (mean []entry) {
+	sums := map[int32]float32{}
+	for _, row := range rows {
+		for _, e := range vectors[row.Index] {
+			sums[e.at] += e.value / float32(len(rows))
+		}
+	}
+	for _, at := range slices.Sorted(maps.Keys(sums)) {
+		mean = append(mean, entry{at, sums[at]})
+	}
+	return mean
 }
 
 // union returns the gallery followed by the queries that are not in it, and the index of each query in that set. The set has no IDs,
@@ -103,7 +129,8 @@ func union(queries, gallery Rows) (all Rows, rowOf []int32) {
 			rowOf = append(rowOf, same[i])
 			continue
 		}
-		rowOf, all.X = append(rowOf, int32(all.Len())), append(all.X, queries.row(q)...)
+		rowOf = append(rowOf, int32(all.Len()))
+		all.X = append(all.X, queries.row(q)...)
 		if all.Episodes != nil {
 			all.Episodes = append(all.Episodes, queries.Episodes[q])
 		}
@@ -160,11 +187,11 @@ func (r *reranking) weigh(all Rows, i int, set []int32) []entry {
 
 // rescore returns a function that turns the similarity of query block[q] and a gallery row into their negated re-ranked distance.
 func (r *reranking) rescore(block []int32) func(q, row int, similarity float32) float32 {
-	shared := make([]float32, r.gallery*len(block)) // sum of min(V_q, V_g)
+	shared := make([]float32, r.galleryRows*len(block)) // gallery rows x queries: the sum of min(V_q, V_g)
 	for q, i := range block {
-		for _, own := range r.v[r.rowOf[i]] {
-			for _, g := range r.inverted[own.at] {
-				shared[int(g.at)*len(block)+q] += min(own.value, g.value)
+		for _, ofQuery := range r.v[r.rowOf[i]] {
+			for _, ofRow := range r.inverted[ofQuery.at] {
+				shared[int(ofRow.at)*len(block)+q] += min(ofQuery.value, ofRow.value)
 			}
 		}
 	}

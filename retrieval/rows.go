@@ -51,6 +51,7 @@ func (r Rows) gather(dst []float32, rows []int32) []float32 {
 	return dst
 }
 
+// pick returns the values of some rows, or nil if the column is nil.
 func pick[T any](column []T, rows []int32) (out []T) {
 	if column != nil {
 		for _, i := range rows {
@@ -63,7 +64,7 @@ func pick[T any](column []T, rows []int32) (out []T) {
 // checkFinite returns an error that names the first row that holds NaN or an infinity.
 func (r Rows) checkFinite(name string) error {
 	for i, v := range r.X {
-		if v-v != 0 {
+		if v-v != 0 { // The difference is NaN for NaN and for an infinity.
 			return fmt.Errorf("retrieval: %s row %d holds %v at element %d: the model that made it has diverged",
 				name, i/r.Dim, v, i%r.Dim)
 		}
@@ -96,6 +97,7 @@ func (o Options) fill(queries int) Options {
 		o.Threads = runtime.GOMAXPROCS(0)
 	}
 	if o.queryBlock == 0 {
+		// Each thread should get a block, of whole panels and at most 128 queries.
 		share := (queries + o.Threads - 1) / o.Threads
 		o.queryBlock = min(128, max(lanes, (share+lanes-1)/lanes*lanes))
 	}

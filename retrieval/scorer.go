@@ -12,10 +12,10 @@ import (
 type scorer struct {
 	opt    Options
 	dim    int
-	n      int // queries in the block
-	width  int // scores per gallery row: n rounded up to whole panels
-	panels []float32
-	scores []float32
+	n      int       // queries in the block
+	width  int       // scores per gallery row: n rounded up to whole panels
+	panels []float32 // the queries
+	scores []float32 // buffer of galleryBlock x width
 	rows   []float32 // buffer into which scoreRows gathers rows
 }
 

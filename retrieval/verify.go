@@ -34,25 +34,29 @@ type OperatingPoint struct {
 	FAR       float64 `json:"far"`
 }
 
+// binOf returns the histogram bin of a similarity.
+func binOf(similarity float32) int { return min(max(int((similarity+1)*(bins/2)), 0), bins-1) }
+
 // Verify compares all queries with the gallery. Rows are left out as in Evaluate.
 func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verification, error) {
 	if err := checkLabelled(queries, gallery, 0, queries.Len()); err != nil {
 		return nil, err
 	}
-	n, none := queries.Len(), float32(math.Inf(-1))
+	n, noScore := queries.Len(), float32(math.Inf(-1))
 	opt = opt.fill(n)
-	v := &Verification{same: make([]int64, bins), other: make([]int64, bins), Impostor: slices.Repeat([]float32{none}, n)}
-	// own has, for each query, the similarity of its nearest row of the same class.
-	own := slices.Clone(v.Impostor)
-	var adding sync.Mutex
+	v := &Verification{same: make([]int64, bins), other: make([]int64, bins), Impostor: slices.Repeat([]float32{noScore}, n)}
+	// nearestMatch has, for each query, the similarity of its nearest row of the same class.
+	nearestMatch := slices.Clone(v.Impostor)
+	var histogramLock sync.Mutex
 	err := opt.blocks(ctx, n, opt.queryBlock, func(lo, hi int) {
 		same, other := make([]int64, bins), make([]int64, bins)
 		newScorer(opt, queries, consecutive(lo, hi)).sweep(ctx, gallery.X, func(row int, scores []float32) {
 			for k, s := range scores {
-				switch q, bin := lo+k, min(max(int((s+1)*(bins/2)), 0), bins-1); {
+				q, bin := lo+k, binOf(s)
+				switch {
 				case Excluded(&queries, &gallery, int32(q), int32(row)):
 				case queries.Labels[q] == gallery.Labels[row]:
-					own[q] = max(own[q], s)
+					nearestMatch[q] = max(nearestMatch[q], s)
 					same[bin]++
 				default:
 					v.Impostor[q] = max(v.Impostor[q], s)
@@ -61,8 +65,8 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 			}
 		})
 		opt.Progress(hi - lo)
-		adding.Lock()
-		defer adding.Unlock()
+		histogramLock.Lock()
+		defer histogramLock.Unlock()
 		for bin := range bins {
 			v.same[bin] += same[bin]
 			v.other[bin] += other[bin]
@@ -71,11 +75,11 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 	if err != nil {
 		return nil, fmt.Errorf("retrieval: verify %d queries: %w", n, err)
 	}
-	for q, s := range own {
+	for q, s := range nearestMatch {
 		if s > v.Impostor[q] {
 			v.Genuine = append(v.Genuine, s)
-		} else if s != none {
-			v.Genuine = append(v.Genuine, none)
+		} else if s != noScore {
+			v.Genuine = append(v.Genuine, noScore)
 		}
 	}
 	return v, nil
@@ -83,15 +87,20 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 
 // PairsAt returns the lowest threshold, in steps of 1/8192, at which the FAR of pairs is at most far.
 func (v *Verification) PairsAt(far float64) OperatingPoint {
-	var all, accepted [2]float64 // counts of same-class pairs, and of other pairs
+	var samePairs, otherPairs float64
 	for bin := range v.same {
-		all[0], all[1] = all[0]+float64(v.same[bin]), all[1]+float64(v.other[bin])
+		samePairs += float64(v.same[bin])
+		otherPairs += float64(v.other[bin])
 	}
+	// The threshold goes down bin by bin, as long as few enough pairs of other classes are accepted.
+	var trueAccepts, falseAccepts float64
 	bin := len(v.same)
-	for ; bin > 0 && accepted[1]+float64(v.other[bin-1]) <= far*all[1]; bin-- {
-		accepted[0], accepted[1] = accepted[0]+float64(v.same[bin-1]), accepted[1]+float64(v.other[bin-1])
+	for bin > 0 && falseAccepts+float64(v.other[bin-1]) <= far*otherPairs {
+		bin--
+		trueAccepts += float64(v.same[bin])
+		falseAccepts += float64(v.other[bin])
 	}
-	return OperatingPoint{Threshold: float64(bin)/(bins/2) - 1, TAR: accepted[0] / max(all[0], 1), FAR: accepted[1] / max(all[1], 1)}
+	return OperatingPoint{Threshold: float64(bin)/(bins/2) - 1, TAR: trueAccepts / max(samePairs, 1), FAR: falseAccepts / max(otherPairs, 1)}
 }
 
 // Searches returns the rates of searches with a threshold.
