@@ -17,7 +17,7 @@ const maxFloats = 1 << 31
 type builder struct {
 	stage           Stage
 	params, buffers []Param
-	seen            map[string]bool
+	hasName         map[string]bool
 	numParams       int
 	numBuffers      int
 	// drops, external and tokens become the fields Drops, External and Tokens of the Network.
@@ -34,7 +34,7 @@ func Assemble(name string, input Shape, backbone, head []Layer) (*Network, error
 	if input.C < 1 || input.H < 1 || input.W < 1 {
 		return nil, errprefix.Model.Errorf("%s: the input shape %v must be at least 1 in each extent", name, input)
 	}
-	b := &builder{seen: map[string]bool{}}
+	b := &builder{hasName: map[string]bool{}}
 	features, err := b.layers(Backbone, backbone, input)
 	if err != nil {
 		return nil, errprefix.Model.Errorf("%s: %w", name, err)
@@ -52,6 +52,7 @@ func Assemble(name string, input Shape, backbone, head []Layer) (*Network, error
 	}, nil
 }
 
+// layers assembles a list of layers of stage s, and returns the shape of its output.
 func (b *builder) layers(s Stage, layers []Layer, in Shape) (Shape, error) {
 	b.stage = s
 	for i, l := range layers {
@@ -68,9 +69,11 @@ func (b *builder) layers(s Stage, layers []Layer, in Shape) (Shape, error) {
 }
 
 func (b *builder) layer(l Layer, in Shape) (Shape, error) {
-	err := l.assemble(b, in)
-	if err = cmp.Or(err, b.err); err != nil {
+	if err := l.assemble(b, in); err != nil {
 		return in, err
+	}
+	if b.err != nil {
+		return in, b.err
 	}
 	out := l.Output(in)
 	if out.C < 1 || out.H < 1 || out.W < 1 || out.C > maxFloats || out.H*out.W > maxFloats/out.C {
@@ -79,9 +82,15 @@ func (b *builder) layer(l Layer, in Shape) (Shape, error) {
 	return out, nil
 }
 
+// These constants are the values of the argument decay of param.
+const (
+	withDecay = true
+	noDecay   = false
+)
+
 // param appends one parameter; the dimensions are at least 1. start is its initialisation, and decay says that weight decay applies.
 func (b *builder) param(name string, start Start, decay bool, shape ...int) Ref {
-	size := b.name(name, shape)
+	size := b.declare(name, shape)
 	if b.numParams+size > maxFloats {
 		b.err = cmp.Or(b.err, fmt.Errorf("parameter %s makes the network larger than %d floats", name, maxFloats))
 	}
@@ -94,7 +103,7 @@ func (b *builder) param(name string, start Start, decay bool, shape ...int) Ref 
 
 // buffer appends a vector that is state of the network but is not trained, such as a running mean.
 func (b *builder) buffer(name string, start Start, size int) Ref {
-	b.name(name, []int{size})
+	b.declare(name, []int{size})
 	b.buffers = append(b.buffers, Param{
 		Name: name, Shape: []int{size}, Offset: b.numBuffers, Size: size, Stage: b.stage, Start: start,
 	})
@@ -102,12 +111,12 @@ func (b *builder) buffer(name string, start Start, size int) Ref {
 	return Ref(len(b.buffers) - 1)
 }
 
-// name checks that the name of a parameter or buffer is new and its shape valid, and returns its size.
-func (b *builder) name(name string, shape []int) (size int) {
-	if b.seen[name] {
+// declare checks that the name of a parameter or buffer is new and its shape valid, and returns its size.
+func (b *builder) declare(name string, shape []int) (size int) {
+	if b.hasName[name] {
 		b.err = cmp.Or(b.err, fmt.Errorf("two views are called %q: give the layers distinct names", name))
 	}
-	b.seen[name] = true
+	b.hasName[name] = true
 	size = 1
 	for _, d := range shape {
 		if d < 1 || size > maxFloats/d {
@@ -119,7 +128,7 @@ func (b *builder) name(name string, shape []int) (size int) {
 	return size
 }
 
-// label names a layer in an error.
+// label returns the Name of a layer, or its type if it has no such field. Errors and cuts name a layer by it.
 func label(l Layer) string {
 	if name := reflect.ValueOf(l).Elem().FieldByName("Name"); name.IsValid() {
 		return name.String()
@@ -144,9 +153,10 @@ func (c *Conv) assemble(b *builder, in Shape) error {
 	if err := checkWindow(c.Name, c.Kernel, c.Stride, c.Pad, in); err != nil {
 		return err
 	}
-	c.W, c.B = b.param(c.Name+".weight", Kaiming, true, c.Out, c.In, c.Kernel, c.Kernel), None
+	c.W = b.param(c.Name+".weight", Kaiming, withDecay, c.Out, c.In, c.Kernel, c.Kernel)
+	c.B = None
 	if c.Bias {
-		c.B = b.param(c.Name+".bias", Zero, false, c.Out)
+		c.B = b.param(c.Name+".bias", Zero, noDecay, c.Out)
 	}
 	return nil
 }
@@ -155,14 +165,14 @@ func (d *Depthwise) assemble(b *builder, in Shape) error {
 	if d.Channels != in.C || d.Kernel < 1 || d.Kernel%2 == 0 {
 		return fmt.Errorf("layer %s: a depthwise convolution of %d channels with a window of %d cannot take %v", d.Name, d.Channels, d.Kernel, in)
 	}
-	d.W = b.param(d.Name+".weight", Small, true, d.Channels, 1, d.Kernel, d.Kernel)
-	d.B = b.param(d.Name+".bias", Zero, false, d.Channels)
+	d.W = b.param(d.Name+".weight", Small, withDecay, d.Channels, 1, d.Kernel, d.Kernel)
+	d.B = b.param(d.Name+".bias", Zero, noDecay, d.Channels)
 	return nil
 }
 
 // scaleShift lays out the two parameters of a norm.
-func (b *builder) scaleShift(name string, channels int) (w, s Ref) {
-	return b.param(name+".weight", One, false, channels), b.param(name+".bias", Zero, false, channels)
+func (b *builder) scaleShift(name string, channels int) (scale, shift Ref) {
+	return b.param(name+".weight", One, noDecay, channels), b.param(name+".bias", Zero, noDecay, channels)
 }
 
 func (n *BatchNorm) assemble(b *builder, in Shape) error {
@@ -170,7 +180,8 @@ func (n *BatchNorm) assemble(b *builder, in Shape) error {
 		return fmt.Errorf("layer %s: a batch norm of %d channels cannot take %v", n.Name, n.Channels, in)
 	}
 	n.W, n.B = b.scaleShift(n.Name, n.Channels)
-	n.Mean, n.Var = b.buffer(n.Name+".running_mean", Zero, n.Channels), b.buffer(n.Name+".running_var", One, n.Channels)
+	n.Mean = b.buffer(n.Name+".running_mean", Zero, n.Channels)
+	n.Var = b.buffer(n.Name+".running_var", One, n.Channels)
 	return nil
 }
 
@@ -215,20 +226,21 @@ func (*AvgMaxPool) assemble(*builder, Shape) error    { return nil }
 func (*GlobalMaxPool) assemble(*builder, Shape) error { return nil }
 
 func (l *Linear) assemble(b *builder, in Shape) error {
-	takes, start := in.Size(), Kaiming
+	inputs, start := in.Size(), Kaiming
 	// With Each the layer maps the channels of every position separately; otherwise it takes the whole input as one vector.
 	if l.Each {
-		takes, start = in.C, Small
+		inputs, start = in.C, Small
 	}
 	if l.Zero {
 		start = Zero
 	}
-	if l.In != takes || l.Out < 1 {
+	if l.In != inputs || l.Out < 1 {
 		return fmt.Errorf("layer %s: a linear layer from %d to %d values cannot take %v", l.Name, l.In, l.Out, in)
 	}
-	l.W, l.B = b.param(l.Name+".weight", start, true, l.Out, l.In), None
+	l.W = b.param(l.Name+".weight", start, withDecay, l.Out, l.In)
+	l.B = None
 	if l.Bias {
-		l.B = b.param(l.Name+".bias", Zero, false, l.Out)
+		l.B = b.param(l.Name+".bias", Zero, noDecay, l.Out)
 	}
 	return nil
 }

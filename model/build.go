@@ -30,13 +30,13 @@ type Architecture struct {
 	Pool func(s Spec, channels int) []Layer
 }
 
-var added registry.List[Architecture]
+var registered registry.List[Architecture]
 
 // Register adds an architecture that recipes can name. Call it at the start of main. It panics
 // if the name is taken.
 func Register(a Architecture) {
 	a.Norm, a.Width = cmp.Or(a.Norm, "batch"), cmp.Or(a.Width, 64)
-	added.Add("architecture", a.Name, Architectures(), a)
+	registered.Add("architecture", a.Name, Architectures(), a)
 }
 
 // Architectures lists the names that Spec.Arch can have.
@@ -132,18 +132,23 @@ func (s Spec) Validate() error {
 			return errprefix.Model.Errorf("%s takes images whose side is a multiple of %d pixels, not %d", s.Arch, a.Patch, side)
 		}
 	}
-	// Vision transformers are the architectures with a Patch, and they and ConvNeXt those with a layer norm. s.before counts the
-	// tokens before the patches, and s.innerMeans is nil for an architecture that has no inner blocks to pool.
+	return s.checkSupported(a)
+}
+
+// checkSupported refuses settings that the architecture does not support, or that do not go together.
+func (s Spec) checkSupported(a Architecture) error {
+	isTransformer := a.Patch > 0
+	hasLayerNorm := a.Norm == "layer" // Vision transformers and ConvNeXt have it.
 	switch {
-	case (a.Norm == "layer") != (s.Norm == "layer"):
+	case hasLayerNorm != (s.Norm == "layer"):
 		return errprefix.Model.Errorf("%s has no %s norm: use %s", s.Arch, s.Norm, a.Norm)
-	case a.Patch == 0 && (s.Registers > 0 || s.LoRA > 0 || s.Pool == "both"):
+	case !isTransformer && (s.Registers > 0 || s.LoRA > 0 || s.Pool == "both"):
 		return errprefix.Model.Errorf("%s has no tokens: registers, LoRA and the pooling \"both\" are for vision transformers", s.Arch)
-	case a.Norm != "layer" && s.DropPath > 0:
+	case !hasLayerNorm && s.DropPath > 0:
 		return errprefix.Model.Errorf("%s has no drop path: it is for vision transformers and ConvNeXt", s.Arch)
-	case s.Pool == "both" && s.before() == 0:
+	case s.Pool == "both" && s.prefixTokens() == 0:
 		return errprefix.Model.Errorf("%s has no class token: use the pooling \"class\", which is its own, or \"mean\"", s.Arch)
-	case a.Patch > 0 && (s.Pool == "gem" || s.Pool == "max"):
+	case isTransformer && (s.Pool == "gem" || s.Pool == "max"):
 		return errprefix.Model.Errorf("%s has tokens, and the pooling %q is for feature maps: use class, mean or both", s.Arch, s.Pool)
 	case s.InnerBlocks && s.innerMeans() == nil:
 		return errprefix.Model.Errorf("%s has no inner blocks to pool: they are for vision transformers and ResNets", s.Arch)
@@ -151,7 +156,7 @@ func (s Spec) Validate() error {
 		return errprefix.Model.Errorf("a trunk whose inner blocks are pooled can be cut only after the pooling, not after %q", s.Cut)
 	case s.Head != "" && !slices.Contains(Heads(), s.Head):
 		return errprefix.Model.Errorf("the head %q is unknown: use one of %s", s.Head, strings.Join(Heads(), ", "))
-	case s.keepsFeatures() && s.Dim != s.Pooled():
+	case s.keepsPooledLength() && s.Dim != s.Pooled():
 		return errprefix.Model.Errorf("with the head %q the embedding of %s has %d values, not %d", s.Head, s.Arch, s.Pooled(), s.Dim)
 	case s.Cut != "" && s.Cut != AfterPooling && !slices.Contains(s.Cuts(), s.Cut):
 		return errprefix.Model.Errorf("%s has no layer %q to cut after: use one of %s", s.Arch, s.Cut, strings.Join(s.Cuts(), ", "))
@@ -202,7 +207,7 @@ func (s Spec) End(cut string) (int, error) {
 // Made returns the offset in the flat block at which the pretrained parameters end. These are the parameters of the backbone, and of
 // the pooling if it is the architecture's own.
 func (s Spec) Made() (int, error) {
-	if s.poolsItself() || s.InnerBlocks {
+	if s.usesPublishedPool() || s.InnerBlocks {
 		return s.End(AfterPooling)
 	}
 	return s.End("")
@@ -222,10 +227,13 @@ func startsBlock(l Layer) bool {
 func cut(layers []Layer, name string) (backbone, rest []Layer) {
 	end := len(layers)
 	for i, l := range layers {
-		if is := label(l); is == name || strings.HasPrefix(is, name+".") {
-			// Move end on to the next layer that starts a block. A later layer of the same stage moves it again.
-			for end = i + 1; end < len(layers) && !startsBlock(layers[end]); end++ {
-			}
+		if layerName := label(l); layerName != name && !strings.HasPrefix(layerName, name+".") {
+			continue
+		}
+		// Move end on to the next layer that starts a block. A later layer of the same stage moves it again.
+		end = i + 1
+		for end < len(layers) && !startsBlock(layers[end]) {
+			end++
 		}
 	}
 	return layers[:end:end], layers[end:]
@@ -238,19 +246,21 @@ func Build(spec Spec) (*Network, error) {
 	}
 	spec = spec.withDefaults()
 	layers, _ := spec.layers()
-	backbone, rest, head := layers, []Layer(nil), spec.head()
-	// The cut decides where the backbone ends. With InnerBlocks the backbone includes the pooling, so the head loses it.
+	backbone, head := layers, spec.head()
+	poolLayers := len(spec.pool()) // The head begins with these.
 	switch {
-	case spec.InnerBlocks:
-		backbone, head = spec.innerBackbone(), head[len(spec.pool()):]
-	case spec.Cut == "":
+	case spec.InnerBlocks: // The backbone includes the pooling.
+		backbone = spec.innerBackbone()
+		head = head[poolLayers:]
 	case spec.Cut == AfterPooling:
-		pool := len(spec.pool())
-		backbone, head = append(backbone, head[:pool]...), head[pool:]
-	default:
-		backbone, rest = cut(layers, spec.Cut)
+		backbone = append(backbone, head[:poolLayers]...)
+		head = head[poolLayers:]
+	case spec.Cut != "":
+		var afterCut []Layer
+		backbone, afterCut = cut(layers, spec.Cut)
+		head = append(afterCut, head...)
 	}
-	n, err := Assemble(spec.Arch, spec.input(), backbone, append(rest, head...))
+	n, err := Assemble(spec.Arch, spec.input(), backbone, head)
 	if err == nil {
 		n.Orthonormal = n.Tokens || spec.Norm == "layer"
 	}
@@ -268,7 +278,9 @@ func BuildHead(spec Spec) (*Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.Tokens, n.Orthonormal, n.First = whole.Tokens, whole.Orthonormal, len(whole.Params)-len(n.Params)
+	n.Tokens = whole.Tokens
+	n.Orthonormal = whole.Orthonormal
+	n.First = len(whole.Params) - len(n.Params)
 	return n, nil
 }
 
@@ -284,8 +296,8 @@ func Heads() []string {
 	return []string{"linear", "none", "residual", "norm_linear", "plain_norm", "plain_norm_linear"}
 }
 
-// keepsFeatures reports whether the head gives an embedding as long as the pooled features.
-func (s Spec) keepsFeatures() bool {
+// keepsPooledLength reports whether the head gives an embedding as long as the pooled features.
+func (s Spec) keepsPooledLength() bool {
 	return s.Head == "none" || s.Head == "residual" || s.Head == "plain_norm"
 }
 
@@ -297,13 +309,13 @@ func (s Spec) Pooled() int {
 		return 0
 	}
 	if s.InnerBlocks {
-		return s.ownPooled() + s.innerWidth()
+		return s.pooledWithoutInnerBlocks() + s.innerWidth()
 	}
-	return s.ownPooled()
+	return s.pooledWithoutInnerBlocks()
 }
 
-// ownPooled is Pooled without inner blocks.
-func (s Spec) ownPooled() int {
+// pooledWithoutInnerBlocks is Pooled without inner blocks.
+func (s Spec) pooledWithoutInnerBlocks() int {
 	_, channels := s.layers()
 	out := Shape{channels, 1, 1}
 	for _, l := range s.pool() {
@@ -316,11 +328,11 @@ func (s Spec) ownPooled() int {
 func (s Spec) pool() []Layer {
 	a, _ := Find(s.Arch)
 	switch {
-	case s.poolsItself():
+	case s.usesPublishedPool():
 		_, channels := s.layers()
 		return a.Pool(s, channels)
 	case a.Patch > 0:
-		return []Layer{&PoolTokens{Skip: s.before(), Class: s.Pool != "mean", Mean: s.Pool == "mean" || s.Pool == "both"}}
+		return []Layer{&PoolTokens{Skip: s.prefixTokens(), Class: s.Pool != "mean", Mean: s.Pool == "mean" || s.Pool == "both"}}
 	case s.Pool == "mean":
 		return []Layer{&PoolTokens{Mean: true}}
 	case s.Pool == "gem":
@@ -331,14 +343,14 @@ func (s Spec) pool() []Layer {
 	return []Layer{&AvgMaxPool{}}
 }
 
-// poolsItself says that the pooling is the architecture's own.
-func (s Spec) poolsItself() bool {
+// usesPublishedPool reports whether the pooling is the one that Architecture.Pool makes.
+func (s Spec) usesPublishedPool() bool {
 	a, _ := Find(s.Arch)
 	return a.Pool != nil && (s.Pool == "" || s.Pool == "class")
 }
 
-// before is the number of tokens before the patches.
-func (s Spec) before() int {
+// prefixTokens is the number of tokens before the patches.
+func (s Spec) prefixTokens() int {
 	backbone, _ := s.layers()
 	for _, l := range backbone {
 		if t, ok := l.(*Tokens); ok {
@@ -348,28 +360,32 @@ func (s Spec) before() int {
 	return 1 + s.Registers
 }
 
-// head returns the layers that follow the last layer of the architecture, beginning with the pooling.
-// EmbeddingHead(...)[1:] is the linear layer and the L2 norm, without that head's own pooling.
+// head returns the layers that follow the last layer of the architecture: the pooling, those that Spec.Head names, and the L2 norm.
 func (s Spec) head() []Layer {
 	pooled := s.Pooled()
 	plainNorm := &LayerNorm{Name: "embedding_norm", Channels: pooled, Eps: NormEps, Plain: true} // with PyTorch's epsilon
+	linear := embeddingLayer(pooled, s.Dim)
+	var middle []Layer
 	switch s.Head {
 	case "none":
-		return append(s.pool(), &L2Norm{})
 	case "plain_norm":
-		return append(s.pool(), plainNorm, &L2Norm{})
+		middle = []Layer{plainNorm}
 	case "plain_norm_linear":
-		return slices.Concat(s.pool(), []Layer{plainNorm}, EmbeddingHead(pooled, s.Dim)[1:])
+		middle = []Layer{plainNorm, linear}
+	case "norm_linear":
+		middle = []Layer{&LayerNorm{Name: "embedding_norm", Channels: pooled}, linear}
 	case "residual":
 		correction := &Linear{Name: "embedding", In: pooled, Out: pooled, Bias: true, Each: true, Zero: true}
-		return append(s.pool(), &Residual{Main: []Layer{correction}}, &L2Norm{})
+		middle = []Layer{&Residual{Main: []Layer{correction}}}
+	default:
+		middle = []Layer{linear}
 	}
-	head := append(s.pool(), EmbeddingHead(pooled, s.Dim)[1:]...)
-	if s.Head == "norm_linear" {
-		// The norm goes before the last two layers, which are the linear layer and the L2 norm.
-		head = slices.Insert(head, len(head)-2, Layer(&LayerNorm{Name: "embedding_norm", Channels: pooled}))
-	}
-	return head
+	return slices.Concat(s.pool(), middle, []Layer{&L2Norm{}})
+}
+
+// embeddingLayer is the linear layer from the pooled features to an embedding of dim values.
+func embeddingLayer(features, dim int) Layer {
+	return &Linear{Name: "embedding", In: features, Out: dim, Bias: true}
 }
 
 // layers returns the layers from the image to the pooling, and the output channels of the last layer.
@@ -381,14 +397,10 @@ func (s Spec) layers() (backbone []Layer, channels int) {
 	return a.Layers(s)
 }
 
-// EmbeddingHead is the head of every convolutional network built here: global average plus global maximum pooling,
+// EmbeddingHead is the default head of conv4 and the ResNets: global average plus global maximum pooling,
 // a linear layer "embedding" from channels to dim values, and the L2 norm.
 func EmbeddingHead(channels, dim int) []Layer {
-	return []Layer{
-		&AvgMaxPool{},
-		&Linear{Name: "embedding", In: channels, Out: dim, Bias: true},
-		&L2Norm{},
-	}
+	return []Layer{&AvgMaxPool{}, embeddingLayer(channels, dim), &L2Norm{}}
 }
 
 // normLayer makes the norm a spec asks for. groups is the number of groups of a group norm; a batch norm ignores it.

@@ -19,7 +19,9 @@ func convnext(name string, width int, blocks [4]int) Architecture {
 func convnextLayers(s Spec, blocks [4]int) (backbone []Layer, channels int) {
 	w := s.Width
 	backbone = []Layer{&Conv{Name: "stem.0", In: 3, Out: w, Kernel: 4, Stride: 4, Bias: true}, &LayerNorm{Name: "stem.1", Channels: w}}
-	last, done := blocks[0]+blocks[1]+blocks[2]+blocks[3]-1, 0
+	// The probability of drop path grows linearly with a block's index in the whole network.
+	lastBlock := blocks[0] + blocks[1] + blocks[2] + blocks[3] - 1
+	blockIndex := 0
 	for stage, count := range blocks {
 		if stage > 0 {
 			name := fmt.Sprintf("stages.%d.downsample", stage)
@@ -28,7 +30,7 @@ func convnextLayers(s Spec, blocks [4]int) (backbone []Layer, channels int) {
 		}
 		for i := range count {
 			name := fmt.Sprintf("stages.%d.blocks.%d", stage, i)
-			backbone = append(backbone, &Residual{Name: name, Drop: s.DropPath * float64(done) / float64(last), Main: []Layer{
+			backbone = append(backbone, &Residual{Name: name, Drop: s.DropPath * float64(blockIndex) / float64(lastBlock), Main: []Layer{
 				&Depthwise{Name: name + ".conv_dw", Channels: w, Kernel: 7},
 				&LayerNorm{Name: name + ".norm", Channels: w},
 				&Linear{Name: name + ".mlp.fc1", In: w, Out: 4 * w, Bias: true, Each: true},
@@ -36,7 +38,7 @@ func convnextLayers(s Spec, blocks [4]int) (backbone []Layer, channels int) {
 				&Linear{Name: name + ".mlp.fc2", In: 4 * w, Out: w, Bias: true, Each: true},
 				&Scale{Name: name, Channels: w},
 			}})
-			done++
+			blockIndex++
 		}
 	}
 	return backbone, w

@@ -14,7 +14,6 @@ const GeMEps = 1e-6
 func (*GeM) Output(in Shape) Shape { return Shape{in.C, 1, 1} }
 
 func (g *GeM) assemble(b *builder, _ Shape) error {
-	// p starts at 3, has no weight decay, and is a single value.
-	g.P = b.param("pool.p", Three, false, 1)
+	g.P = b.param("pool.p", Three, noDecay, 1)
 	return nil
 }

@@ -28,20 +28,20 @@ const (
 // Init fills the two flat blocks with the network's starting values. A parameter's values depend on
 // seed and on the parameter's number only. It panics if a block is shorter than the network needs.
 func (n *Network) Init(params, buffers []float32, seed uint64) {
-	inputs := 1
+	fanIn := 1
 	for i, p := range n.Params {
-		if len(p.Shape) > 1 {
-			inputs = p.Size / p.Shape[0]
+		if len(p.Shape) > 1 { // A bias keeps the fan-in of the weight before it.
+			fanIn = p.Size / p.Shape[0]
 		}
-		p.fill(p.Slice(params), inputs, random.Of(seed, random.Init, uint64(n.First+i)))
+		p.fill(p.Slice(params), fanIn, random.Of(seed, random.Init, uint64(n.First+i)))
 	}
 	for _, p := range n.Buffers {
 		p.fill(p.Slice(buffers), 1, nil)
 	}
 }
 
-// fill initialises the view p. inputs is the fan-in, which only Uniform needs. r may be nil if nothing is drawn.
-func (p Param) fill(dst []float32, inputs int, r *random.Rand) {
+// fill initialises the view p. Only Uniform needs fanIn. r may be nil if nothing is drawn.
+func (p Param) fill(dst []float32, fanIn int, r *random.Rand) {
 	switch p.Start {
 	case Zero:
 		clear(dst)
@@ -58,7 +58,7 @@ func (p Param) fill(dst []float32, inputs int, r *random.Rand) {
 	case Small:
 		normal(dst, r, 0.02)
 	case Uniform:
-		bound := 1 / math.Sqrt(float64(inputs))
+		bound := 1 / math.Sqrt(float64(fanIn))
 		for i := range dst {
 			dst[i] = float32(r.Range(-bound, bound))
 		}

@@ -17,9 +17,8 @@ func (p *Pad) assemble(_ *builder, in Shape) error {
 	return nil
 }
 
-// innerMean is a vector that Spec.InnerBlocks appends to the pooled features: the mean of the backbone's output after the given
-// number of layers.
-// With that option, the embedding is made from features of several depths of the backbone, and not only from its last layer.
+// innerMean is a vector that Spec.InnerBlocks appends to the pooled features, so that the embedding is made from several depths of
+// the backbone. It is the mean over all positions of the output of the backbone's first layers, and has channels values.
 type innerMean struct{ layers, channels int }
 
 // innerMeans returns the vectors of Spec.InnerBlocks in the order of their layers, or nil if the architecture has none.
@@ -85,23 +84,23 @@ func (s Spec) innerBackbone() []Layer {
 	a, _ := Find(s.Arch)
 	layers, _ := s.layers()
 	// The output is the pooled features followed by the means. Each branch is padded with zeros to that whole length, so that
-	// adding the branches concatenates them. The Residuals are nested from the last mean to the first, and after counts the values
-	// of the later means.
+	// adding the branches concatenates them. The Residuals are nested from the last mean to the first, and laterValues counts the
+	// values of the later means.
 	backbone := slices.Concat(layers, s.pool(), []Layer{&Pad{After: s.innerWidth()}})
-	after := 0
-	for place, mean := range slices.Backward(s.innerMeans()) {
+	laterValues := 0
+	for index, mean := range slices.Backward(s.innerMeans()) {
 		pool := &PoolTokens{Mean: true}
-		shortcut := []Layer{pool, &Pad{Before: s.Pooled() - after - mean.channels, After: after}}
+		shortcut := []Layer{pool, &Pad{Before: s.Pooled() - laterValues - mean.channels, After: laterValues}}
 		if a.Patch > 0 {
-			pool.Skip = s.before()
+			pool.Skip = s.prefixTokens()
 		}
 		// The last mean of a transformer follows its final norm. The earlier ones get a norm of their own.
 		if a.Patch > 0 && mean.layers < len(layers) {
 			final := layers[len(layers)-1].(*LayerNorm)
-			shortcut = slices.Insert(shortcut, 0, Layer(&LayerNorm{Name: fmt.Sprint("inner_norm.", place), Channels: mean.channels, Eps: final.Eps}))
+			shortcut = slices.Insert(shortcut, 0, Layer(&LayerNorm{Name: fmt.Sprint("inner_norm.", index), Channels: mean.channels, Eps: final.Eps}))
 		}
 		backbone = append(backbone[:mean.layers], &Residual{Main: slices.Clone(backbone[mean.layers:]), Shortcut: shortcut})
-		after += mean.channels
+		laterValues += mean.channels
 	}
 	return backbone
 }

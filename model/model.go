@@ -121,15 +121,16 @@ func (n *Network) StageOutput(s Stage) Shape {
 // StageRange returns the range [lo, hi) of the flat parameter block that belongs to a stage. The
 // ranges of the two stages are adjacent; a stage without parameters has lo == hi.
 func (n *Network) StageRange(s Stage) (lo, hi int) {
+	backboneEnd := 0
 	for _, p := range n.Params {
 		if p.Stage == Backbone {
-			lo = p.Offset + p.Size
+			backboneEnd = p.Offset + p.Size
 		}
 	}
 	if s == Backbone {
-		return 0, lo
+		return 0, backboneEnd
 	}
-	return lo, n.NumParams()
+	return backboneEnd, n.NumParams()
 }
 
 // Slice returns the view p of a flat block.

@@ -8,7 +8,7 @@ import (
 
 // knownArchitectures returns the built-in and the registered architectures. Callers must not change the list.
 func knownArchitectures() []Architecture {
-	return append(slices.Clip(builtIn()), added.All()...)
+	return append(slices.Clip(builtIn()), registered.All()...)
 }
 
 var builtIn = sync.OnceValue(architectures)
@@ -17,8 +17,8 @@ var builtIn = sync.OnceValue(architectures)
 // The numbers are those of the published models: blocks of each stage for a ResNet; blocks and width for dinov3; patch, blocks and
 // width for siglip and clip, then clip's projection; width and blocks of each stage for convnext.
 func architectures() []Architecture {
-	residual := func(name string, make block, blocks [4]int) Architecture {
-		return Architecture{Name: name, Least: 32, Norm: "batch", Width: 64, Layers: func(s Spec) ([]Layer, int) { return resnet(s, make, blocks) }}
+	residual := func(name string, newBlock block, blocks [4]int) Architecture {
+		return Architecture{Name: name, Least: 32, Norm: "batch", Width: 64, Layers: func(s Spec) ([]Layer, int) { return resnet(s, newBlock, blocks) }}
 	}
 	return []Architecture{
 		{Name: "conv4", Least: 16, Norm: "group", Width: 32, Layers: conv4},
@@ -29,10 +29,10 @@ func architectures() []Architecture {
 		vit{patch: 8, blocks: 4}.architecture("vit4", 128),
 		vit{patch: 16, blocks: 12}.architecture("vit_s16", 384),
 		vit{patch: 16, blocks: 12}.architecture("vit_b16", 768),
-		vit{patch: 14, blocks: 12, scale: true}.architecture("vit_s14", 384),
-		vit{patch: 14, blocks: 12, scale: true}.architecture("vit_b14", 768),
+		vit{patch: 14, blocks: 12, layerScale: true}.architecture("vit_s14", 384),
+		vit{patch: 14, blocks: 12, layerScale: true}.architecture("vit_b14", 768),
 		vit{patch: 16, blocks: 24}.architecture("vit_l16", 1024),
-		vit{patch: 14, blocks: 24, scale: true}.architecture("vit_l14", 1024),
+		vit{patch: 14, blocks: 24, layerScale: true}.architecture("vit_l14", 1024),
 		dinov3("dinov3_s16", 12, 384), dinov3("dinov3_b16", 12, 768), dinov3("dinov3_l16", 24, 1024),
 		clip("clip_b32", 32, 12, 768, 512, quickGELU), clip("clip_b16", 16, 12, 768, 512, quickGELU), clip("clip_l14", 14, 24, 1024, 768, quickGELU),
 		clip("openclip_b32", 32, 12, 768, 512, GELU{}), clip("openclip_b16", 16, 12, 768, 512, GELU{}), clip("openclip_l14", 14, 24, 1024, 768, GELU{}),
@@ -72,7 +72,7 @@ type block func(s Spec, name string, in, planes, stride int) (main []Layer, out 
 
 // resnet builds the backbone of a ResNet with torchvision's names and shapes (its stride is on the 3x3
 // convolution, "v1.5"), up to the output of layer4.
-func resnet(s Spec, make block, blocks [4]int) (backbone []Layer, channels int) {
+func resnet(s Spec, newBlock block, blocks [4]int) (backbone []Layer, channels int) {
 	in := s.Width
 	backbone = []Layer{
 		&Conv{Name: "conv1", In: 3, Out: in, Kernel: 7, Stride: 2, Pad: 3},
@@ -88,7 +88,7 @@ func resnet(s Spec, make block, blocks [4]int) (backbone []Layer, channels int) 
 				stride = 2
 			}
 			name := fmt.Sprintf("layer%d.%d", stage+1, i)
-			main, out := make(s, name, in, planes, stride)
+			main, out := newBlock(s, name, in, planes, stride)
 			backbone = append(backbone, &Residual{Name: name, Main: main, Shortcut: s.downsample(name, in, out, stride)}, &ReLU{})
 			in = out
 		}

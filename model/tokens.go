@@ -25,6 +25,7 @@ type Tokens struct {
 // Before is the number of tokens before the patches.
 func (t *Tokens) Before() int { return t.class() + t.Registers }
 
+// class is the number of class tokens, 1 or 0.
 func (t *Tokens) class() int {
 	if t.Classless {
 		return 0
@@ -77,24 +78,25 @@ type Rotary struct {
 }
 
 // grid returns the rows and columns of a grid with the given number of patches.
-func (r *Rotary) grid(patches int) [2]int {
-	columns := cmp.Or(r.Columns, int(math.Round(math.Sqrt(float64(patches)))))
-	return [2]int{patches / columns, columns}
+func (r *Rotary) grid(patches int) (rows, columns int) {
+	columns = cmp.Or(r.Columns, int(math.Round(math.Sqrt(float64(patches)))))
+	return patches / columns, columns
 }
 
 // Angles returns the rotation angles in radians for each patch of a row of tokens, in row-major order, and for each of the size/2
 // points of a head. The first half of the points rotate by the patch's vertical position, the second by its horizontal position.
 // For a position y from -1 to 1, the angle of point i of a half is 2 pi y / 100^(4 i / size).
 func (r *Rotary) Angles(tokens, size int) [][]float64 {
-	n := tokens - r.Skip
-	grid := r.grid(n)
-	angles := make([][]float64, n)
+	patches := tokens - r.Skip
+	rows, columns := r.grid(patches)
+	extents := [2]int{rows, columns}
+	angles := make([][]float64, patches)
 	for p := range angles {
 		angles[p] = make([]float64, size/2)
-		for i, at := range [2]int{p / grid[1], p % grid[1]} {
-			place := (2*float64(at)+1)/float64(grid[i]) - 1
+		for axis, index := range [2]int{p / columns, p % columns} {
+			position := (2*float64(index)+1)/float64(extents[axis]) - 1 // the centre of the patch, from -1 to 1
 			for k := range size / 4 {
-				angles[p][i*size/4+k] = 2 * math.Pi * place / math.Pow(100, 4*float64(k)/float64(size))
+				angles[p][axis*size/4+k] = 2 * math.Pi * position / math.Pow(100, 4*float64(k)/float64(size))
 			}
 		}
 	}
@@ -139,13 +141,13 @@ func (t *Tokens) assemble(b *builder, in Shape) error {
 	b.tokens = true
 	t.Class, t.Register, t.Position = None, None, None
 	if !t.Classless {
-		t.Class = b.param("cls_token", Small, false, 1, 1, in.C)
+		t.Class = b.param("cls_token", Small, noDecay, 1, 1, in.C)
 	}
 	if t.Registers > 0 {
-		t.Register = b.param("reg_token", Small, false, 1, t.Registers, in.C)
+		t.Register = b.param("reg_token", Small, noDecay, 1, t.Registers, in.C)
 	}
 	if !t.Unplaced {
-		t.Position = b.param("pos_embed", Small, false, 1, t.class()+in.H*in.W, in.C)
+		t.Position = b.param("pos_embed", Small, noDecay, 1, t.class()+in.H*in.W, in.C)
 	}
 	return nil
 }
@@ -168,7 +170,7 @@ func (s *Scale) assemble(b *builder, in Shape) error {
 	if s.Channels != in.C {
 		return fmt.Errorf("layer %s: a scale of %d channels cannot take %v", s.Name, s.Channels, in)
 	}
-	s.W = b.param(s.Name+".gamma", One, false, s.Channels)
+	s.W = b.param(s.Name+".gamma", One, noDecay, s.Channels)
 	return nil
 }
 
@@ -180,10 +182,12 @@ func (a *Attention) assemble(_ *builder, in Shape) error {
 }
 
 func (r *Rotary) assemble(_ *builder, in Shape) error {
-	n := in.H*in.W - r.Skip
-	grid := r.grid(max(n, 1))
+	patches := in.H*in.W - r.Skip
+	rows, columns := r.grid(max(patches, 1))
 	// The channels are queries, keys and values, and each head needs a multiple of 4: two coordinates for each of two directions.
-	if r.Heads < 1 || r.Skip < 0 || in.C%(12*r.Heads) != 0 || n < 1 || r.Columns < 0 || grid[0]*grid[1] != n || r.Columns == 0 && grid[0] != grid[1] {
+	headsFit := r.Heads >= 1 && in.C%(3*4*r.Heads) == 0
+	gridFits := r.Skip >= 0 && patches >= 1 && rows*columns == patches && (r.Columns > 0 || r.Columns == 0 && rows == columns)
+	if !headsFit || !gridFits {
 		return fmt.Errorf("layer %s: the positions of a grid of patches, behind %d tokens, cannot turn %d heads of %v", r.Name, r.Skip, r.Heads, in)
 	}
 	return nil
@@ -193,9 +197,9 @@ func (a *AttentionPool) assemble(b *builder, in Shape) error {
 	if a.Heads < 1 || in.C%(2*a.Heads) != 0 {
 		return fmt.Errorf("layer %s: %d heads cannot divide the keys and values of %v", a.Name, a.Heads, in)
 	}
-	a.Latent = b.param(a.Name+".latent", Small, false, 1, 1, in.C/2)
-	a.Q = b.param(a.Name+".q.weight", Small, true, in.C/2, in.C/2)
-	a.B = b.param(a.Name+".q.bias", Zero, false, in.C/2)
+	a.Latent = b.param(a.Name+".latent", Small, noDecay, 1, 1, in.C/2)
+	a.Q = b.param(a.Name+".q.weight", Small, withDecay, in.C/2, in.C/2)
+	a.B = b.param(a.Name+".q.bias", Zero, noDecay, in.C/2)
 	return nil
 }
 

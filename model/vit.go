@@ -1,10 +1,6 @@
 package model
 
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
+import "fmt"
 
 // vit says how a vision transformer is built (Dosovitskiy et al. 2021). Its names are timm's:
 //
@@ -15,12 +11,12 @@ import (
 //	norm
 type vit struct {
 	patch, blocks int
-	scale         bool // layer scale, as in DINOv2
+	layerScale    bool // layer scale, as in DINOv2
 
 	// The variations of other model families, see clip.go, siglip.go and dinov3.go.
 	eps       float64 // epsilon of the layer norms
 	gelu      GELU
-	before    bool // a norm before the blocks, and no bias in the patch embedding
+	preNorm   bool // a norm before the blocks, and no bias in the patch embedding
 	classless bool // no class token
 	rotary    bool // rotary positions, and no biases for queries, keys and values
 	pool      func(s Spec, channels int) []Layer
@@ -34,46 +30,66 @@ func (v vit) architecture(name string, width int) Architecture {
 	return Architecture{Name: name, Least: 2 * v.patch, Patch: v.patch, Norm: "layer", Width: width, Layers: v.layers, Pool: v.pool}
 }
 
+// layers returns the layers from the image to the final norm.
 func (v vit) layers(s Spec) (backbone []Layer, channels int) {
-	w, heads := s.Width, s.Width/headChannels(s.Width)
+	w := s.Width
 	tokens := &Tokens{Channels: w, Registers: s.Registers, Classless: v.classless, Unplaced: v.rotary}
-	backbone = []Layer{&Conv{Name: "patch_embed.proj", In: 3, Out: w, Kernel: v.patch, Stride: v.patch, Bias: !v.before}, tokens}
-	norm := func(name string) Layer { return &LayerNorm{Name: name, Channels: w, Eps: v.eps} }
-	if v.before {
-		backbone = append(backbone, norm("norm_pre"))
-	}
-	linear := func(name string, in, out int) Layer {
-		return &Linear{Name: name, In: in, Out: out, Bias: !v.rotary || !strings.HasSuffix(name, ".qkv"), Each: true}
-	}
-	// adapted is a linear layer with a LoRA adapter: a product of two small matrices that is added to it, and is 0 at first.
-	adapted := func(name string, in, out int) Layer {
-		if s.LoRA == 0 {
-			return linear(name, in, out)
-		}
-		return &Residual{Shortcut: []Layer{linear(name, in, out)}, Main: []Layer{
-			&Linear{Name: name + ".lora_a", In: in, Out: s.LoRA, Each: true},
-			&Linear{Name: name + ".lora_b", In: s.LoRA, Out: out, Each: true, Zero: true},
-		}}
+	backbone = []Layer{&Conv{Name: "patch_embed.proj", In: 3, Out: w, Kernel: v.patch, Stride: v.patch, Bias: !v.preNorm}, tokens}
+	if v.preNorm {
+		backbone = append(backbone, v.norm("norm_pre", w))
 	}
 	for i := range v.blocks {
-		drop := s.DropPath * float64(i) / float64(v.blocks-1)
 		name := fmt.Sprintf("blocks.%d", i)
-		// branch is a residual branch of the block: its norm number n, then the layers, then the layer scale if there is one.
-		branch := func(n int, layers ...Layer) []Layer {
-			layers = append([]Layer{norm(fmt.Sprintf("%s.norm%d", name, n))}, layers...)
-			if v.scale {
-				layers = append(layers, &Scale{Name: fmt.Sprintf("%s.ls%d", name, n), Channels: w})
-			}
-			return layers
-		}
-		attend := []Layer{adapted(name+".attn.qkv", w, 3*w), &Attention{Name: name + ".attn", Heads: heads}, adapted(name+".attn.proj", w, w)}
-		if v.rotary {
-			attend = slices.Insert(attend, 1, Layer(&Rotary{Name: name + ".attn.rope", Heads: heads, Skip: tokens.Before(), Columns: s.ImageWidth / v.patch}))
-		}
-		gelu := v.gelu
-		backbone = append(backbone,
-			&Residual{Drop: drop, Main: branch(1, attend...)}, // unnamed, so that the backbone is cut only between blocks
-			&Residual{Drop: drop, Name: name, Main: branch(2, linear(name+".mlp.fc1", w, 4*w), &gelu, linear(name+".mlp.fc2", 4*w, w))})
+		drop := s.DropPath * float64(i) / float64(v.blocks-1)
+		attention := v.branch(name, 1, w, v.attention(s, name+".attn", tokens.Before()))
+		mlp := v.branch(name, 2, w, v.mlp(name+".mlp", w))
+		// The first Residual has no name, so that the backbone is cut only between blocks.
+		backbone = append(backbone, &Residual{Drop: drop, Main: attention}, &Residual{Drop: drop, Name: name, Main: mlp})
 	}
-	return append(backbone, norm("norm")), w
+	return append(backbone, v.norm("norm", w)), w
+}
+
+func (v vit) norm(name string, width int) Layer {
+	return &LayerNorm{Name: name, Channels: width, Eps: v.eps}
+}
+
+// branch returns residual branch number n of a block: a norm, then the layers, then the layer scale if there is one.
+func (v vit) branch(block string, n, width int, layers []Layer) []Layer {
+	branch := append([]Layer{v.norm(fmt.Sprintf("%s.norm%d", block, n), width)}, layers...)
+	if v.layerScale {
+		branch = append(branch, &Scale{Name: fmt.Sprintf("%s.ls%d", block, n), Channels: width})
+	}
+	return branch
+}
+
+// attention returns the layers of a block's self-attention. prefixTokens is the number of tokens before the patches.
+func (v vit) attention(s Spec, name string, prefixTokens int) []Layer {
+	w := s.Width
+	heads := w / headChannels(w)
+	layers := []Layer{withLoRA(&Linear{Name: name + ".qkv", In: w, Out: 3 * w, Bias: !v.rotary, Each: true}, s.LoRA)}
+	if v.rotary {
+		layers = append(layers, &Rotary{Name: name + ".rope", Heads: heads, Skip: prefixTokens, Columns: s.ImageWidth / v.patch})
+	}
+	projection := withLoRA(&Linear{Name: name + ".proj", In: w, Out: w, Bias: true, Each: true}, s.LoRA)
+	return append(layers, &Attention{Name: name, Heads: heads}, projection)
+}
+
+// mlp returns the two linear layers of a block, with the activation between them.
+func (v vit) mlp(name string, width int) []Layer {
+	return []Layer{
+		&Linear{Name: name + ".fc1", In: width, Out: 4 * width, Bias: true, Each: true},
+		new(v.gelu),
+		&Linear{Name: name + ".fc2", In: 4 * width, Out: width, Bias: true, Each: true},
+	}
+}
+
+// withLoRA adds a LoRA adapter to a linear layer, unless rank is 0. The adapter is a product of two small matrices, and is 0 at first.
+func withLoRA(l *Linear, rank int) Layer {
+	if rank == 0 {
+		return l
+	}
+	return &Residual{Shortcut: []Layer{l}, Main: []Layer{
+		&Linear{Name: l.Name + ".lora_a", In: l.In, Out: rank, Each: true},
+		&Linear{Name: l.Name + ".lora_b", In: rank, Out: l.Out, Each: true, Zero: true},
+	}}
 }
