@@ -35,7 +35,7 @@ type report struct {
 	Library, Network  [33]byte
 	Problem           [400]byte
 	NoGPUDirect       bool
-	marks
+	sumCounts
 }
 
 // handshake is the state of a worker while it connects.
@@ -46,36 +46,36 @@ type handshake struct {
 	all []report // the reports of all ranks, as last exchanged
 }
 
-// declined is the error of an exchange in which a worker has a problem.
-type declined struct{ reason string }
+// declinedError is the error of an exchange in which a worker has a problem.
+type declinedError struct{ reason string }
 
-func (d declined) Error() string { return d.reason }
+func (d declinedError) Error() string { return d.reason }
 
 // connect sets r.link if all workers have a link that works, and otherwise leaves it nil. It returns an error only if the ring fails,
 // or if the devices hang. obstacle, if not empty, is this worker's reason against the fabric.
 func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accelerator, obstacle string) error {
-	m := &handshake{Ring: r, at: at, own: report{Devices: int32(len(devices)), Measures: r.cfg.Measures}}
-	err := m.open(ctx, devices, cmp.Or(r.cfg.Obstacle, obstacle))
+	h := &handshake{Ring: r, at: at, own: report{Devices: int32(len(devices)), Measures: r.cfg.Measures}}
+	err := h.open(ctx, devices, cmp.Or(r.cfg.Obstacle, obstacle))
 	opened := err == nil
 	if err == nil {
-		err = m.name(ctx)
+		err = h.shareID(ctx)
 	}
 	if err == nil {
-		err = m.try(ctx)
+		err = h.runTrial(ctx)
 	}
 	if err == nil {
-		r.cfg.Connected(m.trials())
+		r.cfg.Connected(h.trials())
 		return nil
 	}
 	// After a problem that a worker has reported, all agree to use the ring. That counts as a failure of the fabric only if all
 	// links had been opened. Any other error is the ring's.
-	var d declined
+	var d declinedError
 	agreed := errors.As(err, &d)
 	if agreed && opened {
 		r.cfg.Failed(d.reason)
 	}
-	if stuck := r.Release(); stuck != nil {
-		return stuck
+	if releaseErr := r.Release(); releaseErr != nil {
+		return releaseErr
 	}
 	if agreed {
 		r.cfg.Declined(d.reason)
@@ -85,31 +85,31 @@ func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accele
 }
 
 // open makes this worker's link, unless obstacle gives a reason against it, and exchanges the outcome.
-func (m *handshake) open(ctx context.Context, devices []engine.Accelerator, obstacle string) error {
+func (h *handshake) open(ctx context.Context, devices []engine.Accelerator, obstacle string) error {
 	if obstacle != "" {
-		return m.exchange(ctx, errors.New(obstacle))
+		return h.exchange(ctx, errors.New(obstacle))
 	}
 	link, err := devices[0].(gpulink.Accelerator).NewLink(devices)
-	m.link = link
-	return m.exchange(ctx, err)
+	h.link = link
+	return h.exchange(ctx, err)
 }
 
-// name has rank 0 create the fabric's ID, and sends that to all workers.
-func (m *handshake) name(ctx context.Context) (err error) {
-	if m.cfg.Rank == 0 {
-		m.own.ID, err = m.link.NewID()
+// shareID has rank 0 create the fabric's ID, and sends that to all workers.
+func (h *handshake) shareID(ctx context.Context) (err error) {
+	if h.cfg.Rank == 0 {
+		h.own.ID, err = h.link.NewID()
 	}
-	return m.exchange(ctx, err)
+	return h.exchange(ctx, err)
 }
 
-// try connects the devices. It compares their first sum with the ring's, and their long sums with the known results.
-func (m *handshake) try(ctx context.Context) error {
-	member := m.member()
-	trial, err := m.await(ctx, member)
+// runTrial connects the devices. It compares their first sum with the ring's, and their long sums with the known results.
+func (h *handshake) runTrial(ctx context.Context) error {
+	member := h.member()
+	trial, err := h.connectLink(ctx, member)
 	if err != nil {
 		return err
 	}
-	want, err := m.sumOverRing(ctx, member.Summands)
+	want, err := h.sumOverRing(ctx, member.Summands)
 	if err != nil {
 		return err
 	}
@@ -121,25 +121,25 @@ func (m *handshake) try(ctx context.Context) error {
 			err = fmt.Errorf("a sum of %s over %.3g MiB is wrong", trial.Library, float64(8*n)/(1<<20))
 		}
 	}
-	m.own.Bandwidth = trial.Bandwidth
-	m.own.NoGPUDirect = trial.NoGPUDirect
-	setText(m.own.Library[:], trial.Library)
-	setText(m.own.Network[:], trial.Network)
-	return m.exchange(ctx, err)
+	h.own.Bandwidth = trial.Bandwidth
+	h.own.NoGPUDirect = trial.NoGPUDirect
+	setText(h.own.Library[:], trial.Library)
+	setText(h.own.Network[:], trial.Network)
+	return h.exchange(ctx, err)
 }
 
 // member returns this worker's part in the trial. Devices are numbered in the order of the ranks. The trial's summands differ
 // between all devices, and have more bits than a float.
-func (m *handshake) member() gpulink.Member {
-	member := gpulink.Member{ID: m.all[0].ID, Measures: true}
-	for rank, s := range m.all {
-		if rank == int(m.cfg.Rank) {
+func (h *handshake) member() gpulink.Member {
+	member := gpulink.Member{ID: h.all[0].ID, Measures: true}
+	for rank, s := range h.all {
+		if rank == int(h.cfg.Rank) {
 			member.First = member.Devices
 		}
 		member.Devices += int(s.Devices)
 		member.Measures = member.Measures && s.Measures
 	}
-	for d := range int(m.own.Devices) {
+	for d := range int(h.own.Devices) {
 		x := make([]int64, checkedValues)
 		for i := range x {
 			// Multiples of gpulink.Odd have no pattern. The divisions keep the sum over all devices from overflowing.
@@ -147,16 +147,16 @@ func (m *handshake) member() gpulink.Member {
 		}
 		member.Summands = append(member.Summands, x)
 	}
-	member.LongSums = m.cfg.Checks.LongSums
+	member.LongSums = h.cfg.Checks.LongSums
 	member.Factors = gpulink.Factors(member.Devices)
 	return member
 }
 
-// await connects the link in a goroutine, and meanwhile exchanges status until all workers have connected, or one has failed.
-func (m *handshake) await(ctx context.Context, member gpulink.Member) (gpulink.Trial, error) {
+// connectLink connects the link in a goroutine, and meanwhile exchanges status until all workers have connected, or one has failed.
+func (h *handshake) connectLink(ctx context.Context, member gpulink.Member) (gpulink.Trial, error) {
 	var trial gpulink.Trial
 	var failure error
-	link, done := m.link, make(chan struct{})
+	link, done := h.link, make(chan struct{})
 	go func() {
 		defer close(done)
 		trial, failure = link.Connect(member)
@@ -169,21 +169,21 @@ func (m *handshake) await(ctx context.Context, member gpulink.Member) (gpulink.T
 		var problem error
 		select {
 		case <-done:
-			m.own.Pending = false
+			h.own.Pending = false
 			problem = failure
 		case <-time.After(statusEvery):
-			m.own.Pending = true
+			h.own.Pending = true
 		}
-		// asking tells the worker's watchdog that the ring only carries status, and whether this worker has done its part (Watched).
-		// The marks count the link's sums that have their summands and that have ended, from which checkFirstSums detects a hang.
-		m.asking.Store(&asking{ctx: ctx, link: link, done: !m.own.Pending})
-		m.own.marks = marksOf(link.Tally())
-		err := m.exchange(ctx, problem)
-		if err == nil && !slices.ContainsFunc(m.all, func(s report) bool { return s.Pending }) {
+		// The series tells the worker's watchdog that the ring only carries status, and whether this worker has done its part (Watched).
+		// checkFirstSums detects a hang from the counts of all ranks.
+		h.series.Store(&roundSeries{ctx: ctx, link: link, done: !h.own.Pending})
+		h.own.sumCounts = countsOf(link.Tally())
+		err := h.exchange(ctx, problem)
+		if err == nil && !slices.ContainsFunc(h.all, func(s report) bool { return s.Pending }) {
 			return trial, nil
 		}
 		if err == nil {
-			err = m.checkFirstSums()
+			err = h.checkFirstSums()
 		}
 		if err != nil {
 			link.Abort(err)
@@ -195,42 +195,42 @@ func (m *handshake) await(ctx context.Context, member gpulink.Member) (gpulink.T
 }
 
 // checkFirstSums returns declined if one of the trial's sums hangs.
-func (m *handshake) checkFirstSums() error {
-	var reached []marks
-	for _, other := range m.all {
-		reached = append(reached, other.marks)
+func (h *handshake) checkFirstSums() error {
+	var counts []sumCounts
+	for _, other := range h.all {
+		counts = append(counts, other.sumCounts)
 	}
-	if m.checkForHang(reached, statusEvery) != nil {
-		return declined{hasHung}
+	if h.checkForHang(counts, statusEvery) != nil {
+		return declinedError{hasHung}
 	}
 	return nil
 }
 
 // sumOverRing gives every rank the sum of the summands of all workers' devices.
-func (m *handshake) sumOverRing(ctx context.Context, summands [][]int64) ([]int64, error) {
+func (h *handshake) sumOverRing(ctx context.Context, summands [][]int64) ([]int64, error) {
 	own := make([]int64, checkedValues)
 	for _, x := range summands {
 		for i, v := range x {
 			own[i] += v
 		}
 	}
-	copies := slices.Repeat(own, m.cfg.World)
+	copies := slices.Repeat(own, h.cfg.World)
 	// Every rank's piece of the reduce-scatter is a whole copy, so each receives the whole sum.
-	err := m.ReduceScatterInt64(ctx, m.at, "check of the fabric", copies, slices.Repeat([]int{checkedValues}, m.cfg.World))
-	return copies[int(m.cfg.Rank)*checkedValues:][:checkedValues], err
+	err := h.ReduceScatterInt64(ctx, h.at, "check of the fabric", copies, slices.Repeat([]int{checkedValues}, h.cfg.World))
+	return copies[int(h.cfg.Rank)*checkedValues:][:checkedValues], err
 }
 
 // exchange sends this worker's report, with a problem that may be nil, and receives all others. It returns declined if any worker
 // has a problem.
-func (m *handshake) exchange(ctx context.Context, problem error) (err error) {
+func (h *handshake) exchange(ctx context.Context, problem error) (err error) {
 	if problem != nil {
-		setText(m.own.Problem[:], problem.Error())
+		setText(h.own.Problem[:], problem.Error())
 	}
-	m.all, err = gather(ctx, m.peers, m.at, "fabric", m.own)
+	h.all, err = gather(ctx, h.peers, h.at, "fabric", h.own)
 	if err != nil {
 		return err
 	}
-	return firstProblem(m.all)
+	return firstProblem(h.all)
 }
 
 // firstProblem returns the problem of the lowest rank that has one. The error names that rank, unless all ranks have the same problem.
@@ -243,11 +243,11 @@ func firstProblem(all []report) error {
 	if slices.ContainsFunc(all, func(s report) bool { return s.Problem != all[rank].Problem }) {
 		reason = fmt.Sprintf("on rank %d, %s", rank, reason)
 	}
-	return declined{reason}
+	return declinedError{reason}
 }
 
-func (m *handshake) trials() (all []gpulink.Trial) {
-	for _, s := range m.all {
+func (h *handshake) trials() (all []gpulink.Trial) {
+	for _, s := range h.all {
 		all = append(all, gpulink.Trial{Library: textOf(s.Library[:]), Network: textOf(s.Network[:]), Bandwidth: s.Bandwidth, NoGPUDirect: s.NoGPUDirect})
 	}
 	return all

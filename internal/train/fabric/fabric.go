@@ -65,17 +65,17 @@ type Ring struct {
 	link    gpulink.Link // nil unless all workers have a link
 	unwatch func() bool  // stops aborting the link when the step's context ends
 
-	rounds  *rounds // nil unless status rounds are going on, see watch.go
-	asking  atomic.Pointer[asking]
+	rounds  *statusRounds // nil unless status rounds are going on, see watch.go
+	series  atomic.Pointer[roundSeries]
 	stall   stall
 	hang    error // the hang that the workers have found, if any
 	failure error // the link's own failure, if any
 }
 
-// external is a cause of an abort that is not the fabric's fault.
-type external struct{ error }
+// externalCause is a cause of an abort that is not the fabric's fault.
+type externalCause struct{ error }
 
-func (e external) Unwrap() error { return e.error }
+func (e externalCause) Unwrap() error { return e.error }
 
 // New adds a fabric to a ring. Release must be called before the ring is closed.
 func New(ring *allreduce.Ring, cfg Config) *Ring {
@@ -98,7 +98,7 @@ func (r *Ring) Begin(ctx context.Context, at run.Step, devices []engine.Accelera
 		return false, nil
 	}
 	link := r.link
-	r.unwatch = context.AfterFunc(ctx, func() { link.Abort(external{context.Cause(ctx)}) })
+	r.unwatch = context.AfterFunc(ctx, func() { link.Abort(externalCause{context.Cause(ctx)}) })
 	link.Begin()
 	r.watch(ctx, at)
 	return true, nil
@@ -158,7 +158,7 @@ func (r *Ring) End(err error) error {
 	if broken == nil {
 		return err
 	}
-	if !errors.As(broken, new(external)) {
+	if !errors.As(broken, new(externalCause)) {
 		r.failure = broken
 	}
 	return &BrokenError{broken}

@@ -175,7 +175,7 @@ func TestAnErrorDuringTheRoundsIsNoHang(t *testing.T) {
 
 func TestOnlyTheLinksOwnErrorIsAFailure(t *testing.T) {
 	cause := errors.New("the network")
-	for given, want := range map[error]error{cause: cause, external{cause}: nil} {
+	for given, want := range map[error]error{cause: cause, externalCause{cause}: nil} {
 		rings, errs := stepOnThree(t, func(r *Ring, l *scripted) {
 			if r.cfg.Rank == 0 {
 				l.Abort(given)

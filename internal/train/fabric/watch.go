@@ -30,11 +30,11 @@ func UsualChecks() *Checks {
 // askEvery returns the time between two rounds of a step. It is well below the silence after which a worker assumes that frames are lost.
 func (c *Checks) askEvery() time.Duration { return min(time.Second/2, c.HangLimit/4) }
 
-// marks say how far the sums of a rank are. Offered counts the sums whose summands all of its devices have computed, and Ended those
+// sumCounts say how far the sums of a rank are. Offered counts the sums whose summands all of its devices have computed, and Ended those
 // that have ended on all of them. All ranks run their sums in the same order.
-type marks struct{ Offered, Ended int64 }
+type sumCounts struct{ Offered, Ended int64 }
 
-func marksOf(t gpulink.Tally) marks { return marks{t.Offered, t.Ended} }
+func countsOf(t gpulink.Tally) sumCounts { return sumCounts{t.Offered, t.Ended} }
 
 // stall detects a sum that hangs. It adds up the pauses between rounds and reads no clock. So all ranks detect a hang in the same round,
 // and a job that was suspended does not mistake that for a hang.
@@ -45,14 +45,14 @@ type stall struct {
 }
 
 // observe records a round that followed a pause, and returns for how long the oldest open sum has had all its summands.
-func (s *stall) observe(all []marks, pause time.Duration) time.Duration {
-	least := all[0]
+func (s *stall) observe(all []sumCounts, pause time.Duration) time.Duration {
+	slowest := all[0]
 	for _, m := range all {
-		least = marks{min(least.Offered, m.Offered), min(least.Ended, m.Ended)}
+		slowest = sumCounts{min(slowest.Offered, m.Offered), min(slowest.Ended, m.Ended)}
 	}
-	switch oldest := least.Ended + 1; {
+	switch oldest := slowest.Ended + 1; {
 	// Some rank is still computing the summands of the oldest open sum, so that sum cannot be said to hang.
-	case least.Offered < oldest:
+	case slowest.Offered < oldest:
 		*s = stall{}
 	// This is the first round in which all ranks have that sum's summands, so its time starts now.
 	case s.number != oldest:
@@ -64,7 +64,7 @@ func (s *stall) observe(all []marks, pause time.Duration) time.Duration {
 }
 
 // checkForHang records a round in which a rank was pending. It aborts the link if a sum hangs.
-func (r *Ring) checkForHang(all []marks, pause time.Duration) error {
+func (r *Ring) checkForHang(all []sumCounts, pause time.Duration) error {
 	limit := r.cfg.Checks.HangLimit
 	if r.stall.observe(all, pause) < limit {
 		return nil
@@ -75,8 +75,8 @@ func (r *Ring) checkForHang(all []marks, pause time.Duration) error {
 	return r.hang
 }
 
-// asking is a series of status rounds, as the watchdog of a worker sees it.
-type asking struct {
+// roundSeries is a series of status rounds, as the watchdog of a worker sees it.
+type roundSeries struct {
 	ctx  context.Context // ends with the rounds
 	link gpulink.Link
 	done bool // the host has finished its part, and waits for the last round
@@ -85,7 +85,7 @@ type asking struct {
 // Watched reports whether status rounds are going on. Traffic on the ring is then no sign of progress or of waiting. waits says
 // that this worker has done its part, and waits for others. Any goroutine may call Watched.
 func (r *Ring) Watched() (watched, waits bool) {
-	a := r.asking.Load()
+	a := r.series.Load()
 	if a == nil || a.ctx.Err() != nil {
 		return false, false
 	}
@@ -97,12 +97,12 @@ func (r *Ring) Watched() (watched, waits bool) {
 // roundStatus is what a rank sends in a status round. A rank is Pending until it calls join. Diverged says that its loss or its
 // summands were out of range.
 type roundStatus struct {
-	marks
+	sumCounts
 	Pending, Diverged bool
 }
 
-// rounds runs the status rounds during a part of a step.
-type rounds struct {
+// statusRounds runs the status rounds during a part of a step.
+type statusRounds struct {
 	*Ring
 	at     run.Step
 	ctx    context.Context
@@ -113,15 +113,15 @@ type rounds struct {
 
 // watch starts the status rounds, which own the ring until join or abandon.
 func (r *Ring) watch(ctx context.Context, at run.Step) {
-	w := &rounds{Ring: r, at: at, stop: make(chan struct{}), result: make(chan error, 1)}
+	w := &statusRounds{Ring: r, at: at, stop: make(chan struct{}), result: make(chan error, 1)}
 	w.ctx, w.cancel = context.WithCancel(ctx) // this also hides the rounds from a parent context that counts its uses as progress
 	r.rounds = w
-	r.asking.Store(&asking{ctx: w.ctx, link: r.link})
-	go func() { w.result <- w.askMeanwhile() }()
+	r.series.Store(&roundSeries{ctx: w.ctx, link: r.link})
+	go func() { w.result <- w.askUntilStopped() }()
 }
 
-// askMeanwhile makes rounds until it is stopped. On an error it also aborts the link, for which the host may be waiting.
-func (w *rounds) askMeanwhile() error {
+// askUntilStopped makes rounds until it is stopped. On an error it also aborts the link, for which the host may be waiting.
+func (w *statusRounds) askUntilStopped() error {
 	for {
 		select {
 		case <-w.stop:
@@ -129,7 +129,7 @@ func (w *rounds) askMeanwhile() error {
 		case <-time.After(w.cfg.Checks.askEvery()):
 		}
 		if _, err := w.ask(roundStatus{Pending: true}); err != nil {
-			w.link.Abort(external{err})
+			w.link.Abort(externalCause{err})
 			w.cancel()
 			return err
 		}
@@ -137,17 +137,17 @@ func (w *rounds) askMeanwhile() error {
 }
 
 // ask makes one round.
-func (w *rounds) ask(own roundStatus) ([]roundStatus, error) {
-	own.marks = marksOf(w.link.Tally())
+func (w *statusRounds) ask(own roundStatus) ([]roundStatus, error) {
+	own.sumCounts = countsOf(w.link.Tally())
 	all, err := gather(w.ctx, w.peers, w.at, "sums", own)
 	if err != nil || !anyPending(all) {
 		return all, err
 	}
-	var reached []marks
+	var counts []sumCounts
 	for _, other := range all {
-		reached = append(reached, other.marks)
+		counts = append(counts, other.sumCounts)
 	}
-	return all, w.checkForHang(reached, w.cfg.Checks.askEvery())
+	return all, w.checkForHang(counts, w.cfg.Checks.askEvery())
 }
 
 func anyPending(all []roundStatus) bool {
@@ -159,7 +159,7 @@ func (r *Ring) join(diverged bool) (bool, error) {
 	w := r.rounds
 	r.rounds = nil
 	defer w.cancel()
-	r.asking.Store(&asking{ctx: w.ctx, link: r.link, done: true})
+	r.series.Store(&roundSeries{ctx: w.ctx, link: r.link, done: true})
 	close(w.stop)
 	err := <-w.result
 	for err == nil { // a rank that stays pending for ever has a sum that hangs, or is ended by its watchdog

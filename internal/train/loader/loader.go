@@ -34,8 +34,8 @@ const prefetch = 2
 // PrefetchBytes is the host memory that prefetched batches may take even if the gradient cache is on.
 const PrefetchBytes = 8 << 30
 
-// announced is the number of batches ahead whose images are announced to the dataset, so that it can prefetch them from remote storage.
-const announced = 8
+// announceAhead is the number of batches ahead whose images are announced to the dataset, so that it can prefetch them from remote storage.
+const announceAhead = 8
 
 // Source turns the sampler's items into pixels. It is shared by the loaders of all generations.
 type Source struct {
@@ -59,8 +59,8 @@ type Source struct {
 	// Pack, if not nil, returns the pack to recommend when accelerators wait for images.
 	Pack func() ExactPack
 
-	slow  sync.Once // logs once that accelerators wait for images
-	named sync.Map  // broken images that have been logged
+	paceWarning  sync.Once // logs once that accelerators wait for images
+	loggedBroken sync.Map  // broken images that have been logged
 }
 
 // newBuffer allocates memory for images. If the transform leaves mirroring and normalising to the engine, the images
@@ -160,20 +160,20 @@ type batch struct {
 	step.Batch
 	src    *Source
 	ctx    context.Context
-	own    []sampler.Item
+	own    []sampler.Item // the items of the worker's rows
 	buffer engine.Input
 	first  int // the worker's row with which buffer begins; -1 if buffer is empty
 
-	reached int // reached is the end of the own rows that have been loaded once.
+	loadedEnd int // the worker's rows before this one have been loaded at least once
 }
 
 // fill loads own rows [lo, hi).
 func (b *batch) fill(lo, hi int) error {
 	b.first = -1
-	if lo < b.reached { // The gradient cache loads a shard again for its backward pass.
+	if lo < b.loadedEnd { // The gradient cache loads a shard again for its backward pass.
 		defer b.src.announce(b.own[lo:hi])()
 	}
-	b.reached = max(b.reached, hi)
+	b.loadedEnd = max(b.loadedEnd, hi)
 	if err := b.src.fill(b.ctx, b.buffer, b.own[lo:hi]); err != nil {
 		return fmt.Errorf("loading batch %d: %w", b.Step, err)
 	}
@@ -202,7 +202,8 @@ func (b *batch) replaced() (n int) {
 			continue
 		}
 		n++
-		if _, known := b.src.named.LoadOrStore(it.Image, true); !known {
+		_, logged := b.src.loggedBroken.LoadOrStore(it.Image, true)
+		if !logged {
 			b.src.Logger.Warn("a training image is broken; another image of its class is used instead", "error", why)
 		}
 	}
@@ -211,17 +212,17 @@ func (b *batch) replaced() (n int) {
 
 // Loader prepares the batches of one generation ahead of the step, in order.
 type Loader struct {
-	src     *Source
-	lo, hi  int // the worker's rows of the global batch
-	byShard bool
-	pace    pace
-	taken   time.Time // when the step took the last batch
-	next    *batch    // a batch that peek has already received from batches
-	batches chan *batch
-	free    chan engine.Input
-	done    chan struct{}
-	err     error
-	cancel  context.CancelFunc
+	src       *Source
+	lo, hi    int // the worker's rows of the global batch
+	byShard   bool
+	pace      pace
+	lastTaken time.Time // when the step took the last batch
+	next      *batch    // a batch that peek has already received from batches
+	batches   chan *batch
+	free      chan engine.Input
+	done      chan struct{}
+	err       error
+	cancel    context.CancelFunc
 
 	// releases has the functions that end the announcements of batches, the oldest first. Only work uses it, until done is closed.
 	releases []func()
@@ -255,17 +256,17 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 	defer close(l.done)
 	defer close(l.batches)
 	next := first // the next batch to announce
-	// coming has the items of the batches that have been announced and not yet queued.
-	var coming [][]sampler.Item
+	// announcedItems has the items of the batches that have been announced and not yet queued.
+	var announcedItems [][]sampler.Item
 	for at := first; at < end; at++ {
-		for ; next < min(at+announced, end); next++ {
+		for ; next < min(at+announceAhead, end); next++ {
 			items := l.src.Sampler.Batch(next)
-			coming = append(coming, items)
+			announcedItems = append(announcedItems, items)
 			l.releases = append(l.releases, l.src.announce(items[l.lo:l.hi]))
 		}
-		var r engine.Input
+		var buffer engine.Input
 		select {
-		case r = <-l.free:
+		case buffer = <-l.free:
 		case <-ctx.Done():
 			return
 		}
@@ -273,10 +274,11 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 			l.releases[0]()
 			l.releases = l.releases[1:]
 		}
-		b := l.plan(ctx, at, coming[0], r)
-		coming = coming[1:]
+		b := l.newBatch(ctx, at, announcedItems[0], buffer)
+		announcedItems = announcedItems[1:]
 		if !l.byShard {
-			if l.err = b.fill(0, l.hi-l.lo); l.err != nil {
+			l.err = b.fill(0, l.hi-l.lo)
+			if l.err != nil {
 				return
 			}
 		}
@@ -288,11 +290,13 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 	}
 }
 
-// plan makes a batch whose images are still to be loaded.
-func (l *Loader) plan(ctx context.Context, at run.Step, items []sampler.Item, r engine.Input) *batch {
-	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: r, first: -1}
-	b.Batch = step.Batch{Step: at, Items: items, Labels: labelsOf(items), Images: b.images, Load: l.src.load, Replaced: b.replaced}
-	b.LoadInput, b.Loaded, b.Next = l.src.loadInput, !l.byShard, l.peek
+// newBatch makes a batch whose images are still to be loaded.
+func (l *Loader) newBatch(ctx context.Context, at run.Step, items []sampler.Item, buffer engine.Input) *batch {
+	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: buffer, first: -1}
+	b.Batch = step.Batch{
+		Step: at, Items: items, Labels: labelsOf(items), Loaded: !l.byShard,
+		Images: b.images, Load: l.src.load, LoadInput: l.src.loadInput, Replaced: b.replaced, Next: l.peek,
+	}
 	return b
 }
 
@@ -341,13 +345,15 @@ func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err e
 
 // watchPace warns once if accelerators wait for images. asked is when the step asked for the batch that it gets now.
 func (l *Loader) watchPace(asked time.Time) {
-	before := l.taken
-	l.taken = time.Now()
+	before := l.lastTaken
+	l.lastTaken = time.Now()
 	if !l.src.Accelerated || l.src.Features != nil || before.IsZero() {
 		return
 	}
-	if text := l.pace.add(l.taken.Sub(asked), asked.Sub(before), l.src.Threads); text != "" {
-		l.src.slow.Do(func() { l.src.Logger.Warn(text + l.src.remedy()) })
+	waited, busy := l.lastTaken.Sub(asked), asked.Sub(before)
+	text := l.pace.add(waited, busy, l.src.Threads)
+	if text != "" {
+		l.src.paceWarning.Do(func() { l.src.Logger.Warn(text + l.src.remedy()) })
 	}
 }
 

@@ -16,6 +16,9 @@ import (
 // paceSteps is the number of steps over which waiting is measured. The first paceSteps are ignored: they compile, and fill the caches.
 const paceSteps = 20
 
+// toleratedWaiting is the share of the time that steps may wait for images without a warning.
+const toleratedWaiting = 0.15
+
 // pace measures whether accelerators wait for images.
 type pace struct {
 	steps        int
@@ -25,13 +28,15 @@ type pace struct {
 // add records how long a step waited for its batch, and how long the previous step was busy. Every paceSteps steps, it returns
 // a warning if much of their time went into waiting.
 func (p *pace) add(waited, busy time.Duration, threads int) string {
-	p.steps, p.waited, p.busy = p.steps+1, p.waited+waited, p.busy+busy
+	p.steps++
+	p.waited += waited
+	p.busy += busy
 	if p.steps%paceSteps != 0 {
 		return ""
 	}
 	share := p.waited.Seconds() / (p.waited + p.busy).Seconds()
 	p.waited, p.busy = 0, 0
-	if p.steps == paceSteps || !(share > 0.15) {
+	if p.steps == paceSteps || !(share > toleratedWaiting) { // share is NaN if no time has passed
 		return ""
 	}
 	return fmt.Sprintf("the GPUs wait for the data loader %.0f %% of the time; it has %d cores and needs about %.0f",
@@ -40,7 +45,8 @@ func (p *pace) add(waited, busy time.Duration, threads int) string {
 
 // Cost measures the processor time of loading and augmenting one training image, on a small sample.
 func Cost(ctx context.Context, split *dataset.Split, transform *dataset.Transform) (time.Duration, error) {
-	items := make([]sampler.Item, min(32, len(split.Images)))
+	const sample = 32
+	items := make([]sampler.Item, min(sample, len(split.Images)))
 	for i := range items {
 		items[i].Image = i * len(split.Images) / len(items)
 	}
@@ -53,7 +59,18 @@ func Cost(ctx context.Context, split *dataset.Split, transform *dataset.Transfor
 		s.Images = split.Cache(CacheBytes)
 	}
 	x := s.newBuffer(len(items))
-	var before, after syscall.Rusage
-	err = errors.Join(s.fill(ctx, x, items), syscall.Getrusage(syscall.RUSAGE_SELF, &before), s.fill(ctx, x, items), syscall.Getrusage(syscall.RUSAGE_SELF, &after))
-	return time.Duration(after.Utime.Nano()+after.Stime.Nano()-before.Utime.Nano()-before.Stime.Nano()) / time.Duration(len(items)), err
+	if err := s.fill(ctx, x, items); err != nil { // this pass fills the caches, and is not timed
+		return 0, err
+	}
+	before, errBefore := processorTime()
+	err = s.fill(ctx, x, items)
+	after, errAfter := processorTime()
+	return (after - before) / time.Duration(len(items)), errors.Join(errBefore, err, errAfter)
+}
+
+// processorTime returns the user and system time of this process.
+func processorTime() (time.Duration, error) {
+	var usage syscall.Rusage
+	err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano()), err
 }

@@ -46,36 +46,46 @@ func (p Probe) Measure() (pace Pace, err error) {
 		return pace, err
 	}
 	defer func() { err = errors.Join(err, x.replica.Close()) }()
-	seconds := func(work func() error) float64 {
-		err = errors.Join(err, work())
-		begin := time.Now()
-		if err == nil {
-			err = work()
-		}
-		return time.Since(begin).Seconds()
-	}
-	pace.Embedded = seconds(x.embed) / float64(p.Rows)
+	embedding, err := secondRun(x.embed)
+	pace.Embedded = embedding / float64(p.Rows)
 	if p.Mode == engine.Eval || err != nil {
 		return pace, err
 	}
-	few := max(2, p.Rows/8) // live batch norm needs two rows
-	// The times for few rows and for all rows give a line: its slope is the time of an image, and the rest is a shard's overhead.
-	small, large := seconds(func() error { return x.train(few) }), 0.0
-	if p.Rows > few {
-		large = seconds(func() error { return x.train(p.Rows) })
-		pace.Trained = max(pace.Embedded, (large-small)/float64(p.Rows-few))
-		pace.Shard = max(0, large-pace.Trained*float64(p.Rows))
-	} else {
-		pace.Trained = small / float64(few)
+	if pace.Trained, pace.Shard, err = x.timeTraining(pace.Embedded); err != nil {
+		return pace, err
 	}
-	pace.Update = seconds(x.update)
+	pace.Update, err = secondRun(x.update)
 	return pace, err
+}
+
+// secondRun calls work twice, and returns the seconds of the second call.
+func secondRun(work func() error) (seconds float64, err error) {
+	if err := work(); err != nil {
+		return 0, err
+	}
+	begin := time.Now()
+	err = work()
+	return time.Since(begin).Seconds(), err
+}
+
+// timeTraining returns Pace.Trained and Pace.Shard. The times for few rows and for all rows give a line: its slope is the time of an
+// image, and the rest is a shard's overhead. The slope is noisy, so it is raised to at least embedded, the time of a forward pass.
+func (x *prober) timeTraining(embedded float64) (perImage, perShard float64, err error) {
+	few := max(2, x.Rows/8) // live batch norm needs two rows
+	small, err := secondRun(func() error { return x.train(few) })
+	if x.Rows <= few || err != nil {
+		return small / float64(few), 0, err
+	}
+	large, err := secondRun(func() error { return x.train(x.Rows) })
+	perImage = max(embedded, (large-small)/float64(x.Rows-few))
+	perShard = max(0, large-perImage*float64(x.Rows))
+	return perImage, perShard, err
 }
 
 func (p Probe) open() (*prober, error) {
 	x := &prober{Probe: p, blocks: engine.NewBlocks(p.Network, 0), pixels: make([]float32, max(2, p.Rows)*p.Network.Input.Size())}
 	// The weights and the images are arbitrary, so the seed is simply 1.
-	uniformly(p.Network).Init(x.blocks.Weights, x.blocks.Buffers, 1)
+	withUniformInit(p.Network).Init(x.blocks.Weights, x.blocks.Buffers, 1)
 	r := random.Of(1, random.Test)
 	for i := range x.pixels {
 		x.pixels[i] = float32(r.Float64() - 0.5)
@@ -91,8 +101,8 @@ func (p Probe) open() (*prober, error) {
 	return x, err
 }
 
-// uniformly returns a network that draws its weights from uniform distributions, which takes a fraction of the time of normal ones.
-func uniformly(n *model.Network) *model.Network {
+// withUniformInit returns a network that draws its weights from uniform distributions, which takes a fraction of the time of normal ones.
+func withUniformInit(n *model.Network) *model.Network {
 	cheap := *n
 	cheap.Params = slices.Clone(n.Params)
 	for i, p := range n.Params {
