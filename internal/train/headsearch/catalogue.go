@@ -34,23 +34,26 @@ type guess struct {
 // whitening has fixedShrinkage, and is the only one if there are no folds. Another has the given shrinkage, which suits the labelled
 // images, if that is lower.
 func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrinkage float64) ([]scoring.Candidate, error) {
-	s.Unlabelled = slices.Concat(slices.DeleteFunc(slices.Collect(slices.Chunk(s.Unlabelled, s.width())), evaluate.IsZero)...) // drop broken images
-	white := scoring.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / s.width()}
-	all := []scoring.Candidate{{}, white}
+	// A broken image has a row of zeros, and is dropped.
+	rows := slices.Collect(slices.Chunk(s.Unlabelled, s.width()))
+	s.Unlabelled = slices.Concat(slices.DeleteFunc(rows, evaluate.IsZero)...)
+	whitening := scoring.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / s.width()}
+	all := []scoring.Candidate{{}, whitening} // the zero candidate is the pretrained model
 	if len(folds) == 0 {
 		return all, nil
 	}
-	if shrinkage < white.Shrinkage {
-		white.Shrinkage = shrinkage
-		all = append(all, white)
+	if shrinkage < whitening.Shrinkage {
+		whitening.Shrinkage = shrinkage
+		all = append(all, whitening)
 	}
 	if len(s.Inner) > 0 && !s.OnlyInner {
-		white.InnerBlocks = true
-		all = append(all, white)
+		whitening.InnerBlocks = true
+		all = append(all, whitening)
 	}
 	n := len(all)
 	sums, err := s.Share(ctx, "guessed labels", n*len(folds), sumWidth, func(ctx context.Context, i int, dst []float32) error {
-		return s.fit(ctx, all[i%n], folds[i/n].Train, func(h Head) error { return s.score(ctx, dst, h, s.Dim, folds[i/n]) })
+		candidate, fold := all[i%n], folds[i/n]
+		return s.fit(ctx, candidate, fold.Train, func(h Head) error { return s.score(ctx, dst, h, s.Dim, fold) })
 	})
 	tally(all, sums)
 	return all, err
@@ -106,19 +109,19 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 		if kept, err = s.guessLabels(ctx, h, features, labelled, kept); err != nil {
 			return nil, err
 		}
-		// both is a search whose pool has the labelled images and then the kept guesses, so that the ordinary whitening can be fitted on it.
+		// extended is a search whose pool has the labelled images and then the kept guesses, so that the ordinary whitening can be fitted on it.
 		pool := &dataset.Split{Images: slices.Clone(labelled.Images)}
-		both := Search{Plan: &split.Plan{Pool: pool}, Features: slices.Clone(features), Dim: s.Dim, Inner: s.Inner, fits: newInnerFits()}
+		extended := Search{Plan: &split.Plan{Pool: pool}, Features: slices.Clone(features), Dim: s.Dim, Inner: s.Inner, fits: newInnerFits()}
 		for _, g := range kept {
 			pool.Images = append(pool.Images, dataset.Image{Class: g.class})
-			both.Features = append(both.Features, s.Unlabelled[g.image*width:][:width]...)
+			extended.Features = append(extended.Features, s.Unlabelled[g.image*width:][:width]...)
 		}
 		all := make([]int, len(pool.Images))
 		for i := range all {
 			all[i] = i
 		}
 		// Only the last round takes the inner blocks, because guessLabels applies a head to the pooled features alone.
-		h, err = both.whitening(ctx, scoring.Candidate{InnerBlocks: c.InnerBlocks && round == guessRounds-1, Shrinkage: c.Shrinkage}, all)
+		h, err = extended.whitening(ctx, scoring.Candidate{InnerBlocks: c.InnerBlocks && round == guessRounds-1, Shrinkage: c.Shrinkage}, all)
 		if err != nil {
 			return nil, err
 		}
@@ -129,44 +132,48 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 // guessLabels guesses the classes of the unlabelled images, and returns the more confident half of each class's guesses. A class's
 // centroid comes from its labelled images, whose features are given, and from the earlier guesses.
 func (s *Search) guessLabels(ctx context.Context, h Head, features []float32, labelled *dataset.Split, earlier []guess) ([]guess, error) {
-	own, err := s.centred(ctx, h, features)
+	labelledRows, err := s.centredEmbeddings(ctx, h, features)
 	if err != nil {
 		return nil, err
 	}
-	others, err := s.centred(ctx, h, s.Unlabelled)
+	unlabelledRows, err := s.centredEmbeddings(ctx, h, s.Unlabelled)
 	if err != nil {
 		return nil, err
 	}
-	var given []guess
+	var trueLabels []guess
 	for i, im := range labelled.Images {
-		given = append(given, guess{image: i, class: im.Class})
+		trueLabels = append(trueLabels, guess{image: i, class: im.Class})
 	}
-	centroids := s.centroids(own, given, len(labelled.Classes))
-	for k, v := range s.centroids(others, earlier, len(labelled.Classes)) {
+	centroids := s.centroids(labelledRows, trueLabels, len(labelled.Classes))
+	for k, v := range s.centroids(unlabelledRows, earlier, len(labelled.Classes)) {
 		centroids[k] += v
 	}
-	guesses, err := s.assign(ctx, others, unitRows(centroids, s.Dim))
+	guesses, err := s.assign(ctx, unlabelledRows, unitRows(centroids, s.Dim))
 	if err != nil {
 		return nil, err
 	}
 	slices.SortStableFunc(guesses, func(a, b guess) int { return cmp.Compare(b.confidence, a.confidence) })
-	places := make([]int, len(labelled.Classes)) // twice the number of guesses that a class can still keep
+	return confidentHalf(guesses, len(labelled.Classes)), nil
+}
+
+// confidentHalf returns the more confident half of each class's guesses, rounded up. guesses is sorted by falling confidence.
+func confidentHalf(guesses []guess, classes int) (kept []guess) {
+	total, taken := make([]int, classes), make([]int, classes)
 	for _, g := range guesses {
-		places[g.class]++
+		total[g.class]++
 	}
-	var kept []guess
 	for _, g := range guesses {
-		if places[g.class] > 0 {
-			places[g.class] -= 2
+		if 2*taken[g.class] < total[g.class] {
+			taken[g.class]++
 			kept = append(kept, g)
 		}
 	}
-	return kept, nil
+	return kept
 }
 
-// centred returns embeddings that are centred on their own mean and then normalised. Centring removes what all studio images or all
+// centredEmbeddings returns embeddings that are centred on their own mean and then normalised. Centring removes what all studio images or all
 // photographs have in common.
-func (s *Search) centred(ctx context.Context, h Head, features []float32) ([]float32, error) {
+func (s *Search) centredEmbeddings(ctx context.Context, h Head, features []float32) ([]float32, error) {
 	x, err := h.Apply(ctx, columns(features, s.width(), 0, s.Dim), s.Dim)
 	mean := make([]float64, s.Dim)
 	for i, v := range x {

@@ -16,17 +16,26 @@ func affordable(all []split.Fold, dim int) (folds []split.Fold) {
 		if len(folds) > 0 && (queries >= enoughQueries || len(folds)*dim*dim >= 2*usual*usual) {
 			break
 		}
-		if every := 2 * len(f.Queries) / enoughQueries; every > 1 {
-			var some []int
-			for i := 0; i < len(f.Queries); i += every {
-				some = append(some, f.Queries[i])
-			}
-			f.Queries, f.Known = some, (f.Known+every-1)/every
-		}
+		f = thinQueries(f)
 		folds = append(folds, f)
 		queries += len(f.Queries)
 	}
 	return folds
+}
+
+// thinQueries returns a fold with fewer than enoughQueries queries. A larger one keeps evenly spaced queries, at least half that number.
+func thinQueries(f split.Fold) split.Fold {
+	stride := 2 * len(f.Queries) / enoughQueries
+	if stride <= 1 {
+		return f
+	}
+	var queries []int
+	for i := 0; i < len(f.Queries); i += stride {
+		queries = append(queries, f.Queries[i])
+	}
+	f.Queries = queries
+	f.Known = (f.Known + stride - 1) / stride
+	return f
 }
 
 // MostPairs bounds the pairs of a query and a gallery image that the search of a recipe ranks in validation. stops is the number of
@@ -37,11 +46,12 @@ func MostPairs(plan *split.Plan, r *recipe.Recipe, stops int) (pairs int64) {
 	scores := 1 + len(shrinkages) + len(sizesOf(r.Model.Dim, dim))
 	heads := 3 // heads trained on the features, and on their whitening with and without Metrix
 	if r.Model.InnerBlocks != "no" {
-		scores += len(innerShrinkages) + 1
-		heads += 2
+		scores += len(innerShrinkages) + 1 // the best shrinkage is scored again with its projection
+		heads += 2                         // with and without Metrix
 	}
 	for _, f := range affordable(plan.Validation, dim) {
-		pairs += int64(scores+heads*stops)*int64(len(f.Queries))*int64(len(f.Gallery)) + evaluate.MostThresholdPairs(len(f.Queries), len(f.Gallery))
+		pairs += int64(scores+heads*stops) * int64(len(f.Queries)) * int64(len(f.Gallery))
+		pairs += evaluate.MostThresholdPairs(len(f.Queries), len(f.Gallery))
 	}
 	return pairs
 }

@@ -44,13 +44,14 @@ func Whiten(ctx context.Context, x []float32, labels []int32, dim int) (Head, er
 	h := spread.whitening(fixedShrinkage)
 	mean := slices.Clone(h[dim*dim:]) // the whitened mean, with the opposite sign
 	clear(h[dim*dim:])
-	length := dot(mean, mean)
-	if length == 0 {
+	squaredLength := dot(mean, mean)
+	if squaredLength == 0 {
 		return h, nil
 	}
+	// Each column of the matrix loses its component along the whitened mean.
 	columns := transpose(h[:dim*dim], dim)
 	for j := range dim {
-		along := dot(mean, columns[j*dim:]) / length
+		along := dot(mean, columns[j*dim:]) / squaredLength
 		for i, m := range mean {
 			h[i*dim+j] -= float32(along * float64(m))
 		}

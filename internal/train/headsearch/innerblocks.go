@@ -23,8 +23,9 @@ var innerShrinkages = []float64{0.7, 0.3, 0.05}
 // subspaceImages is the most images from which the principal subspace is computed.
 const subspaceImages = 8192
 
-// InnerWidths returns Search.Inner for a network. The mean of each inner block is the padded shortcut of the backbone's last layer, or
-// recursively of the last layer of that layer's main branch.
+// InnerWidths returns Search.Inner for a network. A network with inner blocks ends in nested residual layers, one for each inner block.
+// The shortcut of such a layer computes the block's mean, and pads it with zeros to the width of all features. Its main branch has the
+// rest of the backbone, and ends in the next such layer.
 func InnerWidths(n *model.Network) (widths []int) {
 	layers := n.Backbone
 	for len(layers) > 0 {
@@ -91,9 +92,11 @@ func (s *Search) equalScales(x []float32) []float32 {
 	lo := s.Dim
 	for _, part := range s.Inner {
 		hi := lo + part
-		own := variance(lo, hi)
-		for k := lo; k < hi && own > 0 && pooled > 0; k++ {
-			scales[k] = float32(math.Sqrt(pooled / own))
+		inner := variance(lo, hi)
+		if inner > 0 && pooled > 0 {
+			for k := lo; k < hi; k++ {
+				scales[k] = float32(math.Sqrt(pooled / inner))
+			}
 		}
 		lo = hi
 	}
@@ -123,8 +126,8 @@ func (s *innerScatter) whitening(a *algebra, shrinkage float64) Head {
 	return append(matrix, bias...)
 }
 
-// reduced returns h, a head of all features, followed by the projection on the principal subspace of the embeddings that h gives the images.
-func (s *Search) reduced(a *algebra, h Head, images []int) (Head, error) {
+// withProjection returns h, a head of all features, followed by the projection on the principal subspace of the embeddings that h gives the images.
+func (s *Search) withProjection(a *algebra, h Head, images []int) (Head, error) {
 	width := s.width()
 	y, err := h.Apply(a.ctx, s.rows(spaced(images, subspaceImages), width), width)
 	if err != nil {
@@ -132,25 +135,26 @@ func (s *Search) reduced(a *algebra, h Head, images []int) (Head, error) {
 	}
 	unit := unitRows(y, width)
 	byFeature := transpose(unit, width)
-	// The first argument is the matrix of second moments of the unit embeddings. The axes are then applied to h's matrix and to its bias.
-	axes := a.principalSubspace(a.products(byFeature, byFeature, len(unit)/width), width, s.Dim)
-	out := slices.Concat(a.products(axes, transpose(h[:width*width], width), width), a.products(axes, h[width*width:], width))
-	return out, a.err
+	moments := a.products(byFeature, byFeature, len(unit)/width) // [width, width]
+	axes := a.principalSubspace(moments, width, s.Dim)           // [Dim, width]
+	matrix, bias := h[:width*width], h[width*width:]
+	projected := slices.Concat(a.products(axes, transpose(matrix, width), width), a.products(axes, bias, width))
+	return projected, a.err
 }
 
 // innerFits caches the results of innerWhitening, since several candidates begin with the same map for a fold.
 type innerFits struct {
 	mu    sync.Mutex
-	known map[string]func() (Head, error)
+	byKey map[string]func() (Head, error)
 }
 
-func newInnerFits() *innerFits { return &innerFits{known: map[string]func() (Head, error){}} }
+func newInnerFits() *innerFits { return &innerFits{byKey: map[string]func() (Head, error){}} }
 
 // innerWhitening returns the map from all features to Dim values for some training images.
 func (s *Search) innerWhitening(ctx context.Context, images []int, shrinkage float64) (Head, error) {
 	key := fmt.Sprint(shrinkage, images)
 	s.fits.mu.Lock()
-	fit := s.fits.known[key]
+	fit := s.fits.byKey[key]
 	if fit == nil {
 		fit = sync.OnceValues(func() (Head, error) {
 			spread, err := s.innerScatter(ctx, images)
@@ -158,9 +162,9 @@ func (s *Search) innerWhitening(ctx context.Context, images []int, shrinkage flo
 				return nil, err
 			}
 			a := &algebra{ctx: ctx}
-			return s.reduced(a, spread.whitening(a, shrinkage), images)
+			return s.withProjection(a, spread.whitening(a, shrinkage), images)
 		})
-		s.fits.known[key] = fit
+		s.fits.byKey[key] = fit
 	}
 	s.fits.mu.Unlock()
 	return fit()

@@ -3,6 +3,7 @@ package headsearch
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/eval/split"
@@ -11,9 +12,16 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// sumWidth is the number of values of a score: the number of queries, their hits at rank 1 and their sum of MAP@R, first for known
-// classes and then for new ones. The sums of a candidate in this package are these values.
-const sumWidth = 6
+// The score of a head on a fold is a row of sumWidth sums, so that workers can exchange it. Its first half is for the queries of known
+// classes, and its second half for those of new classes. These are the positions in each half.
+const (
+	sumQueries = iota // the number of queries
+	sumHits           // the number of queries whose nearest neighbour is of their class
+	sumAP             // the sum of their average precisions at R
+	halfWidth
+
+	sumWidth = 2 * halfWidth
+)
 
 // Embed returns the embeddings that a head gives the images of a fold, in the order of Plan.Split.
 func (s *Search) Embed(ctx context.Context, h Head, f split.Fold) (retrieval.Rows, error) {
@@ -51,15 +59,15 @@ func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Ro
 	for q, r := range results {
 		sums := dst
 		if q >= known {
-			sums = dst[sumWidth/2:]
+			sums = dst[halfWidth:]
 		}
 		// A query counts only if it is valid. FirstHit is the rank of its first match, from 1.
 		if r.Valid {
-			sums[0]++
-			sums[2] += r.AP
+			sums[sumQueries]++
+			sums[sumAP] += r.AP
 		}
 		if r.FirstHit == 1 {
-			sums[1]++
+			sums[sumHits]++
 		}
 	}
 	return err
@@ -68,11 +76,15 @@ func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Ro
 // tally gives candidates their mean scores over all folds. sums has the sums of all candidates, fold after fold.
 func tally(all []scoring.Candidate, sums []float32) {
 	for k := range all {
-		for kind, t := range []*scoring.Tally{&all[k].Known, &all[k].New} {
-			for at := k*sumWidth + kind*sumWidth/2; at < len(sums); at += len(all) * sumWidth {
-				t.Queries, t.RecallAt1, t.MAPAtR = t.Queries+int(sums[at]), t.RecallAt1+float64(sums[at+1]), t.MAPAtR+float64(sums[at+2])
+		for half, t := range []*scoring.Tally{&all[k].Known, &all[k].New} {
+			for foldSums := range slices.Chunk(sums, len(all)*sumWidth) {
+				own := foldSums[k*sumWidth+half*halfWidth:]
+				t.Queries += int(own[sumQueries])
+				t.RecallAt1 += float64(own[sumHits])
+				t.MAPAtR += float64(own[sumAP])
 			}
-			t.RecallAt1, t.MAPAtR = t.RecallAt1/float64(max(t.Queries, 1)), t.MAPAtR/float64(max(t.Queries, 1))
+			t.RecallAt1 /= float64(max(t.Queries, 1))
+			t.MAPAtR /= float64(max(t.Queries, 1))
 		}
 	}
 }
@@ -106,13 +118,13 @@ func recallError(j scoring.Jobs) float64 {
 
 // choose is best among the candidates that the run can deliver: with OnlyInner, those with inner blocks. It returns an index in all.
 func (s *Search) choose(all []scoring.Candidate, base scoring.Candidate) int {
-	var places []int
+	var indices []int
 	var allowed []scoring.Candidate
 	for i, c := range all {
 		if c.InnerBlocks || !s.OnlyInner {
-			places = append(places, i)
+			indices = append(indices, i)
 			allowed = append(allowed, c)
 		}
 	}
-	return places[s.best(allowed, base)]
+	return indices[s.best(allowed, base)]
 }

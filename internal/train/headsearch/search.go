@@ -17,8 +17,6 @@ package headsearch
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/eval/evaluate"
@@ -89,13 +87,13 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	if s.Plan.Bare || s.Plan.Guessed > 0 && len(folds) == 0 {
 		return s.searchCatalogue(ctx, folds)
 	}
-	// closed has the candidates with a closed form: the pretrained model, which is the baseline, and then the whitenings.
-	closed, err := s.validateWhitening(ctx, folds)
+	// closedForm has the candidates with a closed form: the pretrained model, which is the baseline, and then the whitenings.
+	closedForm, err := s.validateWhitening(ctx, folds)
 	if err != nil {
 		return nil, err
 	}
-	base := closed[0]
-	r := &Result{Candidates: []scoring.Candidate{base, closed[1+s.best(closed[1:], base)]}}
+	base := closedForm[0]
+	r := &Result{Candidates: []scoring.Candidate{base, closedForm[1+s.best(closedForm[1:], base)]}}
 	whitenings := []scoring.Candidate{r.Candidates[1]} // the whitenings on which heads are trained
 	if len(s.Inner) > 0 {
 		inner, err := s.validateInnerBlocks(ctx, folds, base)
@@ -189,10 +187,11 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]s
 
 // validateTraining returns, for each way to train a head, the candidate of its best step. Metrix is tried on whitened features.
 func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, whitenings []scoring.Candidate, base scoring.Candidate) (found []scoring.Candidate, err error) {
+	// The first kind is a head on the features without whitening, which mixes only if the recipe does.
 	kinds := []scoring.Candidate{{Mixed: s.Mixing[0]}}
-	for _, white := range whitenings {
+	for _, whitening := range whitenings {
 		for _, mixed := range s.Mixing {
-			kinds = append(kinds, scoring.Candidate{InnerBlocks: white.InnerBlocks, Shrinkage: white.Shrinkage, Mixed: mixed})
+			kinds = append(kinds, scoring.Candidate{InnerBlocks: whitening.InnerBlocks, Shrinkage: whitening.Shrinkage, Mixed: mixed})
 		}
 	}
 	width := len(s.Stops) * sumWidth
@@ -208,13 +207,14 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 	})
 	var all []scoring.Candidate
 	for _, c := range kinds {
-		for _, c.Steps = range s.Stops {
+		for _, stop := range s.Stops {
+			c.Steps = stop
 			all = append(all, c)
 		}
 	}
 	tally(all, sums)
-	for steps := range slices.Chunk(all, len(s.Stops)) {
-		found = append(found, steps[s.best(steps, base)])
+	for ofKind := range slices.Chunk(all, len(s.Stops)) {
+		found = append(found, ofKind[s.best(ofKind, base)])
 	}
 	return found, err
 }
@@ -240,19 +240,19 @@ func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []in
 // fit makes the head of a candidate from some images. It calls use with the head after each stop of its training, or once if the
 // candidate is not trained.
 func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use func(Head) error) error {
-	white, err := s.whitening(ctx, c, images)
+	whitening, err := s.whitening(ctx, c, images)
 	if err != nil {
 		return err
 	}
 	if c.Steps == 0 {
-		return use(white)
+		return use(whitening)
 	}
-	x, err := white.Apply(ctx, s.rows(images, white.Inputs(s.Dim)), s.Dim)
+	x, err := whitening.Apply(ctx, s.rows(images, whitening.Inputs(s.Dim)), s.Dim)
 	if err != nil {
 		return err
 	}
 	return s.Train(ctx, x, images, c.Mixed, c.Steps, func(params []float32) error {
-		h, err := fromResidual(params, s.Dim).after(ctx, white, s.Dim)
+		h, err := fromResidual(params, s.Dim).after(ctx, whitening, s.Dim)
 		if err != nil {
 			return err
 		}
@@ -260,130 +260,18 @@ func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use
 	})
 }
 
-// refit fits the chosen candidate for the test, for the delivered model, and for the folds that calibrate the threshold. These are the
-// validation folds and, if those have no new classes to stand for impostors, further folds that do.
-func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []split.Fold, r *Result) error {
-	folds := []split.Fold{s.usable(s.Plan.Test)}
-	if s.Refits {
-		folds = append(folds, s.usable(split.Fold{Train: s.Plan.Final}))
-	}
-	var open []split.Fold
-	if !slices.ContainsFunc(validation, hasNewClasses) {
-		open = s.affordable(slices.DeleteFunc(s.Plan.OpenSet(), func(f split.Fold) bool { return !hasNewClasses(f) }))
-	}
-	// heads has the fold of each fit, in this order: the test, the final fit if there is one, validation, and the further folds.
-	heads, width := slices.Concat(folds, validation, open), s.Dim*s.Dim+s.Dim
-	if c.InnerBlocks {
-		width = s.Dim*s.width() + s.Dim
-	}
-	all, err := s.Share(ctx, RefitFits, len(heads), width, func(ctx context.Context, i int, dst []float32) error {
-		return s.fit(ctx, c, heads[i].Train, func(h Head) error {
-			if h == nil {
-				h = identity(s.Dim)
-			}
-			copy(dst, h)
-			return nil
-		})
-	})
-	if err != nil {
-		return err
-	}
-	head := func(i int) Head { return all[i*width:][:width] }
-	// project scores the embedding sizes on the validation folds. For short embeddings it also cuts the heads in all, in place.
-	if r.Sizes, err = s.project(ctx, all, heads, len(folds), len(validation)); err != nil {
-		return err
-	}
-	r.Tested, r.Final = head(0), head(len(folds)-1)
-	// searches collects the validation queries that calibrate the threshold for "unknown". The further folds add impostors to it,
-	// and give r.Strangers the test queries of the classes that they hold out.
-	searches := evaluate.Searches{Rule: s.Prediction}
-	r.Strangers.Rule = s.Prediction
-	for i, f := range validation {
-		if i == 0 {
-			r.Validated = head(len(folds))
-		}
-		queries, gallery, err := s.embed(ctx, head(len(folds)+i), f)
-		if err == nil {
-			err = searches.Add(ctx, queries, gallery, f.Known, 0)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for i, f := range open {
-		h := head(len(folds) + len(validation) + i)
-		if err := errors.Join(s.addStrangers(ctx, &searches, h, f, f.Queries), s.addStrangers(ctx, &r.Strangers, h, f, s.Plan.Test.Queries[:s.Plan.Test.Known])); err != nil {
-			return err
-		}
-	}
-	r.Threshold, r.NoThreshold = searches.Calibrate(len(s.Plan.Pool.Select(s.Plan.Test.Train).Classes))
-	r.TradeOff = searches.TradeOff()
-	return s.dropUseless(ctx, r)
-}
-
-// dropUseless removes a threshold that accepts most impostors among the test images. Test images never change a threshold's value.
-func (s *Search) dropUseless(ctx context.Context, r *Result) error {
-	strangers := r.Strangers
-	// If the test has new classes, their queries are the impostors, and r.Strangers is emptied.
-	if test := s.Plan.Test; hasNewClasses(test) {
-		strangers, r.Strangers = evaluate.Searches{Rule: s.Prediction}, evaluate.Searches{Rule: s.Prediction}
-		queries, gallery, err := s.embed(ctx, r.Tested, test)
-		if err == nil {
-			err = strangers.AddStrangers(ctx, evaluate.Part(queries, test.Known, queries.Len()), gallery, 0)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if r.Threshold == nil {
-		return nil
-	}
-	if accepted := strangers.Effect(r.Threshold.Threshold).Accepted; accepted.Share() > evaluate.MostAccepted {
-		r.Threshold, r.NoThreshold = nil, fmt.Sprintf("the one that validation calibrated accepts %v impostors among the test images", accepted)
-	}
-	return nil
-}
-
-func hasNewClasses(f split.Fold) bool { return f.Known < len(f.Queries) }
-
-// addStrangers adds impostor searches: the queries are those of images whose classes the fold holds out, and the gallery is the
-// fold's training images.
-func (s *Search) addStrangers(ctx context.Context, to *evaluate.Searches, h Head, f split.Fold, images []int) error {
-	held := map[int]bool{}
-	for _, i := range f.Queries[f.Known:] {
-		held[s.Plan.Pool.Images[i].Class] = true
-	}
-	f = split.Fold{Gallery: f.Train, Queries: slices.DeleteFunc(slices.Clone(images), func(i int) bool { return !held[s.Plan.Pool.Images[i].Class] })}
-	if len(f.Queries) == 0 {
-		return nil
-	}
-	queries, gallery, err := s.embed(ctx, h, f)
-	if err != nil {
-		return err
-	}
-	for _, rows := range []struct {
-		labels []int32
-		images []int
-	}{{queries.Labels, f.Queries}, {gallery.Labels, f.Gallery}} { // each fold numbers its classes anew
-		for k, i := range rows.images {
-			if rows.labels[k] >= 0 {
-				rows.labels[k] = int32(s.Plan.Pool.Images[i].Class)
-			}
-		}
-	}
-	return to.AddStrangers(ctx, queries, gallery, 0)
-}
-
 // Settle finds near-duplicates in the features and groups them in the plan, unless the plan is already settled. It returns the relations
 // between images that remain. A search on a sample keeps its split, since another split would need other features.
 func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Related, err error) {
 	// Plan.Featured is the sample of images that have features, or nil if all have. Each image is compared with all, without a head.
-	all := split.Fold{Queries: s.Plan.Featured}
-	sampled := all.Queries != nil
-	for i := 0; !sampled && i < len(s.Plan.Pool.Images); i++ {
-		all.Queries = append(all.Queries, i)
+	images := s.Plan.Featured
+	sampled := images != nil
+	if !sampled {
+		for i := range s.Plan.Pool.Images {
+			images = append(images, i)
+		}
 	}
-	all.Gallery = all.Queries
+	all := split.Fold{Queries: images, Gallery: images}
 	rows, err := s.Embed(ctx, nil, all)
 	if err == nil {
 		related, err = evaluate.FindRelated(ctx, s.Plan.Split(all), rows, evaluate.NearInFeatures, threads)

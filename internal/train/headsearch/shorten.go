@@ -99,9 +99,9 @@ func (h Head) Parameters(size, dim int) []float32 {
 }
 
 // Shorten returns the parameters of a head of size values. x are the embeddings that a residual head with the parameters full gives a
-// sample of the training images, and white, if not nil, is applied to them before the projection.
-func Shorten(ctx context.Context, full []float32, white Head, x []float32, size, dim int) ([]float32, error) {
-	h, err := white.rotated(ctx, x, dim)
+// sample of the training images, and whitening, if not nil, is applied to them before the projection.
+func Shorten(ctx context.Context, full []float32, whitening Head, x []float32, size, dim int) ([]float32, error) {
+	h, err := whitening.rotated(ctx, x, dim)
 	if err != nil {
 		return nil, err
 	}
@@ -113,8 +113,8 @@ func Shorten(ctx context.Context, full []float32, white Head, x []float32, size,
 
 // sizesOf lists the embedding sizes that are compared: the usual ones below dim, the run's own size, and dim. It returns nil if that
 // is only one size.
-func sizesOf(own, dim int) []int {
-	sizes := slices.DeleteFunc([]int{32, 64, 128, 256, 512, own, dim}, func(size int) bool { return size > dim })
+func sizesOf(runSize, dim int) []int {
+	sizes := slices.DeleteFunc([]int{32, 64, 128, 256, 512, runSize, dim}, func(size int) bool { return size > dim })
 	slices.Sort(sizes)
 	sizes = slices.Compact(sizes)
 	if len(sizes) < 2 {
@@ -171,50 +171,50 @@ func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.
 	return tallySizes(sizes, sums), nil
 }
 
-// project scores the embedding sizes on the validation folds, which are folds[first:first+count]. heads has the head of each fold,
-// one after the other. If the search is for short embeddings, project also cuts each of them to that size, in place.
-func (s *Search) project(ctx context.Context, heads []float32, folds []split.Fold, first, count int) ([]scoring.Size, error) {
-	own := cmp.Or(s.Size, s.Dim)
-	sizes := sizesOf(own, s.Dim)
+// project scores the embedding sizes on the validation folds. If the search is for short embeddings, it also cuts all heads to that
+// size, in place.
+func (s *Search) project(ctx context.Context, fits *refits) ([]scoring.Size, error) {
+	runSize := cmp.Or(s.Size, s.Dim)
+	short := runSize < s.Dim
+	sizes := sizesOf(runSize, s.Dim)
 	// The folds [lo, hi) need their principal axes: those that validate, or all of them if their heads are to be cut.
-	lo, hi := first, first+count
-	if own < s.Dim {
-		lo, hi = 0, len(folds)
+	lo, hi := fits.firstValidation, fits.firstOpenSet
+	if short {
+		lo, hi = 0, len(fits.folds)
 	}
 	if sizes == nil || lo == hi {
 		return nil, nil
 	}
-	// The result of a fit is its rotated and cut head, of width values, followed by the scores of all sizes.
-	width, scored := len(heads)/len(folds), len(sizes)*sumWidth
-	validates := func(fold int) bool { return fold >= first && fold < first+count }
-	all, err := s.Share(ctx, "projection", hi-lo, width+scored, func(ctx context.Context, i int, dst []float32) error {
-		fold := folds[lo+i]
-		h := Head(heads[(lo+i)*width:][:width])
-		x := append(s.rows(fold.Train, h.Inputs(s.Dim)), columns(s.Unlabelled, s.width(), 0, h.Inputs(s.Dim))...)
+	// The result of a fit is its rotated and cut head, followed by the scores of all sizes.
+	resultWidth := fits.headWidth + len(sizes)*sumWidth
+	results, err := s.Share(ctx, "projection", hi-lo, resultWidth, func(ctx context.Context, i int, dst []float32) error {
+		fold, h := fits.folds[lo+i], fits.head(lo+i)
+		inputs := h.Inputs(s.Dim)
+		x := append(s.rows(fold.Train, inputs), columns(s.Unlabelled, s.width(), 0, inputs)...)
 		rotated, err := h.rotated(ctx, x, s.Dim)
 		if err != nil {
 			return err
 		}
-		copy(dst, rotated.cut(own, s.Dim))
-		if !validates(lo + i) {
+		copy(dst, rotated.cut(runSize, s.Dim))
+		if !fits.validates(lo + i) {
 			return nil
 		}
-		return s.scoreSizes(ctx, dst[width:], rotated, fold, sizes)
+		return s.scoreSizes(ctx, dst[fits.headWidth:], rotated, fold, sizes)
 	})
 	if err != nil {
 		return nil, err
 	}
 	var sums []float32
-	for fold := lo; fold < hi; fold++ {
-		result := all[(fold-lo)*(width+scored):][:width+scored]
-		if own < s.Dim {
-			copy(heads[fold*width:], result[:width])
+	for i := lo; i < hi; i++ {
+		result := results[(i-lo)*resultWidth:][:resultWidth]
+		if short {
+			copy(fits.head(i), result[:fits.headWidth])
 		}
-		if validates(fold) {
-			sums = append(sums, result[width:]...)
+		if fits.validates(i) {
+			sums = append(sums, result[fits.headWidth:]...)
 		}
 	}
-	if count == 0 {
+	if sums == nil { // no fold validates
 		return nil, nil
 	}
 	return tallySizes(sizes, sums), nil

@@ -27,8 +27,12 @@ type Trainer struct {
 // Attach makes the search use the trainer. If the recipe has no mixup but its loss can mix, heads are tried with and without Metrix.
 func (t *Trainer) Attach() {
 	s := t.Search
-	s.Train, s.Mixing = t.train, []bool{t.Recipe.Mix.Level != "none"}
-	if _, err := t.recipe(true, nil); err == nil && !s.Mixing[0] {
+	s.Train = t.train
+	recipeMixes := t.Recipe.Mix.Level != "none"
+	s.Mixing = []bool{recipeMixes}
+	_, err := t.recipe(true, nil)
+	canMix := err == nil
+	if canMix && !recipeMixes {
 		s.Mixing = append(s.Mixing, true)
 	}
 }
@@ -80,24 +84,35 @@ func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bo
 	l := loader.Start(ctx, &loader.Source{Sampler: batches, Features: x, Width: t.Search.Dim}, 0, c.Rows, c.Rows, 0, run.Step(steps))
 	defer l.Close()
 	place := step.NewPlace(ring, 0, []run.Shards{{Count: 1}}, c.Rows)
-	err = trainer.Initialize()
-	for done := int64(1); done <= steps && err == nil; done++ {
+	if err := trainer.Initialize(); err != nil {
+		return err
+	}
+	for done := int64(1); done <= steps; done++ {
 		// The loader runs ahead with a placeholder if the sampler cannot draw a batch. The error is due at that batch's step.
 		if err := batches.Check(run.Step(done - 1)); err != nil {
 			return err
 		}
-		if err = trainOnce(ctx, trainer, place, l); err == nil && slices.Contains(t.Search.Stops, done) {
-			// At a stop, the candidate is the moving average of the weights, if the recipe keeps one.
-			err = trainer.Averaged(run.Step(done), func() error {
-				now, err := trainer.State()
-				if err != nil {
-					return err
-				}
-				return stop(now.Params)
-			})
+		if err := trainOnce(ctx, trainer, place, l); err != nil {
+			return err
+		}
+		if slices.Contains(t.Search.Stops, done) {
+			if err := withCandidate(trainer, run.Step(done), stop); err != nil {
+				return err
+			}
 		}
 	}
-	return err
+	return nil
+}
+
+// withCandidate calls use with the head's parameters after a step. These are the moving average of the weights, if the recipe keeps one.
+func withCandidate(trainer *step.Trainer, at run.Step, use func(params []float32) error) error {
+	return trainer.Averaged(at, func() error {
+		now, err := trainer.State()
+		if err != nil {
+			return err
+		}
+		return use(now.Params)
+	})
 }
 
 func trainOnce(ctx context.Context, trainer *step.Trainer, place *step.Place, l *loader.Loader) error {
