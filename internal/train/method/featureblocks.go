@@ -29,17 +29,22 @@ func byContent(hashes []string) (blocks [][]int) {
 			blocks = slices.AppendSeq(blocks, slices.Chunk(images, evaluate.BlockRows))
 			return
 		}
-		set := slices.IndexFunc(images, func(i int) bool {
-			return strings.IndexByte("0123456789abcdef", hashes[i][bit/4])>>(3-bit%4)&1 == 1
-		})
-		if set < 0 {
-			set = len(images)
+		// The images are sorted by hash and share all earlier bits, so those with a 0 come first.
+		firstOne := slices.IndexFunc(images, func(i int) bool { return hashBit(hashes[i], bit) == 1 })
+		if firstOne < 0 {
+			firstOne = len(images)
 		}
-		cut(images[:set], bit+1)
-		cut(images[set:], bit+1)
+		cut(images[:firstOne], bit+1)
+		cut(images[firstOne:], bit+1)
 	}
 	images := slices.Concat(inOrder(len(hashes))...)
 	slices.SortStableFunc(images, func(a, b int) int { return strings.Compare(hashes[a], hashes[b]) })
 	cut(images, 0)
 	return blocks
+}
+
+// hashBit returns a bit of a hexadecimal hash. Bit 0 is the most significant one.
+func hashBit(hash string, bit int) int {
+	digit := strings.IndexByte("0123456789abcdef", hash[bit/4])
+	return digit >> (3 - bit%4) & 1
 }

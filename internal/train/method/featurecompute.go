@@ -20,91 +20,95 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
-// computeAll divides the blocks of a split among the workers, and gathers their features in k. A block is a fixed group of images that
+// computeAll divides the blocks of a split among the workers, and gathers their features. A block is a fixed group of images that
 // go through the backbone together, and whose features are cached together.
-func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *dataset.Split, k *featureRows) (err error) {
+func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *dataset.Split, features *featureRows) (err error) {
 	ctx = t.cfg.Monitor.WithProgress(ctx)
 	progress.Enter(ctx, progress.FeatureExtraction)
 	// Blocks are formed by the images' content hashes, so that a new image changes only one block of the cache.
-	if k.blocks == nil {
-		if k.hashes, err = hashesOf(ctx, split, slices.Concat(inOrder(len(split.Images))...), t.cfg.Threads); err != nil {
+	if features.blocks == nil {
+		if features.hashes, err = hashesOf(ctx, split, slices.Concat(inOrder(len(split.Images))...), t.cfg.Threads); err != nil {
 			return err
 		}
-		k.blocks = byContent(k.hashes)
-		k.done = make([]bool, len(k.blocks))
+		features.blocks = byContent(features.hashes)
+		features.done = make([]bool, len(features.blocks))
 	}
-	parts, width := g.Deal(len(k.blocks)), t.width()
+	parts := g.Deal(len(features.blocks))
 	compute := t.compute
 	// A head search can cache single images instead of blocks, if the engine gives an image the same bits in any batch.
 	if r := t.cfg.Recipe; r.Searches() && engine.Has(t.cfg.Engine.Name(), engine.BatchInvariant) {
 		compute = t.computeByImage
 	}
 	x := t.extractor()
-	// resumeExtraction takes over the blocks that earlier workers have saved in the output folder, and opens k.saved for new ones.
-	t.resumeExtraction(ctx, g, x, split, k)
-	err = compute(ctx, x, split, k, parts[g.Rank])
-	t.warnIfUnsaved(k.saved.Close(ctx))
+	// resumeExtraction takes over the blocks that earlier workers have saved in the output folder, and opens features.saved for new ones.
+	t.resumeExtraction(ctx, g, x, split, features)
+	err = compute(ctx, x, split, features, parts[g.Rank])
+	t.warnIfUnsaved(features.saved.Close(ctx))
 	if err != nil {
 		return err
 	}
+	return features.allGather(ctx, g, parts, t.width())
+}
+
+// allGather gives all ranks all rows, of width values each. parts has the blocks that each rank has computed.
+func (f *featureRows) allGather(ctx context.Context, g *Group, parts []engine.Part, width int) error {
 	// The all-gather needs each rank's features side by side, so they travel in the order of the blocks. put restores the split's order.
-	order, sizes := slices.Concat(k.blocks...), make([]int, len(parts))
+	order, sizes := slices.Concat(f.blocks...), make([]int, len(parts))
 	for r, p := range parts {
-		sizes[r] = len(slices.Concat(k.blocks[p.Lo:p.Hi]...)) * width
+		sizes[r] = f.countImages(p) * width
 	}
-	wire := make([]float32, 0, len(k.rows))
+	wire := make([]float32, 0, len(f.rows))
 	for _, i := range order {
-		wire = append(wire, k.rows[i*width:][:width]...)
+		wire = append(wire, f.rows[i*width:][:width]...)
 	}
 	if err := g.AllGather(ctx, 0, "features", wire, sizes); err != nil {
 		return err
 	}
-	k.put(order, wire)
+	f.put(order, wire)
 	return nil
 }
 
+// countImages returns the number of images in the blocks p.
+func (f *featureRows) countImages(p engine.Part) (images int) {
+	for _, block := range f.blocks[p.Lo:p.Hi] {
+		images += len(block)
+	}
+	return images
+}
+
 // put stores the features of some images.
-func (k *featureRows) put(images []int, rows []float32) {
+func (f *featureRows) put(images []int, rows []float32) {
 	width := len(rows) / max(1, len(images))
 	for at, i := range images {
-		copy(k.rows[i*width:], rows[at*width:][:width])
+		copy(f.rows[i*width:], rows[at*width:][:width])
 	}
 }
 
 // compute gets the features of the blocks p of a split. It computes only the blocks that are neither in memory nor in the cache on disk.
-func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) (err error) {
+func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *dataset.Split, features *featureRows, p engine.Part) (err error) {
 	// Frozen computes as a training step with frozen batch norm does, which can round differently from an evaluation.
 	e := evaluate.Embedder{Network: x.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
 	defer func() {
 		if e.Replica != nil {
 			_ = e.Replica.Close() // all results have been read, so an error does not matter
 		}
-		// This frees the sums that open has allocated for a training replica.
+		// This frees the gradient sums that openReplica has allocated for a training replica.
 		x.blocks.Sums, x.blocks.Exact = nil, nil
 	}()
 	store := t.store(x, e.Frozen)
-	cached := progress.BeginShare(ctx, "images with cached features", len(slices.Concat(k.blocks[p.Lo:p.Hi]...)))
+	countDone := progress.BeginShare(ctx, "images with cached features", features.countImages(p))
 	for b := p.Lo; b < p.Hi; b++ {
-		if k.done[b] {
-			cached(len(k.blocks[b]))
+		if features.done[b] {
+			countDone(len(features.blocks[b]))
 			continue
 		}
-		images := k.blocks[b]
+		images := features.blocks[b]
 		rows := make([]float32, len(images)*e.Width())
-		var hashes []string
-		// The block's hashes are computed here if the split has none yet. Otherwise the next loop looks them up.
-		if k.hashes == nil {
-			if hashes, err = hashesOf(progress.With(ctx, nil), split, images, t.cfg.Threads); err != nil {
-				return err
-			}
-		}
-		for _, i := range images[len(hashes):] {
-			hashes = append(hashes, k.hashes[i])
-		}
+		hashes := features.hashesOf(images)
 		if !store.Load(rows, hashes) {
 			if e.Replica == nil {
 				t.cfg.Log.Info("computing the features of images", "blocks", p.Len())
-				if e.Replica, err = t.open(x, e.Frozen); err != nil {
+				if e.Replica, err = t.openReplica(x, e.Frozen); err != nil {
 					return err
 				}
 			}
@@ -112,8 +116,8 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 				return err
 			}
 			// If an image has changed, the blocks are dropped, so that the next attempt hashes the images again.
-			if err := unchanged(ctx, split, images, hashes); err != nil {
-				k.blocks = nil
+			if err := checkUnchanged(ctx, split, images, hashes); err != nil {
+				features.blocks = nil
 				return err
 			}
 			if err := save(store, rows, split, images, hashes); err != nil {
@@ -121,22 +125,24 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 				store = nil
 			}
 		}
-		t.finishBlock(ctx, k, b, rows)
-		cached(len(images))
+		t.finishBlock(ctx, features, b, rows)
+		countDone(len(images))
 	}
 	return nil
 }
 
 // computeByImage is compute with the cache that embed, eval and audit share, on all devices of the worker. Several blocks go through the
 // backbone in one call, so that a GPU computes one while the next is decoded.
-func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split *dataset.Split, k *featureRows, p engine.Part) error {
-	images := len(slices.Concat(k.blocks[p.Lo:p.Hi]...))
-	cached := progress.BeginShare(ctx, "images with cached features", images)
+func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split *dataset.Split, features *featureRows, p engine.Part) error {
+	images := features.countImages(p)
+	countDone := progress.BeginShare(ctx, "images with cached features", images)
 	devices := multidevice.Devices(t.cfg.Engine)
 	// A call is a group of blocks. It has at most a device's share of the images, so that every device gets work.
-	calls := k.missing(p, min(evaluate.CachedRows, images/len(devices)), cached)
+	calls := features.missingBlocks(p, min(evaluate.CachedRows, images/len(devices)), countDone)
 	devices = devices[:min(len(devices), len(calls))]
-	var next atomic.Int64
+	// A device begins with the call of its own index, and then takes the next call that no device has taken.
+	var lastTaken atomic.Int64
+	lastTaken.Store(int64(len(devices) - 1))
 	var changed atomic.Bool
 	err := parallel.Each(ctx, len(devices), len(devices), func(device int) error {
 		replica, err := devices[device].Open(engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads})
@@ -147,40 +153,39 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 		r := x.recipe
 		e := evaluate.Embedder{Replica: replica, Network: x.network, Transform: r.Data.Transform(), Threads: max(1, t.cfg.Threads/len(devices)), Features: true}
 		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, x.network, x.blocks, t.cfg.Engine)
-		// A device begins with the call of its own index, and then takes the next call that no device has taken.
-		for call := device; call < len(calls); call = len(devices) + int(next.Add(1)) - 1 {
-			images := k.imagesOf(calls[call])
+		for call := device; call < len(calls); call = int(lastTaken.Add(1)) {
+			images := features.imagesOf(calls[call])
 			rows := make([]float32, len(images)*e.Width())
 			if err := e.EmbedImages(ctx, rows, split, images); err != nil {
 				return err
 			}
-			if err := unchanged(ctx, split, images, k.hashesOf(images)); err != nil {
+			if err := checkUnchanged(ctx, split, images, features.hashesOf(images)); err != nil {
 				changed.Store(true)
 				return err
 			}
 			for _, block := range calls[call] {
-				size := len(k.blocks[block]) * e.Width()
-				t.finishBlock(ctx, k, block, rows[:size])
+				size := len(features.blocks[block]) * e.Width()
+				t.finishBlock(ctx, features, block, rows[:size])
 				rows = rows[size:]
 			}
-			cached(len(images))
+			countDone(len(images))
 		}
 		return nil
 	})
 	// If an image has changed, the blocks are dropped, so that the next attempt hashes the images again.
 	if changed.Load() {
-		k.blocks = nil
+		features.blocks = nil
 	}
 	return err
 }
 
-// missing groups the blocks of p that this worker lacks. A group of several blocks has no more than most images. It calls done with the
+// missingBlocks groups the blocks of p that this worker lacks. A group of several blocks has no more than most images. It calls done with the
 // number of images of each block that the worker already has.
-func (k *featureRows) missing(p engine.Part, most int, done func(images int)) (groups [][]int) {
+func (f *featureRows) missingBlocks(p engine.Part, most int, done func(images int)) (groups [][]int) {
 	images := 0 // images of the last group
 	for b := p.Lo; b < p.Hi; b++ {
-		size := len(k.blocks[b])
-		if k.done[b] {
+		size := len(f.blocks[b])
+		if f.done[b] {
 			done(size)
 			continue
 		}
@@ -194,23 +199,23 @@ func (k *featureRows) missing(p engine.Part, most int, done func(images int)) (g
 	return groups
 }
 
-func (k *featureRows) imagesOf(blocks []int) (images []int) {
+func (f *featureRows) imagesOf(blocks []int) (images []int) {
 	for _, b := range blocks {
-		images = append(images, k.blocks[b]...)
+		images = append(images, f.blocks[b]...)
 	}
 	return images
 }
 
-func (k *featureRows) hashesOf(images []int) []string {
+func (f *featureRows) hashesOf(images []int) []string {
 	hashes := make([]string, len(images))
 	for at, i := range images {
-		hashes[at] = k.hashes[i]
+		hashes[at] = f.hashes[i]
 	}
 	return hashes
 }
 
-// open opens a replica that computes features. With frozen, it opens a training replica, since the mode engine.Frozen needs one.
-func (t *frozenBackbone) open(x extractor, frozen bool) (engine.Replica, error) {
+// openReplica opens a replica that computes features. With frozen, it opens a training replica, since the mode engine.Frozen needs one.
+func (t *frozenBackbone) openReplica(x extractor, frozen bool) (engine.Replica, error) {
 	c := engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads}
 	if frozen {
 		x.blocks.Train(nil, 0)
@@ -219,8 +224,8 @@ func (t *frozenBackbone) open(x extractor, frozen bool) (engine.Replica, error) 
 	return t.cfg.Engine.Open(c)
 }
 
-// unchanged returns an error if the content of any of the images no longer matches its hash.
-func unchanged(ctx context.Context, split *dataset.Split, images []int, hashes []string) error {
+// checkUnchanged returns an error if the content of any of the images no longer matches its hash.
+func checkUnchanged(ctx context.Context, split *dataset.Split, images []int, hashes []string) error {
 	now, err := hashesOf(progress.With(ctx, nil), split, images, 1)
 	for at := 0; at < len(images) && err == nil; at++ {
 		if now[at] != hashes[at] {
@@ -264,17 +269,17 @@ func (t *frozenBackbone) store(x extractor, frozen bool) *featurecache.Store {
 
 // cacheKey lists everything, apart from the image itself, that decides the features of an image.
 func (t *frozenBackbone) cacheKey(x extractor, frozen bool) []any {
-	sum := sha256.New()
+	hash := sha256.New()
 	for _, block := range [][]float32{x.blocks.Backbone.Of(x.blocks.Weights), x.blocks.Buffers} {
-		sum.Write(dtype.Bytes(block))
+		hash.Write(dtype.Bytes(block))
 	}
-	fmt.Fprintln(sum, frozen && len(t.blocks.Buffers) > 0) // without batch norm statistics there is nothing to freeze
+	fmt.Fprintln(hash, frozen && len(t.blocks.Buffers) > 0) // without batch norm statistics there is nothing to freeze
 	for _, p := range x.network.Params {
-		fmt.Fprintln(sum, p.Name, p.Shape, p.Stage)
+		fmt.Fprintln(hash, p.Name, p.Shape, p.Stage)
 	}
 	m := t.cfg.Recipe.Model
 	for _, name := range t.cfg.Cache.Corrections() {
-		fmt.Fprintln(sum, name)
+		fmt.Fprintln(hash, name)
 	}
-	return []any{sum.Sum(nil), m.Arch, m.Pool, m.Registers, featurecache.Preprocessing(t.cfg.Recipe.Data.Transform()), t.cfg.Engine.Description(), t.cfg.Cache.Arithmetic, t.cfg.Cache.Numerics}
+	return []any{hash.Sum(nil), m.Arch, m.Pool, m.Registers, featurecache.Preprocessing(t.cfg.Recipe.Data.Transform()), t.cfg.Engine.Description(), t.cfg.Cache.Arithmetic, t.cfg.Cache.Numerics}
 }

@@ -19,10 +19,10 @@ type frozenBackbone struct {
 	cfg        *Config
 	network    *model.Network // the whole network, backbone and head
 	blocks     *engine.Blocks // its weights and statistics; the head's are copied from the steps on demand
-	inner      *innerOption   // nil unless the search decides on inner blocks
+	inner      *innerModel    // nil unless the search decides on inner blocks
 	pool       *dataset.Split // all images of the dataset, including held-out ones; or the sample of a head search
 	unlabelled *dataset.Split // the unlabelled images of a catalogue; nil for other data
-	images     map[*dataset.Split]*featureRows
+	bySplit    map[*dataset.Split]*featureRows
 }
 
 // featureRows are the features of a split.
@@ -30,10 +30,10 @@ type featureRows struct {
 	rows   []float32
 	hashes []string // content hash of each image
 	// the images in groups whose features are computed together; nil until the images have been hashed
-	blocks [][]int
-	done   []bool              // for each block, whether this worker has its features
-	whole  bool                // this worker has the features of all images
-	saved  *featurecache.Saved // saves the features in the output folder while they are computed
+	blocks   [][]int
+	done     []bool              // for each block, whether this worker has its features
+	complete bool                // this worker has the features of all images
+	saved    *featurecache.Saved // saves the features in the output folder while they are computed
 }
 
 func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
@@ -41,7 +41,7 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 	if err != nil {
 		return nil, err
 	}
-	inner, err := newInnerOption(cfg.Recipe)
+	inner, err := newInnerModel(cfg.Recipe)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,10 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 	if cfg.Plan != nil && cfg.Plan.Featured != nil {
 		pool = pool.Select(cfg.Plan.Featured)
 	}
-	return &frozenBackbone{cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), pool: pool, unlabelled: split.Unlabelled(cfg.Data), images: map[*dataset.Split]*featureRows{}}, nil
+	return &frozenBackbone{
+		cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0),
+		pool: pool, unlabelled: split.Unlabelled(cfg.Data), bySplit: map[*dataset.Split]*featureRows{},
+	}, nil
 }
 
 // weights returns the weights and statistics that no step trains.
@@ -70,12 +73,11 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 	if t.Plan != nil && (t.Plan.Guessed > 0 || t.Plan.Featured != nil) {
 		return t.backbone.gatherPool(ctx, g)
 	}
-	for _, split := range []*dataset.Split{t.Data.Test, t.Data.Train} {
-		if err := t.backbone.prepare(ctx, g, split, split == t.Data.Train); err != nil {
-			return err
-		}
+	if err := t.backbone.prepare(ctx, g, t.Data.Test); err != nil {
+		return err
 	}
-	t.Batches.Features = t.backbone.images[t.Data.Train].rows
+	t.backbone.selectRows(t.Data.Train, replaceBroken)
+	t.Batches.Features = t.backbone.bySplit[t.Data.Train].rows
 	t.Batches.Width = t.Network.Input.Size()
 	return nil
 }
@@ -98,7 +100,7 @@ func (t *Training) UnlabelledFeatures() []float32 {
 	if t.backbone.unlabelled == nil {
 		return nil
 	}
-	return t.backbone.images[t.backbone.unlabelled].rows
+	return t.backbone.bySplit[t.backbone.unlabelled].rows
 }
 
 // GatherFeaturesOf prepares a selection of the images for Embed, if features are cached.
@@ -106,46 +108,57 @@ func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *datase
 	if t.backbone == nil {
 		return nil
 	}
-	return t.backbone.prepare(ctx, g, split, false)
+	return t.backbone.prepare(ctx, g, split)
 }
 
 // Extractor is the network that computes the cached features, with inner blocks if the run may use them.
 func (t *Training) Extractor() *model.Network { return t.backbone.extractorNetwork() }
 
 // PoolFeatures returns the cached features of the pool, by Plan.FeatureRow, after GatherFeatures.
-func (t *Training) PoolFeatures() []float32 { return t.backbone.images[t.backbone.pool].rows }
+func (t *Training) PoolFeatures() []float32 { return t.backbone.bySplit[t.backbone.pool].rows }
 
-// prepare gives all workers the features of a split, which are copied from those of the pool. training says that it is the training split.
-func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split, training bool) error {
-	from := t.pool
-	if !training { // the test split is prepared first, and that gathers the pool
-		if err := t.gather(ctx, g, from); err != nil {
-			return fmt.Errorf("features: %w", err)
-		}
+// prepare gives all workers the features of a split that is to be embedded. They are copied from those of the pool.
+func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split) error {
+	if err := t.gather(ctx, g, t.pool); err != nil {
+		return fmt.Errorf("features: %w", err)
 	}
-	if t.images[split] == nil {
-		t.images[split] = &featureRows{rows: t.fromPool(split, training)}
-	}
+	t.selectRows(split, keepBroken)
 	return nil
 }
 
-// fromPool returns the features of a split. In training, a broken image is replaced by another image of its class.
-func (t *frozenBackbone) fromPool(split *dataset.Split, training bool) (rows []float32) {
+// brokenRows says what becomes of the row of a broken image.
+type brokenRows int
+
+const (
+	keepBroken    brokenRows = iota // it stays zeros, which scores leave out
+	replaceBroken                   // it gets the features of another image of its class, for training
+)
+
+// selectRows copies the features of a split from the pool, unless the split has them already. The pool must have been gathered.
+func (t *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
+	if t.bySplit[split] == nil {
+		t.bySplit[split] = &featureRows{rows: t.fromPool(split, broken)}
+	}
+}
+
+// fromPool returns the features of a split.
+func (t *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows []float32) {
 	// A row of the pool may have inner blocks after the plain network's features, so stride can exceed width.
-	width, pool := t.network.Features.Size(), t.images[t.pool].rows
+	width, pool := t.network.Features.Size(), t.bySplit[t.pool].rows
 	stride := t.width()
-	whole := map[int][]float32{} // features of an intact image of each class
+	intactRow := map[int][]float32{} // features of an intact image of each class
 	for i, im := range split.Images {
 		// Place is the image's index in the pool. A broken image has a row of zeros there.
 		row := pool[t.cfg.Data.Place(split, i)*stride:][:width]
 		rows = append(rows, row...)
 		if !evaluate.IsZero(row) {
-			whole[im.Class] = row
+			intactRow[im.Class] = row
 		}
 	}
 	for i, im := range split.Images {
-		if row := rows[i*width:][:width]; training && evaluate.IsZero(row) {
-			copy(row, whole[im.Class])
+		row := rows[i*width:][:width]
+		if broken == replaceBroken && evaluate.IsZero(row) {
+			copy(row, intactRow[im.Class])
 		}
 	}
 	return rows
@@ -154,27 +167,31 @@ func (t *frozenBackbone) fromPool(split *dataset.Split, training bool) (rows []f
 // gather gives all workers the features of all images of a split. If one worker has them, it broadcasts them to the workers that have
 // joined since. Otherwise each worker computes a part.
 func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
-	width, k := t.width(), t.images[split]
-	if k == nil {
-		k = &featureRows{rows: make([]float32, len(split.Images)*width)}
-		t.images[split] = k
+	width, features := t.width(), t.bySplit[split]
+	if features == nil {
+		features = &featureRows{rows: make([]float32, len(split.Images)*width)}
+		t.bySplit[split] = features
 	}
-	has, err := g.WhoHas(ctx, k.whole)
-	switch {
-	case err != nil:
-	case slices.Contains(has, true):
-		err = g.Broadcast(ctx, 0, "features", has, k.rows)
-	default:
-		err = t.computeAll(ctx, g, split, k)
+	has, err := g.WhoHas(ctx, features.complete)
+	if err != nil {
+		return err
 	}
-	k.whole = k.whole || err == nil
-	return err
+	if slices.Contains(has, true) {
+		err = g.Broadcast(ctx, 0, "features", has, features.rows)
+	} else {
+		err = t.computeAll(ctx, g, split, features)
+	}
+	if err != nil {
+		return err
+	}
+	features.complete = true
+	return nil
 }
 
 // embed writes the embeddings of images [lo, hi) of a split to dst, from their cached features.
 func (t *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
 	width := e.Network.Input.Size()
-	features := t.images[split].rows[lo*width : hi*width]
+	features := t.bySplit[split].rows[lo*width : hi*width]
 	err := e.EmbedEach(ctx, dst, hi-lo, func(_ context.Context, row []float32, i int) error {
 		copy(row, features[i*width:])
 		return nil

@@ -10,35 +10,35 @@ import (
 // leastSaved is the smallest number of images whose features are worth saving in the output folder.
 const leastSaved = 512
 
-// resumeExtraction loads the features that earlier workers have saved in the output folder, and sets k.saved to save further ones.
+// resumeExtraction loads the features that earlier workers have saved in the output folder, and sets features.saved to save further ones.
 // Saving is only a precaution, so its errors are only logged.
-func (t *frozenBackbone) resumeExtraction(ctx context.Context, g *Group, x extractor, split *dataset.Split, k *featureRows) {
-	k.saved = nil
-	if t.cfg.Cache.InOutput == "" || len(k.hashes) < leastSaved {
+func (t *frozenBackbone) resumeExtraction(ctx context.Context, g *Group, x extractor, split *dataset.Split, features *featureRows) {
+	features.saved = nil
+	if t.cfg.Cache.InOutput == "" || len(features.hashes) < leastSaved {
 		return
 	}
-	sizes := make([]int, len(k.blocks))
-	for b, images := range k.blocks {
+	sizes := make([]int, len(features.blocks))
+	for b, images := range features.blocks {
 		sizes[b] = len(images) * t.width()
 	}
-	saved, err := featurecache.OpenSaved(ctx, t.cfg.Cache.InOutput, sizes, g.World, t.cacheKey(x, split != t.cfg.Data.Test), k.hashes)
+	saved, err := featurecache.OpenSaved(ctx, t.cfg.Cache.InOutput, sizes, g.World, t.cacheKey(x, split != t.cfg.Data.Test), features.hashes)
 	if err == nil {
 		err = saved.Load(t.cfg.Monitor.WithLiveness(ctx), func(block int, rows []float32) {
-			k.put(k.blocks[block], rows)
-			k.done[block] = true
+			features.put(features.blocks[block], rows)
+			features.done[block] = true
 		})
 	}
 	if err != nil {
 		t.cfg.Log.Warn("saved features cannot be read, and are computed again", "error", err)
 	}
-	k.saved = saved
+	features.saved = saved
 }
 
 // finishBlock stores the features of a block, and saves them in the output folder.
-func (t *frozenBackbone) finishBlock(ctx context.Context, k *featureRows, block int, rows []float32) {
-	k.put(k.blocks[block], rows)
-	k.done[block] = true
-	t.warnIfUnsaved(k.saved.Add(ctx, block, rows))
+func (t *frozenBackbone) finishBlock(ctx context.Context, features *featureRows, block int, rows []float32) {
+	features.put(features.blocks[block], rows)
+	features.done[block] = true
+	t.warnIfUnsaved(features.saved.Add(ctx, block, rows))
 }
 
 func (t *frozenBackbone) warnIfUnsaved(err error) {

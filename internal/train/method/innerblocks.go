@@ -12,52 +12,66 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// innerOption is the network with inner blocks in a run with model.inner_blocks auto. It computes the cached features, which begin with
-// the features of the run's plain network. It also becomes the run's model if the search gives it a head.
-type innerOption struct {
-	recipe  *recipe.Recipe
+// With model.inner_blocks auto, a run has two models, and its head search chooses one of them:
+//
+//   - The plain model is frozenBackbone.network. Its head takes the backbone's pooled features, and the steps hold that head.
+//   - The inner model has the same backbone. Its features are the pooled ones, followed by the means of the inner blocks.
+//
+// The cached features are those of the inner model, since they serve both. No flag stores the choice: the inner model's head is zeros
+// unless it is chosen. So workers that have the same weights agree on the choice too.
+
+// headPrefix begins the names of the tensors of a head.
+const headPrefix = "embedding."
+
+// innerModel is the model with inner blocks. It stores only its head, and takes its backbone from the plain model.
+type innerModel struct {
+	recipe  *recipe.Recipe // the run's recipe, with model.inner_blocks yes
 	network *model.Network
-	head    []float32      // zeros unless the search has chosen this network
-	blocks  *engine.Blocks // the weights of network; nil until fill has been called
+	head    []float32      // the head's parameters; zeros unless the search has chosen this model
+	blocks  *engine.Blocks // the buffer that weightsFrom returns; nil before its first call
 }
 
-// newInnerOption returns nil for a recipe that leaves nothing to choose.
-func newInnerOption(r *recipe.Recipe) (*innerOption, error) {
+// newInnerModel returns nil unless the recipe leaves inner blocks to the search.
+func newInnerModel(r *recipe.Recipe) (*innerModel, error) {
 	if r.Model.InnerBlocks != "auto" {
 		return nil, nil
 	}
-	with := *r
-	with.Model.InnerBlocks = "yes"
-	network, err := with.NewNetwork()
+	innerRecipe := *r
+	innerRecipe.Model.InnerBlocks = "yes"
+	network, err := innerRecipe.NewNetwork()
 	if err != nil {
 		return nil, err
 	}
 	lo, hi := network.StageRange(model.Head)
-	return &innerOption{recipe: &with, network: network, head: make([]float32, hi-lo)}, nil
+	return &innerModel{recipe: &innerRecipe, network: network, head: make([]float32, hi-lo)}, nil
 }
 
-func (o *innerOption) isChosen() bool { return o != nil && !evaluate.IsZero(o.head) }
+// isChosen reports whether the search has chosen the inner model. m may be nil.
+func (m *innerModel) isChosen() bool { return m != nil && !evaluate.IsZero(m.head) }
 
-// fill returns the weights of the network with inner blocks: the plain network's backbone, and o.head. In a transformer, the norms of
-// the inner blocks are copies of the backbone's final norm.
-func (o *innerOption) fill(plain *engine.Blocks) *engine.Blocks {
-	if o.blocks == nil {
-		o.blocks = engine.NewBlocks(o.network, 0)
+// weightsFrom assembles all weights of the inner model, from the plain model's backbone and m.head. The next call overwrites the result.
+func (m *innerModel) weightsFrom(plain *engine.Blocks) *engine.Blocks {
+	if m.blocks == nil {
+		m.blocks = engine.NewBlocks(m.network, 0)
 	}
-	weights := o.blocks.Weights
-	shared := copy(weights, plain.Backbone.Of(plain.Weights))
-	// The backbone's parameters beyond the shared ones are those norms. Each copies norm.weight or norm.bias, by its own suffix.
-	for _, p := range o.network.Params {
-		if p.Offset < shared || p.Stage != model.Backbone {
-			continue
+	// Both networks begin with the same parameters. In a transformer, the inner model then has a layer norm for each inner block.
+	sharedEnd := copy(m.blocks.Weights, plain.Backbone.Of(plain.Weights))
+	for _, p := range m.network.Params {
+		if p.Stage == model.Backbone && p.Offset >= sharedEnd {
+			m.copyFinalNorm(p)
 		}
-		final := "norm" + p.Name[strings.LastIndex(p.Name, "."):]
-		at := slices.IndexFunc(o.network.Params, func(p model.Param) bool { return p.Name == final })
-		copy(p.Slice(weights), o.network.Params[at].Slice(weights))
 	}
-	copy(o.blocks.Head.Of(weights), o.head)
-	copy(o.blocks.Buffers, plain.Buffers)
-	return o.blocks
+	copy(m.blocks.Head.Of(m.blocks.Weights), m.head)
+	copy(m.blocks.Buffers, plain.Buffers)
+	return m.blocks
+}
+
+// copyFinalNorm sets the weight or the bias of an inner block's layer norm to that of the backbone's final norm.
+func (m *innerModel) copyFinalNorm(dst model.Param) {
+	suffix := dst.Name[strings.LastIndex(dst.Name, "."):] // ".weight" or ".bias"
+	i := slices.IndexFunc(m.network.Params, func(p model.Param) bool { return p.Name == "norm"+suffix })
+	src := m.network.Params[i]
+	copy(dst.Slice(m.blocks.Weights), src.Slice(m.blocks.Weights))
 }
 
 // extractor is the network that computes the features, with its recipe and its weights.
@@ -67,11 +81,12 @@ type extractor struct {
 	blocks  *engine.Blocks
 }
 
+// extractor returns the inner model if the run has one, and otherwise the plain model.
 func (t *frozenBackbone) extractor() extractor {
 	if t.inner == nil {
 		return extractor{t.cfg.Recipe, t.network, t.blocks}
 	}
-	return extractor{t.inner.recipe, t.inner.network, t.inner.fill(t.blocks)}
+	return extractor{t.inner.recipe, t.inner.network, t.inner.weightsFrom(t.blocks)}
 }
 
 // extractorNetwork returns the extractor's network, without filling in its weights.
@@ -88,45 +103,56 @@ func (t *frozenBackbone) width() int { return t.extractorNetwork().Features.Size
 // ChoseInnerBlocks reports whether the recipe leaves inner blocks to the head search, and the search has chosen them.
 func (t *Training) ChoseInnerBlocks() bool { return t.backbone != nil && t.backbone.inner.isChosen() }
 
-// SetHead gives the model the parameters of a head on cached features. Their number tells whether it takes the inner blocks.
+// SetHead gives the model the parameters of a head on cached features. A head with more parameters than the plain model's takes the
+// inner blocks, and setting it chooses the inner model.
 func (t *Training) SetHead(params []float32) error {
-	now, err := t.Steps.State()
+	state, err := t.Steps.State()
 	if err != nil {
 		return err
 	}
-	// A head with more parameters than the steps' own takes the inner blocks. It goes to the other network, which marks that as chosen.
-	if len(params) > len(now.Params) {
+	plainHead := state.Params
+	if len(params) > len(plainHead) {
 		copy(t.backbone.inner.head, params)
-		clear(now.Params) // as in a worker that has loaded the checkpoint
+		// A worker that loads the checkpoint gets no plain head from it, and all workers must have the same state.
+		clear(plainHead)
 	} else {
-		copy(now.Params, params)
+		copy(plainHead, params)
 	}
 	t.Steps.Written()
 	return nil
 }
 
-// RestoreInnerBlocks restores the model that Whole returns from the tensors of one of the run's checkpoints, if that checkpoint has
-// chosen inner blocks. The model must have just been initialised.
+// RestoreInnerBlocks loads the tensors of one of the run's checkpoints, if they are those of the inner model. Whole then returns that
+// model. For any other checkpoint it does nothing. The model must have just been initialised.
 func (t *Training) RestoreInnerBlocks(stored []checkpoint.Tensor) {
 	if t.backbone == nil || t.backbone.inner == nil {
 		return
 	}
-	// The tensors of the head are named embedding.*. Their total size tells whether the checkpoint has chosen inner blocks.
-	var head []float32
+	inner := t.backbone.inner
+	head := storedHead(stored)
+	if len(head) != len(inner.head) { // the checkpoint has the plain model
+		return
+	}
+	copy(inner.head, head)
+	t.backbone.loadBackbone(stored)
+}
+
+// storedHead returns the parameters of a checkpoint's head.
+func storedHead(stored []checkpoint.Tensor) (head []float32) {
 	for _, tensor := range stored {
-		if strings.HasPrefix(tensor.Name, "embedding.") {
+		if strings.HasPrefix(tensor.Name, headPrefix) {
 			head = append(head, tensor.Data...)
 		}
 	}
-	k := t.backbone
-	if len(head) != len(k.inner.head) {
-		return
-	}
-	copy(k.inner.head, head)
-	for _, view := range weights.Tensors(k.network, k.blocks.Weights, k.blocks.Buffers) {
-		at := slices.IndexFunc(stored, func(t checkpoint.Tensor) bool { return t.Name == view.Name })
-		if at >= 0 && !strings.HasPrefix(view.Name, "embedding.") {
-			copy(view.Data, stored[at].Data)
+	return head
+}
+
+// loadBackbone copies the stored tensors into the plain model, by name. It leaves the head as it is.
+func (t *frozenBackbone) loadBackbone(stored []checkpoint.Tensor) {
+	for _, dst := range weights.Tensors(t.network, t.blocks.Weights, t.blocks.Buffers) {
+		i := slices.IndexFunc(stored, func(src checkpoint.Tensor) bool { return src.Name == dst.Name })
+		if i >= 0 && !strings.HasPrefix(dst.Name, headPrefix) {
+			copy(dst.Data, stored[i].Data)
 		}
 	}
 }

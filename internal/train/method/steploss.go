@@ -13,7 +13,7 @@ func setLoss(c *step.Config, r *recipe.Recipe, train *dataset.Split) error {
 	if err != nil {
 		return err
 	}
-	c.Loss = fitted(first, train)
+	c.Loss = fitToClasses(first, train)
 	c.LossWeight = r.Loss.Weight
 	for _, t := range r.Loss.Terms() {
 		form, err := t.NewForm()
@@ -21,13 +21,13 @@ func setLoss(c *step.Config, r *recipe.Recipe, train *dataset.Split) error {
 			return err
 		}
 		waits := t.Memory == "wait"
-		c.Terms = append(c.Terms, step.Term{Form: fitted(form, train), Weight: t.Weight, BatchOnly: waits || t.Memory == "no", Waits: waits})
+		c.Terms = append(c.Terms, step.Term{Form: fitToClasses(form, train), Weight: t.Weight, BatchOnly: waits || t.Memory == "no", Waits: waits})
 	}
 	return nil
 }
 
-// fitted returns a loss form that is adapted to the sizes of the training classes, if the loss depends on them.
-func fitted(f metrix.Form, train *dataset.Split) metrix.Form {
+// fitToClasses returns a loss form that is adapted to the sizes of the training classes, if the loss depends on them.
+func fitToClasses(f metrix.Form, train *dataset.Split) metrix.Form {
 	// Float32 lets arcface and cosface compute their softmax in single precision, which is faster.
 	f.Float32 = true
 	if f.Fit != nil {

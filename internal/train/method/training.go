@@ -127,11 +127,11 @@ func NewTraining(cfg Config, adjust func(*step.Config)) (t *Training, err error)
 
 // Initialize gives the model its random weights, unless the initial model's will replace them, and resets the optimizer.
 func (t *Training) Initialize() error {
-	if k := t.backbone; k != nil {
+	if backbone := t.backbone; backbone != nil {
 		// With cached features the steps have only the head, so the whole network is initialised here.
-		trained.Undrawn(t.Recipe, k.network).Init(k.blocks.Weights, k.blocks.Buffers, t.Recipe.Seed)
-		if k.inner != nil {
-			clear(k.inner.head)
+		trained.Undrawn(t.Recipe, backbone.network).Init(backbone.blocks.Weights, backbone.blocks.Buffers, t.Recipe.Seed)
+		if backbone.inner != nil {
+			clear(backbone.inner.head)
 		}
 	}
 	err := t.Steps.Initialize()
@@ -153,7 +153,7 @@ func (t *Training) Whole(now step.State) weights.Model {
 	b := t.backbone.blocks
 	copy(b.Head.Of(b.Weights), now.Params)
 	if inner := t.backbone.inner; inner.isChosen() {
-		b = inner.fill(b)
+		b = inner.weightsFrom(b)
 		return weights.Model{Network: inner.network, Params: b.Weights, Buffers: b.Buffers}
 	}
 	return weights.Model{Network: t.backbone.network, Params: b.Weights, Buffers: b.Buffers}
@@ -188,13 +188,13 @@ func IsEvaluated(train recipe.Train, at, epoch, total run.Step) bool {
 
 // StopsEarly implements early stopping. It reports whether the evaluations after the step best, up to at, have exhausted train.patience.
 func StopsEarly(train recipe.Train, best, at, epoch, total run.Step) bool {
-	worse := 0
+	evaluations := 0
 	for step := best + 1; step <= at && train.Patience > 0; step++ {
 		if IsEvaluated(train, step, epoch, total) {
-			worse++
+			evaluations++
 		}
 	}
-	return train.Patience > 0 && worse >= train.Patience
+	return train.Patience > 0 && evaluations >= train.Patience
 }
 
 // evaluatedImages returns Training.Evaluated. The evaluations are of training images if the protocol trains on all images, or if it is

@@ -25,9 +25,9 @@ import (
 // fineTuning implements method.Method.
 type fineTuning struct {
 	*method.Training
-	hooks     []Hook
-	testSplit *dataset.Split // made on first use
-	sampled   *dataset.Split // see trainingSample
+	hooks      []Hook
+	testSplit  *dataset.Split // made on first use
+	headSample *dataset.Split // see trainingSample
 }
 
 // New returns the method and what it trains. Further hooks follow the built-in ones.
@@ -49,8 +49,8 @@ func (f *fineTuning) Start(ctx context.Context, g *method.Group) (method.Stepper
 		return nil, err
 	}
 	lo, hi := g.Rows()
-	// The loader gets the own rows, the number of rows of a shard, and the steps that remain.
-	return &stepper{f, loader.Start(ctx, f.Batches, lo, hi, (hi-lo)/g.Own.Count, g.Step, f.Total)}, nil
+	shardRows := (hi - lo) / g.Own.Count
+	return &stepper{f, loader.Start(ctx, f.Batches, lo, hi, shardRows, g.Step, f.Total)}, nil
 }
 
 // stepper implements method.Stepper.
@@ -119,12 +119,12 @@ func (f *fineTuning) Evaluate(ctx context.Context, g *method.Group, score func(m
 }
 
 // calibrate lets the hooks add to an evaluation, and then fits the threshold for "unknown" on the validation images.
-func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) error {
+func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.Evaluation, embedded method.Embedded) error {
 	for _, h := range f.hooks {
 		if h.Evaluated == nil {
 			continue
 		}
-		final, err := h.Evaluated(ctx, g, e, of)
+		final, err := h.Evaluated(ctx, g, e, embedded)
 		// final says that the hook has settled the threshold, so neither later hooks nor the calibration run.
 		if final || err != nil {
 			return err
@@ -135,8 +135,8 @@ func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.
 		return nil
 	}
 	searches := evaluate.Searches{Rule: f.Recipe.Eval.Prediction}
-	queries, gallery := evaluate.Queries(of.Split, of.Rows)
-	err := searches.Add(ctx, queries, gallery, of.Known, f.Threads)
+	queries, gallery := evaluate.Queries(embedded.Split, embedded.Rows)
+	err := searches.Add(ctx, queries, gallery, embedded.Known, f.Threads)
 	e.Threshold, e.NoThreshold = searches.Calibrate(len(f.Train.Classes))
 	e.TradeOff = searches.TradeOff()
 	return err
@@ -145,27 +145,27 @@ func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.
 func (*fineTuning) Heads(run.Step) []checkpoint.Tensor { return nil }
 
 // Fitted implements method.Method. The model is fitted on the training images, whose hashes come first.
-func (f *fineTuning) Fitted(sums []uint64) []uint64 { return sums[:len(f.Data.Train.Images)] }
+func (f *fineTuning) Fitted(hashes []uint64) []uint64 { return hashes[:len(f.Data.Train.Images)] }
 
 // Used implements method.Method. A training image is used if a batch, the initial head or the initial proxies have read it. All other
 // images count as used.
 func (f *fineTuning) Used(images []int, steps run.Step) []int {
-	seen := make([]bool, len(f.Data.Train.Images))
+	used := make([]bool, len(f.Data.Train.Images))
 	whitens, _ := f.Recipe.Whitening()
 	if whitens || headsearch.IsShort(f.Recipe) {
 		for _, i := range headsearch.WhiteningSample(f.Train.ByClass()) {
-			seen[i] = true
+			used[i] = true
 		}
 	}
 	if headsearch.StartsAtClassMeans(f.Recipe) {
 		for _, i := range slices.Concat(headsearch.MeanSample(f.Train.ByClass())...) {
-			seen[i] = true
+			used[i] = true
 		}
 	}
 	for step := range steps {
 		for _, it := range f.Sampler.Batch(step) {
-			seen[it.Image] = true
+			used[it.Image] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(images), func(i int) bool { return i < len(seen) && !seen[i] })
+	return slices.DeleteFunc(slices.Clone(images), func(i int) bool { return i < len(used) && !used[i] })
 }

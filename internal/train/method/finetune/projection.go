@@ -20,15 +20,20 @@ import (
 
 // trainingSample is the training images on which heads are fitted in closed form.
 func (f *fineTuning) trainingSample(ctx context.Context, g *method.Group) (*dataset.Split, error) {
-	if f.sampled == nil {
-		f.sampled = f.Train.Select(headsearch.WhiteningSample(f.Train.ByClass()))
+	if f.headSample == nil {
+		f.headSample = f.Train.Select(headsearch.WhiteningSample(f.Train.ByClass()))
 	}
-	return f.sampled, f.GatherFeaturesOf(ctx, g, f.sampled)
+	return f.headSample, f.GatherFeaturesOf(ctx, g, f.headSample)
 }
 
-// fitProjection returns the parameters of the projection for the current backbone. With initial, which is for the time before the first
-// step, it projects the initial model's head. whiten asks for within-class whitening, unless that head is trained.
-func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial, whiten bool) ([]float32, error) {
+// projectionOptions say what a projection is fitted on. With neither option, that is the backbone's features as they are.
+type projectionOptions struct {
+	initialHead bool // project the outputs of the initial model's head; for the time before the first step
+	whiten      bool // apply within-class whitening first, unless that head is trained
+}
+
+// fitProjection returns the parameters of the projection for the current backbone.
+func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, options projectionOptions) ([]float32, error) {
 	ctx = f.Monitor.WithProgress(ctx)
 	r := f.Recipe
 	// full is a second model, with a residual head of the full size. That head is zeros, the identity, unless it is loaded below.
@@ -36,7 +41,7 @@ func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial
 	if err != nil {
 		return nil, err
 	}
-	if initial && r.Model.Pretrained != "" {
+	if options.initialHead && r.Model.Pretrained != "" {
 		if err := full.load(split.Start(r, f.Plan, f.Data.HeldOut)); err != nil {
 			return nil, err
 		}
@@ -58,38 +63,38 @@ func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, initial
 	if err != nil {
 		return nil, err
 	}
-	var white headsearch.Head
-	if whiten && evaluate.IsZero(full.head()) {
-		if white, err = headsearch.Whiten(ctx, rows.X, sample.Labels(), rows.Dim); err != nil {
+	var whitening headsearch.Head
+	if options.whiten && evaluate.IsZero(full.head()) {
+		if whitening, err = headsearch.Whiten(ctx, rows.X, sample.Labels(), rows.Dim); err != nil {
 			return nil, err
 		}
 	}
-	return headsearch.Shorten(ctx, full.head(), white, rows.X, r.Model.Dim, rows.Dim)
+	return headsearch.Shorten(ctx, full.head(), whitening, rows.X, r.Model.Dim, rows.Dim)
 }
 
-// withInitialProjection calls do. At step 0, it meanwhile replaces a head that is not fitted yet by the projection of the initial model,
+// withInitialProjection calls embed. At step 0, it meanwhile replaces a head that is not fitted yet by the projection of the initial model,
 // and has that model saved as step 0.
-func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group, do func() error) error {
+func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group, embed func() error) error {
 	if g.Step > 0 || !headsearch.IsShort(f.Recipe) {
-		return do()
+		return embed()
 	}
 	head, err := f.headParameters()
 	if err != nil {
 		return err
 	}
 	if !evaluate.IsZero(head) {
-		return do()
+		return embed()
 	}
 	zeros := slices.Clone(head)
 	// Step 0 stands for the initial model, so its head is projected without whitening.
-	projection, err := f.fitProjection(ctx, g, true, false)
+	projection, err := f.fitProjection(ctx, g, projectionOptions{initialHead: true})
 	if err != nil {
 		return fmt.Errorf("fitting the projection to model.dim: %w", err)
 	}
 	if err := f.setHead(projection); err != nil {
 		return err
 	}
-	err = do()
+	err = embed()
 	if err == nil {
 		err = f.Checkpoints.HoldInitial()
 	}
@@ -98,7 +103,7 @@ func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group,
 
 // scoreSizes adds to the last evaluation of a fine-tuning the scores that the model would have with fewer dimensions. It is a
 // Hook.Evaluated, whose result final is always false, so the calibration of the threshold goes on.
-func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *scoring.Evaluation, of method.Embedded) (final bool, err error) {
+func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *scoring.Evaluation, embedded method.Embedded) (final bool, err error) {
 	r := f.Recipe
 	if g.Step != f.Total || r.Model.Head != "residual" || r.Model.Pretrained == "" || r.DeliversLast() {
 		return false, nil
@@ -111,6 +116,6 @@ func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *scoring
 	if err != nil {
 		return false, err
 	}
-	e.Sizes, err = headsearch.ScoreSizes(ctx, train, of.Rows, of.Split, of.Known, r.Seed)
+	e.Sizes, err = headsearch.ScoreSizes(ctx, train, embedded.Rows, embedded.Split, embedded.Known, r.Seed)
 	return false, err
 }

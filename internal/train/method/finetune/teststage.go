@@ -20,10 +20,10 @@ import (
 // Test implements method.Method. If a published benchmark has only new test classes and the run has evaluated on them, the best
 // evaluation's scores stand, and Test adds nothing. Any other test split is embedded again, so that its near-duplicates are counted.
 func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
-	found := &evaluate.Findings{Validated: f.Data.HeldOut}
+	findings := &evaluate.Findings{Validated: f.Data.HeldOut}
 	source, _ := f.Plan.Source()
-	if !found.Validated && f.Plan.Test.Known == 0 && source.IsPublished() {
-		return found, nil
+	if !findings.Validated && f.Plan.Test.Known == 0 && source.IsPublished() {
+		return findings, nil
 	}
 	if f.testSplit == nil {
 		f.testSplit = f.Plan.Split(f.Plan.Test)
@@ -32,20 +32,20 @@ func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Sel
 		return nil, err
 	}
 	test := method.Embedded{Split: f.testSplit, Known: f.Plan.Test.Known}
-	err := f.withBest(ctx, g, best, &found.Untested, func() (err error) {
+	err := f.withBest(ctx, g, best, &findings.Untested, func() (err error) {
 		test.Rows, err = f.Embed(ctx, g, test.Split, "embeddings of the test")
 		return err
 	})
-	if err != nil || found.Untested != nil {
-		return found, err
+	if err != nil || findings.Untested != nil {
+		return findings, err
 	}
 	// The pretrained model is tested too, for comparison, unless it is the best model itself.
-	if found.Validated && f.Recipe.Model.Pretrained != "" && best.BestAt > 0 {
-		if err := f.testInitial(ctx, g, test, found); err != nil {
+	if findings.Validated && f.Recipe.Model.Pretrained != "" && best.BestAt > 0 {
+		if err := f.testInitial(ctx, g, test, findings); err != nil {
 			return nil, err
 		}
 	}
-	return found, score(found, test)
+	return findings, score(findings, test)
 }
 
 // withBest calls do while all ranks have the weights of the best model, and then restores their current weights. If no rank can
@@ -61,44 +61,54 @@ func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring
 	}
 	whole := f.Whole(now)
 	params, buffers := bulk.Clone(whole.Params), slices.Clone(whole.Buffers)
-	// why is this rank's reason for not having the model. The ranks that could load it broadcast it to the others.
-	why := errors.New("rank 0 could not load it")
+	// The ranks that could load it broadcast it to the others.
+	loadErr := errors.New("rank 0 could not load it")
 	if f.Checkpoints.Readable(g.Rank) {
-		why = f.loadBest(ctx, best.BestAt, whole.Network, params, buffers)
+		loadErr = f.loadBest(ctx, best.BestAt, whole.Network, params, buffers)
 	}
-	has, err := g.WhoHas(ctx, why == nil)
-	if err == nil && !slices.Contains(has, true) {
-		*missing = why
-		return nil
-	}
-	for _, block := range [][]float32{params, buffers} {
-		if err == nil {
-			err = g.Broadcast(ctx, g.Step, "the best model", has, block)
-		}
-	}
+	has, err := g.WhoHas(ctx, loadErr == nil)
 	if err != nil {
 		return err
 	}
-	exchange := func() {
-		for _, pair := range [][2][]float32{{whole.Params, params}, {whole.Buffers, buffers}} {
-			for i := range pair[0] {
-				pair[0][i], pair[1][i] = pair[1][i], pair[0][i]
-			}
+	if !slices.Contains(has, true) {
+		*missing = loadErr
+		return nil
+	}
+	for _, block := range [][]float32{params, buffers} {
+		if err := g.Broadcast(ctx, g.Step, "the best model", has, block); err != nil {
+			return err
 		}
+	}
+	swapWeights := func() {
+		swap(whole.Params, params)
+		swap(whole.Buffers, buffers)
 		f.Written(now)
 	}
-	exchange()
-	defer exchange()
+	swapWeights()
+	defer swapWeights()
 	return do()
+}
+
+// swap exchanges the values of two slices of equal length.
+func swap(a, b []float32) {
+	for i := range a {
+		a[i], b[i] = b[i], a[i]
+	}
+}
+
+// initialWeights returns the keys that name the weights with which the run begins. It drops the name of the head that split.Start
+// chooses, since a test needs the head from before the earlier run's refit.
+func (f *fineTuning) initialWeights() recipe.Model {
+	const holdsImagesOut = true
+	start, _ := split.Start(f.Recipe, f.Plan, holdsImagesOut)
+	return start
 }
 
 // loadBest loads the best model for the test. If that is the earlier run's model, it has the head from before that run's refit.
 func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network, params, buffers []float32) error {
 	if f.inherits() && at == 0 {
 		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has the model
-			// true says that this run holds images out. The head that Start returns is not used, since the test needs the one from before the refit.
-			m, _ := split.Start(f.Recipe, f.Plan, true)
-			_, err := trained.BeginRun(f.Recipe, m, n, params, buffers, split.HeadBeforeRefit)
+			_, err := trained.BeginRun(f.Recipe, f.initialWeights(), n, params, buffers, split.HeadBeforeRefit)
 			return err
 		}
 	}
@@ -115,24 +125,22 @@ func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network
 
 // testInitial scores the pretrained model on the test images, or the model of the earlier run as that was tested. There are no scores if
 // a worker cannot load it any more.
-func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded, found *evaluate.Findings) error {
+func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test method.Embedded, findings *evaluate.Findings) error {
 	r := f.Recipe
 	// A published model is tested with a head of the full size. An error of openParent is ignored, since m.load below reports it.
 	if parent, _ := f.openParent(ctx); parent == nil {
 		r = headsearch.FullSize(r)
 	}
-	m, why := newOtherModel(r)
-	if why == nil {
-		// true says that this run holds images out. The head that Start returns is not used: the test needs the one from before the refit.
-		start, _ := split.Start(f.Recipe, f.Plan, true)
-		why = m.load(start, split.HeadBeforeRefit)
+	m, loadErr := newOtherModel(r)
+	if loadErr == nil {
+		loadErr = m.load(f.initialWeights(), split.HeadBeforeRefit)
 	}
-	has, err := g.WhoHas(ctx, why == nil)
+	has, err := g.WhoHas(ctx, loadErr == nil)
 	if err != nil {
 		return err
 	}
 	if slices.Contains(has, false) {
-		f.Log.Warn("the initial model is not tested, since a worker cannot load it", "error", why)
+		f.Log.Warn("the initial model is not tested, since a worker cannot load it", "error", loadErr)
 		return nil
 	}
 	rows, err := f.embedOther(ctx, g, m, test.Split, "embeddings of the initial model")
@@ -146,7 +154,7 @@ func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test meth
 	}
 	e := scoring.NewEvaluation(0, results, queries, test.Known, r.Eval.Recall)
 	e.Datasets = scoring.ByDataset(results, queries, test.Split.Dataset, r.Eval.Recall)
-	found.Initial = e
-	found.InitialResults = results
+	findings.Initial = e
+	findings.InitialResults = results
 	return nil
 }

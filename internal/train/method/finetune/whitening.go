@@ -15,9 +15,9 @@ import (
 // withInitialHead calls update, and before the first step initialises an untrained head. The initialisation counts as part of that step,
 // and is undone if the step fails: step 0 is the pretrained model in every evaluation, checkpoint and worker that joins.
 func (f *fineTuning) withInitialHead(ctx context.Context, g *method.Group, update func() error) error {
-	// first says that the head is whitened in the first step. A short head must be fitted then in any case.
-	first, _ := f.Recipe.Whitening()
-	if g.Step > 0 || !first && !headsearch.IsShort(f.Recipe) {
+	// A short head must be fitted in the first step even if the recipe does not whiten it.
+	whitensFirst, _ := f.Recipe.Whitening()
+	if g.Step > 0 || !whitensFirst && !headsearch.IsShort(f.Recipe) {
 		return update()
 	}
 	head, err := f.headParameters()
@@ -28,14 +28,14 @@ func (f *fineTuning) withInitialHead(ctx context.Context, g *method.Group, updat
 		return update()
 	}
 	untrained := slices.Clone(head)
-	fitted, err := f.fitInitialHead(ctx, g, first)
+	fitted, err := f.fitInitialHead(ctx, g, whitensFirst)
 	if err == nil {
 		err = f.setHead(fitted)
 	}
 	if err != nil {
 		return fmt.Errorf("initialising the head: %w", err)
 	}
-	if first {
+	if whitensFirst {
 		f.Log.Info("the head is initialised with within-class whitening")
 	}
 	err = update()
@@ -47,7 +47,7 @@ func (f *fineTuning) withInitialHead(ctx context.Context, g *method.Group, updat
 
 func (f *fineTuning) fitInitialHead(ctx context.Context, g *method.Group, whiten bool) ([]float32, error) {
 	if headsearch.IsShort(f.Recipe) {
-		return f.fitProjection(ctx, g, true, whiten)
+		return f.fitProjection(ctx, g, projectionOptions{initialHead: true, whiten: whiten})
 	}
 	return f.fitWhitening(ctx, g)
 }
@@ -55,8 +55,8 @@ func (f *fineTuning) fitInitialHead(ctx context.Context, g *method.Group, whiten
 // withFinalWhitening calls update, and in the last step replaces the trained head by the whitening of the trained backbone. That is fitted
 // before the update, which cannot be undone if a worker fails. At the end of a cosine schedule, the update hardly changes the backbone.
 func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, update func() error) error {
-	_, last := f.Recipe.Whitening()
-	if g.Step+1 != f.Total || !last {
+	_, whitensLast := f.Recipe.Whitening()
+	if g.Step+1 != f.Total || !whitensLast {
 		return update()
 	}
 	var whitened []float32
@@ -79,7 +79,7 @@ func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, up
 func (f *fineTuning) whitenBackbone(ctx context.Context, g *method.Group) ([]float32, error) {
 	if headsearch.IsShort(f.Recipe) {
 		// The projection is fitted anew for the trained backbone: not from the initial model's head, and with whitening.
-		return f.fitProjection(ctx, g, false, true)
+		return f.fitProjection(ctx, g, projectionOptions{whiten: true})
 	}
 	head, err := f.headParameters()
 	if err != nil {

@@ -34,7 +34,7 @@ type linearProbe struct {
 	search headsearch.Search
 	// the near-duplicates among the images
 	related evaluate.Related
-	found   *headsearch.Result
+	result  *headsearch.Result
 }
 
 // New returns the method and what it trains.
@@ -57,15 +57,22 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 	plain := *r
 	plain.Model.InnerBlocks = "no"
 	dim := headsearch.FullSize(&plain).Model.Dim
-	p := &linearProbe{Training: t, search: headsearch.Search{
-		Plan: t.Plan, Dim: dim, Inner: headsearch.InnerWidths(t.Extractor()), OnlyInner: r.Model.InnerBlocks == "yes", Size: t.Network.Dim, Stops: stops(r, t.Sampler.StepsPerEpoch()),
-		Refits: split.HasStage(split.RefitStage, r, t.Plan),
-	}}
+	p := &linearProbe{Training: t}
+	p.search = headsearch.Search{
+		Plan:      t.Plan,
+		Dim:       dim,
+		Inner:     headsearch.InnerWidths(t.Extractor()),
+		OnlyInner: r.Model.InnerBlocks == "yes",
+		Size:      t.Network.Dim,
+		Stops:     stops(r, t.Sampler.StepsPerEpoch()),
+		Refits:    split.HasStage(split.RefitStage, r, t.Plan),
+	}
 	// The trainer gives the search its way to train candidates, each on one thread.
 	configure := func(r *recipe.Recipe, train *dataset.Split, batches *sampler.Sampler) (step.Config, error) {
 		return method.StepConfig(method.Config{Recipe: r, Engine: cfg.Engine, Threads: 1}, train, batches)
 	}
-	(&headsearch.Trainer{Search: &p.search, Recipe: r, Run: cfg.Run, Configure: configure}).Attach()
+	trainer := &headsearch.Trainer{Search: &p.search, Recipe: r, Run: cfg.Run, Configure: configure}
+	trainer.Attach()
 	return p, t, nil
 }
 
@@ -89,7 +96,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	if err := p.GatherFeatures(ctx, g); err != nil {
 		return nil, err
 	}
-	has, err := g.WhoHas(ctx, p.found != nil)
+	has, err := g.WhoHas(ctx, p.result != nil)
 	if err != nil || !slices.Contains(has, false) {
 		return p, err
 	}
@@ -103,11 +110,11 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 		return nil, fmt.Errorf("model.search: %w", err)
 	}
 	p.Plan = p.search.Plan
-	found, err := p.search.Run(headsearch.WithThreads(ctx, p.Threads))
+	result, err := p.search.Run(headsearch.WithThreads(ctx, p.Threads))
 	if err != nil {
 		return nil, fmt.Errorf("model.search: %w", err)
 	}
-	p.found = found
+	p.result = result
 	return p, nil
 }
 
@@ -138,7 +145,7 @@ func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, 
 
 // Advance gives the model the chosen head.
 func (p *linearProbe) Advance(context.Context, *method.Group) (step.Outcome, error) {
-	return step.Outcome{}, p.SetHead(p.found.Final.Parameters(p.search.Size, p.search.Dim))
+	return step.Outcome{}, p.SetHead(p.result.Final.Parameters(p.search.Size, p.search.Dim))
 }
 
 func (*linearProbe) Close() {}
@@ -147,7 +154,7 @@ func (*linearProbe) Close() {}
 func (p *linearProbe) embedTest(ctx context.Context, at run.Step) (method.Embedded, error) {
 	var head headsearch.Head
 	if at > 0 {
-		head = p.found.Tested
+		head = p.result.Tested
 	}
 	rows, err := p.search.Embed(ctx, head, p.Plan.Test)
 	if err == nil && at > 0 && p.search.Size < p.search.Dim {
@@ -169,11 +176,11 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 		return e, nil
 	}
 	if g.Step > 0 {
-		e.Candidates = p.found.Candidates
-		e.Threshold = p.found.Threshold
-		e.NoThreshold = p.found.NoThreshold
-		e.TradeOff = p.found.TradeOff
-		e.Sizes = p.found.Sizes
+		e.Candidates = p.result.Candidates
+		e.Threshold = p.result.Threshold
+		e.NoThreshold = p.result.NoThreshold
+		e.TradeOff = p.result.TradeOff
+		e.Sizes = p.result.Sizes
 	}
 	return e, p.addGeometry(ctx, g, e, test)
 }
@@ -184,12 +191,13 @@ func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scori
 	if p.Plan.Bare { // classes of one image have no spread
 		return nil
 	}
-	if p.Recipe.Eval.Geometry != "yes" || !p.ChoseInnerBlocks() && p.Plan.Featured == nil && p.Plan.Guessed == 0 {
+	stepsCanEmbed := !p.ChoseInnerBlocks() && p.Plan.Featured == nil && p.Plan.Guessed == 0
+	if p.Recipe.Eval.Geometry != "yes" || stepsCanEmbed {
 		return p.AddGeometry(ctx, g, e, test)
 	}
 	var head headsearch.Head
 	if g.Step > 0 {
-		head = p.found.Final
+		head = p.result.Final
 	}
 	fitted := p.Plan.Fitted(p.Plan.Final)
 	train, err := p.search.Embed(ctx, head, split.Fold{Queries: fitted, Gallery: fitted})
@@ -200,7 +208,7 @@ func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scori
 }
 
 func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
-	f := &evaluate.Findings{Searches: p.found.Strangers}
+	f := &evaluate.Findings{Searches: p.result.Strangers}
 	test, err := p.embedTest(ctx, g.Step)
 	if err == nil {
 		err = score(f, test)
@@ -215,33 +223,33 @@ func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
 	add := func(name string, h headsearch.Head) {
 		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{h.Inputs(p.search.Dim) + 1, p.search.Size}, Data: h.Parameters(p.search.Size, p.search.Dim)})
 	}
-	if p.found == nil || at == 0 {
+	if p.result == nil || at == 0 {
 		return nil
 	}
 	if p.search.Refits {
-		add(split.HeadBeforeRefit, p.found.Tested)
+		add(split.HeadBeforeRefit, p.result.Tested)
 	}
-	if p.found.Validated != nil {
-		add(split.HeadBeforeValidation, p.found.Validated)
+	if p.result.Validated != nil {
+		add(split.HeadBeforeValidation, p.result.Validated)
 	}
 	return all
 }
 
 // Fitted implements method.Method. A refitted head has seen all images. Any other has seen the training images of the test fold, and
 // a catalogue's unlabelled images.
-func (p *linearProbe) Fitted(sums []uint64) (own []uint64) {
+func (p *linearProbe) Fitted(hashes []uint64) (fitted []uint64) {
 	// Unscored is a catalogue without test images.
 	if p.search.Refits || p.Plan.Unscored() {
-		return sums
+		return hashes
 	}
 	end := len(p.Data.Train.Images) // the unlabelled images are the last of the training split
-	own = slices.Clone(sums[end-p.Plan.Guessed : end])
+	fitted = slices.Clone(hashes[end-p.Plan.Guessed : end])
 	// Without the unlabelled images, the hashes are in the order of the pool, which the fold's indices refer to.
-	sums = slices.Concat(sums[:end-p.Plan.Guessed], sums[end:])
+	hashes = slices.Concat(hashes[:end-p.Plan.Guessed], hashes[end:])
 	for _, i := range p.Plan.Test.Train {
-		own = append(own, sums[i])
+		fitted = append(fitted, hashes[i])
 	}
-	return own
+	return fitted
 }
 
 func (*linearProbe) Used(images []int, _ run.Step) []int { return images }
