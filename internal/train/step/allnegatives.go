@@ -38,7 +38,8 @@ func (m *mixing) pairAll(context.Context) error {
 	}
 	negatives := make([][]int32, len(labels))
 	for i, class := range labels {
-		for j := i / block * block; j < (i/block+1)*block; j++ {
+		start := i / block * block
+		for j := start; j < start+block; j++ {
 			if labels[j] != class {
 				negatives[i] = append(negatives[i], int32(j))
 			}
@@ -48,9 +49,11 @@ func (m *mixing) pairAll(context.Context) error {
 	if m.k == 0 {
 		return errors.New("no image has a negative among its partners; use more classes per shard, or mix.partners: batch")
 	}
-	for i, own := range negatives {
+	for i, partners := range negatives {
 		self := slices.Repeat([]int32{int32(i)}, m.k)
-		m.first, m.second = append(m.first, self...), append(append(m.second, own...), self[len(own):]...)
+		m.first = append(m.first, self...)
+		m.second = append(m.second, partners...)
+		m.second = append(m.second, self[len(partners):]...)
 	}
 	m.lambda = m.mix.Lambdas(len(labels), m.first, m.second)
 	return nil
@@ -58,36 +61,39 @@ func (m *mixing) pairAll(context.Context) error {
 
 // gatherPacked packs own feature maps, and gathers the other workers' maps if these are partners.
 func (m *mixing) gatherPacked(ctx context.Context) error {
-	a, g := &m.all, m.place
-	if a.Pooling == nil {
+	all, place := &m.all, m.place
+	if all.Pooling == nil {
 		return errors.New("feature mixup with all negatives needs a head that begins with average or max pooling, or with the class token; set mix.hardest to 1 or more")
 	}
-	rows, width := len(m.batch.Labels), a.Width()
+	rows, width := len(m.batch.Labels), all.Width()
 	if m.cfg.Mix.WithinShards {
-		a.lo, rows = g.lo, g.hi-g.lo
+		all.lo, rows = place.lo, place.hi-place.lo
 	}
-	a.packed, a.chunks = resized(a.packed, rows*width), resized(a.chunks, engine.Devices(m.replica))
-	own, features := a.packed[(g.lo-a.lo)*width:(g.hi-a.lo)*width], make([]float32, m.width())
-	for i := range g.hi - g.lo {
+	all.packed = resized(all.packed, rows*width)
+	all.chunks = resized(all.chunks, engine.Devices(m.replica))
+	own := all.packed[(place.lo-all.lo)*width : (place.hi-all.lo)*width]
+	features := make([]float32, m.width()) // one feature map before it is packed
+	for i := range place.hi - place.lo {
 		if err := m.stores.own.Get(features, i); err != nil {
 			return err
 		}
-		a.Pack(own[i*width:][:width], features)
+		all.Pack(own[i*width:][:width], features)
 	}
 	m.round(own)
 	if m.cfg.Mix.WithinShards {
 		return nil
 	}
-	return g.Ring.AllGatherAs(ctx, m.batch.Step, "feature maps", a.packed, g.batchParts(width), m.cfg.Mix.Wire)
+	return place.Ring.AllGatherAs(ctx, m.batch.Step, "feature maps", all.packed, place.batchParts(width), m.cfg.Mix.Wire)
 }
 
 // eachChunk runs the forward pass of the mixes of own shard i, and calls do for each chunk with the index of its first mix.
 func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mixpool.Mixes, t engine.Tape) error) error {
-	a, n := &m.all, m.place.shardRows*m.k
-	pooled, v := &a.chunks[i%len(a.chunks)], m.place.lo*m.k+i*n
+	all := &m.all
+	pooled := &all.chunks[i%len(all.chunks)]
+	v, n := m.shardMixes(i)
 	pairs := make(metrix.Operator, n)
 	for at := range pairs {
-		pairs[at] = metrix.Pair{I: m.first[v+at] - int32(a.lo), J: m.second[v+at] - int32(a.lo), Lambda: m.lambda[v+at]}
+		pairs[at] = metrix.Pair{I: m.first[v+at] - int32(all.lo), J: m.second[v+at] - int32(all.lo), Lambda: m.lambda[v+at]}
 	}
 	// The chunks are of nearly equal size.
 	chunks := (n + chunkMixes - 1) / chunkMixes
@@ -95,7 +101,7 @@ func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mi
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		a.Mix(pooled, a.packed, chunk, m.cfg.Threads)
+		all.Mix(pooled, all.packed, chunk, m.cfg.Threads)
 		t, err := m.replica.Forward(engine.Input{Floats: pooled.Pooled}, len(chunk), engine.Forward{Shard: i, Stages: engine.HeadOnly, Pooled: true, Mode: m.mode})
 		if err != nil {
 			return err
@@ -117,30 +123,29 @@ func (m *mixing) embedAll(ctx context.Context) error {
 		copy(m.rows[v*m.dim:], t.Embeddings())
 		return nil
 	}
-	return m.each(ctx, func(i int) error { return m.eachChunk(ctx, i, keep) }, func(int) error { return nil })
+	return m.eachShard(ctx, func(i int) error { return m.eachChunk(ctx, i, keep) })
 }
 
 // backwardHeadsOfAll propagates gradients through the heads of own shards, mixed and clean. Unless only the head is trained, it leaves
 // the gradients with respect to own feature maps in stores.mapGrads and all.sums.
 func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
-	a, g := &m.all, m.place
+	all, place := &m.all, m.place
 	if !m.headOnly {
-		a.sums = resized(a.sums, len(a.packed))
-		inBlocks(m.cfg.Threads, a.sums, func(block []int64) { clear(block) })
-		m.stores.mapGrads.Reset(m.width(), g.hi-g.lo)
+		all.sums = resized(all.sums, len(all.packed))
+		inBlocks(m.cfg.Threads, all.sums, func(block []int64) { clear(block) })
+		m.stores.mapGrads.Reset(m.width(), place.hi-place.lo)
 	}
-	// each runs its first function for every own shard. Nothing is left to do for its second, which follows each shard.
-	err := m.each(ctx, func(i int) error { return m.backwardHeadOfAll(ctx, i) }, func(int) error { return nil })
-	if err != nil || m.headOnly || m.cfg.Mix.WithinShards || g.World == 1 {
+	err := m.eachShard(ctx, func(i int) error { return m.backwardHeadOfAll(ctx, i) })
+	if err != nil || m.headOnly || m.cfg.Mix.WithinShards || place.World == 1 {
 		return err
 	}
-	return g.Ring.ReduceScatterInt64(ctx, m.batch.Step, "feature gradients", a.sums, g.batchParts(a.Width()))
+	return place.Ring.ReduceScatterInt64(ctx, m.batch.Step, "feature gradients", all.sums, place.batchParts(all.Width()))
 }
 
 // backwardHeadOfAll propagates the gradients of own shard i through the head: those of its mixes, chunk by chunk, and then those of
 // its clean rows, which complete the shard.
 func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
-	if err := m.eachChunk(ctx, i, func(v int, pooled *mixpool.Mixes, t engine.Tape) error {
+	backwardChunk := func(v int, pooled *mixpool.Mixes, t engine.Tape) error {
 		dOut := m.grads[(v-m.place.lo*m.k)*m.dim:][:len(t.Embeddings())]
 		d, err := m.replica.Backward(t, dOut, engine.Backward{Stages: engine.HeadOnly})
 		if err != nil || m.headOnly {
@@ -150,10 +155,11 @@ func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 		m.loading.Lock()
 		defer m.loading.Unlock()
 		return m.all.MixBackward(m.all.sums, pooled, d, 2*len(m.batch.Labels), m.cfg.Threads)
-	}); err != nil {
+	}
+	if err := m.eachChunk(ctx, i, backwardChunk); err != nil {
 		return err
 	}
-	head, err := m.headAgain(i)
+	head, err := m.headTapeOf(i)
 	if err != nil {
 		return err
 	}
@@ -169,12 +175,12 @@ func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 
 // mapGradientOfAll is the gradient with respect to the feature maps of own shard i.
 func (m *mixing) mapGradientOfAll(i int) (engine.Input, error) {
-	a, n, width := &m.all, m.place.shardRows, m.width()
+	all, n, width := &m.all, m.place.shardRows, m.width()
 	out := make([]float32, n*width)
 	if err := m.stores.mapGrads.Get(out, i*n); err != nil {
 		return engine.Input{}, err
 	}
-	sums := a.sums[(m.place.lo+i*n-a.lo)*a.Width():]
-	parallel.For(m.cfg.Threads, n, func(_, row int) { a.PackBackward(out[row*width:][:width], sums[row*a.Width():]) })
+	sums := all.sums[(m.place.lo+i*n-all.lo)*all.Width():]
+	parallel.For(m.cfg.Threads, n, func(_, row int) { all.PackBackward(out[row*width:][:width], sums[row*all.Width():]) })
 	return engine.Input{Floats: out}, nil
 }

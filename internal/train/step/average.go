@@ -28,7 +28,8 @@ func (t *Trainer) beginAverages() error {
 		return nil
 	}
 	err := t.replica.Fetch()
-	copy(a.values[bulk.Copy(a.values, t.blocks.Weights):], t.blocks.Buffers)
+	weights := bulk.Copy(a.values, t.blocks.Weights)
+	copy(a.values[weights:], t.blocks.Buffers)
 	// A new version tells the replica that Blocks, which may share the averages, has been written.
 	t.blocks.Version++
 	return err
@@ -49,8 +50,8 @@ func (t *Trainer) averageDecay(step run.Step) float64 {
 	return min(t.cfg.Average, float64(1+step)/float64(10+step))
 }
 
-// takeAverages updates the averages with the weights and statistics after a step.
-func (t *Trainer) takeAverages(decay float64) error {
+// updateAverages updates the averages with the weights and statistics after a step.
+func (t *Trainer) updateAverages(decay float64) error {
 	a, b := &t.average, t.blocks
 	if a.decay == 0 {
 		return nil

@@ -12,7 +12,7 @@ import (
 // hostWork is the host's work between the last launch of the backward pass and the end of the all-reduce. Each function acts once,
 // however often it is called.
 type hostWork struct {
-	count    func() error // completes the step's figures, see reduction.figures
+	readLoss func() error // completes the step's figures, see reduction.figures
 	prepare  func() error // prepares the next step
 	computed func()       // notes that the backward pass is over
 }
@@ -24,7 +24,7 @@ func (s *step) backward(ctx context.Context, w hostWork) error {
 	// With mixed feature maps, the heads of all shards come first, because a map's gradient also comes from the mixes of other shards.
 	for _, stage := range s.path.heads {
 		if err := stage(ctx); err != nil {
-			return within("backward", err)
+			return inStage("backward", err)
 		}
 	}
 	// Without mapGradient, one pass goes through head and backbone. With it the heads are done, and only a trained backbone is left.
@@ -36,23 +36,24 @@ func (s *step) backward(ctx context.Context, w hostWork) error {
 	}
 	// A turn is the shards that are computed at the same time, one on each device. The first s.early shards are finished already.
 	turns := s.turns()[s.early/engine.Devices(s.replica):]
-	if s.cache && !s.recomputes(s.place.Own.Count-1) { // start with the shards whose activations were kept, which frees room for the others
+	// Start with the shards whose activations were kept, which frees room for the others.
+	if s.cache && !s.recomputes(s.place.Own.Count-1) {
 		slices.Reverse(turns)
 	}
 	for at, shards := range turns {
 		if err := ctx.Err(); err != nil {
-			return within("backward", err)
+			return inStage("backward", err)
 		}
 		// Only the last turn completes the backbone's gradients, so only that turn overlaps with their all-reduce.
 		if s.headOnly || at < len(turns)-1 {
-			if err := together(shards, func(i int) error { return propagate(i, nil) }); err != nil {
-				return within("backward", err)
+			if err := concurrently(shards, func(i int) error { return propagate(i, nil) }); err != nil {
+				return inStage("backward", err)
 			}
 			continue
 		}
 		o := s.reduction.startOverlap(ctx)
-		failed := together(shards, func(i int) error { return propagate(i, o.announce) })
-		if err := o.finish(within("backward", failed), w); err != nil {
+		backwardErr := concurrently(shards, func(i int) error { return propagate(i, o.announce) })
+		if err := o.finish(inStage("backward", backwardErr), w); err != nil {
 			return err
 		}
 	}
@@ -70,7 +71,7 @@ func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 			return err
 		}
 	}
-	t, err := s.again(i)
+	t, err := s.tapeOf(i)
 	if err != nil {
 		return err
 	}
@@ -83,8 +84,8 @@ func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err error) {
 	t := m.tapes[i]
 	if m.cache {
-		// true says that this pass repeats an earlier one.
-		if t, err = m.forward(i, true); err != nil {
+		const repeat = true
+		if t, err = m.forward(i, repeat); err != nil {
 			return nil, err
 		}
 		defer t.Release()
@@ -96,18 +97,19 @@ func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err erro
 // backwardHeads propagates gradients through the heads of own shards down to their feature maps, clean and
 // mixed, and stores them. The gradient of a mix with another worker's feature map is also sent to that worker.
 func (m *mixing) backwardHeads(ctx context.Context) error {
-	g, width, tr := m.place, m.width(), m.gradientTrade()
+	g, width := m.place, m.width()
+	ex := m.gradientExchange() // this also sets m.returned
 	m.stores.mapGrads.Reset(width, g.hi-g.lo)
 	m.stores.mixGrads.Reset(width, (g.hi-g.lo)*m.k+len(m.returned))
-	if err := m.each(ctx, m.backwardHead, func(int) error { return nil }); err != nil {
+	if err := m.eachShard(ctx, m.backwardHead); err != nil {
 		return err
 	}
-	return m.trade(ctx, tr)
+	return m.exchange(ctx, ex)
 }
 
 // backwardHead propagates the gradients of own shard i.
 func (m *mixing) backwardHead(i int) error {
-	head, err := m.headAgain(i)
+	head, err := m.headTapeOf(i)
 	if err != nil {
 		return err
 	}
@@ -131,9 +133,9 @@ func (m *mixing) put(to *rowstore.Store, at int, rows []float32) error {
 	return to.Put(at, rows)
 }
 
-// headAgain returns the tape of own shard i for the head. That is the tape that was kept or, with the
+// headTapeOf returns the tape of own shard i for the head. That is the tape that was kept or, with the
 // gradient cache, a new forward pass from the stored feature maps.
-func (s *step) headAgain(i int) (engine.Tape, error) {
+func (s *step) headTapeOf(i int) (engine.Tape, error) {
 	if !s.recomputes(i) {
 		return s.clean[i], nil
 	}
@@ -154,7 +156,7 @@ func (s *step) backwardBackbone(i int, ready func(lo, hi int)) error {
 		return err
 	}
 	defer release([]engine.DeviceRows{d.Device})
-	t, err := s.again(i)
+	t, err := s.tapeOf(i)
 	if err != nil {
 		return err
 	}
@@ -168,23 +170,25 @@ func (s *step) backwardBackbone(i int, ready func(lo, hi int)) error {
 func (m *mixing) mapGradient(i int) (engine.Input, error) {
 	n, width := m.place.shardRows, m.width()
 	lo := m.place.lo + i*n
-	// place maps a row of the batch to its row in out.
-	place := func(row int32) int32 {
+	// out has the shard's n rows, and a spare row that takes the gradients of all other shards' maps.
+	out, spare := make([]float32, (n+1)*width), int32(n)
+	rowInOut := func(row int32) int32 {
 		if int(row) >= lo && int(row) < lo+n {
 			return row - int32(lo)
 		}
-		return int32(n) // a spare row for the gradients of other shards' maps
+		return spare
 	}
-	out, d, pair := make([]float32, (n+1)*width), make([]float32, width), metrix.Operator{{}}
 	if err := m.stores.mapGrads.Get(out[:n*width], i*n); err != nil {
 		return engine.Input{}, err
 	}
+	d := make([]float32, width) // the gradient with respect to one mix
+	pair := make(metrix.Operator, 1)
 	for v := range m.first {
-		pair[0] = metrix.Pair{I: place(m.first[v]), J: place(m.second[v]), Lambda: m.lambda[v]}
-		if int(pair[0].I) == n && int(pair[0].J) == n {
+		pair[0] = metrix.Pair{I: rowInOut(m.first[v]), J: rowInOut(m.second[v]), Lambda: m.lambda[v]}
+		if pair[0].I == spare && pair[0].J == spare {
 			continue
 		}
-		if err := m.stores.mixGrads.Get(d, m.stored(m.place, int32(v))); err != nil {
+		if err := m.stores.mixGrads.Get(d, m.mixGradIndex(v)); err != nil {
 			return engine.Input{}, err
 		}
 		m.round(d)
@@ -194,11 +198,11 @@ func (m *mixing) mapGradient(i int) (engine.Input, error) {
 	return engine.Input{Floats: out[:n*width]}, nil
 }
 
-// again returns the tape of own shard i. That is the tape that was kept or, with the gradient cache, a new
+// tapeOf returns the tape of own shard i. That is the tape that was kept or, with the gradient cache, a new
 // forward pass, which gives the same bits. The pass goes through the head alone if only the head is trained.
-func (s *step) again(i int) (engine.Tape, error) {
+func (s *step) tapeOf(i int) (engine.Tape, error) {
 	if !s.recomputes(i) || s.headOnly && s.keepsMaps() {
-		return s.headAgain(i)
+		return s.headTapeOf(i)
 	}
 	images, err := s.ownImages(i)
 	if err != nil {

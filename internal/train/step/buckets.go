@@ -24,7 +24,8 @@ func (r *reduction) earlyBuckets() (buckets []engine.Part) {
 	for _, p := range slices.Backward(trainedRanges(r.trained, r.blocks.Backbone.Hi)) {
 		backbone = append(backbone, bucketsOf(p)...)
 	}
-	switch last := len(backbone) - 1; {
+	last := len(backbone) - 1
+	switch {
 	// The head and the proxies come first, since the pass completes them first. The figures go before the last bucket: the host completes
 	// them once it has launched the pass, while an accelerator is still in the first layers.
 	case r.sumsAllEarly():

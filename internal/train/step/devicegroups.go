@@ -22,13 +22,18 @@ func (s *step) turns() (turns [][]int) {
 	return turns
 }
 
-// each calls do for all own shards, turn by turn. After each turn it calls then for that turn's shards, one by one.
-func (s *step) each(ctx context.Context, do, then func(i int) error) error {
+// eachShard calls do for all own shards, turn by turn. The calls of a turn run at the same time.
+func (s *step) eachShard(ctx context.Context, do func(i int) error) error {
+	return s.eachShardThen(ctx, do, func(int) error { return nil })
+}
+
+// eachShardThen is eachShard, but after each turn it also calls then for that turn's shards, one by one.
+func (s *step) eachShardThen(ctx context.Context, do, then func(i int) error) error {
 	for _, shards := range s.turns() {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := together(shards, do); err != nil {
+		if err := concurrently(shards, do); err != nil {
 			return err
 		}
 		for _, i := range shards {
@@ -40,8 +45,8 @@ func (s *step) each(ctx context.Context, do, then func(i int) error) error {
 	return nil
 }
 
-// together calls do for all shards of a turn at the same time.
-func together(shards []int, do func(i int) error) error {
+// concurrently calls do for all shards of a turn at the same time.
+func concurrently(shards []int, do func(i int) error) error {
 	if len(shards) == 1 {
 		return do(shards[0])
 	}

@@ -13,31 +13,31 @@ import (
 // On accelerators, images and feature maps are mixed in device memory, and the gradients of mixed feature maps are propagated to their
 // sources there too. Both are weighted sums of rows of a pool, with the order and the rounding of the host (mixing.go, backward.go).
 // The pool holds the rows of each device's own shards, and copies of the other rows that the device needs. A row's id is its index
-// in the batch, or for a gradient the index of its mix. A trade is an all-to-all exchange of rows between the workers.
+// in the batch, or for a gradient the index of its mix.
 
 // shareRows gives each device the images or feature maps that its shards are mixed with.
 func (m *mixing) shareRows(ctx context.Context) error {
-	g, n := m.place, m.place.shardRows
+	place, n := m.place, m.place.shardRows
 	own, shape := m.own.shards, m.cfg.Network.Input
 	if m.mixes(metrix.LevelFeature) {
 		own, shape = m.maps, m.cfg.Network.Features
 	}
-	if err := m.pool.fill(m.step, own, g.lo, n, shape); err != nil {
+	if err := m.pool.fill(m.step, own, place.lo, n, shape); err != nil {
 		return err
 	}
 	// Own shard i is on device i modulo the number of devices, which needs the second rows of that shard's mixes.
 	needs := make([][]int32, len(m.pool.rows))
-	for i := range g.Own.Count {
-		d, lo := i%len(needs), (g.lo+i*n)*m.k
+	for i := range place.Own.Count {
+		d, lo := i%len(needs), (place.lo+i*n)*m.k
 		needs[d] = append(needs[d], m.second[lo:lo+n*m.k]...)
 	}
-	// Other workers' images are loaded again from the dataset, unless the recipe has them fetched. Feature maps are always traded.
+	// Other workers' images are loaded again from the dataset, unless the recipe has them fetched. Feature maps are always sent.
 	if m.mixes(metrix.LevelInput) && !m.fetchesImages() {
 		return m.pool.complete(needs, func(ids []int32) (engine.Input, error) { return m.loadImages(ctx, ids) })
 	}
-	tr := m.partnerTrade()
-	received := m.needs(g.lo, g.hi)
-	if err := m.tradeFromPool(ctx, tr, len(received)); err != nil {
+	ex := m.partnerExchange()
+	received := m.partnerRows(place.lo, place.hi)
+	if err := m.exchangeFromPool(ctx, ex, len(received)); err != nil {
 		return err
 	}
 	return m.pool.complete(needs, m.incomingRows(received))
@@ -56,23 +56,23 @@ func (m *mixing) loadImages(ctx context.Context, rows []int32) (engine.Input, er
 	return x, m.batch.Load(ctx, x.Floats, items)
 }
 
-// tradeFromPool downloads the rows that other workers need, and exchanges them. incoming is the number of rows that arrive, in
+// exchangeFromPool downloads the rows that other workers need, and exchanges them. incoming is the number of rows that arrive, in
 // stores.incoming.
-func (m *mixing) tradeFromPool(ctx context.Context, tr trade, incoming int) (err error) {
+func (m *mixing) exchangeFromPool(ctx context.Context, ex exchange, incoming int) (err error) {
 	m.stores.incoming.Reset(m.width(), incoming)
-	if tr.from, err = m.pool.download(slices.Concat(tr.ids[m.place.Rank]...)); err != nil {
+	if ex.from, err = m.pool.download(slices.Concat(ex.ids[m.place.Rank]...)); err != nil {
 		return err
 	}
-	tr.first, tr.to, tr.at = 0, &m.stores.incoming, 0
-	return m.trade(ctx, tr)
+	ex.firstID = 0 // the pool's reader takes the ids themselves
+	ex.to, ex.offset = &m.stores.incoming, 0
+	return m.exchange(ctx, ex)
 }
 
 // incomingRows returns a function that reads rows of stores.incoming by their ids. received lists the ids of the stored rows.
 func (m *mixing) incomingRows(received []int32) func(ids []int32) (engine.Input, error) {
 	return func(ids []int32) (engine.Input, error) {
 		width := m.width()
-		// bucket pads the number of rows to one of a few sizes, because engines compile a program for each size.
-		x := make([]float32, bucket(len(ids))*width)
+		x := make([]float32, paddedRows(len(ids))*width)
 		for i, id := range ids {
 			at, _ := slices.BinarySearch(received, id)
 			if err := m.stores.incoming.Get(x[i*width:][:width], at); err != nil {
@@ -100,8 +100,9 @@ func (m *mixing) combine(i int, base engine.DeviceRows, terms [][]engine.Term) (
 // mixOnDevice makes the mixed images or feature maps of own shard i.
 func (m *mixing) mixOnDevice(i int) (engine.Input, error) {
 	terms := make([][]engine.Term, m.place.shardRows*m.k)
+	firstMix, _ := m.shardMixes(i)
 	for at := range terms {
-		v := m.place.lo*m.k + i*len(terms) + at
+		v := firstMix + at
 		terms[at] = []engine.Term{{Row: m.first[v], Weight: m.lambda[v]}, {Row: m.second[v], Weight: 1 - m.lambda[v]}}
 	}
 	return m.combine(i, nil, terms)
@@ -110,35 +111,39 @@ func (m *mixing) mixOnDevice(i int) (engine.Input, error) {
 // backwardHeadsOnDevice is backwardHeads on accelerators. Afterwards the pool of each device has the gradients with respect to all
 // mixes with that device's feature maps.
 func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
-	g, n, tr := m.place, m.place.shardRows, m.gradientTrade()
-	m.dMaps = make([]engine.DeviceRows, g.Own.Count)
-	mixGrads := make([]engine.DeviceRows, g.Own.Count)
+	place, n := m.place, m.place.shardRows
+	ex := m.gradientExchange() // this also sets m.returned
+	m.dMaps = make([]engine.DeviceRows, place.Own.Count)
+	mixGrads := make([]engine.DeviceRows, place.Own.Count)
 	defer release(mixGrads)
-	if err := m.each(ctx, func(i int) error {
-		head, err := m.headAgain(i)
-		if err == nil {
-			_, err = m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly, DeviceMaps: &m.dMaps[i]})
+	backwardHead := func(i int) error {
+		head, err := m.headTapeOf(i)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			_, err = m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceMaps: &mixGrads[i]})
+		_, err = m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly, DeviceMaps: &m.dMaps[i]})
+		if err != nil {
+			return err
 		}
+		_, err = m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceMaps: &mixGrads[i]})
 		return err
-	}, func(int) error { return nil }); err != nil {
+	}
+	if err := m.eachShard(ctx, backwardHead); err != nil {
 		return err
 	}
 	// The feature maps are no longer needed. From here on, the pool holds the gradients of the mixes, whose ids are the mixes' indices.
 	release(m.maps)
-	if err := m.pool.fill(m.step, mixGrads, g.lo*m.k, n*m.k, m.cfg.Network.Features); err != nil {
+	if err := m.pool.fill(m.step, mixGrads, place.lo*m.k, n*m.k, m.cfg.Network.Features); err != nil {
 		return err
 	}
-	if err := m.tradeFromPool(ctx, tr, len(m.returned)); err != nil {
+	if err := m.exchangeFromPool(ctx, ex, len(m.returned)); err != nil {
 		return err
 	}
 	// A device has the gradients of its own mixes. It also needs those of the mixes whose second row it owns.
 	needs := make([][]int32, len(m.pool.rows))
 	for v, row := range m.second {
-		if int(row) >= g.lo && int(row) < g.hi {
-			d := (int(row) - g.lo) / n % len(needs)
+		if int(row) >= place.lo && int(row) < place.hi {
+			d := (int(row) - place.lo) / n % len(needs)
 			needs[d] = append(needs[d], int32(v))
 		}
 	}
@@ -148,8 +153,10 @@ func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 // mapGradientOnDevice is mapGradient on accelerators.
 func (m *mixing) mapGradientOnDevice(i int) (engine.Input, error) {
 	terms := make([][]engine.Term, m.place.shardRows)
+	firstRow := m.place.lo + i*m.place.shardRows
+	// add gives a row of the batch its share of the gradient of mix v, if the row is in this shard.
 	add := func(row int32, v int, weight float32) {
-		if at := int(row) - m.place.lo - i*len(terms); at >= 0 && at < len(terms) {
+		if at := int(row) - firstRow; at >= 0 && at < len(terms) {
 			terms[at] = append(terms[at], engine.Term{Row: int32(v), Weight: weight})
 		}
 	}

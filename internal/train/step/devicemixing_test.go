@@ -151,8 +151,8 @@ func TestAcceleratorsMixWithTheBitsOfTheHost(t *testing.T) {
 func TestRowsAreRoundedUpToFewSizes(t *testing.T) {
 	var sizes []int
 	for n := range 100 {
-		require.GreaterOrEqual(t, bucket(n), n)
-		sizes = append(sizes, bucket(n))
+		require.GreaterOrEqual(t, paddedRows(n), n)
+		sizes = append(sizes, paddedRows(n))
 	}
 	require.Equal(t, []int{8, 12, 16, 24, 32, 48, 64, 96, 128}, slices.Compact(sizes))
 }

@@ -18,7 +18,7 @@ func droppingStep(seed, at int, drops ...float64) *step {
 func TestStochasticDepthDropsWithItsProbabilityAndKeepsTheMean(t *testing.T) {
 	const rows = 4000
 	drops, scales := []float64{0, 0.2, 0.75}, []float32{1, 1.25, 4}
-	mask := droppingStep(1, 0, drops...).keep(0, rows)
+	mask := droppingStep(1, 0, drops...).keepFactors(0, rows)
 	require.Len(t, mask, len(drops)*rows)
 	for branch, p := range drops {
 		counts := map[float32]int{}
@@ -36,10 +36,10 @@ func TestStochasticDepthDependsOnEachOfItsKeys(t *testing.T) {
 		drops[i] = 0.5
 	}
 	testenv.DependsOnEachKey(t, "seed step row", func(k map[string]int) any {
-		return droppingStep(k["seed"], k["step"], drops...).keep(k["row"], 1)
+		return droppingStep(k["seed"], k["step"], drops...).keepFactors(k["row"], 1)
 	})
 
 	s := droppingStep(1, 2, 0.5)
 	s.place = &Place{lo: 64, shardRows: 32}
-	require.Equal(t, s.keep(0, 128)[96:], s.keepShard(1), "a row has one mask, whoever computes it")
+	require.Equal(t, s.keepFactors(0, 128)[96:], s.keepShard(1), "a row has one mask, whoever computes it")
 }

@@ -52,5 +52,5 @@ func (s *step) finishEarly(ctx context.Context, shards []int) error {
 	}
 	s.cfg.Phase("loss")
 	defer s.cfg.Phase("backward")
-	return together(shards, func(i int) error { return s.backwardShard(i, nil) })
+	return concurrently(shards, func(i int) error { return s.backwardShard(i, nil) })
 }

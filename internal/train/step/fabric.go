@@ -45,8 +45,7 @@ func (s *step) whyNoWorkerJoins() string {
 		return "the engine is not xla"
 	case s.settings.Short:
 		return "train.wire is not exact"
-	// The forward pass stops after the backbone only in a fused step.
-	case s.path.stages == engine.BackboneOnly:
+	case s.path.isFused():
 		return ""
 	case s.mixed != nil:
 		return "a step with this mixup of images or feature maps is not fused"
@@ -59,8 +58,7 @@ func (s *step) whyNoWorkerJoins() string {
 // whyThisWorkerCannotJoin returns "" if this worker's devices have the memory for a fused step and for the sums of all gradients, and
 // otherwise the reason.
 func (s *step) whyThisWorkerCannotJoin() string {
-	// The forward pass stops after the backbone only in a fused step.
-	if s.path.stages != engine.BackboneOnly {
+	if !s.path.isFused() {
 		return "the step is not fused, since it needs the gradient cache"
 	}
 	run, limit := s.memoryOf(s.place, s.batch)
@@ -81,26 +79,26 @@ func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) 
 		return out, err
 	}
 	if err := s.prepareNext(); err != nil {
-		return out, within("uploading the next batch", err)
+		return out, inStage("uploading the next batch", err)
 	}
 	// The host's work is done here, before and after the pass, so backward is given none.
 	nothing := func() error { return nil }
-	if err := s.backward(ctx, hostWork{count: nothing, prepare: nothing, computed: func() {}}); err != nil {
+	if err := s.backward(ctx, hostWork{readLoss: nothing, prepare: nothing, computed: func() {}}); err != nil {
 		return out, err
 	}
 	// The backward pass has been launched, so the sums of all remaining weights that the update changes can be queued.
 	if err := r.fabric.Start(host.Active(s.blocks, s.headOnly).Lo); err != nil {
 		return out, err
 	}
-	// counted is the error of reading the loss. A divergence is not returned here, but through Commit, so that all workers learn of it.
-	counted := finish()
-	if counted != nil && !errors.Is(diverged(counted), ErrDiverged) {
-		return out, within("loss", counted)
+	// A divergence is not returned here, but through Commit, so that all workers learn of it.
+	lossErr := finish()
+	if lossErr != nil && !errors.Is(diverged(lossErr), ErrDiverged) {
+		return out, inStage("loss", lossErr)
 	}
 	if err := r.reduce(ctx, r.figures(), allreduce.Float32); err != nil {
 		return out, err
 	}
-	err = r.fabric.Commit(counted == nil, func() { s.cfg.Phase("backward") })
+	err = r.fabric.Commit(lossErr == nil, func() { s.cfg.Phase("backward") })
 	if err == nil {
 		err = r.takeSums()
 	}

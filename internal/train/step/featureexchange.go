@@ -8,53 +8,55 @@ import (
 	"github.com/metrixml/metrix/internal/train/rowstore"
 )
 
-// trade describes an all-to-all exchange of rows between the ranks.
-type trade struct {
-	what  string
-	wire  allreduce.Wire
-	ids   [][][]int32 // ids[from][to] lists the rows that go from one rank to another; all ranks know it
-	from  reader      // reads own rows; the first has the id first
-	first int
-	to    *rowstore.Store // receives the incoming rows, in the order of the ranks, from row at on
-	at    int
+// exchange describes an all-to-all exchange of rows between the ranks. A row's id is its index in the batch, or that of its mix.
+type exchange struct {
+	what string
+	wire allreduce.Wire
+	ids  [][][]int32 // ids[from][to] lists the rows that go from one rank to another; all ranks know it
+
+	from    reader // reads own rows, by their id minus firstID
+	firstID int
+
+	to     *rowstore.Store // receives the incoming rows, in the order of the ranks
+	offset int             // the index in to of the first incoming row
 }
 
-// trade sends and receives rows in rounds, so that a worker has no more of them in memory at a time than
+// exchange sends and receives rows in rounds, so that a worker has no more of them in memory at a time than
 // the mixes of a shard, in each direction.
-func (m *mixing) trade(ctx context.Context, tr trade) error {
-	g := m.place
-	if g.World == 1 {
+func (m *mixing) exchange(ctx context.Context, ex exchange) error {
+	place := m.place
+	if place.World == 1 {
 		return nil
 	}
-	own, width, most := int(g.Rank), tr.to.Width(), 0
-	for _, lists := range tr.ids {
+	own, width, longest := int(place.Rank), ex.to.Width(), 0
+	for _, lists := range ex.ids {
 		for _, list := range lists {
-			most = max(most, len(list))
+			longest = max(longest, len(list))
 		}
 	}
 	// In a round, each pair of ranks exchanges at most quota rows. The longest list decides the number of rounds, alike on all ranks.
-	quota := max(1, m.place.shardRows*m.k/(g.World-1))
-	for lo := 0; lo < most; lo += quota {
-		send, recv := make([][]float32, g.World), make([][]float32, g.World)
-		for rank := range g.World {
-			out := window(tr.ids[own][rank], lo, quota)
+	quota := max(1, m.place.shardRows*m.k/(place.World-1))
+	for lo := 0; lo < longest; lo += quota {
+		send, recv := make([][]float32, place.World), make([][]float32, place.World)
+		for rank := range place.World {
+			out := window(ex.ids[own][rank], lo, quota)
 			send[rank] = make([]float32, len(out)*width)
 			for i, id := range out {
-				if err := tr.from(send[rank][i*width:][:width], int(id)-tr.first); err != nil {
+				if err := ex.from(send[rank][i*width:][:width], int(id)-ex.firstID); err != nil {
 					return err
 				}
 			}
-			recv[rank] = make([]float32, len(window(tr.ids[rank][own], lo, quota))*width)
+			recv[rank] = make([]float32, len(window(ex.ids[rank][own], lo, quota))*width)
 		}
-		if err := g.Ring.Exchange(ctx, m.batch.Step, tr.what, send, recv, tr.wire); err != nil {
+		if err := place.Ring.Exchange(ctx, m.batch.Step, ex.what, send, recv, ex.wire); err != nil {
 			return err
 		}
-		at := tr.at
+		at := ex.offset // where the rows of a rank begin; this round has those from lo on
 		for rank, rows := range recv {
-			if err := tr.to.Put(at+lo, rows); err != nil {
+			if err := ex.to.Put(at+lo, rows); err != nil {
 				return err
 			}
-			at += len(tr.ids[rank][own])
+			at += len(ex.ids[rank][own])
 		}
 	}
 	return nil
@@ -65,13 +67,13 @@ func window(list []int32, lo, n int) []int32 {
 	return list[min(lo, len(list)):min(lo+n, len(list))]
 }
 
-// gradientTrade returns the trade that takes the gradients with respect to mixed feature maps from the worker that mixed them to the
+// gradientExchange returns the exchange that takes the gradients with respect to mixed feature maps from the worker that mixed them to the
 // owners of their second rows. It lists the mixes whose gradients this worker receives in m.returned.
-func (m *mixing) gradientTrade() trade {
-	g := m.place
-	ids := g.pairwise(func(from, to int) (out []int32) {
-		lo, hi := g.span(from)
-		first, end := g.span(to)
+func (m *mixing) gradientExchange() exchange {
+	place := m.place
+	ids := place.pairwise(func(from, to int) (out []int32) {
+		lo, hi := place.span(from)
+		first, end := place.span(to)
 		for v := lo * m.k; v < hi*m.k; v++ {
 			if row := int(m.second[v]); row >= first && row < end {
 				out = append(out, int32(v))
@@ -79,23 +81,23 @@ func (m *mixing) gradientTrade() trade {
 		}
 		return out
 	})
-	for rank := range g.World {
-		m.returned = append(m.returned, ids[rank][g.Rank]...)
+	for rank := range place.World {
+		m.returned = append(m.returned, ids[rank][place.Rank]...)
 	}
-	return trade{
-		what: "feature gradients", wire: m.cfg.Mix.Wire, ids: ids, from: m.stores.mixGrads.Get, first: g.lo * m.k,
-		to: &m.stores.mixGrads, at: (g.hi - g.lo) * m.k,
+	return exchange{
+		what: "feature gradients", wire: m.cfg.Mix.Wire, ids: ids, from: m.stores.mixGrads.Get, firstID: place.lo * m.k,
+		to: &m.stores.mixGrads, offset: (place.hi - place.lo) * m.k,
 	}
 }
 
-// stored returns the index in stores.mixGrads of the gradient with respect to mixed row v, which must involve an
-// own row.
-func (m *mixing) stored(g *Place, v int32) int {
-	lo, hi := g.lo*m.k, g.hi*m.k
-	if int(v) >= lo && int(v) < hi {
-		return int(v) - lo
+// mixGradIndex returns the index in stores.mixGrads of the gradient with respect to mix v, which must involve an own row. That store
+// has the gradients of own mixes, followed by those of m.returned.
+func (m *mixing) mixGradIndex(v int) int {
+	lo, hi := m.place.lo*m.k, m.place.hi*m.k
+	if v >= lo && v < hi {
+		return v - lo
 	}
-	i, _ := slices.BinarySearch(m.returned, v)
+	i, _ := slices.BinarySearch(m.returned, int32(v))
 	return hi - lo + i
 }
 

@@ -70,15 +70,15 @@ func classRows(labels []int32) int {
 	return k
 }
 
-// classes returns classRows of the batch in the order of its classes, and whether its rows have another order.
-func (b *Batch) classes() (rows int, spread bool) {
+// classLayout returns classRows of the batch in the order of its classes, and whether its rows have another order.
+func (b *Batch) classLayout() (rows int, spread bool) {
 	order := classorder.Of(b.Labels)
 	return classRows(classorder.Apply(order, b.Labels)), order != nil
 }
 
-// fuses reports whether the accelerators fuse this step, which mixes with all negatives.
-func (s *step) fuses() bool {
-	k, spread := s.batch.classes()
+// fusesMixup reports whether the accelerators fuse this step, which mixes with all negatives.
+func (s *step) fusesMixup() bool {
+	k, spread := s.batch.classLayout()
 	// Fusing needs classes of equal size, a negative among each row's partners, and shards whose size is a multiple of a class's.
 	return s.canFuseMixup(k, spread) && k > 0 && k < s.partners() && s.place.shardRows%k == 0
 }
@@ -98,13 +98,13 @@ func (s *step) lossIsFusable() bool {
 
 // fuseMixup is path.loss of a fused step with all negatives. finish adds the loss to the step's figures, once the devices have it.
 func (s *step) fuseMixup(ctx context.Context) (finish func() error, err error) {
-	k, _ := s.batch.classes()
+	k, _ := s.batch.classLayout()
 	return s.fuse(ctx, mixpool.Step{
 		Gather: s.gatherRows(ctx), Scatter: s.scatterSums(ctx),
 		ClassRows: k, WithinShards: s.cfg.Mix.WithinShards, BFloat16: s.cfg.Mix.Wire == allreduce.BFloat16,
 		Pairs: func() *metrix.MixedRows {
 			m := s.mixed
-			_ = m.pairAll(ctx) // fuses has checked that there are negatives
+			_ = m.pairAll(ctx) // fusesMixup has checked that there are negatives
 			return &metrix.MixedRows{First: m.first, Second: m.second, Lambda: m.lambda}
 		},
 	})
@@ -138,15 +138,16 @@ func (s *step) fuseLoss(ctx context.Context) (finish func() error, err error) {
 			return scatter(what, x, width)
 		}
 	}
-	loss, err := s.fuse(ctx, f)
-	return func() error {
-		err := loss()
-		err = cmp.Or(check(), err)
-		if err == nil {
-			inspect()
+	readLoss, err := s.fuse(ctx, f)
+	finish = func() error {
+		lossErr := readLoss()
+		if err := cmp.Or(check(), lossErr); err != nil {
+			return err
 		}
-		return err
-	}, err
+		inspect()
+		return nil
+	}
+	return finish, err
 }
 
 // gatherRows returns the function with which a fused step completes its own rows in x by those of the other workers, over the ring.
@@ -178,7 +179,8 @@ func (s *step) fuse(ctx context.Context, f mixpool.Step) (finish func() error, e
 	// Fuse queues the work. It returns the gradients of the feature maps on the devices, and a function that reads the loss.
 	dMaps, loss, err := s.devices[0].(mixpool.Device).Fuse(f)
 	s.dMaps = dMaps
-	return func() error { return s.addLoss(loss()) }, errors.Join(err, s.addReplaced())
+	finish = func() error { return s.addLoss(loss()) }
+	return finish, errors.Join(err, s.addReplaced())
 }
 
 func (s *step) fusedMapGradient(i int) (engine.Input, error) {

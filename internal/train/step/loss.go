@@ -42,43 +42,47 @@ type semiSupervised struct {
 	supervised engine.Loss
 	triplets   *semi.Loss
 	weight     float64
-	at         []int // indices of the batch's labelled rows
-	labels     []int32
-	rows       []float32
-	grads      []float32
+	indices    []int // indices of the batch's labelled rows
+
+	// The following are the labels, embeddings and gradients of the labelled rows alone.
+	labels []int32
+	rows   []float32
+	grads  []float32
 }
 
 // begin mines the triplets of a batch and gathers its labelled rows.
 func (l *semiSupervised) begin(rows []float32, labels []int32, dim int) error {
-	l.at = semi.Labelled(labels)
-	l.labels, l.rows, l.grads = make([]int32, len(l.at)), make([]float32, len(l.at)*dim), make([]float32, len(l.at)*dim)
-	semi.Gather(l.labels, labels, l.at, 1)
-	semi.Gather(l.rows, rows, l.at, dim)
+	l.indices = semi.Labelled(labels)
+	l.labels = make([]int32, len(l.indices))
+	l.rows = make([]float32, len(l.indices)*dim)
+	l.grads = make([]float32, len(l.indices)*dim)
+	semi.Gather(l.labels, labels, l.indices, 1)
+	semi.Gather(l.rows, rows, l.indices, dim)
 	return l.triplets.Prepare(rows, labels, dim)
 }
 
 // Share implements engine.Loss. It evaluates the supervised loss on the labelled rows alone, scatters its gradient back to their places
 // in the batch, and adds the triplet loss of the shard's range of all rows.
 func (l *semiSupervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard, shards int) (engine.Value, error) {
-	all, n := grad.Embeddings, len(b.Labels)
+	batchGrads, n := grad.Embeddings, len(b.Labels)
 	clear(l.grads)
 	labels := l.labels
 	// With sampled proxies, the batch's classes have been renumbered since begin, so the labels are gathered again.
 	if b.Sampled != nil {
-		labels = make([]int32, len(l.at))
-		semi.Gather(labels, b.Labels, l.at, 1)
+		labels = make([]int32, len(l.indices))
+		semi.Gather(labels, b.Labels, l.indices, 1)
 	}
 	grad.Embeddings, b.Embeddings, b.Labels = l.grads, l.rows, labels
 	// The random draws of mixup are given by row, so they are reduced to the labelled rows too.
-	if all := mix.Draws; all != nil {
-		mix.Draws = make([]metrix.Draw, len(l.at))
-		semi.Gather(mix.Draws, all, l.at, 1)
+	if draws := mix.Draws; draws != nil {
+		mix.Draws = make([]metrix.Draw, len(l.indices))
+		semi.Gather(mix.Draws, draws, l.indices, 1)
 	}
 	v, err := l.supervised.Share(grad, b, mix, shard, shards)
 	if err != nil {
 		return v, err
 	}
-	semi.Scatter(all, l.grads, l.at, b.Dim)
-	v.Mined = l.triplets.Evaluate(all, n*shard/shards, n*(shard+1)/shards, l.weight)
+	semi.Scatter(batchGrads, l.grads, l.indices, b.Dim)
+	v.Mined = l.triplets.Evaluate(batchGrads, n*shard/shards, n*(shard+1)/shards, l.weight)
 	return v, nil
 }

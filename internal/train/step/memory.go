@@ -52,6 +52,7 @@ func (m *memory) enqueue(step run.Step, rows []float32, labels []int32) {
 	if m.size == 0 || step < m.skipped {
 		return
 	}
+	// If the batch is larger than the memory, only its last rows are stored.
 	for i := max(0, m.batch-m.size); i < m.batch; i++ {
 		slot := int((m.enqueued(step) + int64(i)) % int64(m.size))
 		copy(m.rows[slot*m.dim:(slot+1)*m.dim], rows[i*m.dim:])

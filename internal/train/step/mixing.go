@@ -23,6 +23,9 @@ type path struct {
 
 type stage func(context.Context) error
 
+// isFused reports whether the accelerators compute head and loss without the host. Only then does the forward pass stop after the backbone.
+func (p *path) isFused() bool { return p.stages == engine.BackboneOnly }
+
 // choosePath decides whether the step is fused, whether it mixes with all negatives or with the hardest ones, and whether it mixes on the
 // host or on the accelerators.
 func (s *step) choosePath() {
@@ -35,12 +38,13 @@ func (s *step) choosePath() {
 	}
 	s.mixed = &mixing{step: s, mixedRows: &s.mixedRows, k: s.mix.Hardest}
 	// Hardest is the number of negatives with which each row is mixed. 0 stands for all of them.
-	p, m, all := &s.path, s.mixed, s.mixes(metrix.LevelFeature) && s.mix.Hardest == 0
+	withAllNegatives := s.mixes(metrix.LevelFeature) && s.mix.Hardest == 0
+	p, m := &s.path, s.mixed
 	switch {
-	case all && s.fuses():
+	case withAllNegatives && s.fusesMixup():
 		*p = path{stages: engine.BackboneOnly, deviceMaps: true, loss: m.fuseMixup, mapGradient: m.fusedMapGradient}
 	// Unless it is fused, mixup with all negatives pools the feature maps on the host.
-	case all:
+	case withAllNegatives:
 		s.onDevice, p.deviceMaps = false, false
 		p.mix = []stage{m.pairAll, m.gatherPacked, m.embedAll, m.gatherMixes}
 		p.heads, p.mapGradient = []stage{m.backwardHeadsOfAll}, m.mapGradientOfAll
@@ -48,10 +52,10 @@ func (s *step) choosePath() {
 		p.mix, p.input = []stage{m.pairHardest, m.shareRows, m.embedMixes, m.gatherMixes}, m.mixOnDevice
 		p.heads, p.mapGradient = []stage{m.backwardHeadsOnDevice}, m.mapGradientOnDevice
 	default:
-		p.mix, p.input = []stage{m.pairHardest, m.find, m.embedMixes, m.gatherMixes}, m.mixOnHost
+		p.mix, p.input = []stage{m.pairHardest, m.findPartners, m.embedMixes, m.gatherMixes}, m.mixOnHost
 		p.heads, p.mapGradient = []stage{m.backwardHeads}, m.mapGradient
 	}
-	if !all && (s.headOnly || s.mixes(metrix.LevelInput)) { // no gradient goes from a mix to its partners
+	if !withAllNegatives && (s.headOnly || s.mixes(metrix.LevelInput)) { // no gradient goes from a mix to its partners
 		p.heads, p.mapGradient = nil, nil
 	}
 }
@@ -81,6 +85,12 @@ type mixedRows struct {
 // mixes reports whether this step mixes images (metrix.LevelInput) or feature maps (metrix.LevelFeature).
 func (s *step) mixes(level string) bool { return s.mix.Weight > 0 && s.mix.Level == level }
 
+// shardMixes returns the index of the first mix of own shard i, and the number of its mixes.
+func (m *mixing) shardMixes(i int) (first, n int) {
+	n = m.place.shardRows * m.k
+	return m.place.lo*m.k + i*n, n
+}
+
 // gatherMixes collects the embeddings of all mixes, and clears their gradient.
 func (m *mixing) gatherMixes(ctx context.Context) error {
 	m.exact = resized(m.exact, len(m.rows))
@@ -90,18 +100,22 @@ func (m *mixing) gatherMixes(ctx context.Context) error {
 
 // embedMixes writes the embeddings of own mixes to m.rows.
 func (m *mixing) embedMixes(ctx context.Context) error {
-	n := m.place.shardRows * m.k * m.dim
-	m.tapes, m.rows = make([]engine.Tape, m.place.Own.Count), resized(m.rows, len(m.first)*m.dim)
-	return m.each(ctx, func(i int) (err error) {
-		m.tapes[i], err = m.forward(i, false)
+	m.tapes = make([]engine.Tape, m.place.Own.Count)
+	m.rows = resized(m.rows, len(m.first)*m.dim)
+	forward := func(i int) (err error) {
+		const repeat = false
+		m.tapes[i], err = m.forward(i, repeat)
 		return err
-	}, func(i int) error {
-		copy(m.rows[m.place.lo*m.k*m.dim+i*n:], m.tapes[i].Embeddings())
+	}
+	collect := func(i int) error {
+		firstMix, _ := m.shardMixes(i)
+		copy(m.rows[firstMix*m.dim:], m.tapes[i].Embeddings())
 		if m.cache {
 			m.tapes[i].Release()
 		}
 		return nil
-	})
+	}
+	return m.eachShardThen(ctx, forward, collect)
 }
 
 // pairHardest mines the hardest negatives. Each worker mines those of its own rows, and all gather the result.
@@ -137,9 +151,10 @@ func (m *mixing) forward(i int, repeat bool) (engine.Tape, error) {
 		return nil, err
 	}
 	defer release([]engine.DeviceRows{x.Device})
-	n := m.place.shardRows * m.k
-	// Keep has the factors of stochastic depth. For these, the mixes are numbered after the rows of the batch.
-	opt := engine.Forward{Shard: i, Mode: m.mode, Repeat: repeat, Still: m.headOnly, StillLive: m.blocks.StillLive, Keep: m.keep(m.cfg.Rows+m.place.lo*m.k+i*n, n)}
+	firstMix, n := m.shardMixes(i)
+	opt := engine.Forward{Shard: i, Mode: m.mode, Repeat: repeat, Still: m.headOnly, StillLive: m.blocks.StillLive}
+	// For the factors of stochastic depth, the mixes are numbered after the rows of the batch.
+	opt.Keep = m.keepFactors(m.cfg.Rows+firstMix, n)
 	if m.mixes(metrix.LevelFeature) {
 		opt.Stages = engine.HeadOnly
 	}
@@ -152,12 +167,13 @@ func (m *mixing) mixOnHost(i int) (engine.Input, error) {
 	if err != nil {
 		return engine.Input{}, err
 	}
-	n, width := m.place.shardRows*m.k, m.width()
+	firstMix, n := m.shardMixes(i)
+	width := m.width()
 	out := make([]float32, n*width)
 	// Each mix is made from a copy of its two rows, so the operator needs no indices of the batch.
-	pair, mix := make([]float32, 2*width), metrix.Operator{{J: 1}}
+	pair, mix := make([]float32, 2*width), metrix.Operator{{I: 0, J: 1}}
 	for at := range n {
-		v := m.place.lo*m.k + i*n + at
+		v := firstMix + at
 		if err := errors.Join(p.row(pair[:width], m.first[v]), p.row(pair[width:], m.second[v])); err != nil {
 			return engine.Input{}, err
 		}

@@ -40,9 +40,9 @@ func (t *Trainer) imageReader(x engine.Input) reader {
 	}
 }
 
-// needs returns the rows outside [lo, hi) that the rows within it are mixed with. They are distinct and ascending, and so grouped
+// partnerRows returns the rows outside [lo, hi) that the rows within it are mixed with. They are distinct and ascending, and so grouped
 // by owner.
-func (m *mixing) needs(lo, hi int) []int32 {
+func (m *mixing) partnerRows(lo, hi int) []int32 {
 	var out []int32
 	for _, row := range m.second[lo*m.k : hi*m.k] {
 		if int(row) < lo || int(row) >= hi {
@@ -93,10 +93,10 @@ func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 	return s.stores.own.Put(i*s.place.shardRows, x)
 }
 
-// find sets m.partners, which gives a shard the images or feature maps that it is mixed with.
+// findPartners sets m.partners, which gives a shard the images or feature maps that it is mixed with.
 // Images of other workers' rows are loaded from the dataset, unless the recipe has them fetched. Feature maps are always sent by
 // their owners.
-func (m *mixing) find(ctx context.Context) (err error) {
+func (m *mixing) findPartners(ctx context.Context) (err error) {
 	loads := m.mixes(metrix.LevelInput) && !m.fetchesImages()
 	// With the gradient cache, partners are loaded for one shard at a time, to save memory. Otherwise all are obtained now.
 	if loads && m.cache {
@@ -122,7 +122,7 @@ func (m *mixing) load(ctx context.Context, lo, hi int) (partners, error) {
 		return partners{}, err
 	}
 	p := partners{lo: m.place.lo + lo, hi: m.place.lo + hi, own: m.imageReader(own)}
-	p.ids = m.needs(p.lo, p.hi)
+	p.ids = m.partnerRows(p.lo, p.hi)
 	items := make([]sampler.Item, len(p.ids))
 	for i, row := range p.ids {
 		items[i] = m.batch.Items[row]
@@ -134,34 +134,36 @@ func (m *mixing) load(ctx context.Context, lo, hi int) (partners, error) {
 
 // fetch has the owners send the feature maps or images that are mixed with own rows, each once.
 func (m *mixing) fetch(ctx context.Context) (partners, error) {
-	g := m.place
-	p := partners{lo: g.lo, hi: g.hi, own: m.stores.own.Get, ids: m.needs(g.lo, g.hi), others: m.stores.others.Get}
+	place := m.place
+	p := partners{lo: place.lo, hi: place.hi, own: m.stores.own.Get, ids: m.partnerRows(place.lo, place.hi), others: m.stores.others.Get}
 	if m.mixes(metrix.LevelInput) && !m.cache {
-		own, err := m.batch.Images(0, g.hi-g.lo)
+		own, err := m.batch.Images(0, place.hi-place.lo)
 		if err != nil {
 			return p, err
 		}
 		p.own = m.imageReader(own)
 	}
 	m.stores.others.Reset(m.width(), len(p.ids))
-	tr := m.partnerTrade()
-	tr.from, tr.first, tr.to = p.own, g.lo, &m.stores.others
-	return p, m.trade(ctx, tr)
+	ex := m.partnerExchange()
+	ex.from, ex.firstID = p.own, place.lo
+	ex.to = &m.stores.others
+	return p, m.exchange(ctx, ex)
 }
 
-// partnerTrade says which feature maps or images go from which rank to which, and in what format.
-func (m *mixing) partnerTrade() trade {
-	g, tr := m.place, trade{what: "feature maps", wire: m.cfg.Mix.Wire}
+// partnerExchange says which feature maps or images go from which rank to which, and in what format.
+func (m *mixing) partnerExchange() exchange {
+	place := m.place
+	ex := exchange{what: "feature maps", wire: m.cfg.Mix.Wire}
 	if m.mixes(metrix.LevelInput) {
-		tr.what, tr.wire = "images", allreduce.Float32
+		ex.what, ex.wire = "images", allreduce.Float32
 	}
-	needs := make([][]int32, g.World)
+	needs := make([][]int32, place.World)
 	for rank := range needs {
-		needs[rank] = m.needs(g.span(rank))
+		needs[rank] = m.partnerRows(place.span(rank))
 	}
-	tr.ids = g.pairwise(func(from, to int) []int32 {
-		lo, hi := g.span(from)
+	ex.ids = place.pairwise(func(from, to int) []int32 {
+		lo, hi := place.span(from)
 		return between(needs[to], lo, hi)
 	})
-	return tr
+	return ex
 }

@@ -16,13 +16,13 @@ import (
 // All workers therefore run the same collectives in the same order, whenever each gets to its last shard.
 type overlap struct {
 	*reduction
-	ready   chan engine.Part // ranges whose gradients the last shard has completed
-	buckets []engine.Part
-	missing []int // for each bucket, the number of its trained weights that have not been announced
-	begun   bool  // a range has been announced, so the backward pass is through the head
+	ready    chan engine.Part // ranges whose gradients the last shard has completed
+	buckets  []engine.Part
+	missing  []int // for each bucket, the number of its trained weights that have not been announced
+	headDone bool  // a range has been announced, so the backward pass is through the head
 
-	counted chan struct{}   // closed when the figures of the step are complete
-	summed  []chan struct{} // for each bucket, closed when it has the sums of all workers
+	figuresReady chan struct{}   // closed when the figures of the step are complete
+	summed       []chan struct{} // for each bucket, closed when it has the sums of all workers
 
 	cancel   context.CancelCauseFunc
 	computed chan struct{} // closed when all that is left is communication
@@ -37,13 +37,13 @@ func (r *reduction) startOverlap(ctx context.Context) *overlap {
 	o := &overlap{
 		// The channel has room for an announcement of every parameter tensor, so that announce never blocks.
 		reduction: r, ready: make(chan engine.Part, r.params), buckets: r.earlyBuckets(),
-		counted: make(chan struct{}), computed: make(chan struct{}), done: make(chan struct{}),
+		figuresReady: make(chan struct{}), computed: make(chan struct{}), done: make(chan struct{}),
 	}
 	for range o.buckets {
 		o.summed = append(o.summed, make(chan struct{}))
 	}
 	o.missing = make([]int, len(o.buckets))
-	o.count(r.blocks.Backbone, 1)
+	o.addMissing(r.blocks.Backbone, +1)
 	ctx, o.cancel = context.WithCancelCause(ctx)
 	go func() {
 		defer close(o.done)
@@ -55,21 +55,14 @@ func (r *reduction) startOverlap(ctx context.Context) *overlap {
 // announce says that the gradients [lo, hi) are complete.
 func (o *overlap) announce(lo, hi int) { o.ready <- engine.Part{Lo: lo, Hi: hi} }
 
-// finish waits until everything is summed. failed is the error of the backward pass, or nil. On an accelerator, the pass may go on after
-// its calls have returned, so the host does the work of w first.
-func (o *overlap) finish(failed error, w hostWork) error {
+// finish waits until everything is summed. backwardErr is the error of the backward pass, or nil.
+func (o *overlap) finish(backwardErr error, w hostWork) error {
 	close(o.ready)
-	if failed == nil {
-		failed = w.count()
+	err := backwardErr
+	if err == nil {
+		err = o.doHostWork(w)
 	}
-	if failed == nil {
-		close(o.counted)
-		failed = w.prepare()
-	}
-	if failed == nil {
-		failed = o.deliver(w.computed)
-	}
-	if failed != nil {
+	if err != nil {
 		o.cancel(errBackwardFailed)
 	}
 	// Even after a failure, the goroutine must have ended before the ring is used again.
@@ -77,7 +70,20 @@ func (o *overlap) finish(failed error, w hostWork) error {
 	w.computed()
 	<-o.done
 	o.cancel(nil)
-	return cmp.Or(failed, within("backward", o.err))
+	return cmp.Or(err, inStage("backward", o.err))
+}
+
+// doHostWork does the work of w, and delivers the sums that arrive. An accelerator may meanwhile still be in the backward pass, whose
+// calls have returned.
+func (o *overlap) doHostWork(w hostWork) error {
+	if err := w.readLoss(); err != nil {
+		return err
+	}
+	close(o.figuresReady)
+	if err := w.prepare(); err != nil {
+		return err
+	}
+	return o.deliver(w.computed)
 }
 
 // deliver gives the replica the sums of the backbone as they arrive, except for the last bucket, which the update takes. It calls computed
@@ -180,32 +186,32 @@ func (o *overlap) sumInPipeline(ctx context.Context, ring bucketReducer, compute
 func (o *overlap) await(ctx context.Context, i int) error {
 	if o.buckets[i] == o.figures() {
 		select {
-		case <-o.counted:
+		case <-o.figuresReady:
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	for !o.begun || o.missing[i] > 0 {
+	for !o.headDone || o.missing[i] > 0 {
 		p, open := <-o.ready
 		if !open {
 			return errBackwardFailed
 		}
-		o.begun = true
-		o.count(p, -1)
+		o.headDone = true
+		o.addMissing(p, -1)
 	}
 	return nil
 }
 
-// count adds each, which is 1 or -1, to o.missing for every trained weight in the range p of the backbone.
-func (o *overlap) count(p engine.Part, each int) {
+// addMissing adds sign, which is 1 or -1, to o.missing for every trained weight in the range p of the backbone.
+func (o *overlap) addMissing(p engine.Part, sign int) {
 	for _, t := range o.trained {
 		lo, hi := max(p.Lo, t.Lo), min(p.Hi, t.Hi)
 		if lo >= hi {
 			continue
 		}
 		for i, b := range o.buckets {
-			o.missing[i] += each * max(0, min(hi, b.Hi)-max(lo, b.Lo))
+			o.missing[i] += sign * max(0, min(hi, b.Hi)-max(lo, b.Lo))
 		}
 	}
 }

@@ -17,10 +17,10 @@ import (
 
 // residence says where a step keeps what it needs more than once. The result has the same bits in every case.
 type residence struct {
-	cache    bool  // the gradient cache is in effect: tapes are released after the forward pass, and made again
-	onDevice bool  // own images and feature maps stay on the accelerators, and are mixed there
-	further  int   // with the cache, how many shards of each device keep their tapes, beside its last
-	refusal  error // not nil if not even one shard fits
+	cache      bool  // the gradient cache is in effect: tapes are released after the forward pass, and made again
+	onDevice   bool  // own images and feature maps stay on the accelerators, and are mixed there
+	keptShards int   // with the cache, how many shards of each device keep their tapes, beside its last
+	refusal    error // not nil if not even one shard fits
 }
 
 // residenceFor chooses the fastest residence for which the devices have memory, once for each number of own shards.
@@ -65,59 +65,73 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 	return run, limit
 }
 
-// fit finds the residence on accelerators. It estimates the memory of the run, and takes the fastest variant that fits (placed). A limit
-// of 0 says that the devices report none.
+// fit finds the residence on accelerators. It estimates the memory of the run, and takes the fastest variant that fits. A limit of 0
+// says that the devices report none.
 func (t *Trainer) fit(place *Place, b *Batch) residence {
 	run, limit := t.memoryOf(place, b)
-	placed, fits := run, true
-	if limit > 0 {
-		placed, fits = run.Within(limit)
-	}
-	if !fits && placed.FitsButForNCCL(limit) { // NCCL may find room in the other margins
-		slog.Warn("the run leaves little device memory for NCCL; if that runs out, start one worker for each GPU with --workers", event.GPUProblem.Attr(""))
-		fits = true
-	}
-	var refusal error
-	if !fits {
-		refusal = t.refuse(run)
-	}
-	// reserve allocates the activations of some shards on every device, and reports whether all have memory to spare.
-	reserve := func(shards int) bool {
-		return !slices.ContainsFunc(t.devices, func(d engine.Accelerator) bool {
-			return !d.Reserve(shards*(1+run.MixedImages), run.Rows, run.BatchBytes())
-		})
-	}
-	// cached is a residence with the gradient cache, in which as many further shards keep their tapes as there is room for.
-	cached := func(onDevice bool) residence {
-		r := residence{cache: true, onDevice: onDevice}
-		finishesEarly := t.hasIndependentShards() && t.cfg.Mix.Level != metrix.LevelFeature
-		if run.MixedImages == 0 && !finishesEarly {
-			// further becomes the largest number of shards whose activations can be reserved in addition to those of the last shard.
-			r.further = sort.Search(max(0, run.Shards-2), func(further int) bool { return !reserve(further + 2) })
-		}
-		return r
-	}
+	variant, err := t.variantWithin(run, limit)
 	switch {
-	case refusal != nil:
-		return residence{refusal: refusal}
+	case err != nil:
+		return residence{refusal: err}
 	// The recipe does not ask for the gradient cache, and the estimate finds no need for it.
-	case !placed.Recompute:
+	case !variant.Recompute:
 		return residence{onDevice: true}
 	// The recipe does not ask for the cache, but the memory needs it.
 	case !t.cfg.GradientCache:
 		slog.Info("the activations of all own shards do not fit into device memory; they are recomputed for the backward pass where the loss needs that", "shards", place.Own.Count)
-		return cached(!placed.ImagesOnHost)
+		return residence{cache: true, onDevice: !variant.ImagesOnHost, keptShards: t.countKeptShards(run)}
 	// From here on the recipe asks for the cache. It is used with images on the host if they are loaded by shard, or do not fit.
-	case !b.Loaded || placed.ImagesOnHost:
-		return cached(false)
-	case limit > 0 && run.Shards+run.MixedImages == 1: // the cache would save nothing
+	case !b.Loaded || variant.ImagesOnHost:
+		return residence{cache: true, keptShards: t.countKeptShards(run)}
+	// With one shard for each device and no mixed images, the cache would save nothing.
+	case limit > 0 && run.Shards+run.MixedImages == 1:
 	// Otherwise the cache is used only if the devices cannot reserve the activations of all their shards.
-	case !reserve(run.Shards):
-		return cached(limit > 0 || reserve(1))
+	case !t.reserve(run, run.Shards):
+		// Without a limit there is no estimate, so the images stay on the devices if these have room for one shard.
+		onDevice := limit > 0 || t.reserve(run, 1)
+		return residence{cache: true, onDevice: onDevice, keptShards: t.countKeptShards(run)}
 	}
 	slog.Info("the activations of all own shards fit into device memory; the gradient cache is skipped", "shards", place.Own.Count,
 		event.KeepsActivations.QuietAttr(""))
 	return residence{onDevice: true}
+}
+
+// variantWithin returns the fastest variant of a run that is estimated to fit into limit bytes. If none fits, it returns the last
+// that it has tried, and the result of refuse.
+func (t *Trainer) variantWithin(run gpumemory.Run, limit int64) (gpumemory.Run, error) {
+	if limit <= 0 {
+		return run, nil
+	}
+	variant, fits := run.Within(limit)
+	if fits {
+		return variant, nil
+	}
+	if variant.FitsButForNCCL(limit) { // NCCL may find room in the other margins
+		slog.Warn("the run leaves little device memory for NCCL; if that runs out, start one worker for each GPU with --workers", event.GPUProblem.Attr(""))
+		return variant, nil
+	}
+	return variant, t.refuse(run)
+}
+
+// reserve allocates the activations of some shards on every device, and reports whether all have memory to spare.
+func (t *Trainer) reserve(run gpumemory.Run, shards int) bool {
+	for _, d := range t.devices {
+		if !d.Reserve(shards*(1+run.MixedImages), run.Rows, run.BatchBytes()) {
+			return false
+		}
+	}
+	return true
+}
+
+// countKeptShards returns residence.keptShards: the most shards whose activations can be reserved in addition to those of the last shard.
+// At least one shard is left to be recomputed.
+func (t *Trainer) countKeptShards(run gpumemory.Run) int {
+	finishesEarly := t.hasIndependentShards() && t.cfg.Mix.Level != metrix.LevelFeature
+	if run.MixedImages > 0 || finishesEarly {
+		return 0
+	}
+	// Search finds the first count at which one more does not fit, beside the last shard.
+	return sort.Search(max(0, run.Shards-2), func(kept int) bool { return !t.reserve(run, kept+2) })
 }
 
 // refuse returns an error for a run that would not fit even into empty devices. Any other run is tried: if other processes leave it too
@@ -125,11 +139,11 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 func (t *Trainer) refuse(run gpumemory.Run) error {
 	limit := t.devices[0].(memoryReporter).EmptyLimit()
 	run.NCCL = false
-	placed, fits := run.Within(limit)
-	if fits || placed.FitsButForNCCL(limit) {
+	variant, fits := run.Within(limit)
+	if fits || variant.FitsButForNCCL(limit) {
 		return nil
 	}
-	return tooLarge(placed, limit)
+	return tooLarge(variant, limit)
 }
 
 // tooLarge returns the error for shards that do not fit, which names the largest shard that would.
@@ -155,8 +169,9 @@ func (s *step) recomputes(i int) bool {
 		return s.cache
 	}
 	devices := engine.Devices(s.replica)
-	// Shards that were finished early are not repeated, nor are the last shard of each device and the further ones before it.
-	return s.cache && i >= s.early && i/devices < (s.place.Own.Count-1)/devices-s.further
+	turn, lastTurn := i/devices, (s.place.Own.Count-1)/devices
+	// Shards that were finished early are not repeated, nor are the last shard of each device and the kept ones before it.
+	return s.cache && i >= s.early && turn < lastTurn-s.keptShards
 }
 
 // hardest is how many mixes of each row a step makes at a level, if steps mix there at all.
@@ -167,8 +182,8 @@ func (t *Trainer) hardest(level string) int {
 	return 0
 }
 
-// uploaded is the own images of a batch on the accelerators.
-type uploaded struct {
+// uploadedImages is the own images of a batch on the accelerators.
+type uploadedImages struct {
 	batch  *Batch
 	shards []engine.DeviceRows
 }
@@ -185,13 +200,13 @@ type imageSlots interface {
 func (t *Trainer) device(i int) engine.Accelerator { return t.devices[i%len(t.devices)] }
 
 // upload starts the copies of the own images of a batch.
-func (s *step) upload(b *Batch) (uploaded, error) {
+func (s *step) upload(b *Batch) (uploadedImages, error) {
 	n := s.place.shardRows
-	u := uploaded{b, make([]engine.DeviceRows, s.place.Own.Count)}
+	u := uploadedImages{b, make([]engine.DeviceRows, s.place.Own.Count)}
 	if d, ok := s.devices[0].(imageSlots); ok && b.Loaded {
 		all, err := b.Images(0, len(u.shards)*n)
 		if err != nil {
-			return uploaded{}, err
+			return uploadedImages{}, err
 		}
 		d.LockImages(all)
 	}
@@ -202,7 +217,7 @@ func (s *step) upload(b *Batch) (uploaded, error) {
 		}
 		if err != nil {
 			release(u.shards)
-			return uploaded{}, err
+			return uploadedImages{}, err
 		}
 	}
 	return u, nil
@@ -214,20 +229,25 @@ func (s *step) takeImages() (err error) {
 		return s.refusal
 	}
 	// s.ahead is what the previous step has uploaded. It is dropped if it is of another batch, or if images now stay on the host.
-	s.own, s.ahead = s.ahead, uploaded{}
+	s.own, s.ahead = s.ahead, uploadedImages{}
 	if s.own.batch != s.batch || !s.onDevice {
 		release(s.own.shards)
-		s.own = uploaded{}
+		s.own = uploadedImages{}
 		if s.onDevice {
 			s.own, err = s.upload(s.batch)
 		}
 	}
+	if err != nil || s.cache {
+		return err
+	}
 	for i, x := range s.own.shards {
-		if d, ok := s.device(i).(imageSlots); ok && err == nil && !s.cache {
-			err = d.MoveToSlot(x, i/len(s.devices))
+		if d, ok := s.device(i).(imageSlots); ok {
+			if err := d.MoveToSlot(x, i/len(s.devices)); err != nil {
+				return err
+			}
 		}
 	}
-	return err
+	return nil
 }
 
 // release frees all device rows in the lists that are not nil, and sets them to nil.
@@ -243,4 +263,4 @@ func release(lists ...[]engine.DeviceRows) {
 }
 
 // eachDevice calls do for all devices that have own shards, at the same time.
-func (s *step) eachDevice(do func(d int) error) error { return together(s.turns()[0], do) }
+func (s *step) eachDevice(do func(d int) error) error { return concurrently(s.turns()[0], do) }

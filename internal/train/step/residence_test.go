@@ -92,8 +92,8 @@ func TestTheResidenceFollowsTheMemoryOfTheDevices(t *testing.T) {
 	}{
 		"no cache":                      {metrix.LevelNone, false, true, 4, 0, ample, onDevice},
 		"room for all shards":           {metrix.LevelNone, true, true, 4, 4, ample, onDevice},
-		"room for three":                {metrix.LevelNone, true, true, 4, 3, ample, residence{cache: true, onDevice: true, further: 2}},
-		"room for two":                  {metrix.LevelNone, true, true, 4, 2, ample, residence{cache: true, onDevice: true, further: 1}},
+		"room for three":                {metrix.LevelNone, true, true, 4, 3, ample, residence{cache: true, onDevice: true, keptShards: 2}},
+		"room for two":                  {metrix.LevelNone, true, true, 4, 2, ample, residence{cache: true, onDevice: true, keptShards: 1}},
 		"room for one, without a limit": {metrix.LevelNone, true, true, 4, 1, 0, residence{cache: true, onDevice: true}},
 		"room for none":                 {metrix.LevelNone, true, true, 4, 0, 0, residence{cache: true}},
 		"a batch that is not loaded":    {metrix.LevelNone, true, false, 2, 4, ample, residence{cache: true}},

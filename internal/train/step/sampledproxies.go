@@ -42,11 +42,13 @@ func (t *Trainer) proxies() []float32 {
 
 // resetProxyState gives sampled proxies the optimizer state of a run that has not begun.
 func (t *Trainer) resetProxyState() {
-	switch p := t.sampled; {
-	case p == nil:
-	case p.state == nil:
+	p := t.sampled
+	if p == nil {
+		return
+	}
+	if p.state == nil {
 		p.state = make([]float32, len(t.blocks.ProxyMoments())*len(p.weights))
-	default:
+	} else {
 		bulk.Clear(p.state)
 	}
 }
@@ -72,7 +74,8 @@ func (t *Trainer) gatherProxies(b *Batch) error {
 	if p == nil {
 		return nil
 	}
-	if p.classes = sampler.SampleClasses(cfg.Seed, b.Step, b.Labels, cfg.Classes, cfg.SampledClasses); len(p.classes) > cfg.SampledClasses {
+	p.classes = sampler.SampleClasses(cfg.Seed, b.Step, b.Labels, cfg.Classes, cfg.SampledClasses)
+	if len(p.classes) > cfg.SampledClasses {
 		return fmt.Errorf("the batch has %d classes, and only %d are sampled; raise loss.sample_rate", len(p.classes), cfg.SampledClasses)
 	}
 	if err := t.eachSampledRow(func(sampled, stored []float32) { copy(sampled, stored) }); err != nil {

@@ -20,20 +20,20 @@ func (r *reduction) sumsAtOnce() bool {
 func (r *reduction) reduceAll(ctx context.Context) error {
 	return r.replica.Reduce(r.blocks.Backbone, func(backbone engine.Summands) error {
 		return r.replica.Reduce(r.blocks.Rest(), func(rest engine.Summands) error {
-			own := joined{backbone, rest, r.blocks.Backbone.Hi}
+			own := joinedSummands{backbone, rest, r.blocks.Backbone.Hi}
 			return r.place.sumGradients(ctx, r.at, own, r.blocks.Sums, allreduce.Float32)
 		})
 	})
 }
 
-// joined is the summands of two consecutive parts. The second begins at the index at.
-type joined struct {
+// joinedSummands is the summands of two consecutive parts. The second begins at the index at.
+type joinedSummands struct {
 	first, second engine.Summands
 	at            int
 }
 
-// each splits x, the elements from lo on, at the border of the two parts, and calls do for each piece that is not empty.
-func (j joined) each(x []int64, lo int, do func(s engine.Summands, x []int64, lo int) error) error {
+// split splits x, the elements from lo on, at the border of the two parts, and calls do for each piece that is not empty.
+func (j joinedSummands) split(x []int64, lo int, do func(s engine.Summands, x []int64, lo int) error) error {
 	n := min(len(x), max(0, j.at-lo))
 	if n > 0 {
 		if err := do(j.first, x[:n], lo); err != nil {
@@ -47,12 +47,14 @@ func (j joined) each(x []int64, lo int, do func(s engine.Summands, x []int64, lo
 }
 
 // Load implements allreduce.Integers.
-func (j joined) Load(dst []int64, lo int) error { return j.each(dst, lo, engine.Summands.Load) }
+func (j joinedSummands) Load(dst []int64, lo int) error {
+	return j.split(dst, lo, engine.Summands.Load)
+}
 
 // Add implements allreduce.Integers.
-func (j joined) Add(dst []int64, lo int) error { return j.each(dst, lo, engine.Summands.Add) }
+func (j joinedSummands) Add(dst []int64, lo int) error { return j.split(dst, lo, engine.Summands.Add) }
 
 // Finish implements allreduce.Integers.
-func (j joined) Finish(others []int64, lo int) error {
-	return j.each(others, lo, engine.Summands.Finish)
+func (j joinedSummands) Finish(others []int64, lo int) error {
+	return j.split(others, lo, engine.Summands.Finish)
 }

@@ -47,25 +47,32 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 		}
 	}
 	out, err := s.gradient(ctx)
-	if err != nil && b.Step == 0 {
-		t.clearAverages()
-	}
-	if err == nil {
-		decay := t.averageDecay(b.Step)
-		t.blocks.AverageRate = float32(1 - decay)
-		err = t.replica.Update(t.cfg.Schedule.LR(int64(b.Step), t.cfg.PerEpoch), s.headOnly)
-		if err == nil {
-			err = t.scatterProxies()
+	if err != nil {
+		if b.Step == 0 {
+			t.clearAverages()
 		}
-		if err == nil {
-			err = t.takeAverages(decay)
-		}
-		t.cfg.Phase("update")
+		return out, diverged(err)
 	}
-	if err == nil {
-		t.memory.enqueue(b.Step, s.rows, b.Labels)
+	if err := s.update(); err != nil {
+		return out, diverged(err)
 	}
-	return out, diverged(err)
+	t.memory.enqueue(b.Step, s.rows, b.Labels)
+	return out, nil
+}
+
+// update takes the optimizer's step, stores the sampled proxies, and updates the moving averages.
+func (s *step) update() error {
+	defer s.cfg.Phase("update")
+	decay := s.averageDecay(s.batch.Step)
+	s.blocks.AverageRate = float32(1 - decay)
+	rate := s.cfg.Schedule.LR(int64(s.batch.Step), s.cfg.PerEpoch)
+	if err := s.replica.Update(rate, s.headOnly); err != nil {
+		return err
+	}
+	if err := s.scatterProxies(); err != nil {
+		return err
+	}
+	return s.updateAverages(decay)
 }
 
 // diverged translates the error of gradients that are out of range.
@@ -82,7 +89,7 @@ type step struct {
 	residence
 	path       path
 	reduction  reduction
-	own        uploaded            // own images, if they are on accelerators
+	own        uploadedImages      // own images, if they are on accelerators
 	maps       []engine.DeviceRows // the feature maps of own shards, if they are kept on accelerators
 	dMaps      []engine.DeviceRows // gradients with respect to maps, as far as the heads give them
 	place      *Place
@@ -108,7 +115,10 @@ func (t *Trainer) newStep(place *Place, b *Batch) *step {
 	s.residence = t.residenceFor(place, b)
 	s.choosePath()
 	s.early = s.earlyShards()
-	s.reduction = reduction{t.replica, t.blocks, place, b.Step, t.trained, len(t.cfg.Network.Params), s.headOnly, t.settings, nil}
+	s.reduction = reduction{
+		replica: t.replica, blocks: t.blocks, place: place, at: b.Step, trained: t.trained,
+		params: len(t.cfg.Network.Params), headOnly: s.headOnly, training: t.settings,
+	}
 	return s
 }
 
@@ -129,8 +139,8 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 		return out, err
 	}
 	w := hostWork{
-		count:    sync.OnceValue(func() error { return within("loss", finish()) }),
-		prepare:  sync.OnceValue(func() error { return within("uploading the next batch", s.prepareNext()) }),
+		readLoss: sync.OnceValue(func() error { return inStage("loss", finish()) }),
+		prepare:  sync.OnceValue(func() error { return inStage("uploading the next batch", s.prepareNext()) }),
 		computed: sync.OnceFunc(func() { s.cfg.Phase("backward") }), // the wait for the all-reduce belongs to the next phase
 	}
 	// A device queues an upload behind the work that was started before it. Without other workers, the device has no pause after the
@@ -144,7 +154,7 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 		return out, err
 	}
 	// backward may have called these functions already, and each acts only once.
-	if err := cmp.Or(w.count(), w.prepare()); err != nil {
+	if err := cmp.Or(w.readLoss(), w.prepare()); err != nil {
 		return out, err
 	}
 	w.computed()
@@ -165,8 +175,8 @@ func (s *step) forwardAndLoss(ctx context.Context) (finish func() error, err err
 	return s.path.loss(ctx)
 }
 
-// within prefixes an error with the name of its stage. It returns nil for nil.
-func within(stage string, err error) error {
+// inStage prefixes an error with the name of its stage. It returns nil for nil.
+func inStage(stage string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -190,7 +200,8 @@ func (s *step) lossGradient(ctx context.Context) (finish func() error, err error
 	}
 	s.cfg.Phase("mix")
 	// The first s.early shards have had their loss during embed.
-	if err := errors.Join(s.addLoss(s.compare(ctx, s.early, s.place.Own.Count-s.early)), s.addReplaced()); err != nil {
+	values, err := s.compare(ctx, s.early, s.place.Own.Count-s.early)
+	if err := errors.Join(s.addLoss(values, err), s.addReplaced()); err != nil {
 		return nil, fmt.Errorf("loss: %w", err)
 	}
 	s.cfg.Phase("loss")
@@ -217,7 +228,7 @@ func (s *step) outcome() (Outcome, error) {
 	sums := s.blocks.Extra.Of(s.blocks.Sums)
 	v := engine.Value{Clean: float64(sums[extraClean]), Mixed: float64(sums[extraMixed]), Mined: float64(sums[extraMined])}
 	for i := range s.sum.Terms {
-		v.Terms[i] = float64(sums[extras+i])
+		v.Terms[i] = float64(sums[extraTerms+i])
 	}
 	if total := v.Total(); math.IsNaN(total) || math.IsInf(total, 0) {
 		return Outcome{}, ErrDiverged
@@ -284,18 +295,18 @@ func (s *step) embed(ctx context.Context) error {
 		s.fillRows()
 	}
 	turns, devices := s.turns(), engine.Devices(s.replica)
-	// each runs its first function for all shards of a turn, one on each device at the same time, and then its second for each of them.
-	return s.each(ctx, func(i int) (err error) {
+	forward := func(i int) (err error) {
 		if images[i], err = s.ownImages(i); err != nil {
 			return err
 		}
 		opt := s.cleanForward(i)
-		if s.path.deviceMaps && (s.keepsMaps() || s.path.stages == engine.BackboneOnly) {
+		if s.path.deviceMaps && (s.keepsMaps() || s.path.isFused()) {
 			opt.DeviceMaps = &s.maps[i]
 		}
 		s.clean[i], err = s.replica.Forward(images[i], n, opt)
 		return err
-	}, func(i int) error {
+	}
+	collect := func(i int) error {
 		copy(s.rows[(s.place.lo+i*n)*s.dim:], s.clean[i].Embeddings())
 		err := s.keepMixable(i, images[i], s.clean[i])
 		if s.recomputes(i) {
@@ -306,12 +317,16 @@ func (s *step) embed(ctx context.Context) error {
 			return s.finishEarly(ctx, turns[i/devices])
 		}
 		return err
-	})
+	}
+	return s.eachShardThen(ctx, forward, collect)
 }
 
 // cleanForward describes the forward pass of own shard i.
 func (s *step) cleanForward(i int) engine.Forward {
-	return engine.Forward{Shard: i, Stages: s.path.stages, Mode: s.mode, Maps: s.keepsMaps() && !s.path.deviceMaps, Still: s.headOnly, StillLive: s.blocks.StillLive, Keep: s.keepShard(i)}
+	return engine.Forward{
+		Shard: i, Stages: s.path.stages, Mode: s.mode, Maps: s.keepsMaps() && !s.path.deviceMaps,
+		Still: s.headOnly, StillLive: s.blocks.StillLive, Keep: s.keepShard(i),
+	}
 }
 
 // lossBatch is the global batch as the loss sees it.
@@ -329,8 +344,8 @@ func (s *step) comparison(ctx context.Context) engine.Comparison {
 	}
 }
 
-// compare evaluates the loss of count own shards, from the first on, against the whole batch.
-func (s *step) compare(ctx context.Context, first, count int) ([]engine.Value, error) {
+// compare evaluates the loss of n own shards, from the first on, against the whole batch.
+func (s *step) compare(ctx context.Context, first, n int) ([]engine.Value, error) {
 	if s.semi != nil {
 		if err := s.semi.begin(s.rows, s.batch.Labels, s.dim); err != nil {
 			return nil, err
@@ -339,7 +354,7 @@ func (s *step) compare(ctx context.Context, first, count int) ([]engine.Value, e
 	inBlocks(s.cfg.Threads, s.exact, func(block []int64) { clear(block) })
 	c := s.comparison(ctx)
 	c.First += first
-	c.Count = count
+	c.Count = n
 	if m := s.mixed; m != nil {
 		c.Mix.Rows = &metrix.MixedRows{Embeddings: m.rows, First: m.first, Second: m.second, Lambda: m.lambda}
 		c.Mixed = m.exact
@@ -352,7 +367,7 @@ func (s *step) addLoss(values []engine.Value, err error) error {
 	for _, v := range values {
 		err = errors.Join(err, s.add(extraClean, v.Clean), s.add(extraMixed, v.Mixed), s.add(extraMined, v.Mined))
 		for i := range s.sum.Terms {
-			err = errors.Join(err, s.add(extras+i, v.Terms[i]))
+			err = errors.Join(err, s.add(extraTerms+i, v.Terms[i]))
 		}
 	}
 	return err
@@ -374,9 +389,11 @@ func (s *step) add(i int, v float64) error {
 
 // scatter gives each worker the whole gradient with respect to its own rows and mixed rows.
 func (s *step) scatter(ctx context.Context) (err error) {
-	if s.grads, err = s.scatterRows(ctx, "embedding gradients", s.grads, s.exact, s.dim); err == nil && s.mixed != nil {
-		s.mixed.grads, err = s.scatterRows(ctx, "mixed embedding gradients", s.mixed.grads, s.mixed.exact, s.mixed.k*s.dim)
+	s.grads, err = s.scatterRows(ctx, "embedding gradients", s.grads, s.exact, s.dim)
+	if err != nil || s.mixed == nil {
+		return err
 	}
+	s.mixed.grads, err = s.scatterRows(ctx, "mixed embedding gradients", s.mixed.grads, s.mixed.exact, s.mixed.k*s.dim)
 	return err
 }
 

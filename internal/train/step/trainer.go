@@ -38,7 +38,7 @@ type Trainer struct {
 
 	devices    []engine.Accelerator // the replica's accelerators, if it has any
 	residences map[int]residence    // by the number of own shards
-	ahead      uploaded             // images of the next step
+	ahead      uploadedImages       // images of the next step
 	drawn      *drawnMix            // mixup of the next step
 
 	settings    *engine.Training // how the replica trains
@@ -58,7 +58,7 @@ const (
 	extraMixed
 	extraMined
 	extraReplaced // number of replaced images
-	extras
+	extraTerms    // the first further term, and so the number of fixed figures
 )
 
 // New opens the replica of a run. Before the first step, the caller must call Initialize or write to State.
@@ -91,36 +91,47 @@ func New(cfg Config) (*Trainer, error) {
 	}
 	t.blocks = t.newBlocks()
 	t.blocks.StillLive = cfg.HeadOnlyLive
-	training.Groups, t.settings = t.groups(), training
+	training.Groups = t.groups()
+	t.settings = training
 	t.trained = optim.Trained(training.Groups, t.blocks.Backbone)
 	o, err := optim.New(cfg.Optimizer, len(t.blocks.Weights), training.Groups)
 	if err != nil {
 		return nil, err
 	}
 	// Train allocates the sums, with room for the step's figures: the fixed ones, and one for each further term of the loss.
-	t.blocks.Train(o, extras+len(cfg.Terms))
+	t.blocks.Train(o, extraTerms+len(cfg.Terms))
 	if cfg.Scaled && cfg.ClipNorm > 0 {
 		t.blocks.Clipping = make([]float32, gradscale.ClippingLen)
 	}
 	t.resetProxyState()
 	t.average = newAverages(cfg.Average, len(t.blocks.Weights), len(t.blocks.Buffers))
+	if err := t.openReplica(); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// openReplica opens the replica on t.blocks, and notes what it can do.
+func (t *Trainer) openReplica() (err error) {
+	cfg := &t.cfg
 	t.replica, err = cfg.Engine.Open(engine.Config{
-		Network: cfg.Network, Blocks: t.blocks, Threads: cfg.Threads, Training: training,
+		Network: cfg.Network, Blocks: t.blocks, Threads: cfg.Threads, Training: t.settings,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("engine %s: %w", cfg.Engine.Name(), err)
+		return fmt.Errorf("engine %s: %w", cfg.Engine.Name(), err)
 	}
 	if cfg.Scaled && !engine.ReplicaHas(t.replica, engine.ScalesGradients) {
 		refusal := fmt.Errorf("the engine %s cannot send gradients as one byte; set train.wire to short, or use another engine", cfg.Engine.Name())
-		return nil, errors.Join(usererror.Mark(refusal), t.replica.Close())
+		return errors.Join(usererror.Mark(refusal), t.replica.Close())
 	}
-	t.devices, t.residences = engine.Accelerators(t.replica), map[int]residence{}
+	t.devices = engine.Accelerators(t.replica)
+	t.residences = map[int]residence{}
 	t.interleaves = engine.ReplicaHas(t.replica, engine.Interleaves)
 	// If the accelerators make the update themselves, they also update the averages of the weights, through Blocks.Averages.
-	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(training) {
+	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(t.settings) {
 		t.blocks.Averages = t.average.values[:len(t.blocks.Weights)]
 	}
-	return t, nil
+	return nil
 }
 
 // training returns how the replica trains, except for the optimizer's groups.
@@ -185,14 +196,14 @@ func (t *Trainer) Initialize() error {
 	t.clearAverages()
 	t.resetProxyState()
 	proxies := t.proxies()
-	classes := len(proxies) / t.dim
-	std := math.Sqrt(2 / float64(max(classes, 1))) // Kaiming's fan-out, as in the reference code of Proxy Anchor
+	numProxies := len(proxies) / t.dim
+	std := math.Sqrt(2 / float64(max(numProxies, 1))) // Kaiming's fan-out, as in the reference code of Proxy Anchor
 	if t.cfg.ProxyStd > 0 {
 		std = t.cfg.ProxyStd
 	}
-	initialised := t.cfg.Begin("proxies initialised", classes)
-	parallel.For(t.cfg.Threads, classes, func(_, c int) {
-		defer initialised(1)
+	countDone := t.cfg.Begin("proxies initialised", numProxies)
+	parallel.For(t.cfg.Threads, numProxies, func(_, c int) {
+		defer countDone(1)
 		r := random.Of(t.cfg.Seed, random.ProxyInit, uint64(c))
 		for i := range t.dim {
 			proxies[c*t.dim+i] = float32(std * r.Norm())
@@ -254,7 +265,8 @@ func (s State) Blocks() [][]float32 {
 
 // State returns the state as it is now.
 func (t *Trainer) State() (State, error) {
-	b, err := t.blocks, diverged(t.replica.Fetch())
+	b := t.blocks
+	err := diverged(t.replica.Fetch())
 	return State{
 		Params: b.Params().Of(b.Weights), Buffers: b.Buffers, Proxies: t.proxies(), Optimizer: b.Optimizer,
 		Memory: t.memory.rows, Marks: t.memory.marks, Averages: t.average.values, ProxyState: t.proxyState(t.average.values), Clipping: b.Clipping,
