@@ -19,7 +19,7 @@ func TestArcFacesMarginAtEveryAngle(t *testing.T) {
 			if angle+margin > math.Pi {
 				want = math.Cos(angle) - margin*math.Sin(math.Pi-margin)
 			}
-			got, _ := widened(margin)(math.Cos(angle))
+			got, _ := angularMargin(margin)(math.Cos(angle))
 			require.InDelta(t, want, got, 1e-12, "margin %v at %v degrees", margin, degrees)
 		}
 	}
@@ -41,9 +41,9 @@ func TestRoundingDoesNotDecideTheHardestNegative(t *testing.T) {
 func TestArcFaceIsLinearFromItsThresholdOn(t *testing.T) {
 	const m = 0.5
 	threshold := -math.Cos(m)
-	y, dy := widened(m)(threshold)
+	y, dy := angularMargin(m)(threshold)
 	require.InDeltaSlice(t, []float64{threshold - m*math.Sin(m), 1}, []float64{y, dy}, 1e-12)
-	y, _ = widened(m)(math.Nextafter(threshold, 0))
+	y, _ = angularMargin(m)(math.Nextafter(threshold, 0))
 	require.InDelta(t, -1, y, 1e-12)
 }
 

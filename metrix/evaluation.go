@@ -4,42 +4,43 @@ import "github.com/metrixml/metrix/internal/numeric/classorder"
 
 // evaluation is the state of one call of Evaluate: the batch in layout order, the similarities and
 // their gradients. Its buffers are reused between calls. R counts the candidates in the classes of the range's anchors
-// (layout.touched), A the anchors of the range, N all candidates, and M the memory rows, whose columns follow the candidates':
+// (layout.rangeRows), A the anchors of the range, N all candidates, and M the memory rows, whose columns follow the candidates':
 //
 //	g, dg   R x (N+M)  similarity of candidates, and the loss's gradient with respect to it
 //	h, dh   A x (N+M)  similarity of anchors to candidates; views into g and dg where anchors are
-//	                   candidates themselves (own = true)
+//	                   candidates themselves
 //	first   R x mixed  lambda / |mix(p, n)|, so that s(a, mix(p, n)) = first h[p] + second h[n];
 //	                   mixed columns are N, or N+M where memory rows are mixed too
 //	second  R x mixed  (1 - lambda) / |mix(p, n)|
 //	lambda  R x mixed, or one row for all where lambda is drawn per step
 //
 // The layout (layout.go) sorts the candidates by class, and a column is a position in that order. A run, or span, is a range of
-// adjacent columns. The type group is one class, and is unrelated to the groups of negatives.
+// adjacent columns.
 type evaluation struct {
 	layout
 	form *Form
 	mix  Mix
-	// own says that the anchors are themselves candidates, as in every form without proxies.
-	own     bool
+	// The anchors are themselves candidates in every form without proxies.
+	anchorsAreCandidates bool
+
 	lo, hi  int     // range of anchors in the result; the layout has all anchors if the reduction needs them
 	classOf []int32 // class of each anchor of the global batch
 	sampled []int32 // see Batch.Sampled
 
-	byClass classorder.Order // order of the batch's rows, see Batch.ByClass
-	ordered []int32          // the labels from which byClass was computed; empty without Batch.ByClass
+	byClass       classorder.Order // order of the batch's rows, see Batch.ByClass
+	orderedLabels []int32          // the labels from which byClass was computed; empty without Batch.ByClass
 
 	groupColumns [][]span // columns of each group of negatives; empty without Form.GroupClasses, or for a single group
 
 	g, dg, h, dh          matrix
 	first, second, lambda matrix
-	mixed                 int // columns of candidates that may be mixed
-	differentiate         bool
+	mixableColumns        int        // the number of leading columns that may be mixed
+	differentiate         bool       // gradients are wanted
 	classMixes            []classMix // how each class is mixed, by class number
 
-	share                 float64 // 1 / anchors of the global batch
-	cleanBy, mixedBy      factors
-	cleanTerms, rowsTerms []float64 // each anchor's share of the clean and of the mixed loss, by index in layout.anchors
+	share                      float64 // 1 / anchors of the global batch
+	cleanFactors, mixedFactors factors
+	cleanTerms, mixedTerms     []float64 // each anchor's share of the clean and of the mixed loss, by index in layout.anchors
 	// network is the state for mixed rows that went through the network (Mix.Rows).
 	network network
 
@@ -65,18 +66,18 @@ type scratch struct {
 	positive, negative terms     // terms of the positive and of the negative part
 	negatives          []span
 	partners, mixable  []span // the columns that a class is mixed with, and the negatives among them
-	seenP              []span // P(a) and N(a) of the current view
-	seenN              []span
-	seenInGroup        []span // N(a) within a group of negatives
+	viewPositives      []span // P(a) and N(a) of the current view
+	viewNegatives      []span
+	groupNegativeRuns  []span // N(a) within a group of negatives
 	hardest            []hit
-	counts             [4]int // numbers of strictly positive terms: clean +, clean -, mixed +, mixed -
+	counts             termCounts // numbers of strictly positive terms
 	// list and listY are the similarities and labels of all mixes of an anchor, for a Listwise, and slope is their gradient.
 	list, slope []float64
 	listY       []float32
 	// between backs the result of Neighbors.Between.
 	between []float64
 	dSelf   float64   // dLoss/ds(a, a), see Neighbors
-	byRow   []float64 // gradient with respect to an anchor's row
+	rowGrad []float64 // gradient with respect to an anchor's row
 	used    []int32   // the mixed rows that the current anchor uses
 }
 
@@ -88,35 +89,34 @@ type view struct {
 	self                 int
 	class                int32
 	positives, negatives []span
-	group                group
+	layoutClass          layoutClass
 }
 
 // viewOf returns the view of anchors[i], which belongs to g. The view uses scratch, and is valid until the next call.
-// The class g has the columns [g.lo, g.hi), the anchors [g.a0, g.a1), and the runs of memory rows e.runs[g.m0:g.m1].
-func (e *worker) viewOf(g group, i int) view {
-	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index], group: g}
+func (e *worker) viewOf(g layoutClass, i int) view {
+	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index], layoutClass: g}
 	if e.sampled != nil {
 		v.class = e.sampled[v.class]
 	}
-	row, n := i, len(e.order)
-	p, q := e.seenP[:0], e.seenN[:0]
-	if e.own {
+	row, candidates := i, len(e.order)
+	positives, negatives := e.viewPositives[:0], e.viewNegatives[:0]
+	if e.anchorsAreCandidates {
 		row = v.self
-		p = addSpan(addSpan(p, g.lo, v.self), v.self+1, g.hi)
+		positives = addSpan(addSpan(positives, g.lo, v.self), v.self+1, g.hi)
 	} else {
-		p = addSpan(p, g.lo, g.hi)
+		positives = addSpan(positives, g.lo, g.hi)
 	}
-	q = addSpan(addSpan(q, 0, g.lo), g.hi, n)
-	// The memory rows follow the n candidates. Those of the anchor's class are positives, and the rest negatives.
-	at := n
-	for _, r := range e.runs[g.m0:g.m1] {
-		q = addSpan(q, at, n+r.lo)
-		p = addSpan(p, n+r.lo, n+r.hi)
-		at = n + r.hi
+	negatives = addSpan(addSpan(negatives, 0, g.lo), g.hi, candidates)
+	// The memory rows follow the candidates. Those of the anchor's class are positives, and the rest negatives.
+	at := candidates
+	for _, r := range e.runs[g.runLo:g.runHi] {
+		negatives = addSpan(negatives, at, candidates+r.lo)
+		positives = addSpan(positives, candidates+r.lo, candidates+r.hi)
+		at = candidates + r.hi
 	}
-	q = addSpan(q, at, n+e.memory)
-	e.seenP, e.seenN = p, q
-	v.positives, v.negatives = p, q
+	negatives = addSpan(negatives, at, candidates+e.memory)
+	e.viewPositives, e.viewNegatives = positives, negatives
+	v.positives, v.negatives = positives, negatives
 	v.h = e.h.row(row)
 	if e.differentiate {
 		v.dh = e.dh.row(row)
@@ -150,10 +150,10 @@ func total(s []span) (n int) {
 	return n
 }
 
-// evaluateGroup computes the loss terms and gradients of the anchors of one class. It writes rows of that class only.
-func (e *worker) evaluateGroup(g group) {
-	for i := g.a0; i < g.a1; i++ {
-		e.cleanTerms[i], e.rowsTerms[i] = 0, 0
+// evaluateClass computes the loss terms and gradients of the anchors of one class. It writes rows of that class only.
+func (e *worker) evaluateClass(g layoutClass) {
+	for i := g.anchorLo; i < g.anchorHi; i++ {
+		e.cleanTerms[i], e.mixedTerms[i] = 0, 0
 		// Skip anchors that are in the layout only for the reduction. An anchor's rank is its number in the order that ranges divide.
 		if at := e.anchors[i].rank; at < e.lo || at >= e.hi {
 			continue
@@ -171,11 +171,11 @@ func (e *worker) evaluateGroup(g group) {
 		switch {
 		case e.mix.Weight == 0:
 		case e.mix.Rows != nil:
-			e.rowsTerms[i] = e.networkTerm(g, i)
+			e.mixedTerms[i] = e.networkTerm(g, i)
 		case e.form.Listwise != nil:
-			e.rowsTerms[i] = e.mixedList(v)
+			e.mixedTerms[i] = e.mixedList(v)
 		default:
-			e.rowsTerms[i] = e.mixedTerm(v)
+			e.mixedTerms[i] = e.mixedTerm(v)
 		}
 	}
 }
@@ -190,29 +190,28 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	p := pack(e.s, v.h, v.positives)
 	n := pack(e.s[len(p):], v.h, v.negatives)
 	y := e.labels(len(p), len(n))
-	// kept has the least and greatest similarity of the positives and of the negatives that the miner keeps. It drops a pair by
-	// changing its label in y to one without weight.
-	kept := e.mine(p, n, y)
+	// The miner drops a pair by changing its label in y to one without weight. It returns the extents of the similarities that it keeps.
+	keptPos, keptNeg := e.mine(p, n, y)
 	others, yOthers := n, y[len(p):]
 	// As in a softmax, the positives are then summed in the negative part too.
 	if f.AllInDenominator {
 		others, yOthers = e.s[:len(p)+len(n)], y
-		kept[1].join(kept[0])
+		keptNeg.join(keptPos)
 	}
-	// The last weight argument says how a label weighs a term: byLabel weighs it by y.
-	pos := e.positive.clean(&f.Positive, p, y, byLabel, kept[0])
-	neg := e.negative.clean(&f.Negative, others, yOthers, f.negativeWeight(), kept[1])
-	value, cPos, cNeg := e.combine(e.cleanBy, pos, neg)
+	// The argument after the labels says how a label weighs a term: byLabel weighs it by y.
+	pos := e.positive.clean(&f.Positive, p, y, byLabel, keptPos)
+	neg := e.negative.clean(&f.Negative, others, yOthers, f.negativeWeight(), keptNeg)
+	value, cPos, cNeg := e.combine(e.cleanFactors, pos, neg)
 	value *= scale
 	if !e.differentiate {
 		return value
 	}
 	c := e.c[:len(p)+len(n)]
 	clear(c)
-	if !kept[0].empty() {
+	if !keptPos.empty() {
 		e.positive.addSlope(c, y, byLabel, cPos)
 	}
-	if !kept[1].empty() {
+	if !keptNeg.empty() {
 		e.negative.addSlope(c[len(c)-len(others):], yOthers, f.negativeWeight(), cNeg)
 	}
 	unpackScaled(v.dh, c, v.positives, scale)

@@ -106,9 +106,9 @@ func ExampleMixedRows() {
 	v, err := loss.Evaluate(grad, batch, mix, 0, batch.Size())
 	byFeature := make([]float32, len(features))
 	metrix.NormalizeBackward(byFeature, grad.Embeddings, features, width) // the head, backwards
-	byMixed := make([]float32, len(mixed))
-	metrix.NormalizeBackward(byMixed, grad.Mixed, mixed, width)
-	rows.Operator().Transpose(byFeature, byMixed, width)
+	mixedGrad := make([]float32, len(mixed))
+	metrix.NormalizeBackward(mixedGrad, grad.Mixed, mixed, width)
+	rows.Operator().Transpose(byFeature, mixedGrad, width)
 	fmt.Println(mix.Level, mix.Pairs, first, second)
 	fmt.Printf("%.4f, %v\n", v.Total, err)
 	// Output:

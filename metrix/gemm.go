@@ -21,14 +21,17 @@ func (t *team) multiply(dst matrix, a strided, b selection) {
 		return
 	}
 	const height = 10 * blockRows
-	down, width := (dst.rows+height-1)/height, packedLimit/blockInner
+	// The blocks of height x width elements form a grid of down x across tasks.
+	down := (dst.rows + height - 1) / height
+	width := packedLimit / blockInner
 	for width > lanes && down*((dst.cols+width-1)/width) < t.threads() {
 		width /= 2
 	}
 	across := (dst.cols + width - 1) / width
 	t.each(down*across, func(thread, task int) {
 		i, j := task/across*height, task%across*width
-		part, end := b, min(j+width, dst.cols)
+		end := min(j+width, dst.cols)
+		part := b
 		part.of = b.of.columns(j, end)
 		t.buffers[thread].multiply(dst.rowRange(i, min(i+height, dst.rows)).columns(j, end), a.from(i, 0), part)
 	})
@@ -86,11 +89,13 @@ func (w *buffers) pack(b selection, k, inner, j, cols int) {
 	const ahead = 8 // rows that are prefetched
 	w.panels = resize(w.panels, padded(cols)*inner)
 	for r := range inner {
-		row, whole := b.row(k + r)[j:][:cols], cols/lanes*lanes
+		row := b.row(k + r)[j:][:cols]
+		whole := cols / lanes * lanes // the columns that fill whole panels
 		spread(w.panels[r*lanes:], inner*lanes, row[:whole], b.row(min(k+r+ahead, b.rows-1))[j:])
 		if whole < cols {
 			to := w.panels[whole*inner+r*lanes:][:lanes]
-			clear(to[copy(to, row[whole:]):])
+			rest := copy(to, row[whole:])
+			clear(to[rest:])
 		}
 	}
 }
@@ -160,8 +165,11 @@ func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
 					to[j] = from[j*width]
 				}
 			}
+			if !symmetric || i >= lo {
+				continue
+			}
 			// The mirror image: the same products are also the elements of the rows [lo, hi) in the columns before lo.
-			for j := lo; symmetric && i < lo && j < min(hi, a.rows); j++ {
+			for j := lo; j < min(hi, a.rows); j++ {
 				copy(dst.row(j)[i:min(i+width, lo)], block.row(j-lo))
 			}
 		}
@@ -180,7 +188,8 @@ func (t *team) packTransposed(a selection) {
 		for k := 0; k < dim; k += blockInner {
 			inner := min(blockInner, dim-k)
 			for i := range hi - lo {
-				lane := group[k*width+i/lanes*lanes*inner+i%lanes:]
+				panel := group[k*width+i/lanes*lanes*inner:] // [inner, lanes]
+				lane := panel[i%lanes:]
 				for at, v := range a.row(lo + i)[k:][:inner] {
 					lane[at*lanes] = v
 				}

@@ -21,7 +21,7 @@ func easier(a, b hit) bool {
 // mixedNegatives returns the negatives that the anchor is mixed with, as runs of positions: the members of N(a) that are among
 // the anchor's partners, or the Mix.Hardest most similar of them. The choice is not differentiated.
 func (e *worker) mixedNegatives(v view) []span {
-	e.mixable = common(e.mixable[:0], e.partnersOf(&e.scratch, v.group), v.negatives)
+	e.mixable = common(e.mixable[:0], e.partnersOf(&e.scratch, v.layoutClass), v.negatives)
 	negatives := e.mixable
 	k := e.mix.Hardest
 	if k <= 0 || k >= total(negatives) {
@@ -37,7 +37,7 @@ func (e *worker) mixedNegatives(v view) []span {
 			e.keep(hit{v.h[j], j, index}, k)
 		}
 	}
-	return e.kept()
+	return e.hardestRuns()
 }
 
 // keep inserts x into sc.hardest, the sorted list of the k hardest negatives so far, if it belongs there. It is meant for small k.
@@ -51,8 +51,8 @@ func (sc *scratch) keep(x hit, k int) {
 	}
 }
 
-// kept returns the kept negatives as runs of neighbouring positions.
-func (sc *scratch) kept() []span {
+// hardestRuns returns the kept negatives as runs of neighbouring positions.
+func (sc *scratch) hardestRuns() []span {
 	slices.SortFunc(sc.hardest, func(a, b hit) int { return a.position - b.position })
 	sc.negatives = sc.negatives[:0]
 	for _, x := range sc.hardest {

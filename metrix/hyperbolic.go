@@ -34,16 +34,16 @@ func nearness(c, r float64) Scalar {
 		if 2-2*s < coincident {
 			return 0, 0
 		}
-		below := 1 - 2*q*s + q*q
-		u := math.Sqrt(2 * q * (1 - s) / below)
-		return -2 / root * math.Atanh(u), 2 / root * q / (u * below)
+		denominator := 1 - 2*q*s + q*q
+		u := math.Sqrt(2 * q * (1 - s) / denominator)
+		return -2 / root * math.Atanh(u), 2 / root * q / (u * denominator)
 	}
 }
 
 // mapSimilarities returns a Listwise that applies f to every similarity, and then computes the loss l.
 func mapSimilarities(f Scalar, l *Listwise) *Listwise {
-	of, inner := *l, l.Loss
-	of.Loss = func(n Neighbors) (value float64, nonzero int) {
+	mapped, inner := *l, l.Loss
+	mapped.Loss = func(n Neighbors) (value float64, nonzero int) {
 		slopes := make([]float64, len(n.S))
 		n.S = slices.Clone(n.S)
 		for i, s := range n.S {
@@ -55,5 +55,5 @@ func mapSimilarities(f Scalar, l *Listwise) *Listwise {
 		}
 		return value, nonzero
 	}
-	return &of
+	return &mapped
 }

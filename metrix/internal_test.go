@@ -17,21 +17,21 @@ func TestLayout(t *testing.T) {
 		for pos, i := range l.order {
 			require.False(t, seen[i])
 			seen[i] = true
-			require.Equal(t, pos, l.place[i])
+			require.Equal(t, pos, l.positionOf[i])
 		}
 		anchors := map[int]bool{}
-		for _, g := range l.groups {
+		for _, g := range l.rangeClasses {
 			for _, i := range l.order[g.lo:g.hi] {
 				require.Equal(t, labels[l.order[g.lo]], labels[i])
 			}
-			for _, a := range l.anchors[g.a0:g.a1] {
+			for _, a := range l.anchors[g.anchorLo:g.anchorHi] {
 				require.Equal(t, labels[l.order[g.lo]], labels[a.index])
 				require.Equal(t, a.index, l.order[a.self])
 				anchors[a.index] = true
 			}
 		}
 		require.Len(t, anchors, cut[1]-cut[0])
-		require.Equal(t, 7, l.present) // the only example of class 9 has no positive
+		require.Equal(t, 7, l.anchorsWithPositive) // the only example of class 9 has no positive
 	}
 }
 
@@ -39,7 +39,7 @@ func TestLayout(t *testing.T) {
 func TestHardestBreaksTiesByIndex(t *testing.T) {
 	e := worker{evaluation: &evaluation{mix: Mix{Hardest: 3}, classMixes: []classMix{{}}}}
 	e.order = []int{9, 4, 7, 1, 0, 2}
-	e.mixed = len(e.order)
+	e.mixableColumns = len(e.order)
 	v := view{h: []float32{0.5, 0.5, 0.5, 0.9, 0.1, 0.5}, negatives: []span{{0, 4}, {5, 6}}}
 	got := e.mixedNegatives(v)
 	require.Equal(t, []span{{1, 2}, {3, 4}, {5, 6}}, got) // indices 1 (0.9), 2 and 4 (0.5)

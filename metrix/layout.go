@@ -12,85 +12,94 @@ type anchor struct {
 	self  int // its own position among the candidates, or -1
 }
 
-// group is one class of the layout, not a group of negatives. Its candidates are the positions [lo, hi), its anchors anchors[a0:a1],
-// its memory rows runs[m0:m1], and the mixed rows its anchors may use network.order[r0:r1].
-type group struct {
-	class  int // its class number in the layout, see layout.number
-	lo, hi int
-	a0, a1 int
-	m0, m1 int
-	r0, r1 int
+// layoutClass is a class that has anchors in the range. Each of its fields Lo and Hi is a half-open range of indices.
+type layoutClass struct {
+	number             int // its class number, see layout.classNumbers
+	lo, hi             int // the positions of its candidates
+	anchorLo, anchorHi int // its anchors, in layout.anchors
+	runLo, runHi       int // the runs of its memory rows, in layout.runs
+	mixLo, mixHi       int // the mixed rows that its anchors may use, in network.order
 }
 
-// layout is the order in which a batch is evaluated: candidates sorted by class, the classes of
-// the range's anchors first. This order has three benefits. P(a) is one run of positions, and N(a) the positions on both sides of
-// it. The rows whose similarities are needed are the first `touched` rows. Everything a group
-// writes lies in rows that no other group writes, so groups run in parallel without locks.
+// layout is the order in which a batch is evaluated for a range of anchors: the candidates are sorted by class, and the classes of
+// the range's anchors come first. A position is an index in that order. The order has three benefits:
+//
+//   - P(a) is one run of positions, and N(a) the positions on both sides of it.
+//   - Only the first rangeRows rows need their similarities.
+//   - A class writes only to its own rows, so classes run in parallel without locks.
 type layout struct {
 	ranks classorder.Order // the order in which ranges count the anchors
 
-	order   []int // position -> candidate index
-	anchors []anchor
-	groups  []group // the classes of the range's anchors
-	touched int     // number of candidates in those classes, which come first
-	present int     // number of anchors of the whole batch that have a positive
+	order        []int // position -> candidate index
+	positionOf   []int // candidate index -> position
+	anchors      []anchor
+	rangeClasses []layoutClass // the classes of the range's anchors, by class number
+	rangeRows    int           // number of candidates in those classes
 
-	memory     int    // number of memory rows; they keep their order, after the candidates
-	runs       []span // memory rows of the groups, group by group, as runs
-	remembered []int  // number of memory rows of each class, by class number
-	classes    []int  // number of anchors of the whole batch in each class, by class number
+	memory int    // number of memory rows; they keep their order, after the candidates
+	runs   []span // the memory rows of rangeClasses, class by class, as runs
 
-	number map[int32]int // label -> class number, with the classes of the range's anchors first
-	// counts has the number of candidates of each class number, and after sortCandidates the end of each class's positions.
-	counts []int
-	place  []int // candidate index -> position
+	classNumbers map[int32]int // label -> class number, with the classes of the range's anchors first
+
+	// The following slices are indexed by class number, and count over the whole batch.
+	counts       []int // the number of candidates; after sortCandidates, the end of the class's positions
+	memoryCounts []int // the number of memory rows
+	anchorCounts []int // the number of anchors
+
+	anchorsWithPositive int // number of anchors of the whole batch that have a positive
 }
 
 // build sorts the candidates for the anchors [lo, hi) of l.ranks. anchors, candidates and memory are the labels of these rows.
-// same says that the anchors are the candidates.
-func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, same bool) {
-	if l.number == nil {
-		l.number = map[int32]int{}
+func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, anchorsAreCandidates bool) {
+	if l.classNumbers == nil {
+		l.classNumbers = map[int32]int{}
 	}
-	clear(l.number)
-	l.groups, l.counts = l.groups[:0], l.counts[:0]
-	// Classes are numbered as they are first seen, so those of the range's anchors get the numbers below touchedGroups.
-	classify := func(class int32) {
-		if _, ok := l.number[class]; !ok {
-			l.number[class] = len(l.counts)
-			l.counts = append(l.counts, 0)
-		}
-	}
+	clear(l.classNumbers)
+	l.rangeClasses, l.counts = l.rangeClasses[:0], l.counts[:0]
+	// Classes are numbered as they are first seen, so those of the range's anchors get the numbers below rangeClasses.
 	for rank := lo; rank < hi; rank++ {
-		classify(anchors[l.ranks.Row(rank)])
+		l.numberClass(anchors[l.ranks.Row(rank)])
 	}
-	touchedGroups := len(l.counts)
+	rangeClasses := len(l.counts)
 	for _, class := range candidates {
-		classify(class)
-		l.counts[l.number[class]]++
+		l.numberClass(class)
+		l.counts[l.classNumbers[class]]++
 	}
 	for _, class := range memory {
-		classify(class)
+		l.numberClass(class)
 	}
-	l.sortCandidates(candidates, touchedGroups)
+	l.sortCandidates(candidates, rangeClasses)
 	l.sortMemory(memory)
-	l.sortAnchors(anchors, lo, hi, same)
-	// An anchor that is itself a candidate needs a second row of its class to have a positive.
-	own := 0
-	if same {
-		own = 1
+	l.sortAnchors(anchors, lo, hi, anchorsAreCandidates)
+	l.countAnchors(anchors, anchorsAreCandidates)
+}
+
+// numberClass gives a label the next class number, unless it has one.
+func (l *layout) numberClass(label int32) {
+	if _, ok := l.classNumbers[label]; !ok {
+		l.classNumbers[label] = len(l.counts)
+		l.counts = append(l.counts, 0)
 	}
-	l.present = 0
-	l.classes = resize(l.classes, len(l.counts))
-	clear(l.classes)
+}
+
+// countAnchors sets anchorCounts and anchorsWithPositive.
+func (l *layout) countAnchors(anchors []int32, anchorsAreCandidates bool) {
+	// An anchor that is itself a candidate needs a second row of its class to have a positive.
+	self := 0
+	if anchorsAreCandidates {
+		self = 1
+	}
+	l.anchorsWithPositive = 0
+	l.anchorCounts = resize(l.anchorCounts, len(l.counts))
+	clear(l.anchorCounts)
 	for _, class := range anchors {
-		n, ok := l.number[class]
+		n, ok := l.classNumbers[class]
 		if !ok {
 			continue // a proxy without rows
 		}
-		l.classes[n]++
-		if l.size(n)+l.remembered[n] > own {
-			l.present++
+		l.anchorCounts[n]++
+		if l.size(n)+l.memoryCounts[n] > self {
+			l.anchorsWithPositive++
 		}
 	}
 }
@@ -104,80 +113,80 @@ func (l *layout) size(n int) int {
 }
 
 // sortCandidates is a counting sort by class number, stable in the batch's order.
-func (l *layout) sortCandidates(candidates []int32, touchedGroups int) {
+func (l *layout) sortCandidates(candidates []int32, rangeClasses int) {
 	l.order = resize(l.order, len(candidates))
-	l.place = resize(l.place, len(candidates))
+	l.positionOf = resize(l.positionOf, len(candidates))
 	start := 0
 	for n, c := range l.counts {
 		l.counts[n] = start // becomes the end as rows are placed
 		start += c
 	}
 	for i, class := range candidates {
-		n := l.number[class]
-		l.order[l.counts[n]], l.place[i] = i, l.counts[n]
+		n := l.classNumbers[class]
+		l.order[l.counts[n]], l.positionOf[i] = i, l.counts[n]
 		l.counts[n]++
 	}
 	lo := 0
-	for n := range touchedGroups {
-		l.groups = append(l.groups, group{class: n, lo: lo, hi: l.counts[n]})
+	for n := range rangeClasses {
+		l.rangeClasses = append(l.rangeClasses, layoutClass{number: n, lo: lo, hi: l.counts[n]})
 		lo = l.counts[n]
 	}
-	l.touched = lo
+	l.rangeRows = lo
 }
 
-// sortMemory counts the memory rows of every class, and lists the memory rows of each group as runs. In the worst case
+// sortMemory counts the memory rows of every class, and lists those of each of rangeClasses as runs. In the worst case
 // every memory row is a run.
 func (l *layout) sortMemory(memory []int32) {
 	l.memory = len(memory)
-	l.remembered = resize(l.remembered, len(l.counts))
-	clear(l.remembered)
+	l.memoryCounts = resize(l.memoryCounts, len(l.counts))
+	clear(l.memoryCounts)
 	l.runs = l.runs[:0]
 	for _, class := range memory {
-		l.remembered[l.number[class]]++
+		l.memoryCounts[l.classNumbers[class]]++
 	}
 	at := 0
-	for n := range l.groups { // room for a run per row
-		l.groups[n].m0, l.groups[n].m1 = at, at
-		at += l.remembered[n]
+	for n := range l.rangeClasses { // room for a run per row
+		l.rangeClasses[n].runLo, l.rangeClasses[n].runHi = at, at
+		at += l.memoryCounts[n]
 	}
 	l.runs = resize(l.runs, at)
 	for i, class := range memory {
-		n := l.number[class]
-		if n >= len(l.groups) {
+		n := l.classNumbers[class]
+		if n >= len(l.rangeClasses) {
 			continue
 		}
-		g := &l.groups[n]
-		if g.m1 > g.m0 && l.runs[g.m1-1].hi == i {
-			l.runs[g.m1-1].hi++
+		g := &l.rangeClasses[n]
+		if g.runHi > g.runLo && l.runs[g.runHi-1].hi == i {
+			l.runs[g.runHi-1].hi++
 			continue
 		}
-		l.runs[g.m1] = span{i, i + 1}
-		g.m1++
+		l.runs[g.runHi] = span{i, i + 1}
+		g.runHi++
 	}
 }
 
-// sortAnchors lists the range's anchors by group.
-func (l *layout) sortAnchors(anchors []int32, lo, hi int, same bool) {
-	// A counting sort: a1 first counts the anchors of a group, and then advances from a0 as they are placed.
+// sortAnchors lists the range's anchors class by class.
+func (l *layout) sortAnchors(anchors []int32, lo, hi int, anchorsAreCandidates bool) {
+	// A counting sort: anchorHi first counts the anchors of a class, and then advances from anchorLo as they are placed.
 	for rank := lo; rank < hi; rank++ {
-		l.groups[l.number[anchors[l.ranks.Row(rank)]]].a1++
+		l.rangeClasses[l.classNumbers[anchors[l.ranks.Row(rank)]]].anchorHi++
 	}
 	start := 0
-	for g := range l.groups {
-		n := l.groups[g].a1
-		l.groups[g].a0, l.groups[g].a1 = start, start
+	for g := range l.rangeClasses {
+		n := l.rangeClasses[g].anchorHi
+		l.rangeClasses[g].anchorLo, l.rangeClasses[g].anchorHi = start, start
 		start += n
 	}
 	l.anchors = resize(l.anchors, start)
 	for rank := lo; rank < hi; rank++ {
 		i := l.ranks.Row(rank)
 		a := anchor{index: i, rank: rank, self: -1}
-		if same {
-			a.self = l.place[i]
+		if anchorsAreCandidates {
+			a.self = l.positionOf[i]
 		}
-		g := &l.groups[l.number[anchors[i]]]
-		l.anchors[g.a1] = a
-		g.a1++
+		g := &l.rangeClasses[l.classNumbers[anchors[i]]]
+		l.anchors[g.anchorHi] = a
+		g.anchorHi++
 	}
 }
 

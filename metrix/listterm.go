@@ -6,13 +6,13 @@ package metrix
 func (e *worker) cleanList(v view) float64 {
 	n := e.neighbors(v)
 	// e.share is 1 over the number of anchors, and the factor turns that mean into the form's reduction.
-	scale := e.share * e.cleanBy.positive
+	scale := e.share * e.cleanFactors.positive
 	if e.differentiate {
 		n.DS = e.c[:len(n.S)]
 		clear(n.DS)
 		e.dSelf = 0
 		// In a Virtual form an anchor can be a mix that is shorter than 1, so its similarity with itself has a gradient too.
-		if e.own && e.form.Virtual {
+		if e.anchorsAreCandidates && e.form.Virtual {
 			n.dSelf = &e.dSelf
 		}
 		if e.form.Listwise.Between {
@@ -47,7 +47,7 @@ func (e *worker) neighbors(v view) Neighbors {
 	p := pack(e.s, v.h, v.positives)
 	q := pack(e.s[len(p):], v.h, v.negatives)
 	n := Neighbors{S: e.s[:len(p)+len(q)], Y: e.labels(len(p), len(q)), Positives: len(p), Class: v.class}
-	if e.own {
+	if e.anchorsAreCandidates {
 		n.shortfall = 1 - float64(v.h[v.self])
 	}
 	if e.form.Listwise.Between {
@@ -108,7 +108,7 @@ func (e *worker) listOf(s []float64, y []float32) (value float64, slope []float6
 		clear(n.DS)
 	}
 	value, _ = e.form.Listwise.Loss(n)
-	scale := e.share * e.mixedBy.positive
+	scale := e.share * e.mixedFactors.positive
 	for i := range n.DS {
 		n.DS[i] *= scale * e.mix.Weight
 	}

@@ -51,35 +51,35 @@ func softplus(x float64) (y, dy float64) {
 }
 
 // logSum returns log SUM_k w(y_k) e^{s_k / t}, minus infinity for a sum without weight. The weight of a label y is 1-y with
-// byComplement, and 1 with everyone.
+// byComplement, and 1 with weightOne.
 func logSum(s []float64, y []float32, w weight, t float64) float64 {
-	top := math.Inf(-1)
+	largest := math.Inf(-1)
 	for k, x := range s {
-		if !(x < top) && w.of(y[k]) > 0 {
-			top = max(top, x)
+		if !(x < largest) && w.of(y[k]) > 0 {
+			largest = max(largest, x)
 		}
 	}
-	if math.IsInf(top, -1) {
-		return top
+	if math.IsInf(largest, -1) {
+		return largest
 	}
 	var sum float64
 	var buffer chunk
 	for lo := 0; lo < len(s); lo += len(buffer) {
-		e := buffer.exp(s[lo:], top, t, 0)
+		e := buffer.exp(s[lo:], largest, t, 0)
 		for k, label := range y[lo:][:len(e)] {
 			sum += w.of(label) * e[k]
 		}
 	}
-	return top/t + math.Log(sum)
+	return largest/t + math.Log(sum)
 }
 
 // chunk holds exponentials, which are computed many at a time.
 type chunk [256]float64
 
-// exp returns e^{(s_k - top)/t - level} for the first elements of s, as many as the chunk holds.
-func (c *chunk) exp(s []float64, top, t, level float64) []float64 {
+// exp returns e^{(s_k - largest)/t - logSumExp} for the first elements of s, as many as the chunk holds.
+func (c *chunk) exp(s []float64, largest, t, logSumExp float64) []float64 {
 	e := c[:min(len(c), len(s))]
-	logits(e, s[:len(e)], top, t, level)
+	logits(e, s[:len(e)], largest, t, logSumExp)
 	exp(e)
 	return e
 }
@@ -92,35 +92,36 @@ func (w weight) of(y float32) float64 { return w.constant + w.slope*float64(y) }
 //	SUM_p y_p log( 1 + SUM_n (1 - y_n) e^{(s_n - s_p)/t} )
 //
 // that is, -log of the softmax of each positive among itself and the negatives. A mix is compared
-// as a positive with weight y and is in the sum with weight 1-y. The terms of the loss are the positives. own is applied to each
+// as a positive with weight y and is in the sum with weight 1-y. The terms of the loss are the positives. rho is applied to each
 // positive's similarity s_p first, for example to subtract a margin.
-func softmaxOfPositives(t float64, own Scalar) *Listwise {
+func softmaxOfPositives(t float64, rho Scalar) *Listwise {
 	return &Listwise{Soft: true, Terms: func(positives, _ int) int { return positives }, Loss: func(n Neighbors) (value float64, nonzero int) {
-		level := logSum(n.S, n.Y, byComplement, t)
-		if math.IsInf(level, -1) {
+		logSumExp := logSum(n.S, n.Y, byComplement, t)
+		if math.IsInf(logSumExp, -1) {
 			return 0, 0
 		}
-		// all sums the derivatives with respect to level. The last loop distributes it over the negatives by their softmax.
-		var all float64
+		// dLogSumExp sums the derivatives with respect to logSumExp. The last loop distributes it over the negatives by their softmax.
+		var dLogSumExp float64
 		for j, s := range n.S {
 			y := float64(n.Y[j])
 			if y == 0 {
 				continue
 			}
-			s, slope := own(s)
-			l, dl := softplus(level - s/t)
+			s, slope := rho(s)
+			l, dl := softplus(logSumExp - s/t)
 			value += y * l
 			if l > 0 {
 				nonzero++
 			}
 			if n.DS != nil {
 				n.DS[j] -= y * dl * slope / t
-				all += y * dl
+				dLogSumExp += y * dl
 			}
 		}
 		var buffer chunk
-		for lo, scale := 0, all/t; lo < len(n.DS); lo += len(buffer) {
-			addNegatives(n.DS[lo:], buffer.exp(n.S[lo:], 0, t, level), n.Y[lo:], scale)
+		scale := dLogSumExp / t
+		for lo := 0; lo < len(n.DS); lo += len(buffer) {
+			addNegatives(n.DS[lo:], buffer.exp(n.S[lo:], 0, t, logSumExp), n.Y[lo:], scale)
 		}
 		return value, nonzero
 	}}
@@ -134,20 +135,20 @@ func softmaxOfPositives(t float64, own Scalar) *Listwise {
 // anchor is one term of the loss.
 func supervisedContrast(t float64) *Listwise {
 	return &Listwise{Soft: true, Loss: func(n Neighbors) (value float64, nonzero int) {
-		var weight, mean float64
+		var labelSum, weightedSum float64
 		for j, s := range n.S {
-			weight += float64(n.Y[j])
-			mean += float64(n.Y[j]) * s
+			labelSum += float64(n.Y[j])
+			weightedSum += float64(n.Y[j]) * s
 		}
-		if weight == 0 {
+		if labelSum == 0 {
 			return 0, 0
 		}
-		level := logSum(n.S, n.Y, everyone, t)
-		value = level - mean/weight/t
+		logSumExp := logSum(n.S, n.Y, weightOne, t)
+		value = logSumExp - weightedSum/labelSum/t
 		var buffer chunk
 		for lo := 0; lo < len(n.DS); lo += len(buffer) {
-			for k, e := range buffer.exp(n.S[lo:], 0, t, level) {
-				n.DS[lo+k] += (e - float64(n.Y[lo+k])/weight) / t
+			for k, e := range buffer.exp(n.S[lo:], 0, t, logSumExp) {
+				n.DS[lo+k] += (e - float64(n.Y[lo+k])/labelSum) / t
 			}
 		}
 		if value > 0 {

@@ -167,7 +167,7 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	e.network.arrange(l, grad, b)
 	l.compare()
 	l.reduce()
-	l.team.each(len(e.groups), func(thread, i int) { e.workers[thread].evaluateGroup(e.groups[i]) })
+	l.team.each(len(e.rangeClasses), func(thread, i int) { e.workers[thread].evaluateClass(e.rangeClasses[i]) })
 	if e.differentiate {
 		l.backward(grad, b)
 	}
@@ -180,31 +180,31 @@ func (l *Loss) compare() {
 	e, r := &l.e, &l.rows
 	mixing := e.mix.Weight > 0 && e.mix.Rows == nil
 	columns := len(e.order) + e.memory
-	e.mixed = len(e.order)
+	e.mixableColumns = len(e.order)
 	if e.mix.Memory {
-		e.mixed = columns
+		e.mixableColumns = columns
 	}
 	e.g, e.dg = matrix{}, matrix{}
-	// g is needed if the anchors are themselves candidates (e.own), and for the lengths of mixes. It has rows only for the
-	// e.touched candidates in the classes of the range's anchors.
-	if e.own || mixing {
-		e.g = claim(&e.gStore, e.touched, columns)
+	// g is needed if the anchors are themselves candidates, and for the lengths of mixes. It has rows only for the
+	// e.rangeRows candidates in the classes of the range's anchors.
+	if e.anchorsAreCandidates || mixing {
+		e.g = claim(&e.gStore, e.rangeRows, columns)
 		l.team.gram(e.g, r.candidates)
-		l.team.similarities(e.g.columns(len(e.order), columns), r.candidates.head(e.touched), r.memory.all())
-		e.dg = e.gradientOf(&e.dgStore, e.touched, columns)
+		l.team.similarities(e.g.columns(len(e.order), columns), r.candidates.head(e.rangeRows), r.memory.all())
+		e.dg = e.gradientOf(&e.dgStore, e.rangeRows, columns)
 	}
 	e.h, e.dh = e.g, e.dg
-	if !e.own {
+	if !e.anchorsAreCandidates {
 		e.h = claim(&e.hStore, len(e.anchors), columns)
 		l.team.similarities(e.h, r.anchors, r.candidates)
 		l.team.similarities(e.h.columns(len(e.order), columns), r.anchors, r.memory.all())
 		e.dh = e.gradientOf(&e.dhStore, len(e.anchors), columns)
 	}
-	e.cleanTerms, e.rowsTerms = resize(e.cleanTerms, len(e.anchors)), resize(e.rowsTerms, len(e.anchors))
+	e.cleanTerms, e.mixedTerms = resize(e.cleanTerms, len(e.anchors)), resize(e.mixedTerms, len(e.anchors))
 	e.sizeWorkers(l.team.threads(), max(columns, e.network.widest))
 	if mixing {
 		e.claimMixes()
-		l.team.each(len(e.groups), func(thread, i int) { l.prepareMixes(&e.workers[thread].scratch, e.groups[i]) })
+		l.team.each(len(e.rangeClasses), func(thread, i int) { l.prepareMixes(&e.workers[thread].scratch, e.rangeClasses[i]) })
 	}
 }
 
@@ -226,13 +226,13 @@ func (e *evaluation) gradientOf(store *[]float32, rows, columns int) matrix {
 
 // claimMixes sizes the matrices first, second and lambda (see evaluation). One lambda for the whole step needs a single row.
 func (e *evaluation) claimMixes() {
-	e.first = claim(&e.firstStore, e.touched, e.mixed)
-	e.second = claim(&e.secondStore, e.touched, e.mixed)
+	e.first = claim(&e.firstStore, e.rangeRows, e.mixableColumns)
+	e.second = claim(&e.secondStore, e.rangeRows, e.mixableColumns)
 	if e.mix.PerPair != nil || e.mix.Draws != nil {
-		e.lambda = claim(&e.lambdaStore, e.touched, e.mixed)
+		e.lambda = claim(&e.lambdaStore, e.rangeRows, e.mixableColumns)
 		return
 	}
-	e.lambda = claim(&e.lambdaStore, 1, e.mixed)
+	e.lambda = claim(&e.lambdaStore, 1, e.mixableColumns)
 	for j := range e.lambda.data {
 		e.lambda.data[j] = float32(e.mix.Lambda)
 	}
@@ -245,7 +245,7 @@ func (e *evaluation) sizeWorkers(threads, n int) {
 		sc := &e.workers[i]
 		sc.evaluation = e
 		sc.s, sc.c, sc.y = resize(sc.s, n), resize(sc.c, n), resize(sc.y, n)
-		sc.counts = [4]int{}
+		sc.counts = termCounts{}
 	}
 }
 
@@ -254,7 +254,7 @@ func (e *evaluation) value() Value {
 	var v Value
 	for i, x := range e.cleanTerms {
 		v.Clean += x
-		v.Mixed += e.rowsTerms[i]
+		v.Mixed += e.mixedTerms[i]
 	}
 	v.Total = v.Clean + e.mix.Weight*v.Mixed
 	return v

@@ -160,16 +160,16 @@ func triplet() Row {
 		Constants:  []Constant{shift("margin", 0.05), flag("cosine"), flag("smooth"), flag("swap"), flag("hard"), flag("semihard")},
 		Reductions: []Reduction{MeanOverNonZero, MeanOverAnchors, MeanOverTerms},
 		Build: func(f *Form, c map[string]float64) {
-			distance, mined := Scalar(euclidean), everyTriplet()
+			distance, miner := Scalar(euclidean), everyTriplet()
 			if c["cosine"] != 0 {
 				distance = Line(-1, 0)
 			}
 			if c["hard"] != 0 {
-				mined = hardestTriplet()
+				miner = hardestTriplet()
 			} else if c["semihard"] != 0 {
-				mined = semihardTriplets()
+				miner = semihardTriplets()
 			}
-			f.Listwise = triplets(c["margin"], distance, c["smooth"] != 0, c["swap"] != 0, mined)
+			f.Listwise = triplets(c["margin"], distance, c["smooth"] != 0, c["swap"] != 0, miner)
 		},
 	}
 }
@@ -206,7 +206,8 @@ func recallAtK() Row {
 		Name:      "recall_at_k",
 		Constants: []Constant{positive("rank_temperature", 1), flag("by_k"), positive("temperature", 0.01), flag("count_query")},
 		Build: func(f *Form, c map[string]float64) {
-			f.Listwise, f.Virtual = smoothRecall(c["rank_temperature"], c["by_k"] != 0, c["temperature"], c["count_query"] != 0), true
+			f.Listwise = smoothRecall(c["rank_temperature"], c["by_k"] != 0, c["temperature"], c["count_query"] != 0)
+			f.Virtual = true
 		},
 	}
 }

@@ -5,7 +5,7 @@ import "math"
 // marginSoftmax is the scale c and the function rho of softmaxWithMargin.
 type marginSoftmax struct {
 	scale float64
-	own   Scalar
+	rho   Scalar
 }
 
 // softmaxWithMargin is a softmax over proxies, in which the similarity s_p with the proxy of the anchor's class is lowered to rho(s_p):
@@ -28,7 +28,7 @@ func softmaxWithMargin(name string, margin Constant, rho func(margin float64) Sc
 			f.averagesMixes = c["average_mixes"] != 0
 			f.Listwise = softmaxOfPositives(1/c["scale"], rho(c["margin"]))
 			if f.Name == name { // other rows may call this Build and then change the form
-				f.softmax = &marginSoftmax{scale: c["scale"], own: rho(c["margin"])}
+				f.softmax = &marginSoftmax{scale: c["scale"], rho: rho(c["margin"])}
 			}
 		},
 	}
@@ -42,11 +42,11 @@ func cosFace() Row {
 // arcFace widens the angle by m radians (Deng et al. 2019): rho(cos t) = cos(t + m). Where t + m would exceed a half turn,
 // rho continues as a straight line, so that it stays monotonic.
 func arcFace() Row {
-	return softmaxWithMargin("arcface", Constant{"margin", 0.5, 0, 1.5}, widened)
+	return softmaxWithMargin("arcface", Constant{"margin", 0.5, 0, 1.5}, angularMargin)
 }
 
-// widened is the rho of arcface.
-func widened(m float64) Scalar {
+// angularMargin is the rho of arcface.
+func angularMargin(m float64) Scalar {
 	return func(s float64) (y, dy float64) {
 		if s <= -math.Cos(m) {
 			return s - m*math.Sin(m), 1

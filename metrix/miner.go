@@ -18,30 +18,30 @@ func MultiSimilarityMiner(epsilon float64) Miner {
 
 // mine applies the form's Miner to the similarities p of the positives and n of the negatives. y has their labels, positives first.
 // A dropped pair gets the label that has no weight: 0 for a positive, 1 for a negative. It returns the extents of the kept pairs.
-func (e *evaluation) mine(p, n []float64, y []float32) (kept [2]extent) {
+func (e *evaluation) mine(p, n []float64, y []float32) (keptPos, keptNeg extent) {
 	pos, neg := emptyExtent(), emptyExtent()
 	pos.add(p)
 	neg.add(n)
 	if e.form.Miner == nil {
-		return [2]extent{pos, neg}
+		return pos, neg
 	}
 	below, above := e.form.Miner(pos.min, pos.max, neg.min, neg.max)
-	kept = [2]extent{emptyExtent(), emptyExtent()}
+	keptPos, keptNeg = emptyExtent(), emptyExtent()
 	for j, s := range p {
 		if s < below {
-			kept[0].add(p[j : j+1])
+			keptPos.add(p[j : j+1])
 		} else {
 			y[j] = 0
 		}
 	}
 	for j, s := range n {
 		if s > above {
-			kept[1].add(n[j : j+1])
+			keptNeg.add(n[j : j+1])
 		} else {
 			y[len(p)+j] = 1
 		}
 	}
-	return kept
+	return keptPos, keptNeg
 }
 
 // empty reports whether nothing was added to e.

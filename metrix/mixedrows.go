@@ -32,101 +32,97 @@ func (m *MixedRows) Operator() Operator {
 
 // network is the evaluation of mixed rows that went through the network.
 type network struct {
-	rows   *MixedRows
-	index  bool // the anchors are examples, so First may be the anchor itself
-	dim    int
-	order  []int32 // indices of the mixed rows, sorted by the class of First, for the groups of the layout
-	widest int     // the largest number of mixed rows of one class
-	used   int     // number of pairs of an anchor of the whole batch and a mixed row that it uses
+	rows           *MixedRows
+	exampleAnchors bool // the anchors are examples and not proxies, so First may be the anchor itself
+	dim            int
+	order          []int32 // indices of the mixed rows, sorted by the class of First, for the classes of the range
+	widest         int     // the largest number of mixed rows of one class
+	usedPairs      int     // number of pairs of an anchor of the whole batch and a mixed row that it uses
 
-	anchors  matrix    // the anchors' rows: the caller's embeddings, or the unit proxies
-	byMixed  []float32 // the caller's Gradient.Mixed
-	byAnchor []float32 // A x Dim, the gradient with respect to the anchors
-	// starts is scratch memory of sort: the group of each mixed row, or -1. A group is one class of the layout.
-	starts []int
+	anchors    matrix    // the anchors' rows: the caller's embeddings, or the unit proxies
+	mixedGrad  []float32 // the caller's Gradient.Mixed
+	anchorGrad []float32 // A x Dim, the gradient with respect to the anchors
+	// classOfRow is scratch memory of sort: the class number of each mixed row, or -1 if the range does not use the row.
+	classOfRow []int
 }
 
 // arrange sorts the mixed rows by class. Rows whose two partners are of the same class are of no use, and
 // are left out.
 func (w *network) arrange(l *Loss, grad Gradient, b Batch) {
 	e := &l.e
-	*w = network{order: w.order[:0], byAnchor: w.byAnchor, starts: w.starts}
+	*w = network{order: w.order[:0], anchorGrad: w.anchorGrad, classOfRow: w.classOfRow}
 	if e.mix.Weight == 0 || e.mix.Rows == nil {
 		return
 	}
-	w.rows, w.dim, w.byMixed = e.mix.Rows, b.Dim, grad.Mixed
-	w.index = l.form.Anchors == Example
+	w.rows, w.dim, w.mixedGrad = e.mix.Rows, b.Dim, grad.Mixed
+	w.exampleAnchors = l.form.Anchors == Example
 	source := b.Embeddings
-	if !w.index {
+	if !w.exampleAnchors {
 		source = l.rows.proxies
 	}
 	w.anchors = dense(source, len(source)/b.Dim, b.Dim)
 	w.sort(e, b.Labels)
 	if e.differentiate {
-		w.byAnchor = resize(w.byAnchor, len(e.anchors)*b.Dim)
-		clear(w.byAnchor)
+		w.anchorGrad = resize(w.anchorGrad, len(e.anchors)*b.Dim)
+		clear(w.anchorGrad)
 	}
 }
 
-// sort is a counting sort of the mixed rows by the group of First, stable. The groups are the classes of the range's anchors,
-// which have the lowest class numbers in e.number. Each gets its rows as w.order[r0:r1]. sort also counts w.used, over all classes.
+// sort is a stable counting sort of the mixed rows by the class of First. Each class of the range's anchors gets its rows as
+// w.order[mixLo:mixHi]. sort also counts w.usedPairs, over all classes.
 func (w *network) sort(e *evaluation, labels []int32) {
-	groupOf := func(v int) int { // the group of mixed row v, or -1 if the range does not use the row
-		class := labels[w.rows.First[v]]
-		if class == labels[w.rows.Second[v]] {
-			return -1
+	// mixHi first counts the rows of a class, and then advances from mixLo as they are placed.
+	w.classOfRow = resize(w.classOfRow, len(w.rows.First))
+	for v, first := range w.rows.First {
+		w.classOfRow[v] = -1
+		n, known := e.classNumbers[labels[first]]
+		if !known || labels[first] == labels[w.rows.Second[v]] {
+			continue
 		}
-		n, ok := e.number[class]
-		if !ok {
-			return -1
-		}
-		// uses counts the anchors that use the row: only First if the class mixes its anchors, or else all anchors of the class
-		// except First itself.
-		uses := e.classes[n]
-		if e.mixesAnchor(n) {
-			uses = 1
-		} else if w.index {
-			uses--
-		}
-		w.used += uses
-		if n >= len(e.groups) {
-			return -1
-		}
-		return n
-	}
-	w.starts = resize(w.starts, len(w.rows.First))
-	for v := range w.rows.First {
-		w.starts[v] = groupOf(v)
-		if n := w.starts[v]; n >= 0 {
-			e.groups[n].r1++
+		w.usedPairs += w.usersOfRow(e, n)
+		if n < len(e.rangeClasses) {
+			w.classOfRow[v] = n
+			e.rangeClasses[n].mixHi++
 		}
 	}
-	at := int32(0)
-	for n := range e.groups {
-		g := &e.groups[n]
-		count := g.r1
+	start := 0
+	for n := range e.rangeClasses {
+		g := &e.rangeClasses[n]
+		count := g.mixHi
 		w.widest = max(w.widest, count)
-		g.r0, g.r1 = int(at), int(at)
-		at += int32(count)
+		g.mixLo, g.mixHi = start, start
+		start += count
 	}
-	w.order = resize(w.order, int(at))
-	for v, n := range w.starts[:len(w.rows.First)] {
+	w.order = resize(w.order, start)
+	for v, n := range w.classOfRow {
 		if n >= 0 {
-			w.order[e.groups[n].r1] = int32(v)
-			e.groups[n].r1++
+			w.order[e.rangeClasses[n].mixHi] = int32(v)
+			e.rangeClasses[n].mixHi++
 		}
 	}
+}
+
+// usersOfRow returns how many anchors use a mixed row whose First is of class number n.
+func (w *network) usersOfRow(e *evaluation, n int) int {
+	switch {
+	case e.mixesAnchor(n):
+		return 1 // only First itself
+	case w.exampleAnchors:
+		return e.anchorCounts[n] - 1 // all of the class except First
+	}
+	return e.anchorCounts[n] // the proxies of the class
 }
 
 // row lists the mixed rows that anchors[i] uses, with their similarities and labels, in the order of
 // the mixed rows. The results use e's scratch, and are valid until the next call.
-func (w *network) row(e *worker, g group, i int) (used []int32, s []float64, y []float32) {
+func (w *network) row(e *worker, g layoutClass, i int) (used []int32, s []float64, y []float32) {
 	index := int32(e.anchors[i].index)
 	a := w.anchors.row(int(index))
 	used = e.used[:0]
-	for _, v := range w.order[g.r0:g.r1] {
+	for _, v := range w.order[g.mixLo:g.mixHi] {
 		// With AnchorNegative an anchor uses the rows whose First it is, and otherwise those of the other rows of its class.
-		if w.index && (w.rows.First[v] == index) != e.mixesAnchor(g.class) {
+		isFirst := w.rows.First[v] == index
+		if w.exampleAnchors && isFirst != e.mixesAnchor(g.number) {
 			continue
 		}
 		n := len(used)
@@ -152,7 +148,7 @@ func dot64(a, b []float32) float64 {
 
 // networkTerm returns the anchor's share of the mixed loss, unweighted, over the mixed rows it
 // uses, and adds w times its gradient: for c = dL/ds(a,v), c v to the anchor and c a to the mix.
-func (e *worker) networkTerm(g group, i int) float64 {
+func (e *worker) networkTerm(g layoutClass, i int) float64 {
 	w := &e.network
 	used, s, y := w.row(e, g, i)
 	value, slope := e.mixesOf(s, y)
@@ -160,22 +156,22 @@ func (e *worker) networkTerm(g group, i int) float64 {
 		return value
 	}
 	a := w.anchors.row(e.anchors[i].index)
-	e.byRow = resize(e.byRow, w.dim)
-	clear(e.byRow)
+	e.rowGrad = resize(e.rowGrad, w.dim)
+	clear(e.rowGrad)
 	for j, v := range used {
 		c := slope[j]
 		for k, x := range w.mixed(v) {
-			e.byRow[k] += c * float64(x)
+			e.rowGrad[k] += c * float64(x)
 		}
-		if w.byMixed != nil {
-			to := w.byMixed[int(v)*w.dim:][:w.dim]
+		if w.mixedGrad != nil {
+			to := w.mixedGrad[int(v)*w.dim:][:w.dim]
 			for k, x := range a {
 				to[k] += float32(c * float64(x))
 			}
 		}
 	}
-	for k, x := range e.byRow {
-		w.byAnchor[i*w.dim+k] = float32(x)
+	for k, x := range e.rowGrad {
+		w.anchorGrad[i*w.dim+k] = float32(x)
 	}
 	return value
 }
@@ -193,7 +189,7 @@ func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float
 	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)
 	pos := Sum{e.positive.of(&f.Positive, s, refPos).sum(y, byLabel), refPos}
 	neg := Sum{e.negative.of(&f.Negative, s, refNeg).sum(y, f.negativeWeight()), refNeg}
-	value, cPos, cNeg := e.combine(e.mixedBy, pos, neg)
+	value, cPos, cNeg := e.combine(e.mixedFactors, pos, neg)
 	if !e.differentiate {
 		return value, nil
 	}
@@ -209,5 +205,5 @@ func (w *network) gradient() matrix {
 	if w.rows == nil {
 		return matrix{}
 	}
-	return dense(w.byAnchor, len(w.byAnchor)/w.dim, w.dim)
+	return dense(w.anchorGrad, len(w.anchorGrad)/w.dim, w.dim)
 }

@@ -70,10 +70,10 @@ func evaluateRows(t *testing.T, l *metrix.Loss, p problem, raw [][]float64, mix 
 	byUnit, byProxy, byMix := make([]float32, len(x)), make([]float32, len(b.Proxies)), make([]float32, len(mixed))
 	v, err := l.Evaluate(metrix.Gradient{Embeddings: byUnit, Proxies: byProxy, Mixed: byMix}, b, mix, 0, metrix.NumAnchors(l.Form(), b))
 	require.NoError(t, err)
-	byRaw, byMixed := make([]float32, len(x)), make([]float32, len(mixed))
+	byRaw, mixedGrad := make([]float32, len(x)), make([]float32, len(mixed))
 	metrix.NormalizeBackward(byRaw, byUnit, x, dim)
-	metrix.NormalizeBackward(byMixed, byMix, mixed, dim)
-	return v, [3][]float32{byRaw, byProxy, byMixed}
+	metrix.NormalizeBackward(mixedGrad, byMix, mixed, dim)
+	return v, [3][]float32{byRaw, byProxy, mixedGrad}
 }
 
 // differences are central differences of total by every coordinate of rows.

@@ -2,13 +2,13 @@ package metrix
 
 import "math"
 
-// shortest is the squared length below which a mix of two unit rows has no direction: they are
+// minSquaredLength is the squared length below which a mix of two unit rows has no direction: they are
 // opposite to within rounding. Its similarity is 0 with everything and it passes no gradient.
-const shortest = 1e-6
+const minSquaredLength = 1e-6
 
-// short is the squared length of a mix below which the length is computed from the rows themselves. The formula with their float32
+// cancellationLimit is the squared length of a mix below which the length is computed from the rows themselves. The formula with their float32
 // similarity would lose most of its digits by cancellation, since that similarity is then near -1.
-const short = 1e-2
+const cancellationLimit = 1e-2
 
 // prepareMixes fills first, second and lambda for the rows [g.lo, g.hi):
 //
@@ -16,7 +16,7 @@ const short = 1e-2
 //
 // The denominator does not depend on the anchor, so it is computed once per pair of the batch.
 // first is lam and second is 1-lam, each divided by it. g is one class, and its partners are the columns that it may be mixed with.
-func (l *Loss) prepareMixes(sc *scratch, g group) {
+func (l *Loss) prepareMixes(sc *scratch, g layoutClass) {
 	e := &l.e
 	partners := e.partnersOf(sc, g)
 	for p := g.lo; p < g.hi; p++ {
@@ -35,7 +35,7 @@ func (l *Loss) prepareMixes(sc *scratch, g group) {
 		case e.mix.Draws != nil:
 			for _, n := range partners {
 				for j := n.lo; j < n.hi; j++ {
-					lambda[j] = e.classMixes[g.class].Lambda
+					lambda[j] = e.classMixes[g.number].Lambda
 				}
 			}
 		}
@@ -53,10 +53,10 @@ func (l *Loss) prepareRun(p int, n span, lambda []float32) {
 		lam := float64(lambda[j])
 		rest := 1 - lam
 		squared := lam*lam + rest*rest + 2*lam*rest*float64(g[j])
-		if squared < short {
-			squared = l.rows.mixLength(p, j, lam)
+		if squared < cancellationLimit {
+			squared = l.rows.mixSquaredLength(p, j, lam)
 		}
-		if squared < shortest {
+		if squared < minSquaredLength {
 			first[j], second[j] = 0, 0
 			continue
 		}
@@ -65,8 +65,8 @@ func (l *Loss) prepareRun(p int, n span, lambda []float32) {
 	}
 }
 
-// mixLength returns |lam x_i + (1-lam) x_j|^2 of a candidate and a candidate or memory row.
-func (r *rows) mixLength(i, j int, lam float64) (sum float64) {
+// mixSquaredLength returns |lam x_i + (1-lam) x_j|^2 of a candidate and a candidate or memory row.
+func (r *rows) mixSquaredLength(i, j int, lam float64) (sum float64) {
 	second := r.candidates
 	if j >= second.rows {
 		second, j = r.memory.all(), j-second.rows
@@ -91,7 +91,7 @@ type mixes struct {
 func (e *worker) pairsOf(v view) mixes {
 	// The columns from len(e.order) on are memory rows, whose positives are never mixed.
 	m := mixes{view: v, first: before(v.positives, len(e.order)), second: e.mixedNegatives(v)}
-	if e.mixesAnchor(v.group.class) {
+	if e.mixesAnchor(v.layoutClass.number) {
 		m.anchor = true
 		m.first = []span{{v.self, v.self + 1}}
 	}
@@ -107,15 +107,15 @@ func (e *worker) pairsOf(v view) mixes {
 // greatest exponent, for the sums, and for the gradient.
 func (e *worker) mixedTerm(v view) float64 {
 	f, m := e.form, e.pairsOf(v)
-	x := emptyExtent()
-	e.each(m, func(_ int, _ span, s []float64, _ []float32) { x.add(s) })
-	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)
+	similarityRange := emptyExtent()
+	e.each(m, func(_ int, _ span, s []float64, _ []float32) { similarityRange.add(s) })
+	refPos, refNeg := f.Positive.reference(similarityRange), f.Negative.reference(similarityRange)
 	var pos, neg float64
 	e.each(m, func(_ int, _ span, s []float64, y []float32) {
 		pos += e.positive.of(&f.Positive, s, refPos).sum(y, byLabel)
 		neg += e.negative.of(&f.Negative, s, refNeg).sum(y, f.negativeWeight())
 	})
-	value, cPos, cNeg := e.combine(e.mixedBy, Sum{pos, refPos}, Sum{neg, refNeg})
+	value, cPos, cNeg := e.combine(e.mixedFactors, Sum{pos, refPos}, Sum{neg, refNeg})
 	if !e.differentiate {
 		return value
 	}

@@ -51,19 +51,19 @@ func ChooseNegatives(b Batch, c PairChoice, first, end int) ([]int32, error) {
 	size, blocks := b.Size(), max(c.Blocks, 1)
 	chosen := make([]int32, (end-first)*c.Hardest)
 	x := dense(b.Embeddings, size, b.Dim)
-	// A task takes up to this many rows of one of the Blocks, and compares them with all rows of that part, which begins at from.
-	const rows = 48
+	// A task takes up to taskRows rows of one of the Blocks, and compares them with all rows of that part, which begins at from.
+	const taskRows = 48
 	part := size / blocks
-	perBlock := (part + rows - 1) / rows
+	tasksPerPart := (part + taskRows - 1) / taskRows
 	scores := make([][]float32, c.Threads)
 	heaps, teams := make([]scratch, c.Threads), make([]team, c.Threads)
 	for i := range teams {
 		teams[i] = newTeam(1)
 	}
-	parallel.For(c.Threads, blocks*perBlock, func(thread, task int) {
-		from := task / perBlock * part
-		lo := from + task%perBlock*rows
-		lo, hi := max(lo, first), min(lo+rows, from+part, end)
+	parallel.For(c.Threads, blocks*tasksPerPart, func(thread, task int) {
+		from := task / tasksPerPart * part
+		start := from + task%tasksPerPart*taskRows
+		lo, hi := max(start, first), min(start+taskRows, from+part, end)
 		if lo >= hi {
 			return
 		}
@@ -90,7 +90,8 @@ func PairsOf(chosen []int32, hardest int) (first, second []int32) {
 // similarities with these rows, each off by at most slack. So the k hardest negatives all lie within twice the slack of the
 // k-th in float32, and only these candidates are ranked again in float64.
 func chooseRow(dst []int32, sc *scratch, b Batch, i, from int, s []float32) {
-	slack := float32(b.Dim+2) / (1 << 23)
+	const epsilon = 0x1p-23 // of float32
+	slack := float32(b.Dim+2) * epsilon
 	sc.hardest = sc.hardest[:0]
 	for j, x := range s {
 		if b.Labels[from+j] != b.Labels[i] {
@@ -108,16 +109,16 @@ func chooseRow(dst []int32, sc *scratch, b Batch, i, from int, s []float32) {
 		similarity float64
 		index      int32
 	}
-	var near []exact
+	var finalists []exact
 	row := func(j int) []float32 { return b.Embeddings[j*b.Dim:][:b.Dim] }
-	least := sc.hardest[len(sc.hardest)-1].similarity - 2*slack
+	threshold := sc.hardest[len(sc.hardest)-1].similarity - 2*slack
 	for j, x := range s {
-		if x >= least && b.Labels[from+j] != b.Labels[i] {
-			near = append(near, exact{dot64(row(i), row(from+j)), int32(from + j)})
+		if x >= threshold && b.Labels[from+j] != b.Labels[i] {
+			finalists = append(finalists, exact{dot64(row(i), row(from+j)), int32(from + j)})
 		}
 	}
-	slices.SortStableFunc(near, func(a, b exact) int { return cmp.Compare(b.similarity, a.similarity) })
-	for k := range min(len(dst), len(near)) {
-		dst[k] = near[k].index
+	slices.SortStableFunc(finalists, func(a, b exact) int { return cmp.Compare(b.similarity, a.similarity) })
+	for k := range min(len(dst), len(finalists)) {
+		dst[k] = finalists[k].index
 	}
 }

@@ -110,7 +110,7 @@ type classMix struct {
 	block span // the rows that the class is mixed with, in the order evaluation.byClass; empty means all rows
 }
 
-// arrangeMixes finds the classMix of every class of the layout, which numbers the labels in e.number. A class without rows in
+// arrangeMixes finds the classMix of every class of the layout, which numbers the labels in e.classNumbers. A class without rows in
 // the batch mixes nothing, and keeps the step's lambda and pair type.
 func (e *evaluation) arrangeMixes(labels []int32) {
 	e.classMixes = resize(e.classMixes, len(e.counts))
@@ -123,7 +123,7 @@ func (e *evaluation) arrangeMixes(labels []int32) {
 	}
 	for rank := range labels {
 		row := e.byClass.Row(rank)
-		class, known := e.number[labels[row]]
+		class, known := e.classNumbers[labels[row]]
 		if !known {
 			continue
 		}
@@ -137,21 +137,21 @@ func (e *evaluation) arrangeMixes(labels []int32) {
 
 // mixesAnchor reports whether the anchors of a class are themselves mixed with their negatives, in place of their positives.
 func (e *evaluation) mixesAnchor(class int) bool {
-	return e.own && e.classMixes[class].Pairs == AnchorNegative
+	return e.anchorsAreCandidates && e.classMixes[class].Pairs == AnchorNegative
 }
 
 // partnersOf returns the columns with which the rows of the class g can be mixed: all mixable columns, or the negatives in the
-// class's block and the mixable rows of the memory. The mixable columns are the first e.mixed: the len(e.order) candidates, and
+// class's block and the mixable rows of the memory. The mixable columns are the first e.mixableColumns: the len(e.order) candidates, and
 // then the memory if it is mixed. The result uses sc, and is valid until the next call.
-func (e *evaluation) partnersOf(sc *scratch, g group) []span {
-	block := e.classMixes[g.class].block
+func (e *evaluation) partnersOf(sc *scratch, g layoutClass) []span {
+	block := e.classMixes[g.number].block
 	sc.partners = sc.partners[:0]
 	if block.lo == block.hi {
-		sc.partners = append(sc.partners, span{0, e.mixed})
+		sc.partners = append(sc.partners, span{0, e.mixableColumns})
 		return sc.partners
 	}
 	for rank := block.lo; rank < block.hi; rank++ {
-		at := e.place[e.byClass.Row(rank)]
+		at := e.positionOf[e.byClass.Row(rank)]
 		last := len(sc.partners) - 1
 		// at is the row's column. Skip the class's own columns, extend the last run if at follows it, or else begin a run.
 		switch {
@@ -162,7 +162,7 @@ func (e *evaluation) partnersOf(sc *scratch, g group) []span {
 			sc.partners = append(sc.partners, span{at, at + 1})
 		}
 	}
-	sc.partners = addSpan(sc.partners, len(e.order), e.mixed)
+	sc.partners = addSpan(sc.partners, len(e.order), e.mixableColumns)
 	return sc.partners
 }
 

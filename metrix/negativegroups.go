@@ -55,15 +55,15 @@ func (e *evaluation) groupNegatives(labels []int32) {
 
 // groupedTerm is the mean of cleanTerm over the groups, each with all of the anchor's positives.
 func (e *worker) groupedTerm(v view) (value float64) {
-	// v.group is the anchor's class, not a group of negatives. Its columns [own.lo, own.hi) are cut out of each group's runs.
-	own := v.group
+	// The columns of the anchor's own class are cut out of each group's runs.
+	own := v.layoutClass
 	for _, columns := range e.groupColumns {
-		negatives := e.seenInGroup[:0]
+		negatives := e.groupNegativeRuns[:0]
 		for _, run := range columns {
 			negatives = addSpan(negatives, run.lo, min(run.hi, own.lo))
 			negatives = addSpan(negatives, max(run.lo, own.hi), run.hi)
 		}
-		e.seenInGroup = negatives
+		e.groupNegativeRuns = negatives
 		v.negatives = negatives
 		value += e.cleanTerm(v, 1/float64(len(e.groupColumns)))
 	}

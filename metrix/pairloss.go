@@ -57,7 +57,9 @@ const (
 
 // SetPairLoss sets Tau, Positive, Negative and Miner of a form from data. Unlike a form of arbitrary functions, it then runs on GPUs, too.
 func (f *Form) SetPairLoss(l PairLoss) {
-	f.pairs, f.Positive, f.Negative, f.Miner = &l, l.Positive.part(), l.Negative.part(), nil
+	f.pairs = &l
+	f.Positive, f.Negative = l.Positive.part(), l.Negative.part()
+	f.Miner = nil
 	f.Tau = map[Outer]Scalar{OuterHinge: Hinge(1, 0), OuterSoftplus: softplus}[l.Outer]
 	if l.Mine {
 		f.Miner = MultiSimilarityMiner(l.Epsilon)
@@ -65,8 +67,10 @@ func (f *Form) SetPairLoss(l PairLoss) {
 }
 
 func (s PairSum) part() Part {
-	p, scale := Part{Rho: Line(s.Slope, s.Shift), Exponential: s.Term == TermExp, Sigma: Identity}, cmp.Or(s.Scale, 1)
-	switch hinge := Hinge(s.Slope, s.Shift); s.Term {
+	p := Part{Rho: Line(s.Slope, s.Shift), Exponential: s.Term == TermExp, Sigma: Identity}
+	scale := cmp.Or(s.Scale, 1)
+	hinge := Hinge(s.Slope, s.Shift)
+	switch s.Term {
 	case TermHinge:
 		p.Rho = hinge
 	case TermDistanceHinge:
@@ -96,10 +100,10 @@ func (f Form) PairLoss() (PairLoss, bool) {
 	if f.pairs == nil || f.Listwise != nil {
 		return PairLoss{}, false
 	}
-	var own Form
-	own.SetPairLoss(*f.pairs)
+	var rebuilt Form
+	rebuilt.SetPairLoss(*f.pairs)
 	for s := -1.0; s <= 1; s += 1.0 / 16 {
-		if f.valuesAt(s) != own.valuesAt(s) {
+		if f.valuesAt(s) != rebuilt.valuesAt(s) {
 			return PairLoss{}, false
 		}
 	}

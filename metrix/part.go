@@ -8,13 +8,13 @@ type weight struct{ constant, slope float64 }
 var (
 	byLabel      = weight{0, 1}  // y, the weight in a sum over positives
 	byComplement = weight{1, -1} // 1-y, the weight in a sum over negatives
-	everyone     = weight{1, 0}  // 1, the weight in a denominator that holds all candidates
+	weightOne    = weight{1, 0}  // 1, the weight in a denominator that holds all candidates
 )
 
 // negativeWeight is what the form's negative sum weighs a row of label y with.
 func (f *Form) negativeWeight() weight {
 	if f.AllInDenominator {
-		return everyone
+		return weightOne
 	}
 	return byComplement
 }

@@ -13,7 +13,7 @@ func smoothPrecision(t float64) *Listwise {
 		if n.Positives == 0 {
 			return 0, 0
 		}
-		s := append([]float64{1}, n.S...)
+		s := append([]float64{1}, n.S...) // the anchor itself comes first
 		positives := s[:n.Positives+1]
 		var ds []float64
 		if n.DS != nil {
@@ -22,11 +22,11 @@ func smoothPrecision(t float64) *Listwise {
 		share := 1 / float64(len(positives))
 		value = 1
 		for p := range positives {
-			all, own := smoothRank(s, p, t), smoothRank(positives, p, t)
-			value -= share * own / all
+			rank, positiveRank := smoothRank(s, p, t), smoothRank(positives, p, t)
+			value -= share * positiveRank / rank
 			if ds != nil {
-				rankSlope(ds, s, p, t, share*own/(all*all))
-				rankSlope(ds[:len(positives)], positives, p, t, -share/all)
+				rankSlope(ds, s, p, t, share*positiveRank/(rank*rank))
+				rankSlope(ds[:len(positives)], positives, p, t, -share/rank)
 			}
 		}
 		for i := range n.DS {

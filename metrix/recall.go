@@ -15,9 +15,9 @@ func recallLevels() []float64 { return []float64{1, 2, 4, 8, 16} }
 // of the positive p among all candidates (positives too, the anchor not), and the first sigma says
 // whether it is within k. An anchor without positives has no recall and adds 0. The sums are
 // capped at k, and divided by the greatest recall that is possible, as in the authors' code. In that code, and here
-// with countsQuery, x also runs over the anchor, which adds about one to every rank. tau1 is the argument rank, times k if byK
-// is set. tau2 is the argument near. It costs P x N logistic functions.
-func smoothRecall(rank float64, byK bool, near float64, countsQuery bool) *Listwise {
+// with countsQuery, x also runs over the anchor, which adds about one to every rank. If byK is set, tau1 is multiplied by k.
+// It costs P x N logistic functions.
+func smoothRecall(tau1 float64, byK bool, tau2 float64, countsQuery bool) *Listwise {
 	ks := recallLevels()
 	return &Listwise{Loss: func(n Neighbors) (value float64, nonzero int) {
 		if n.Positives == 0 {
@@ -25,25 +25,25 @@ func smoothRecall(rank float64, byK bool, near float64, countsQuery bool) *Listw
 		}
 		ranks := make([]float64, n.Positives)
 		for p := range ranks {
-			ranks[p] = smoothRank(n.S, p, near)
+			ranks[p] = smoothRank(n.S, p, tau2)
 			if countsQuery {
-				ranks[p] += logistic((n.self() - n.S[p]) / near)
+				ranks[p] += logistic((n.self() - n.S[p]) / tau2)
 			}
 		}
 		value = 1
-		byRank := make([]float64, n.Positives) // derivative of value with respect to each rank
+		dRanks := make([]float64, n.Positives) // derivative of value with respect to each rank
 		for _, k := range ks {
-			temperature := rank
+			temperature := tau1
 			if byK {
 				temperature *= k
 			}
-			value -= recallTerm(ranks, byRank, k, temperature, 1/float64(len(ks)))
+			value -= recallTerm(ranks, dRanks, k, temperature, 1/float64(len(ks)))
 		}
 		if n.DS != nil {
-			for p, d := range byRank {
-				rankSlope(n.DS, n.S, p, near, d)
+			for p, d := range dRanks {
+				rankSlope(n.DS, n.S, p, tau2, d)
 				if countsQuery {
-					querySlope(n, p, near, d)
+					querySlope(n, p, tau2, d)
 				}
 			}
 		}
@@ -51,8 +51,8 @@ func smoothRecall(rank float64, byK bool, near float64, countsQuery bool) *Listw
 	}}
 }
 
-// recallTerm returns share times the recall at k and subtracts its derivative with respect to the ranks from byRank.
-func recallTerm(ranks, byRank []float64, k, temperature, share float64) float64 {
+// recallTerm returns share times the recall at k and subtracts its derivative with respect to the ranks from dRanks.
+func recallTerm(ranks, dRanks []float64, k, temperature, share float64) float64 {
 	var hits float64
 	for _, r := range ranks {
 		hits += logistic((k - r) / temperature)
@@ -63,7 +63,7 @@ func recallTerm(ranks, byRank []float64, k, temperature, share float64) float64 
 	}
 	for p, r := range ranks {
 		h := logistic((k - r) / temperature)
-		byRank[p] += share * h * (1 - h) / temperature
+		dRanks[p] += share * h * (1 - h) / temperature
 	}
 	return share * hits
 }

@@ -13,7 +13,7 @@ func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
 	l.sort(b)
 	e.network.arrange(l, Gradient{}, b)
 	l.reduce()
-	return [4]float64{e.cleanBy.positive, e.cleanBy.negative, e.mixedBy.positive, e.mixedBy.negative}
+	return [4]float64{e.cleanFactors.positive, e.cleanFactors.negative, e.mixedFactors.positive, e.mixedFactors.negative}
 }
 
 // CountsMixes reports whether Loss.Factors depends on the pairs in mix.Rows. If not, these may be left empty.
@@ -21,36 +21,47 @@ func (f Form) CountsMixes(mix Mix) bool {
 	return f.Reduction == MeanOverTerms || f.Reduction == MeanOverAnchors && f.averages(mix)
 }
 
+// termCounts has a number of terms for each part of the clean and of the mixed loss. A Listwise has only the positive parts.
+type termCounts [4]int
+
+// The indices of termCounts.
+const (
+	cleanPositive = iota
+	cleanNegative
+	mixedPositive
+	mixedNegative
+)
+
 // reduce sets the factors of the two parts. A factor is 1 for the mean over all anchors. It is anchors/present for a
 // mean over the anchors that have a positive (in the mixed part, that have a mix). It is anchors/terms
 // for a mean over the terms, or over the strictly positive terms.
 func (l *Loss) reduce() {
 	e := &l.e
 	anchors := 1 / e.share
-	e.cleanBy, e.mixedBy = factors{1, 1}, factors{1, 1}
+	e.cleanFactors, e.mixedFactors = factors{1, 1}, factors{1, 1}
 	if l.form.MeanOverPresent {
-		e.cleanBy.positive, e.mixedBy.positive = ratio(anchors, e.present), ratio(anchors, e.mixing())
+		e.cleanFactors.positive = ratio(anchors, e.anchorsWithPositive)
+		e.mixedFactors.positive = ratio(anchors, e.anchorsWithMix())
 	}
-	// n counts the terms in the order of Factors: clean positive, clean negative, mixed positive, mixed negative.
-	var n [4]int
+	var n termCounts
 	switch l.form.Reduction {
 	case MeanOverAnchors:
 		if l.form.CountsMixes(e.mix) {
-			e.mixedBy.positive = ratio(anchors, e.countTerms()[2])
+			e.mixedFactors.positive = ratio(anchors, e.countTerms()[mixedPositive])
 		}
 		return
 	case MeanOverTerms:
 		n = e.countTerms()
 	case MeanOverNonZero:
-		l.team.each(len(e.groups), func(thread, i int) { e.workers[thread].countGroup(e.groups[i]) })
+		l.team.each(len(e.rangeClasses), func(thread, i int) { e.workers[thread].countClass(e.rangeClasses[i]) })
 		for _, sc := range e.workers {
 			for i, c := range sc.counts {
 				n[i] += c
 			}
 		}
 	}
-	e.cleanBy = factors{ratio(anchors, n[0]), ratio(anchors, n[1])}
-	e.mixedBy = factors{ratio(anchors, n[2]), ratio(anchors, n[3])}
+	e.cleanFactors = factors{ratio(anchors, n[cleanPositive]), ratio(anchors, n[cleanNegative])}
+	e.mixedFactors = factors{ratio(anchors, n[mixedPositive]), ratio(anchors, n[mixedNegative])}
 }
 
 // averages reports whether the form takes the mean over the terms of a mix, whatever its Reduction is.
@@ -66,9 +77,9 @@ func ratio(a float64, n int) float64 {
 	return a / float64(n)
 }
 
-// mixing returns how many anchors of the whole batch have a mix.
-func (e *evaluation) mixing() (n int) {
-	for class, anchors := range e.classes {
+// anchorsWithMix returns how many anchors of the whole batch have a mix.
+func (e *evaluation) anchorsWithMix() (n int) {
+	for class, anchors := range e.anchorCounts {
 		if e.pairCount(class) > 0 {
 			n += anchors
 		}
@@ -78,21 +89,21 @@ func (e *evaluation) mixing() (n int) {
 
 // pairCount returns |M(a)| of the anchors of a class, computed from the labels. At the input and feature levels every row
 // of the batch is the first partner of some mix, if it has a negative (ChoosePairs). e.size counts the candidates of a class,
-// len(e.order) all candidates, and e.remembered the memory rows of a class.
+// and len(e.order) all candidates.
 func (e *evaluation) pairCount(class int) int {
 	firsts, negatives := e.size(class), len(e.order)-e.size(class)
 	if block := e.classMixes[class].block; block.lo < block.hi {
 		negatives = block.hi - block.lo - e.size(class)
 	}
-	// The first partners are the anchor alone, or else the candidates of its class, without the anchor if it is one of them (e.own).
+	// The first partners are the anchor alone, or else the candidates of its class, without the anchor if it is one of them.
 	switch {
 	case e.mixesAnchor(class):
 		firsts = 1
-	case e.own:
+	case e.anchorsAreCandidates:
 		firsts--
 	}
 	if e.mix.Memory {
-		negatives += e.memory - e.remembered[class]
+		negatives += e.memory - e.memoryCounts[class]
 	}
 	if e.mix.Hardest > 0 {
 		negatives = min(negatives, e.mix.Hardest)
@@ -100,43 +111,46 @@ func (e *evaluation) pairCount(class int) int {
 	return firsts * negatives
 }
 
-// countTerms counts the terms of all anchors of the batch by their labels, in the order of Factors. e.classes has the number of
-// anchors of each class. With mixed rows from the network, e.network.used counts the pairs of an anchor and a row that it uses.
-func (e *evaluation) countTerms() (n [4]int) {
+// countTerms counts the terms of all anchors of the batch by their labels.
+func (e *evaluation) countTerms() (n termCounts) {
 	terms := func(positives, negatives int) (int, int) {
 		if e.form.Listwise != nil {
 			return e.form.Listwise.Terms(positives, negatives), 0
 		}
 		return positives, negatives
 	}
-	own := 0
-	if e.own {
-		own = 1
+	self := 0 // an anchor is not its own positive
+	if e.anchorsAreCandidates {
+		self = 1
 	}
-	for class, anchors := range e.classes {
-		size, remembered := e.size(class), e.remembered[class]
-		p, q := terms(size+remembered-own, len(e.order)-size+e.memory-remembered)
-		n[0], n[1] = n[0]+anchors*p, n[1]+anchors*q
+	for class, anchors := range e.anchorCounts {
+		inBatch, inMemory := e.size(class), e.memoryCounts[class]
+		positives := inBatch + inMemory - self
+		negatives := len(e.order) - inBatch + e.memory - inMemory
+		p, q := terms(positives, negatives)
+		n[cleanPositive] += anchors * p
+		n[cleanNegative] += anchors * q
 		if e.mix.Weight == 0 || e.mix.Rows != nil {
 			continue
 		}
 		mixes := e.pairCount(class)
-		p, q = terms(mixes, mixes)
-		n[2], n[3] = n[2]+anchors*p, n[3]+anchors*q
+		p, q = terms(mixes, mixes) // a mix is both a positive and a negative
+		n[mixedPositive] += anchors * p
+		n[mixedNegative] += anchors * q
 	}
 	if e.mix.Weight > 0 && e.mix.Rows != nil {
-		n[2], n[3] = terms(e.network.used, e.network.used)
+		n[mixedPositive], n[mixedNegative] = terms(e.network.usedPairs, e.network.usedPairs)
 	}
 	return n
 }
 
-// countGroup counts the strictly positive terms of all anchors of a class, whatever the range.
-func (e *worker) countGroup(g group) {
+// countClass counts the strictly positive terms of all anchors of a class, whatever the range.
+func (e *worker) countClass(g layoutClass) {
 	f := e.form
-	for i := g.a0; i < g.a1; i++ {
+	for i := g.anchorLo; i < g.anchorHi; i++ {
 		v := e.viewOf(g, i)
 		if f.Listwise != nil {
-			e.counts[0] += e.countList(v)
+			e.counts[cleanPositive] += e.countList(v)
 		} else {
 			p := pack(e.s, v.h, v.positives)
 			n := pack(e.s[len(p):], v.h, v.negatives)
@@ -144,8 +158,8 @@ func (e *worker) countGroup(g group) {
 			y := e.labels(len(p), len(n))
 			// The miner drops a pair by giving it a label in y that has no weight.
 			e.mine(p, n, y)
-			e.counts[0] += f.Positive.countPositive(p, y, byLabel)
-			e.counts[1] += f.Negative.countPositive(n, y[len(p):], f.negativeWeight())
+			e.counts[cleanPositive] += f.Positive.countPositive(p, y, byLabel)
+			e.counts[cleanNegative] += f.Negative.countPositive(n, y[len(p):], f.negativeWeight())
 		}
 		switch {
 		case e.mix.Weight == 0:
@@ -164,7 +178,7 @@ func (e *worker) countGroup(g group) {
 // snapDuplicates sets the similarity with rows that equal the anchor to exactly 1. It equals the anchor's similarity with itself,
 // which float32 rounding moves away from 1, so the pair would otherwise count as a term above zero.
 func (e *evaluation) snapDuplicates(s []float64, v view) {
-	if !e.own {
+	if !e.anchorsAreCandidates {
 		return
 	}
 	self := float64(v.h[v.self])
@@ -179,9 +193,9 @@ func (e *evaluation) snapDuplicates(s []float64, v view) {
 func (e *worker) countMixes(s []float64, y []float32) {
 	if e.form.Listwise != nil {
 		_, n := e.form.Listwise.Loss(Neighbors{S: s, Y: y, Positives: -1})
-		e.counts[2] += n
+		e.counts[mixedPositive] += n
 		return
 	}
-	e.counts[2] += e.form.Positive.countPositive(s, y, byLabel)
-	e.counts[3] += e.form.Negative.countPositive(s, y, e.form.negativeWeight())
+	e.counts[mixedPositive] += e.form.Positive.countPositive(s, y, byLabel)
+	e.counts[mixedNegative] += e.form.Negative.countPositive(s, y, e.form.negativeWeight())
 }

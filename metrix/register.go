@@ -36,22 +36,24 @@ type Constant struct {
 	Default, Min, Max float64
 }
 
-var added registry.List[Row]
+var registeredRows registry.List[Row]
 
 // Register adds a loss that recipes can name. Call it at the start of main. It panics if the name
 // is taken, except by a built-in loss of laterRows. That loss is replaced, so that a new built-in loss never breaks a program.
-func Register(r Row) { added.Add("loss form", r.Name, namesOf(append(table(), added.All()...)), r) }
+func Register(r Row) {
+	registeredRows.Add("loss form", r.Name, namesOf(append(table(), registeredRows.All()...)), r)
+}
 
-// known returns all losses: the built-in and the registered ones.
-func known() []Row {
-	registered := added.All()
+// allRows returns all losses: the built-in and the registered ones.
+func allRows() []Row {
+	registered := registeredRows.All()
 	later := slices.DeleteFunc(laterRows(), func(r Row) bool { return slices.Contains(namesOf(registered), r.Name) })
 	return slices.Concat(table(), later, registered)
 }
 
 // Find returns the loss of that name.
 func Find(name string) (Row, bool) {
-	all := known()
+	all := allRows()
 	i := slices.IndexFunc(all, func(r Row) bool { return r.Name == name })
 	if i < 0 {
 		return Row{}, false
@@ -60,7 +62,7 @@ func Find(name string) (Row, bool) {
 }
 
 // Forms returns the names that NewForm knows, the built-in losses first.
-func Forms() []string { return namesOf(known()) }
+func Forms() []string { return namesOf(allRows()) }
 
 func namesOf(rows []Row) (names []string) {
 	for _, r := range rows {
@@ -97,7 +99,7 @@ func NewFormReduced(name string, params map[string]float64, reduction string) (F
 	}
 	f := Form{Name: name, Reduction: by, Constants: constants}
 	row.Build(&f, constants)
-	f.builtIn = !slices.Contains(namesOf(added.All()), name)
+	f.builtIn = !slices.Contains(namesOf(registeredRows.All()), name)
 	return f, nil
 }
 

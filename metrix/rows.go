@@ -3,7 +3,7 @@ package metrix
 import "slices"
 
 // rows is the batch in layout order, read in place. The layout sorts the candidates by class, with the classes of the range's anchors
-// first. The R candidates of those classes are called touched, and N counts all candidates.
+// first. R counts the candidates of those classes (layout.rangeRows), and N counts all candidates.
 type rows struct {
 	candidates, anchors selection // unit rows; anchors is unused where anchors are candidates
 	memory              matrix    // the caller's Batch.Memory, not a copy
@@ -32,7 +32,7 @@ func (l *Loss) normalizeProxies(b Batch) {
 // sort sorts the batch by class for the range's anchors. It builds the layout from the labels, and reads no embedding.
 func (l *Loss) sort(b Batch) {
 	e, r := &l.e, &l.rows
-	e.own = !l.form.UsesProxies()
+	e.anchorsAreCandidates = !l.form.UsesProxies()
 	anchors, candidates := b.Labels, b.Labels
 	r.labels = resize(r.labels, b.Classes())
 	for c := range r.labels {
@@ -52,10 +52,10 @@ func (l *Loss) sort(b Batch) {
 	e.orderByClass(b)
 	// Ranges count the anchors class by class (Batch.ByClass) only in forms without proxies. nil is the anchors' own order.
 	e.ranks = nil
-	if e.own {
+	if e.anchorsAreCandidates {
 		e.ranks = e.byClass
 	}
-	e.build(anchors, candidates, b.MemoryLabels, lo, hi, e.own)
+	e.build(anchors, candidates, b.MemoryLabels, lo, hi, e.anchorsAreCandidates)
 	e.arrangeMixes(b.Labels)
 	e.share = 1 / float64(len(anchors))
 }
@@ -66,8 +66,8 @@ func (e *evaluation) orderByClass(b Batch) {
 	if b.ByClass {
 		labels = b.Labels
 	}
-	if !slices.Equal(labels, e.ordered) {
-		e.byClass, e.ordered = b.order(), append(e.ordered[:0], labels...)
+	if !slices.Equal(labels, e.orderedLabels) {
+		e.byClass, e.orderedLabels = b.order(), append(e.orderedLabels[:0], labels...)
 	}
 }
 
@@ -129,9 +129,9 @@ func (l *Loss) backward(grad Gradient, b Batch) {
 		l.team.blocks(d.rows, blockRows, func(_, lo, hi int) { to(d.rowRange(lo, hi), r.anchorIndex[lo:hi]) })
 	}
 	// byMixes is the anchors' gradient from mixed rows that went through the network, and may be empty. Where the anchors are
-	// candidates (e.own), backwardCandidates has added the rest of their gradient already.
+	// candidates, backwardCandidates has added the rest of their gradient already.
 	byMixes := e.network.gradient()
-	if !e.own {
+	if !e.anchorsAreCandidates {
 		da := l.backwardRows(e.dh)
 		if l.form.Anchors == Proxy { // adds both gradients first, since their sum goes back through the normalisation
 			addTo(da.data, byMixes.data)
@@ -157,24 +157,24 @@ func (l *Loss) backwardRows(d matrix) matrix {
 // Rows are finished block by block, while they are in the cache.
 func (l *Loss) backwardCandidates(to destination) {
 	e, r := &l.e, &l.rows
-	touched := e.dg.rows
-	l.team.symmetrize(e.dg, touched)
+	rangeRows := e.dg.rows
+	l.team.symmetrize(e.dg, rangeRows)
 	top := l.backwardRows(e.dg)
 	// finish adds dH^T A, where anchors are not candidates, to the rows of dX from position lo on, and delivers them.
 	finish := func(w *buffers, dx matrix, lo int) {
-		if !e.own && e.dh.rows > 0 {
+		if !e.anchorsAreCandidates && e.dh.rows > 0 {
 			w.multiply(dx, e.dh.transposed().from(lo, 0), r.anchors)
 		}
 		to(dx, e.order[lo:lo+dx.rows])
 	}
-	l.team.blocks(touched, blockRows, func(thread, lo, hi int) { finish(&l.team.buffers[thread], top.rowRange(lo, hi), lo) })
-	l.team.blocks(len(e.order)-touched, blockRows, func(thread, lo, hi int) {
+	l.team.blocks(rangeRows, blockRows, func(thread, lo, hi int) { finish(&l.team.buffers[thread], top.rowRange(lo, hi), lo) })
+	l.team.blocks(len(e.order)-rangeRows, blockRows, func(thread, lo, hi int) {
 		w := &l.team.buffers[thread]
 		dx := claim(&w.block, hi-lo, top.cols)
 		clear(dx.data)
-		if touched > 0 {
-			w.multiply(dx, e.dg.transposed().from(touched+lo, 0), r.candidates.head(touched))
+		if rangeRows > 0 {
+			w.multiply(dx, e.dg.transposed().from(rangeRows+lo, 0), r.candidates.head(rangeRows))
 		}
-		finish(w, dx, touched+lo)
+		finish(w, dx, rangeRows+lo)
 	})
 }

@@ -18,10 +18,10 @@ import (
 //
 // Blocks and the order of their sums are fixed, so threads change no bit.
 type softmax32 struct {
-	margin  marginSoftmax
-	team    team
-	batch   Batch
-	inverse []float32 // 1 / |w| of each class's proxy
+	margin       marginSoftmax
+	team         team
+	batch        Batch
+	inverseNorms []float32 // 1 / |w| of each class's proxy
 
 	anchors matrix    // the embeddings x of the range's anchors
 	labels  []int32   // labels of the anchors
@@ -29,7 +29,7 @@ type softmax32 struct {
 	terms   matrix    // classes x anchors, padded to whole panels: E, and then G
 	tops    matrix    // blocks x anchors: top_b
 	weights matrix    // blocks x anchors: sum_b, and then the factor that turns E into dl/ds
-	own     []float64 // for each anchor: the similarity with its class's proxy, and then dl/ds of that similarity
+	target  []float64 // for each anchor: the similarity with its class's proxy, and then dl/ds of that similarity
 
 	termsStore, topsStore, weightsStore, transposedStore, partsStore []float32
 }
@@ -78,7 +78,7 @@ func (s *softmax32) evaluate(ctx context.Context, grad Gradient, b Batch, lo, hi
 	s.anchors = dense(b.Embeddings, b.Size(), b.Dim).rowRange(lo, hi)
 	s.labels = b.Labels[lo:hi]
 	s.forward()
-	if slices.Contains(s.inverse, 0) {
+	if slices.Contains(s.inverseNorms, 0) {
 		return v, false
 	}
 	value := s.combine()
@@ -96,18 +96,18 @@ func (s *softmax32) forward() {
 	s.terms = claim(&s.termsStore, proxies.rows, width)
 	s.tops = claim(&s.topsStore, blocks, width)
 	s.weights = claim(&s.weightsStore, blocks, width)
-	s.inverse = resize(s.inverse, proxies.rows)
-	s.own = resize(s.own, s.anchors.rows)
+	s.inverseNorms = resize(s.inverseNorms, proxies.rows)
+	s.target = resize(s.target, s.anchors.rows)
 	s.operand.pack(s.transposedAnchors(width))
 	s.team.blocks(proxies.rows, blockRows, func(thread, lo, hi int) {
 		clear(s.terms.data[lo*width : hi*width])
 		for c := lo; c < hi; c += tileRows {
 			end := min(c+tileRows, hi)
-			invertNorms(s.inverse[c:end], proxies.rowRange(c, end)) // this also prefetches the next rows
+			invertNorms(s.inverseNorms[c:end], proxies.rowRange(c, end)) // this also prefetches the next rows
 			s.team.buffers[thread].multiplyPacked(s.terms.rowRange(c, end), proxies.strided().from(c, 0), &s.operand)
 		}
-		s.eachOwn(lo, hi, func(anchor, class int) {
-			s.own[anchor] = float64(s.terms.row(class)[anchor] * s.inverse[class])
+		s.eachTarget(lo, hi, func(anchor, class int) {
+			s.target[anchor] = float64(s.terms.row(class)[anchor] * s.inverseNorms[class])
 			// A logit of minus infinity keeps the anchor's own class out of the block's maximum, and makes its term negligible.
 			s.terms.row(class)[anchor] = float32(math.Inf(-1))
 		})
@@ -138,8 +138,8 @@ func (s *softmax32) transposedAnchors(width int) matrix {
 	return t
 }
 
-// eachOwn visits the anchors whose class is in [lo, hi).
-func (s *softmax32) eachOwn(lo, hi int, visit func(anchor, class int)) {
+// eachTarget visits the anchors whose class is in [lo, hi).
+func (s *softmax32) eachTarget(lo, hi int, visit func(anchor, class int)) {
 	for i, label := range s.labels {
 		if lo <= int(label) && int(label) < hi {
 			visit(i, int(label))
@@ -154,7 +154,7 @@ func (s *softmax32) exponentiate(lo, hi int) {
 		top[i] = float32(-2 * s.margin.scale) // below every z, and finite also if the block has only the own class
 	}
 	for c := lo; c < hi; c++ {
-		scaleAndMax(s.terms.row(c), top, float32(s.margin.scale)*s.inverse[c])
+		scaleAndMax(s.terms.row(c), top, float32(s.margin.scale)*s.inverseNorms[c])
 	}
 	clear(sums)
 	for c := lo; c < hi; c++ {
@@ -162,7 +162,7 @@ func (s *softmax32) exponentiate(lo, hi int) {
 	}
 }
 
-// combine returns the range's share of the loss, and leaves its derivatives in weights and own.
+// combine returns the range's share of the loss, and leaves its derivatives in weights and target.
 func (s *softmax32) combine() (value float64) {
 	share := 1 / float64(s.batch.Size())
 	factors := make([]float64, s.tops.rows)
@@ -179,21 +179,21 @@ func (s *softmax32) combine() (value float64) {
 		for b, factor := range factors {
 			sum += factor * float64(s.weights.row(b)[i])
 		}
-		// s.margin.own is rho: it applies the margin of arcface or cosface, and returns its derivative too.
-		lowered, slope := s.margin.own(s.own[i])
+		// rho applies the margin of arcface or cosface, and returns its derivative too.
+		lowered, slope := s.margin.rho(s.target[i])
 		l, dl := softplus(top + math.Log(sum) - s.margin.scale*lowered)
 		value += share * l
 		dl *= share * s.margin.scale
-		s.own[i] = float64(flushed(-dl * slope))
+		s.target[i] = float64(flushToZero(-dl * slope))
 		for b, factor := range factors {
-			s.weights.row(b)[i] = flushed(dl * factor / sum)
+			s.weights.row(b)[i] = flushToZero(dl * factor / sum)
 		}
 	}
 	return value
 }
 
-// flushed rounds a weight to float32, and a negligible one to 0.
-func flushed(weight float64) float32 {
+// flushToZero rounds a weight to float32, and a negligible one to 0.
+func flushToZero(weight float64) float32 {
 	if math.Abs(weight) < leastWeight {
 		return 0
 	}
@@ -231,9 +231,11 @@ func (s *softmax32) backward(grad Gradient) {
 // differentiate turns E of the block [lo, hi) into G.
 func (s *softmax32) differentiate(lo, hi int) {
 	for c := lo; c < hi; c++ {
-		scaleLanes(s.terms.row(c), s.weights.row(lo/blockRows), s.inverse[c])
+		scaleLanes(s.terms.row(c), s.weights.row(lo/blockRows), s.inverseNorms[c])
 	}
-	s.eachOwn(lo, hi, func(anchor, class int) { s.terms.row(class)[anchor] = float32(s.own[anchor]) * s.inverse[class] })
+	s.eachTarget(lo, hi, func(anchor, class int) {
+		s.terms.row(class)[anchor] = float32(s.target[anchor]) * s.inverseNorms[class]
+	})
 }
 
 // backwardProxies adds dW of the block [lo, hi) to dst, a few rows at a time while they are in the L1 cache.
@@ -244,7 +246,7 @@ func (s *softmax32) backwardProxies(dst []float32, w *buffers, lo, hi int) {
 		clear(d.data)
 		w.multiplyPacked(d, s.terms.strided().from(c, 0), &s.operand)
 		for i := range d.rows {
-			proxy, inverse := proxies.row(c+i), s.inverse[c+i]
+			proxy, inverse := proxies.row(c+i), s.inverseNorms[c+i]
 			addRejection(dst[(c+i)*d.cols:], d.row(i), proxy, dot32(proxy, d.row(i))*inverse*inverse)
 		}
 	}

@@ -25,14 +25,13 @@ func subCenterArcFace() Row {
 				}
 				return margins[class]
 			}
-			// widened returns arcface's function of a similarity, which adds the margin to the angle.
-			f.Listwise = nearestCenters(c["scale"], f.Centers, func(class int32) Scalar { return widened(f.Margin(class)) })
+			f.Listwise = nearestCenters(c["scale"], f.Centers, func(class int32) Scalar { return angularMargin(f.Margin(class)) })
 		},
 	}
 }
 
 // marginsOf returns the margin of each class.
-func marginsOf(images []int, most, spread float64) []float64 {
+func marginsOf(images []int, greatestMargin, spread float64) []float64 {
 	margins := make([]float64, len(images))
 	lo, hi := math.Inf(1), math.Inf(-1)
 	for i, n := range images {
@@ -40,17 +39,17 @@ func marginsOf(images []int, most, spread float64) []float64 {
 		lo, hi = min(lo, margins[i]), max(hi, margins[i])
 	}
 	for i, f := range margins {
-		margins[i] = most
+		margins[i] = greatestMargin
 		if hi > lo {
-			margins[i] = max(0, most-spread*(hi-f)/(hi-lo))
+			margins[i] = max(0, greatestMargin-spread*(hi-f)/(hi-lo))
 		}
 	}
 	return margins
 }
 
 // nearestCenters is the softmax over classes, where the logit of a class is scale times the similarity of its nearest proxy.
-// own(class) applies the margin to the similarity of the anchor's class. The proxies of a class are adjacent.
-func nearestCenters(scale float64, centers int, own func(class int32) Scalar) *Listwise {
+// rho(class) applies the margin to the similarity of the anchor's class. The proxies of a class are adjacent.
+func nearestCenters(scale float64, centers int, rho func(class int32) Scalar) *Listwise {
 	nearest := func(s []float64, from int) int {
 		best := from
 		for i := from + 1; i < from+centers; i++ {
@@ -65,8 +64,8 @@ func nearestCenters(scale float64, centers int, own func(class int32) Scalar) *L
 		if n.Positives != centers || len(n.S) == centers {
 			return 0, 0
 		}
-		at := nearest(n.S, 0)
-		s, slope := own(n.Class)(n.S[at])
+		target := nearest(n.S, 0)
+		s, slope := rho(n.Class)(n.S[target])
 		top := math.Inf(-1)
 		for _, x := range n.S[centers:] {
 			top = max(top, x)
@@ -75,10 +74,10 @@ func nearestCenters(scale float64, centers int, own func(class int32) Scalar) *L
 		for i := centers; i < len(n.S); i += centers {
 			sum += math.Exp(scale * (n.S[nearest(n.S, i)] - top))
 		}
-		level := scale*top + math.Log(sum)
+		level := scale*top + math.Log(sum) // the log-sum-exp of the other classes' logits
 		value, d := softplus(level - scale*s)
 		if n.DS != nil {
-			n.DS[at] -= scale * d * slope
+			n.DS[target] -= scale * d * slope
 			for i := centers; i < len(n.S); i += centers {
 				j := nearest(n.S, i)
 				n.DS[j] += scale * d * math.Exp(scale*n.S[j]-level)

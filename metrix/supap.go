@@ -46,20 +46,20 @@ func boundedPrecision(step Scalar) *Listwise {
 		share := 1 / float64(len(positives))
 		value = 1
 		for p, s := range positives {
-			own := trueRank(positives, s)
-			all := own
+			positiveRank := trueRank(positives, s)
+			rank := positiveRank
 			for i, x := range negatives {
 				var y float64
 				y, slopes[i] = step(x - s)
-				all += y
+				rank += y
 			}
-			value -= share * own / all
+			value -= share * positiveRank / rank
 			if n.DS == nil {
 				continue
 			}
-			byRank := share * own / (all * all)
+			dRank := share * positiveRank / (rank * rank)
 			for i, slope := range slopes {
-				d := float64(byRank * slope)
+				d := float64(dRank * slope)
 				n.DS[n.Positives+i] += d
 				// positives[0] is the anchor itself, whose similarity is a constant. So positives[p] is n.S[p-1].
 				if p > 0 {

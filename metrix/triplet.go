@@ -20,21 +20,22 @@ func euclidean(s float64) (y, dy float64) {
 //
 //	SUM_p SUM_n phi( d(a,p) - min(d(a,n), d(p,n)) + m ),  phi = [x]+ or log(1 + e^x),
 //
-// where d(p,n) takes part only with swap, and the sums run over the triplets that mined keeps. The terms of the loss are the
+// where d(p,n) takes part only with swap, and the sums run over the triplets that miner keeps. The terms of the loss are the
 // triplets. It costs P x N per anchor.
-func triplets(margin float64, distance Scalar, smooth, swap bool, mined tripletMiner) *Listwise {
+func triplets(margin float64, distance Scalar, smooth, swap bool, miner tripletMiner) *Listwise {
 	phi := Hinge(1, 0)
 	if smooth {
 		phi = softplus
 	}
 	return &Listwise{
 		Between: swap,
-		Terms:   mined.terms,
+		Terms:   miner.terms,
 		Loss: func(n Neighbors) (value float64, nonzero int) {
-			keep := mined.of(n, margin)
+			keep := miner.of(n, margin)
 			for p := range n.Positives {
 				v, k := tripletsOf(n, p, margin, distance, phi, keep)
-				value, nonzero = value+v, nonzero+k
+				value += v
+				nonzero += k
 			}
 			return value, nonzero
 		},
@@ -89,7 +90,7 @@ func semihardTriplets() tripletMiner {
 
 // tripletsOf sums the losses of the kept triplets of the positive p, and adds their gradient.
 func tripletsOf(n Neighbors, p int, margin float64, distance, phi Scalar, keep func(p, n int, dp, dn float64) bool) (value float64, nonzero int) {
-	toPositive, byPositive := distance(n.S[p])
+	toPositive, slopeToPositive := distance(n.S[p])
 	var between, dBetween []float64
 	if n.Between != nil {
 		between = n.Between(p)
@@ -114,7 +115,7 @@ func tripletsOf(n Neighbors, p int, margin float64, distance, phi Scalar, keep f
 		if n.DS == nil || dv == 0 {
 			continue
 		}
-		n.DS[p] += dv * byPositive
+		n.DS[p] += dv * slopeToPositive
 		if swapped {
 			dBetween[j] -= dv * dd
 		} else {
