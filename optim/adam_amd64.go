@@ -12,9 +12,10 @@ func updateAVX(c *AdamConstants, params, grads, mean, square *float32, n int)
 func (c *AdamConstants) update(params, grads, mean, square []float32) {
 	done := 0
 	if cpu.X86.HasAVX {
-		if done = len(params) &^ 7; done > 0 {
-			updateAVX(c, &params[0], &grads[:done][0], &mean[:done][0], &square[:done][0], done)
-		}
+		done = len(params) &^ 7
+	}
+	if done > 0 {
+		updateAVX(c, &params[0], &grads[:done][0], &mean[:done][0], &square[:done][0], done)
 	}
 	c.updatePlain(params[done:], grads[done:], mean[done:], square[done:])
 }

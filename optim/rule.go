@@ -20,15 +20,16 @@ type Move struct {
 	Count float64 // updates of the group so far, including this one
 }
 
-var added registry.List[Rule]
+var registeredRules registry.List[Rule]
 
 // Register adds an optimizer that recipes can name. Call it at the start of main. It panics
 // if the name is taken.
-func Register(r Rule) { added.Add("optimizer", r.Name, Names(), r) }
+func Register(r Rule) { registeredRules.Add("optimizer", r.Name, Names(), r) }
 
 // rules returns all optimizers: the built-in and the registered ones.
 func rules() []Rule {
-	return append([]Rule{adam("adamw", true), adam("adam", false), sgd()}, added.All()...)
+	const decoupled, coupled = true, false // how weight decay is applied
+	return append([]Rule{adam("adamw", decoupled), adam("adam", coupled), sgd()}, registeredRules.All()...)
 }
 
 // Names lists the optimizers that Config.Name can be.

@@ -124,7 +124,8 @@ func (s Schedule) LR(step int64, stepsPerEpoch int) float64 {
 	lr := s.Base
 	switch s.Name {
 	case "step":
-		lr *= math.Pow(s.Factor, float64(step/(int64(max(1, s.EveryEpochs))*int64(stepsPerEpoch))))
+		drops := step / (int64(max(1, s.EveryEpochs)) * int64(stepsPerEpoch))
+		lr *= math.Pow(s.Factor, float64(drops))
 	case "multistep":
 		for _, decay := range s.Decays(stepsPerEpoch) {
 			if step >= decay {
@@ -133,16 +134,16 @@ func (s Schedule) LR(step int64, stepsPerEpoch int) float64 {
 		}
 	case "cosine":
 		if span := s.Total(stepsPerEpoch) - warmup; span > 0 && step > warmup {
-			part := math.Min(1, float64(step-warmup)/float64(span))
-			lr = s.MinLR + (s.Base-s.MinLR)*0.5*(1+math.Cos(math.Pi*part))
+			progress := math.Min(1, float64(step-warmup)/float64(span))
+			lr = s.MinLR + (s.Base-s.MinLR)*0.5*(1+math.Cos(math.Pi*progress))
 		}
 	}
-	warmedUp := step
+	sinceWarmupStart := step
 	if s.WarmupAgain && !s.HeadOnly(step, stepsPerEpoch) {
-		warmedUp -= stepsOf(s.HeadOnlyEpochs, stepsPerEpoch)
+		sinceWarmupStart -= stepsOf(s.HeadOnlyEpochs, stepsPerEpoch)
 	}
-	if warmedUp < warmup {
-		lr *= float64(warmedUp+1) / float64(warmup)
+	if sinceWarmupStart < warmup {
+		lr *= float64(sinceWarmupStart+1) / float64(warmup)
 	}
 	return lr
 }

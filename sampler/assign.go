@@ -23,15 +23,15 @@ func Assign(shards int, weights []float64) ([]run.Shards, error) {
 		out[i].Count = max(1, int(float64(shards-len(weights))*(w/sum)))
 		left -= out[i].Count
 	}
-	done := func(i int) float64 { return float64(out[i].Count+1) / weights[i] }
+	finishWithOneMore := func(i int) float64 { return float64(out[i].Count+1) / weights[i] }
 	for range left {
-		first := 0
+		soonest := 0
 		for i := range out {
-			if done(i) < done(first) {
-				first = i
+			if finishWithOneMore(i) < finishWithOneMore(soonest) {
+				soonest = i
 			}
 		}
-		out[first].Count++
+		out[soonest].Count++
 	}
 	for i := range out[1:] {
 		out[i+1].First = out[i].First + run.Shard(out[i].Count)

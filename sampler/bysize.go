@@ -27,8 +27,8 @@ func (c Config) groupsOf(images int) int {
 	return ceilDiv(images, c.Images)
 }
 
-// sizeEpoch checks Config.BySize, and sets the length of an epoch to the steps of a typical pass.
-func (s *Sampler) sizeEpoch() error {
+// setEpochBySize checks Config.BySize, and sets the length of an epoch to the steps of a typical pass.
+func (s *Sampler) setEpochBySize() error {
 	cfg := s.cfg
 	if cfg.BySize != "drop" && cfg.BySize != "pad" {
 		return fmt.Errorf("sampler: Config.BySize is %q: it must be drop, pad or empty", cfg.BySize)
@@ -36,18 +36,18 @@ func (s *Sampler) sizeEpoch() error {
 	if cfg.SuperClasses > 0 {
 		return fmt.Errorf("sampler: classes cannot be drawn both by their size and from %d super classes: leave out one of the two", cfg.SuperClasses)
 	}
-	drawn := 0
+	eligibleClasses := 0
 	for _, images := range s.classes {
-		drawn += min(1, cfg.groupsOf(len(images)))
+		eligibleClasses += min(1, cfg.groupsOf(len(images)))
 	}
-	if drawn < cfg.Classes {
+	if eligibleClasses < cfg.Classes {
 		return fmt.Errorf("sampler: a batch of %d classes needs as many with at least %d images, since smaller ones are dropped, and the training set has %d: "+
-			"lower the classes or the images per batch, or pad the classes", cfg.Classes, cfg.Images, drawn)
+			"lower the classes or the images per batch, or pad the classes", cfg.Classes, cfg.Images, eligibleClasses)
 	}
 	// With Config.BaseClasses, the epoch has about as many rows as a pass would have with that many classes per batch.
 	base := cfg.Classes
 	if cfg.BaseClasses > 0 {
-		base = min(cfg.BaseClasses, drawn)
+		base = min(cfg.BaseClasses, eligibleClasses)
 	}
 	s.steps = max(1, int(math.Round(float64(s.typicalPass(base)*base)/float64(cfg.Classes))))
 	s.passes = 1
@@ -78,18 +78,18 @@ func (s *Sampler) passBySize(classes int, r *random.Rand) [][]int {
 	return shuffled(takeBatches(queue, classes, len(s.classes)), r)
 }
 
-// takeBatches cuts a queue of class indices, each below all, into batches of n different classes. A class that is already in the
+// takeBatches cuts a queue of class indices, each below numClasses, into batches of n different classes. A class that is already in the
 // batch waits for the next one.
-func takeBatches(queue []int, n, all int) (batches [][]int) {
-	held := make([]int, all) // for each class, its groups that are in the current batch or waiting
+func takeBatches(queue []int, n, numClasses int) (batches [][]int) {
+	pendingGroups := make([]int, numClasses) // for each class, its groups that are in the current batch or waiting
 	var batch []int
 	for {
 		for ; len(batch) < n && len(queue) > 0; queue = queue[1:] {
 			class := queue[0]
-			if held[class] == 0 {
+			if pendingGroups[class] == 0 {
 				batch = append(batch, class)
 			}
-			held[class]++
+			pendingGroups[class]++
 		}
 		if len(batch) < n {
 			return batches
@@ -97,8 +97,8 @@ func takeBatches(queue []int, n, all int) (batches [][]int) {
 		batches = append(batches, batch)
 		waiting := make([]int, 0, n)
 		for _, class := range batch {
-			held[class]--
-			if held[class] > 0 {
+			pendingGroups[class]--
+			if pendingGroups[class] > 0 {
 				waiting = append(waiting, class)
 			}
 		}
@@ -124,8 +124,7 @@ func (s *Sampler) walkBySize(plan []pick, epoch int, cursors []cursor) {
 	}
 	for i, batch := range batches[:s.StepsPerEpoch()] {
 		for slot, class := range shuffled(batch, r) {
-			// The plan has s.labelled() = P*K rows for each step. The class's cursor fills its K rows with its next images.
-			cursors[class].visit(plan[i*s.labelled()+slot*s.cfg.Images:][:s.cfg.Images])
+			cursors[class].visit(s.slotRows(plan, i, slot))
 		}
 	}
 }

@@ -13,9 +13,11 @@ import (
 //
 // It takes O(n + classes/64) time if n is small, and O(classes log classes) at most.
 func SampleClasses(seed uint64, step run.Step, labels []int32, classes, n int) []int32 {
-	taken, count := make([]uint64, (classes+63)/64), 0
+	taken := make([]uint64, (classes+63)/64) // a bit for each class
+	count := 0
 	take := func(class int) {
-		if word, bit := &taken[class/64], uint64(1)<<(class%64); *word&bit == 0 {
+		word, bit := &taken[class/64], uint64(1)<<(class%64)
+		if *word&bit == 0 {
 			*word |= bit
 			count++
 		}
@@ -25,7 +27,8 @@ func SampleClasses(seed uint64, step run.Step, labels []int32, classes, n int) [
 			take(int(class))
 		}
 	}
-	for r := random.Of(seed, random.ClassSample, uint64(step)); count < n; {
+	r := random.Of(seed, random.ClassSample, uint64(step))
+	for count < n {
 		take(r.IntN(classes))
 	}
 	sample := make([]int32, 0, count)

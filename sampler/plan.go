@@ -58,9 +58,13 @@ func (s *Sampler) walk(plan []pick, epoch, pass, shard int, hand []int, cursors 
 		class := hand[order[i%len(order)]]
 		step := pass*s.steps + i/perStep
 		slot := shard*perStep + i%perStep
-		row := step*s.labelled() + slot*s.cfg.Images
-		cursors[class].visit(plan[row : row+s.cfg.Images])
+		cursors[class].visit(s.slotRows(plan, step, slot))
 	}
+}
+
+// slotRows returns the K rows of a plan that one class fills. step counts from the start of the epoch, and a step has P slots.
+func (s *Sampler) slotRows(plan []pick, step, slot int) []pick {
+	return plan[step*s.labelled()+slot*s.cfg.Images:][:s.cfg.Images]
 }
 
 // cursor walks through the images of one class during an epoch, round by round. A round uses every
@@ -96,9 +100,9 @@ func (c *cursor) shuffle(visit []pick) {
 	if len(visit)%c.size == 0 { // the visit holds all images equally often
 		return
 	}
-	held := make([]int, c.size)
+	counts := make([]int, c.size)
 	for _, p := range visit {
-		held[p.index]++
+		counts[p.index]++
 	}
-	slices.SortStableFunc(c.order, func(a, b int) int { return held[a] - held[b] })
+	slices.SortStableFunc(c.order, func(a, b int) int { return counts[a] - counts[b] })
 }

@@ -34,14 +34,14 @@ type Chooser func(seed uint64, step run.Step, n int) []int
 // ErrRule is wrapped by the error for a batch that a Rule has chosen wrongly. Every worker would get the same error.
 var ErrRule = errors.New("the sampler has failed")
 
-var registered registry.List[Rule]
+var registeredRules registry.List[Rule]
 
 // Register adds a rule to those that recipes can name. Call it in main, before anything else. It panics if the name is taken.
-func Register(r Rule) { registered.Add("sampler", r.Name, Names(), r) }
+func Register(r Rule) { registeredRules.Add("sampler", r.Name, Names(), r) }
 
 // Names lists the registered rules.
 func Names() (names []string) {
-	for _, r := range registered.All() {
+	for _, r := range registeredRules.All() {
 		names = append(names, r.Name)
 	}
 	return names
@@ -56,7 +56,7 @@ func (s *Sampler) Use(name string, labels []string) error {
 	if name == "" {
 		return nil
 	}
-	rules := registered.All()
+	rules := registeredRules.All()
 	at := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == name })
 	if at < 0 || rules[at].Build == nil {
 		return fmt.Errorf("the sampler %q is not registered with a Build function; call sampler.Register in main", name)
@@ -135,7 +135,7 @@ func (s *Sampler) walkRule(plan []pick, epoch int, cursors []cursor) {
 	for i := range s.StepsPerEpoch() {
 		chosen, _ := s.rule.ask(s.cfg, run.Step(epoch*s.StepsPerEpoch()+i)) // Check reports the error.
 		for slot, class := range chosen {
-			cursors[class].visit(plan[i*s.labelled()+slot*s.cfg.Images:][:s.cfg.Images])
+			cursors[class].visit(s.slotRows(plan, i, slot))
 		}
 	}
 }

@@ -87,7 +87,8 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 	images := 0
 	for c, list := range classes {
 		if len(list) > 0 {
-			s.classes, s.numbers = append(s.classes, list), append(s.numbers, c)
+			s.classes = append(s.classes, list)
+			s.numbers = append(s.numbers, c)
 			images += len(list)
 		}
 	}
@@ -99,21 +100,31 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 		return nil, fmt.Errorf("sampler: a batch of %d unlabelled images needs at least as many in the training set, "+
 			"which has %d: lower them or keep fewer labels", cfg.Unlabelled, len(unlabelled))
 	}
+	if err := s.setEpochLength(images, len(classes)); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// setEpochLength sets the steps of a pass and the passes of an epoch. images is the number of labelled images, and numClasses that of
+// the classes given to New. A later rule overrides an earlier one.
+func (s *Sampler) setEpochLength(images, numClasses int) error {
+	cfg := s.cfg
 	// visits counts the appearances of classes in a pass. A pass has the steps in which the shard with the most classes shows them all,
 	// and an epoch the passes that see about every image once.
 	visits := len(s.classes)
 	s.steps = ceilDiv(ceilDiv(len(s.classes), cfg.Shards), cfg.Classes/cfg.Shards)
 	if cfg.SuperClasses > 0 {
-		// balance, and sizeEpoch below, replace s.steps by the length of a pass of their own kind.
-		if err := s.balance(len(classes)); err != nil {
-			return nil, err
+		// groupBySuperClass, and setEpochBySize below, replace s.steps by the length of a pass of their own kind.
+		if err := s.groupBySuperClass(numClasses); err != nil {
+			return err
 		}
 		visits = s.steps * cfg.Classes
 	}
 	s.passes = max(1, int(math.Round(float64(images)/float64(visits*cfg.Images))))
 	if cfg.BySize != "" {
-		if err := s.sizeEpoch(); err != nil {
-			return nil, err
+		if err := s.setEpochBySize(); err != nil {
+			return err
 		}
 	}
 	if cfg.EpochByImages {
@@ -124,7 +135,7 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 	if lengthens && 10*s.StepsPerEpoch()*s.labelled() < 9*images {
 		s.setEpoch(ceilDiv(images, s.labelled()))
 	}
-	return s, nil
+	return nil
 }
 
 // setEpoch sets the length of an epoch in steps, by cutting its last pass short.
@@ -155,14 +166,14 @@ func (s *Sampler) Batch(step run.Step) []Item {
 	if s.cfg.Spread {
 		picks = s.spread(step, picks)
 	}
-	others := s.withoutLabel(step)
+	unlabelled := s.withoutLabel(step)
 	items := make([]Item, 0, s.Rows())
-	a, b := s.labelled()/s.cfg.Shards, len(others)/s.cfg.Shards
+	labelledRows, unlabelledRows := s.labelled()/s.cfg.Shards, len(unlabelled)/s.cfg.Shards
 	for shard := range s.cfg.Shards {
-		for _, p := range picks[shard*a : (shard+1)*a] {
+		for _, p := range picks[shard*labelledRows : (shard+1)*labelledRows] {
 			items = append(items, Item{Image: s.classes[p.class][p.index], Class: s.numbers[p.class], Epoch: epoch, Use: int(p.use)})
 		}
-		items = append(items, others[shard*b:(shard+1)*b]...)
+		items = append(items, unlabelled[shard*unlabelledRows:(shard+1)*unlabelledRows]...)
 	}
 	return items
 }
@@ -186,28 +197,32 @@ func (s *Sampler) withoutLabel(step run.Step) []Item {
 	return items
 }
 
-// recent is an LRU cache of two values, the latest first. It has two, because a prefetching loader works on both
+// recent is an LRU cache of two values. It has two, because a prefetching loader works on both
 // sides of the end of an epoch.
 type recent[T any] struct {
-	mu   sync.Mutex
-	kept [2]struct {
-		number int
-		value  *T
-	}
+	mu            sync.Mutex
+	latest, older cacheEntry[T]
 }
+
+type cacheEntry[T any] struct {
+	number int
+	value  *T // nil in an empty entry
+}
+
+func (e cacheEntry[T]) has(number int) bool { return e.value != nil && e.number == number }
 
 // get returns the value of a number, and calls newValue unless the value is cached.
 func (r *recent[T]) get(number int, newValue func(number int) T) T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if k := r.kept[0]; k.value == nil || k.number != number {
-		r.kept[0], r.kept[1] = r.kept[1], k
+	if !r.latest.has(number) {
+		r.latest, r.older = r.older, r.latest
 	}
-	if k := &r.kept[0]; k.value == nil || k.number != number {
+	if !r.latest.has(number) {
 		value := newValue(number)
-		k.number, k.value = number, &value
+		r.latest = cacheEntry[T]{number, &value}
 	}
-	return *r.kept[0].value
+	return *r.latest.value
 }
 
 func ceilDiv(a, b int) int { return (a + b - 1) / b }

@@ -20,8 +20,9 @@ func (s *Sampler) spread(step run.Step, picks []pick) []pick {
 	for round := range rounds {
 		first := round * shards
 		// Whole rounds of a class favour no shard. So only its leftover rows count, which were the last of the previous round.
-		ahead := make([]int, shards)
-		for _, shard := range order[len(order)-first%s.cfg.Images%shards:] {
+		leftover := first % s.cfg.Images % shards
+		ahead := make([]int, shards) // 1 for the shards that have got one of them
+		for _, shard := range order[len(order)-leftover:] {
 			ahead[shard] = 1
 		}
 		order = random.Of(s.cfg.Seed, random.Spread, uint64(step), uint64(round)).Perm(shards)

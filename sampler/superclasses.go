@@ -15,40 +15,41 @@ import (
 //
 // Super classes with fewer than c classes are merged.
 
-// balance groups the classes by super class and counts the steps of a pass. given is the number of classes that New was given.
-func (s *Sampler) balance(given int) error {
+// groupBySuperClass groups the classes by super class and counts the steps of a pass. numClasses is the number of classes that New was given.
+func (s *Sampler) groupBySuperClass(numClasses int) error {
 	supers, _ := s.cfg.Supers.([]int)
-	if len(supers) < given {
-		return fmt.Errorf("sampler: Config.Supers must be an []int with the super class of each of the %d classes", given)
+	if len(supers) < numClasses {
+		return fmt.Errorf("sampler: Config.Supers must be an []int with the super class of each of the %d classes", numClasses)
 	}
-	each := s.cfg.Classes / s.cfg.SuperClasses
+	classesPerSuper := s.cfg.Classes / s.cfg.SuperClasses
 	bySuper := map[int][]int{}
 	for i, number := range s.numbers {
 		super := supers[number]
 		bySuper[super] = append(bySuper[super], i)
 	}
-	// few collects the classes of super classes that are too small, until they make one. The rest joins the last super class.
-	var few []int
+	// tooFew collects the classes of super classes that are too small, until they make one. The rest joins the last super class.
+	var tooFew []int
 	for _, super := range slices.Sorted(maps.Keys(bySuper)) {
 		classes := bySuper[super]
-		if len(classes) < each {
-			if few = append(few, classes...); len(few) < each {
+		if len(classes) < classesPerSuper {
+			tooFew = append(tooFew, classes...)
+			if len(tooFew) < classesPerSuper {
 				continue
 			}
-			classes, few = few, nil
+			classes, tooFew = tooFew, nil
 		}
 		s.supers = append(s.supers, classes)
 	}
 	if n := len(s.supers); n < s.cfg.SuperClasses {
 		return fmt.Errorf("sampler: a batch of %d super classes with %d classes each needs at least as many in the training set, which has %d: "+
-			"lower the super classes per batch", s.cfg.SuperClasses, each, n)
+			"lower the super classes per batch", s.cfg.SuperClasses, classesPerSuper, n)
 	}
 	last := len(s.supers) - 1
-	s.supers[last] = append(s.supers[last], few...)
+	s.supers[last] = append(s.supers[last], tooFew...)
 	visits := 0
 	s.steps = 0
 	for _, classes := range s.supers {
-		n := ceilDiv(len(classes), each)
+		n := ceilDiv(len(classes), classesPerSuper)
 		visits += n
 		s.steps = max(s.steps, n)
 	}
@@ -59,7 +60,7 @@ func (s *Sampler) balance(given int) error {
 // walkSupers fills the rows of an epoch. In each pass, every super class goes through its classes in a shuffled order, which
 // wraps around, and gives the next c of them to each step that it is dealt to. A class's cursor fills in its next images.
 func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
-	each := s.cfg.Classes / s.cfg.SuperClasses
+	classesPerSuper := s.cfg.Classes / s.cfg.SuperClasses
 	for pass := range s.passes {
 		orders, next := make([][]int, len(s.supers)), make([]int, len(s.supers))
 		for i, classes := range s.supers {
@@ -67,13 +68,12 @@ func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
 		}
 		for i, supers := range s.dealSupers(epoch, pass) {
 			for j, super := range supers {
-				for k := range each {
+				for k := range classesPerSuper {
 					order := orders[super]
 					class := s.supers[super][order[next[super]%len(order)]]
 					next[super]++
 					slot := k*len(supers) + j // interleaved, so that each shard gets classes of several super classes
-					row := (pass*s.steps+i)*s.labelled() + slot*s.cfg.Images
-					cursors[class].visit(plan[row : row+s.cfg.Images])
+					cursors[class].visit(s.slotRows(plan, pass*s.steps+i, slot))
 				}
 			}
 		}

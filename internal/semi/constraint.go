@@ -24,13 +24,13 @@ func angular(degrees float64) constraint {
 	tan := math.Tan(degrees * math.Pi / 180)
 	t := tan * tan
 	return func(da, dp, dn []float64, a, p, n []float32, scale float64) float64 {
-		var between, height float64
+		var squaredBase, squaredHeight float64
 		for i := range a {
 			d, e := float64(a[i])-float64(p[i]), fromCenter(a, p, n, i)
-			between += float64(d * d)
-			height += float64(e * e)
+			squaredBase += float64(d * d)
+			squaredHeight += float64(e * e)
 		}
-		m := between - float64(4*t*height)
+		m := squaredBase - float64(4*t*squaredHeight)
 		slope := scale * logistic(m)
 		for i := range a {
 			d, e := 2*(float64(a[i])-float64(p[i])), 4*t*fromCenter(a, p, n, i)
@@ -62,19 +62,19 @@ func logistic(x float64) float64 {
 // margin is [ |a - p| - |a - n| + m ]+. Rows that coincide have distance 0 without a derivative.
 func margin(m float64) constraint {
 	return func(da, dp, dn []float64, a, p, n []float32, scale float64) float64 {
-		near, far := math.Sqrt(squaredDistance(a, p)), math.Sqrt(squaredDistance(a, n))
-		value := near - far + m
+		toPositive, toNegative := math.Sqrt(squaredDistance(a, p)), math.Sqrt(squaredDistance(a, n))
+		value := toPositive - toNegative + m
 		if value <= 0 {
 			return 0
 		}
-		push(da, dp, a, p, scale, near)
-		push(da, dn, a, n, -scale, far)
+		addDistanceGradient(da, dp, a, p, scale, toPositive)
+		addDistanceGradient(da, dn, a, n, -scale, toNegative)
 		return value
 	}
 }
 
-// push adds scale times the gradient of |a - x| to da and dx. distance is |a - x|.
-func push(da, dx []float64, a, x []float32, scale, distance float64) {
+// addDistanceGradient adds scale times the gradient of |a - x| to da and dx. distance is |a - x|.
+func addDistanceGradient(da, dx []float64, a, x []float32, scale, distance float64) {
 	if distance == 0 {
 		return
 	}

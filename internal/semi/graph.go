@@ -40,13 +40,13 @@ func newGraph(rows []float32, dim, k, threads int) (*graph, error) {
 		g.neighbors[i] = make([]int32, k)
 		nearest(g.neighbors[i], distances[i*n:(i+1)*n], i)
 	})
-	var width float64 // sigma^2
+	var sum float64 // of the squared distances of all chosen edges
 	for i, near := range g.neighbors {
 		for _, j := range near {
-			width += distances[i*n+int(j)]
+			sum += distances[i*n+int(j)]
 		}
 	}
-	g.connect(distances, width/float64(n*k))
+	g.connect(distances, sum/float64(n*k))
 	return g, nil
 }
 
@@ -82,6 +82,7 @@ func squaredDistance(x, y []float32) float64 {
 
 // nearest fills dst with the indices of the len(dst) smallest distances, in order, leaving out the index self.
 func nearest(dst []int32, distances []float64, self int) {
+	// This is an insertion sort into dst[:count]. Once dst is full, a nearer row pushes out the last.
 	count := 0
 	for j, d := range distances {
 		if j == self || count == len(dst) && d >= distances[dst[count-1]] {
@@ -97,35 +98,35 @@ func nearest(dst []int32, distances []float64, self int) {
 }
 
 // connect builds the normalised weights.
-func (g *graph) connect(distances []float64, width float64) {
+func (g *graph) connect(distances []float64, sigmaSquared float64) {
 	n := len(g.neighbors)
-	joined := make([]bool, n*n)
+	hasEdge := make([]bool, n*n)
 	for i, near := range g.neighbors {
 		for _, j := range near {
-			joined[i*n+int(j)], joined[int(j)*n+i] = true, true
+			hasEdge[i*n+int(j)], hasEdge[int(j)*n+i] = true, true
 		}
 	}
-	root := make([]float64, n) // 1/sqrt(degree)
+	inverseRoots := make([]float64, n) // 1/sqrt(degree)
 	for i := range n {
 		var degree float64
 		for j := range n {
-			if !joined[i*n+j] {
+			if !hasEdge[i*n+j] {
 				continue
 			}
 			w := 1.0 // the weight if all rows coincide
-			if width > 0 {
-				w = math.Exp(-distances[i*n+j] / width)
+			if sigmaSquared > 0 {
+				w = math.Exp(-distances[i*n+j] / sigmaSquared)
 			}
 			degree += w
 			g.edges[i] = append(g.edges[i], edge{int32(j), w})
 		}
 		if degree > 0 { // weights of a row far from everything may be 0
-			root[i] = 1 / math.Sqrt(degree)
+			inverseRoots[i] = 1 / math.Sqrt(degree)
 		}
 	}
 	for i, edges := range g.edges {
 		for e := range edges {
-			edges[e].weight *= root[i] * root[edges[e].to]
+			edges[e].weight *= inverseRoots[i] * inverseRoots[edges[e].to]
 		}
 	}
 }

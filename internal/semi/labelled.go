@@ -5,25 +5,25 @@ package semi
 // labelled rows. So of n labelled rows, shard i of S has the positions [n i/S, n (i+1)/S) in the list. These rows are also the
 // shard's anchors, unless metrix.Batch.ByClass is set.
 func Labelled(labels []int32) []int {
-	var at []int
+	var indices []int
 	for i, label := range labels {
 		if label >= 0 {
-			at = append(at, i)
+			indices = append(indices, i)
 		}
 	}
-	return at
+	return indices
 }
 
-// Gather writes row at[i] of src to row i of dst; a row has dim elements.
-func Gather[T any](dst, src []T, at []int, dim int) {
-	for i, row := range at {
+// Gather writes row indices[i] of src to row i of dst; a row has dim elements.
+func Gather[T any](dst, src []T, indices []int, dim int) {
+	for i, row := range indices {
 		copy(dst[i*dim:(i+1)*dim], src[row*dim:(row+1)*dim])
 	}
 }
 
-// Scatter adds row i of src to row at[i] of dst.
-func Scatter(dst, src []float32, at []int, dim int) {
-	for i, row := range at {
+// Scatter adds row i of src to row indices[i] of dst.
+func Scatter(dst, src []float32, indices []int, dim int) {
+	for i, row := range indices {
 		to := dst[row*dim : (row+1)*dim]
 		for c, v := range src[i*dim : (i+1)*dim] {
 			to[c] += v

@@ -70,18 +70,18 @@ func (l *Loss) Prepare(rows []float32, labels []int32, dim int) error {
 // of ranges that cover all rows sum to the whole. Triplets count as constants: neither graph nor affinities
 // are differentiated. A share is summed in float64 in the order of the triplets and rounded once.
 func (l *Loss) Evaluate(grad []float32, lo, hi int, weight float64) float64 {
-	own := l.triplets[l.firstOf(lo):l.firstOf(hi)]
-	if len(own) == 0 || weight == 0 {
+	triplets := l.triplets[l.firstOf(lo):l.firstOf(hi)]
+	if len(triplets) == 0 || weight == 0 {
 		return 0
 	}
 	scale := weight / float64(len(l.triplets))
 	l.gradient = slices.Grow(l.gradient[:0], len(grad))[:len(grad)]
 	clear(l.gradient)
 	row := func(i int32) []float32 { return l.rows[int(i)*l.dim:][:l.dim] }
-	by := func(i int32) []float64 { return l.gradient[int(i)*l.dim:][:l.dim] }
+	gradOf := func(i int32) []float64 { return l.gradient[int(i)*l.dim:][:l.dim] }
 	var value float64
-	for _, t := range own {
-		value += l.form(by(t.anchor), by(t.positive), by(t.negative), row(t.anchor), row(t.positive), row(t.negative), scale)
+	for _, t := range triplets {
+		value += l.form(gradOf(t.anchor), gradOf(t.positive), gradOf(t.negative), row(t.anchor), row(t.positive), row(t.negative), scale)
 	}
 	for i, v := range l.gradient {
 		grad[i] += float32(v)

@@ -19,17 +19,17 @@ type triplet struct{ anchor, positive, negative int32 }
 // contradict it: its positive is known to be of another class, or its negative of the anchor's class. With
 // signed, a triplet is kept only if its positive has an affinity above 0 and its negative an affinity below 0.
 func (a *affinities) mine(neighbors [][]int32, signed bool) (out []triplet) {
-	to := make([]float64, len(a.labels)) // affinity of the anchor to each neighbour
+	affinity := make([]float64, len(a.labels)) // affinity of the anchor to each neighbour
 	for anchor, near := range neighbors {
 		near = slices.Clone(near)
 		for _, j := range near {
-			to[j] = a.between(anchor, int(j))
+			affinity[j] = a.between(anchor, int(j))
 		}
-		slices.SortStableFunc(near, func(i, j int32) int { return cmp.Compare(to[j], to[i]) })
+		slices.SortStableFunc(near, func(i, j int32) int { return cmp.Compare(affinity[j], affinity[i]) })
 		half := len(near) / 2
 		for i, negative := range near[len(near)-half:] {
 			t := triplet{int32(anchor), near[i], negative}
-			p, n := to[t.positive], to[t.negative]
+			p, n := affinity[t.positive], affinity[t.negative]
 			if p > n && !a.contradicts(t) && (!signed || p > 0 && n < 0) {
 				out = append(out, t)
 			}

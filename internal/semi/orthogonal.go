@@ -32,23 +32,14 @@ func Retract(w []float32, rows, cols int) error {
 	if rows > cols {
 		vectors = mat.DenseCopyOf(vectors.T())
 	}
-	for again := true; again; {
-		var gram mat.SymDense
-		var factors mat.Cholesky
-		var lower mat.TriDense
-		gram.SymOuterK(1, vectors)
-		if !factors.Factorize(&gram) || !(factors.Cond() < worstCondition) {
-			return fmt.Errorf("semi: a vector of the matrix depends on the others (or is not finite), " +
-				"so it cannot be made orthogonal to them; training has diverged, lower the learning rate")
+	for {
+		deviation, err := orthonormalise(vectors)
+		if err != nil {
+			return err
 		}
-		factors.LTo(&lower)
-		if err := lower.SolveTo(vectors, false, vectors); err != nil {
-			return fmt.Errorf("semi: making vectors orthogonal: %w", err)
+		if !(deviation >= 0.5) { // the vectors had a condition number below 2, so rounding errors are small
+			break
 		}
-		for i := range gram.SymmetricDim() {
-			gram.SetSym(i, i, gram.At(i, i)-1)
-		}
-		again = mat.Norm(&gram, math.Inf(1)) >= 0.5 // the vectors may have had a condition number of 2 or more
 	}
 	if rows > cols {
 		vectors = mat.DenseCopyOf(vectors.T())
@@ -57,4 +48,25 @@ func Retract(w []float32, rows, cols int) error {
 		w[i] = float32(vectors.At(i/cols, i%cols))
 	}
 	return nil
+}
+
+// orthonormalise replaces the rows V by L^-1 V, where L L^T is their Gram matrix. It returns how far that matrix was from the identity,
+// in the infinity norm.
+func orthonormalise(vectors *mat.Dense) (deviation float64, err error) {
+	var gram mat.SymDense
+	gram.SymOuterK(1, vectors)
+	var factors mat.Cholesky
+	if !factors.Factorize(&gram) || !(factors.Cond() < worstCondition) {
+		return 0, fmt.Errorf("semi: a vector of the matrix depends on the others (or is not finite), " +
+			"so it cannot be made orthogonal to them; training has diverged, lower the learning rate")
+	}
+	var lower mat.TriDense
+	factors.LTo(&lower)
+	if err := lower.SolveTo(vectors, false, vectors); err != nil {
+		return 0, fmt.Errorf("semi: making vectors orthogonal: %w", err)
+	}
+	for i := range gram.SymmetricDim() {
+		gram.SetSym(i, i, gram.At(i, i)-1)
+	}
+	return mat.Norm(&gram, math.Inf(1)), nil
 }

@@ -34,37 +34,43 @@ func SplitLabels(seed uint64, fraction float64, least int, classes [][]int) (Spl
 	for _, list := range classes {
 		images += len(list)
 	}
-	left := int(math.Floor(fraction*float64(images) + 0.5))
-	kept := make([]int, len(classes))
+	labelsLeft := int(math.Floor(fraction*float64(images) + 0.5))
+	labelCounts := make([]int, len(classes))
 	order := random.Of(seed, random.LabelSplit).Perm(len(classes))
 	for _, c := range order {
 		n := len(classes[c])
-		if share := min(n, max(int(fraction*float64(n)), least)); share <= left {
-			kept[c], left = share, left-share
+		share := min(n, max(int(fraction*float64(n)), least))
+		if share <= labelsLeft {
+			labelCounts[c] = share
+			labelsLeft -= share
 		}
 	}
-	for given := true; given && left > 0; {
-		given = false
+	for labelsLeft > 0 {
+		before := labelsLeft
 		for _, c := range order {
-			if left > 0 && kept[c] > 0 && kept[c] < len(classes[c]) {
-				kept[c], left, given = kept[c]+1, left-1, true
+			if labelsLeft > 0 && labelCounts[c] > 0 && labelCounts[c] < len(classes[c]) {
+				labelCounts[c]++
+				labelsLeft--
 			}
 		}
+		if labelsLeft == before { // no class can take another label
+			break
+		}
 	}
-	s := label(seed, kept, classes)
+	s := drawLabelled(seed, labelCounts, classes)
 	if len(s.Unlabelled) == images {
 		return Split{}, fmt.Errorf("semi: %v of %d images is too few for a class with %d labels; label a greater fraction", fraction, images, least)
 	}
 	return s, nil
 }
 
-// label draws the kept[c] images of each class c that keep their label.
-func label(seed uint64, kept []int, classes [][]int) Split {
+// drawLabelled draws the labelCounts[c] images of each class c that keep their label.
+func drawLabelled(seed uint64, labelCounts []int, classes [][]int) Split {
 	s := Split{Classes: make([][]int, len(classes))}
 	for c, images := range classes {
 		sorted := slices.Sorted(slices.Values(images))
 		for i, at := range random.Of(seed, random.LabelSplit, uint64(c)).Perm(len(sorted)) {
-			if i < kept[c] {
+			if i < labelCounts[c] {
 				s.Classes[c] = append(s.Classes[c], sorted[at])
 			} else {
 				s.Unlabelled = append(s.Unlabelled, sorted[at])
