@@ -11,8 +11,8 @@ type arena struct {
 	peak int // most floats ever lent out at once
 }
 
-// class rounds n up to a multiple of an eighth of its largest power of two.
-func class(n int) int {
+// sizeClass rounds n up to a multiple of an eighth of its largest power of two.
+func sizeClass(n int) int {
 	if n <= 64 {
 		return 64
 	}
@@ -22,7 +22,7 @@ func class(n int) int {
 
 // get lends a buffer of n floats with arbitrary content.
 func (a *arena) get(n int) []float32 {
-	c := class(n)
+	c := sizeClass(n)
 	a.held += c
 	a.peak = max(a.peak, a.held)
 	list := a.free[c]

@@ -21,13 +21,13 @@ func (h head) weights(dst []float32) {
 	h.product(blas.Trans, blas.NoTrans, h.area, h.area, h.size, float32(1/math.Sqrt(float64(h.size))), h.q, h.area, h.k, h.area, 0, dst, h.area)
 	for i := range h.area {
 		row := dst[i*h.area:][:h.area]
-		most := row[0]
+		largest := row[0]
 		for _, v := range row {
-			most = max(most, v)
+			largest = max(largest, v)
 		}
 		var sum float64
 		for j, v := range row {
-			row[j] = float32(math.Exp(float64(v - most)))
+			row[j] = float32(math.Exp(float64(v - largest)))
 			sum += float64(row[j])
 		}
 		for j, v := range row {
@@ -41,11 +41,13 @@ func (h head) weights(dst []float32) {
 func (p assembler) attention(l *model.Attention, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	out := l.Output(in)
 	area, size := in.H*in.W, out.C/l.Heads
+	part := out.C * area
 	product := p.net.blas.Sgemm
 	// heads calls do for every head of every row. at is the head's offset in the output, and q is the offset of its queries in x.
 	heads := func(x []float32, do func(worker int, h head, at, q int)) {
 		parallel.For(p.net.threads, p.n*l.Heads, func(worker, i int) {
-			q, part := i/l.Heads*in.Size()+i%l.Heads*size*area, out.C*area
+			row, index := i/l.Heads, i%l.Heads
+			q := row*in.Size() + index*size*area
 			do(worker, head{size, area, x[q:][:size*area], x[q+part:][:size*area], x[q+2*part:][:size*area], product}, i*size*area, q)
 		})
 	}
@@ -60,21 +62,21 @@ func (p assembler) attention(l *model.Attention, x *gg.Node, in model.Shape) (*g
 		heads(x, func(worker int, h head, at, q int) {
 			scratch := p.net.scratch(worker, 2*area*area)
 			weights, ds := scratch[:area*area], scratch[area*area:]
-			d, part := dy[at:][:size*area], out.C*area
+			dOut := dy[at:][:size*area]
+			dq, dk, dv := dx[q:][:size*area], dx[q+part:][:size*area], dx[q+2*part:][:size*area]
 			h.weights(weights)
-			// The four products give the gradients with respect to the values, the attention weights, the queries and the keys. After the
-			// second, the loop takes ds back through the softmax and the scale.
-			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, d, area, weights, area, 0, dx[q+2*part:][:size*area], area)
-			product(blas.Trans, blas.NoTrans, area, area, size, 1, d, area, h.v, area, 0, ds, area)
+			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, dOut, area, weights, area, 0, dv, area)
+			// ds is first the gradient with respect to the attention weights. The loop takes it back through the softmax and the scale.
+			product(blas.Trans, blas.NoTrans, area, area, size, 1, dOut, area, h.v, area, 0, ds, area)
 			for i := range area {
 				w, ds := weights[i*area:][:area], ds[i*area:][:area]
-				dot := dotSums(w, ds)[1]
+				dot := dotSums(w, ds).dot
 				for j := range ds {
 					ds[j] = float32(float64(w[j]) * (float64(ds[j]) - dot) / math.Sqrt(float64(size)))
 				}
 			}
-			product(blas.NoTrans, blas.Trans, size, area, area, 1, h.k, area, ds, area, 0, dx[q:][:size*area], area)
-			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, h.q, area, ds, area, 0, dx[q+part:][:size*area], area)
+			product(blas.NoTrans, blas.Trans, size, area, area, 1, h.k, area, ds, area, 0, dq, area)
+			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, h.q, area, ds, area, 0, dk, area)
 		})
 	})
 }

@@ -11,23 +11,33 @@ import (
 // query is the learned query of a model.AttentionPool, after its projection.
 type query struct {
 	channels, heads, area int
-	q                     []float64
+	vector                []float64 // a value for each channel
+}
+
+// project sets the query to the matrix weight times the vector latent, plus the bias.
+func (q query) project(latent, weight, bias []float32) {
+	for i := range q.vector {
+		q.vector[i] = float64(bias[i])
+		for j, v := range latent {
+			q.vector[i] += float64(weight[i*q.channels+j]) * float64(v)
+		}
+	}
 }
 
 // weights returns one head's attention weight for each pixel, given the head's keys as channels x area.
 func (q query) weights(head int, keys []float32) []float64 {
 	size := q.channels / q.heads
 	p := make([]float64, q.area)
-	most, sum := math.Inf(-1), 0.0
+	largest, sum := math.Inf(-1), 0.0
 	for t := range p {
 		for c := range size {
-			p[t] += q.q[head*size+c] * float64(keys[c*q.area+t])
+			p[t] += q.vector[head*size+c] * float64(keys[c*q.area+t])
 		}
 		p[t] /= math.Sqrt(float64(size))
-		most = max(most, p[t])
+		largest = max(largest, p[t])
 	}
 	for t, v := range p {
-		p[t] = math.Exp(v - most)
+		p[t] = math.Exp(v - largest)
 		sum += p[t]
 	}
 	for t := range p {
@@ -36,9 +46,9 @@ func (q query) weights(head int, keys []float32) []float64 {
 	return p
 }
 
-// back returns the gradient with respect to the products of query and keys, for each pixel. Its arguments belong to one head of one
+// scoreGradient returns the gradient with respect to the products of query and keys, for each pixel. Its arguments belong to one head of one
 // row: the attention weights, the values as channels x area, and the gradient with respect to the output.
-func (q query) back(weights []float64, values, dy []float32) []float64 {
+func (q query) scoreGradient(weights []float64, values, dy []float32) []float64 {
 	size := q.channels / q.heads
 	ds, dot := make([]float64, q.area), 0.0
 	for t := range ds {
@@ -59,25 +69,20 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 	out := l.Output(in)
 	c, area := out.C, in.H*in.W
 	size := c / l.Heads
-	ask := query{c, l.Heads, area, make([]float64, c)}
+	q := query{c, l.Heads, area, make([]float64, c)}
 	// heads calls do for every head of every row, with the head's keys and values. at is its offset in the output, and from is the
 	// offset of its keys in x.
 	heads := func(x []float32, do func(head, at int, keys, values []float32, from int)) {
 		parallel.For(p.net.threads, p.n*l.Heads, func(_, i int) {
-			head, from := i%l.Heads, (i/l.Heads*2*c+i%l.Heads*size)*area
+			row, head := i/l.Heads, i%l.Heads
+			from := (row*2*c + head*size) * area
 			do(head, i*size, x[from:][:size*area], x[from+c*area:][:size*area], from)
 		})
 	}
-	latent, weight, bias := p.net.param(l.Latent), p.net.param(l.Q), p.net.param(l.B)
 	forward := func(y, x []float32) {
-		for i := range ask.q {
-			ask.q[i] = float64(bias[i])
-			for j, v := range latent {
-				ask.q[i] += float64(weight[i*c+j]) * float64(v)
-			}
-		}
+		q.project(p.net.param(l.Latent), p.net.param(l.Q), p.net.param(l.B))
 		heads(x, func(head, at int, keys, values []float32, _ int) {
-			weights := ask.weights(head, keys)
+			weights := q.weights(head, keys)
 			for i := range size {
 				var sum float64
 				for t, w := range weights {
@@ -91,7 +96,7 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 		// dq is the gradient with respect to each row's query. The gradients of the parameters follow from it.
 		dq := make([]float32, p.n*c)
 		heads(x, func(head, at int, keys, values []float32, _ int) {
-			ds := ask.back(ask.weights(head, keys), values, dy[at:][:size])
+			ds := q.scoreGradient(q.weights(head, keys), values, dy[at:][:size])
 			for i := range size {
 				var sum float64
 				for t, d := range ds {
@@ -100,37 +105,44 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 				dq[at+i] = float32(sum)
 			}
 		})
-		sums := make([]float64, c)
-		for i, d := range dq {
-			sums[i%c] += float64(d)
-		}
-		p.addGradient(l.Latent, func(dst []float32) {
-			for i := range weight {
-				dst[i%c] += float32(sums[i/c] * float64(weight[i]))
-			}
-		})
-		p.addGradient(l.Q, func(dst []float32) {
-			for i := range dst {
-				dst[i] += float32(sums[i/c] * float64(latent[i%c]))
-			}
-		})
-		p.addGradient(l.B, func(dst []float32) {
-			for i, sum := range sums {
-				dst[i] += float32(sum)
-			}
-		})
+		p.addQueryGradients(l, dq, c)
 		// The keys and the values are left, whose gradients are needed only if x needs one.
 		if dx == nil {
 			return
 		}
 		heads(x, func(head, at int, keys, values []float32, from int) {
-			weights, dy := ask.weights(head, keys), dy[at:][:size]
-			for t, ds := range ask.back(weights, values, dy) {
+			weights, dy := q.weights(head, keys), dy[at:][:size]
+			for t, ds := range q.scoreGradient(weights, values, dy) {
 				for i := range size {
-					dx[from+i*area+t] = float32(ds * ask.q[head*size+i])
+					dx[from+i*area+t] = float32(ds * q.vector[head*size+i])
 					dx[from+(c+i)*area+t] = float32(weights[t] * float64(dy[i]))
 				}
 			}
 		})
 	}, l.Latent, l.Q, l.B)
+}
+
+// addQueryGradients adds the gradients of the parameters that make the query. dq is the gradient with respect to the query of each
+// row, which has c channels.
+func (p assembler) addQueryGradients(l *model.AttentionPool, dq []float32, c int) {
+	latent, weight := p.net.param(l.Latent), p.net.param(l.Q) // [c] and [c, c]
+	sums := make([]float64, c)                                // dq, summed over the rows
+	for i, d := range dq {
+		sums[i%c] += float64(d)
+	}
+	p.addGradient(l.Latent, func(dst []float32) {
+		for i := range weight {
+			dst[i%c] += float32(sums[i/c] * float64(weight[i]))
+		}
+	})
+	p.addGradient(l.Q, func(dst []float32) {
+		for i := range dst {
+			dst[i] += float32(sums[i/c] * float64(latent[i%c]))
+		}
+	})
+	p.addGradient(l.B, func(dst []float32) {
+		for i, sum := range sums {
+			dst[i] += float32(sum)
+		}
+	})
 }

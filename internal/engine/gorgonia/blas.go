@@ -31,9 +31,9 @@ type native struct {
 
 // FindBLAS returns the BLAS of this machine. The first call in a process searches for it, and gives it to Gorgonia's own
 // matrix products, too.
-func FindBLAS() BLAS { return found() }
+func FindBLAS() BLAS { return findOnce() }
 
-var found = sync.OnceValue(func() BLAS {
+var findOnce = sync.OnceValue(func() BLAS {
 	b := BLAS{native: load()}
 	gg.Use(b)
 	return b
@@ -47,24 +47,29 @@ func (b BLAS) String() string {
 	return b.native.name
 }
 
-// rowMajor is CblasRowMajor.
-const rowMajor = 101
+// These are the values of cblas's enumerations.
+const (
+	rowMajor       = 101
+	cblasNoTrans   = 111
+	cblasTrans     = 112
+	cblasConjTrans = 113
+)
 
-// order translates gonum's names of transposition into cblas numbers.
-func order(t blas.Transpose) int32 {
+// cblasTranspose translates gonum's names of transposition into cblas numbers.
+func cblasTranspose(t blas.Transpose) int32 {
 	switch t {
 	case blas.NoTrans:
-		return 111
+		return cblasNoTrans
 	case blas.Trans:
-		return 112
+		return cblasTrans
 	default:
-		return 113
+		return cblasConjTrans
 	}
 }
 
-// extent panics, as gonum does, if a matrix that is r x c once t has been applied to it, with leading dimension ld,
+// checkExtent panics, as gonum does, if a matrix that is r x c once t has been applied to it, with leading dimension ld,
 // does not fit into n elements: native code would read past the end.
-func extent(name string, t blas.Transpose, r, c, ld, n int) {
+func checkExtent(name string, t blas.Transpose, r, c, ld, n int) {
 	if t != blas.NoTrans {
 		r, c = c, r
 	}
@@ -80,10 +85,10 @@ func (b BLAS) Sgemm(ta, tb blas.Transpose, m, n, k int, alpha float32, x []float
 		b.Implementation.Sgemm(ta, tb, m, n, k, alpha, x, ldx, y, ldy, beta, c, ldc)
 		return
 	}
-	extent("A", ta, m, k, ldx, len(x))
-	extent("B", tb, k, n, ldy, len(y))
-	extent("C", blas.NoTrans, m, n, ldc, len(c))
-	b.native.sgemm(rowMajor, order(ta), order(tb), int32(m), int32(n), int32(k), alpha,
+	checkExtent("A", ta, m, k, ldx, len(x))
+	checkExtent("B", tb, k, n, ldy, len(y))
+	checkExtent("C", blas.NoTrans, m, n, ldc, len(c))
+	b.native.sgemm(rowMajor, cblasTranspose(ta), cblasTranspose(tb), int32(m), int32(n), int32(k), alpha,
 		unsafe.Pointer(&x[0]), int32(ldx), unsafe.Pointer(&y[0]), int32(ldy), beta, unsafe.Pointer(&c[0]), int32(ldc))
 	runtime.KeepAlive(x)
 	runtime.KeepAlive(y)

@@ -80,9 +80,9 @@ func BenchmarkSgemm(b *testing.B) {
 
 func TestArenaClasses(t *testing.T) {
 	for n := 1; n < 5000; n++ {
-		c := class(n)
+		c := sizeClass(n)
 		require.GreaterOrEqual(t, c, n)
 		require.LessOrEqual(t, c, max(64, n+n/8+1))
-		require.Equal(t, c, class(c))
+		require.Equal(t, c, sizeClass(c))
 	}
 }

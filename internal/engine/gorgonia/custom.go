@@ -13,13 +13,13 @@ import (
 // Builder adds a user's layer to the graph of its input x. The public package engine/gorgonia documents the contract.
 type Builder func(x *gg.Node, params map[string]*gg.Node, mode engine.Mode) (*gg.Node, error)
 
-type named struct {
+type namedBuilder struct {
 	name  string
 	build Builder
 }
 
 // added holds the builders that Register has been given.
-var added registry.List[named]
+var added registry.List[namedBuilder]
 
 // Register makes build the graph of the model.External layer with the given name, in all engines that New makes afterwards. It
 // implements the function of that name in the public package engine/gorgonia.
@@ -28,7 +28,7 @@ func Register(name string, build Builder) {
 	for _, b := range added.All() {
 		taken = append(taken, b.name)
 	}
-	added.Add("layer", name, taken, named{name, build})
+	added.Add("layer", name, taken, namedBuilder{name, build})
 }
 
 // external lets the user's builder continue the graph. Its parameters pass through an op each, so
@@ -82,7 +82,8 @@ func (p assembler) tapParam(ref model.Ref) (*gg.Node, error) {
 	value := tensor.New(tensor.WithShape(v.Shape...), tensor.WithBacking(p.net.param(ref)))
 	n := gg.NewTensor(p.graph, gg.Float32, len(v.Shape), gg.WithShape(v.Shape...), gg.WithName(v.Name), gg.WithValue(value))
 	// Gorgonia derives a gradient for each node in tapped, which makes it call diff.
-	p.tapped, p.frozen[n] = append(p.tapped, n), v.Frozen
+	p.tapped = append(p.tapped, n)
+	p.frozen[n] = v.Frozen
 	return p.apply(o, n)
 }
 

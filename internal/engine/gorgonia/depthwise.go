@@ -19,19 +19,19 @@ func (p assembler) depthwise(l *model.Depthwise, x *gg.Node, in model.Shape) (*g
 			do((y+ky-w.pad)*in.W+x0+kx-w.pad, y*in.W+x0, x1-x0)
 		}
 	}
-	// sum convolves each channel. With back it applies the transpose, which gives the gradient with respect to the input.
-	sum := func(dst, src, weight []float32, back bool) {
+	// convolve convolves each channel. Its transpose gives the gradient with respect to the input.
+	convolve := func(dst, src, weight []float32, transposed bool) {
 		clear(dst)
 		parallel.For(p.net.threads, p.n*in.C, func(_, i int) {
 			dst, src := dst[i*area:][:area], src[i*area:][:area]
 			for tap, factor := range weight[i%in.C*taps:][:taps] {
 				lines(tap, func(from, to, n int) {
-					if back {
+					if transposed {
 						from, to = to, from
 					}
-					seen := src[from:][:n]
-					for j := range seen {
-						dst[to+j] += factor * seen[j]
+					line := src[from:][:n]
+					for j := range line {
+						dst[to+j] += factor * line[j]
 					}
 				})
 			}
@@ -39,19 +39,19 @@ func (p assembler) depthwise(l *model.Depthwise, x *gg.Node, in model.Shape) (*g
 	}
 	return p.weighted(weighted{
 		name: l.Name, w: l.W, b: l.B, out: in,
-		forward: func(y, x, weight []float32) { sum(y, x, weight, false) },
+		forward: func(y, x, weight []float32) { convolve(y, x, weight, false) },
 		weightGrad: func(dw, x, dy []float32) {
 			parallel.For(p.net.threads, in.C, func(_, c int) {
 				for tap := range taps {
 					var sum float64
 					for i := range p.n {
 						at := (i*in.C + c) * area
-						lines(tap, func(from, to, n int) { sum += dotSums(x[at+from:][:n], dy[at+to:][:n])[1] })
+						lines(tap, func(from, to, n int) { sum += dotSums(x[at+from:][:n], dy[at+to:][:n]).dot })
 					}
 					dw[c*taps+tap] += float32(sum)
 				}
 			})
 		},
-		inputGrad: func(dx, weight, dy []float32) { sum(dx, dy, weight, true) },
+		inputGrad: func(dx, weight, dy []float32) { convolve(dx, dy, weight, true) },
 	}, x)
 }

@@ -10,7 +10,7 @@
 // An assembler has a method for each kind of layer, which adds that layer to the graph of a program over p.n rows. Most methods
 // pass a forward and a backward kernel to assembler.unary; the backward kernel gets a nil dx if its input needs no gradient.
 // Values are NCHW. A plane is one channel of one row, and area is its number of pixels, or of tokens. A worker is here one of the
-// threads of parallel.For. dotSums(x, d) returns the sum of d at index 0, and the dot product at index 1.
+// threads of parallel.For.
 //
 // Parameters are not part of the graph. Kernels read them in place in the caller's flat block, and a layer's backward pass
 // adds straight to the caller's gradients, so nothing is copied between the graph and the optimizer. A layer does that before it

@@ -58,17 +58,18 @@ func (p assembler) layerNorm(l *model.LayerNorm, x *gg.Node, in model.Shape) (*g
 			return
 		}
 		parallel.For(p.net.threads, p.n, func(_, i int) {
-			m1, m2 := make([]float64, area), make([]float64, area)
+			// g is w dy. These are the means of g and of g xhat over the channels, for each pixel.
+			meanG, meanGXhat := make([]float64, area), make([]float64, area)
 			for k := range size {
 				c, j := k/area, k%area
 				g := float64(w[c]) * float64(dy[i*size+k]) / float64(in.C)
-				m1[j] += g
-				m2[j] += g * xhat(x, i, c, j)
+				meanG[j] += g
+				meanGXhat[j] += g * xhat(x, i, c, j)
 			}
 			for k := range size {
 				c, j := k/area, k%area
 				g := float64(w[c]) * float64(dy[i*size+k])
-				dx[i*size+k] = float32(inverse[i*area+j] * (g - m1[j] - xhat(x, i, c, j)*m2[j]))
+				dx[i*size+k] = float32(inverse[i*area+j] * (g - meanG[j] - xhat(x, i, c, j)*meanGXhat[j]))
 			}
 		})
 	}, l.W, l.B)

@@ -32,8 +32,10 @@ type norm struct {
 	variance model.Ref // mean and variance refer to buffers, for batchKind and fixedKind
 	relu     bool
 
-	mu, inv []float32    // per plane, set by forward
-	sums    [][2]float32 // per plane, the sums of dy and of dy xhat, set by backward
+	mu, inv []float32 // per plane, set by forward
+
+	// backward sets the sums of dy and of dy xhat for each plane, where xhat is (x - mean) inv.
+	sumDy, sumDyXhat []float32
 }
 
 type normKind uint8
@@ -61,7 +63,7 @@ func (p assembler) batchNorm(l *model.BatchNorm, x *gg.Node, in model.Shape, rel
 func (p assembler) norm(n *norm, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	n.p, n.shape, n.area = p, in, in.H*in.W
 	n.mu, n.inv = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
-	n.sums = make([][2]float32, p.n*in.C)
+	n.sumDy, n.sumDyXhat = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
 	o := &op{name: n.name, out: p.rows(in), run: n.forward, learned: []model.Ref{n.w, n.b}}
 	o.diff = func(in gg.Nodes, y, dy *gg.Node) (gg.Nodes, error) {
 		return p.back(n.name, in[0], n.backward, in[0], y, dy)
@@ -112,18 +114,19 @@ func (n *norm) statistics(x []float32) error {
 	if n.kind == batchKind && n.p.n*n.area < 2 {
 		return fmt.Errorf("live batch norm %s sees one value per channel, which has no variance: use more rows or larger images", n.name)
 	}
-	sums := make([][2]float64, n.p.n*C)
+	sums := make([]sumAndDot, n.p.n*C)
 	n.planes(func(i, _, lo, hi int) { sums[i] = dotSums(x[lo:hi], x[lo:hi]) })
 	// A member is a plane of a set. For a batch norm, i is the channel.
 	for i, members := range n.sets() {
-		var s [2]float64
+		var sum, squares float64
 		for k := range members.count {
-			s[0] += sums[members.first+k*members.step][0]
-			s[1] += sums[members.first+k*members.step][1]
+			plane := sums[members.first+k*members.step]
+			sum += plane.sum
+			squares += plane.dot
 		}
 		m := float64(members.count * n.area)
-		mean := s[0] / m
-		variance := max(0, s[1]/m-mean*mean)
+		mean := sum / m
+		variance := max(0, squares/m-mean*mean)
 		members.fill(n.mu, float32(mean))
 		members.fill(n.inv, float32(1/math.Sqrt(variance+model.NormEps)))
 		// The caller folds these sums into the running statistics, which have the unbiased variance.
@@ -173,34 +176,42 @@ func (n *norm) sets() []planeSet {
 func (n *norm) backward(dx []float32, from [][]float32) {
 	x, y, dy := from[0], from[1], from[2]
 	n.planes(func(i, _, lo, hi int) {
-		var s [2]float64
+		var s sumAndDot
 		if n.relu {
 			s = gatedSums(x[lo:hi], y[lo:hi], dy[lo:hi])
 		} else {
 			s = dotSums(x[lo:hi], dy[lo:hi])
 		}
-		// This turns the sum of dy x into that of dy xhat, where xhat is (x - mean) inv.
-		n.sums[i] = [2]float32{float32(s[0]), float32((s[1] - s[0]*float64(n.mu[i])) * float64(n.inv[i]))}
+		n.sumDy[i] = float32(s.sum)
+		// This turns the sum of dy x into that of dy xhat.
+		n.sumDyXhat[i] = float32((s.dot - s.sum*float64(n.mu[i])) * float64(n.inv[i]))
 	})
-	for which, ref := range []model.Ref{n.b, n.w} {
-		n.p.addGradient(ref, func(dst []float32) {
-			for c := range dst {
-				var sum float64
-				for i := range n.p.n {
-					sum += float64(n.sums[i*n.shape.C+c][which])
-				}
-				dst[c] += float32(sum)
-			}
-		})
-	}
+	n.addChannelSums(n.b, n.sumDy)
+	n.addChannelSums(n.w, n.sumDyXhat)
 	if dx != nil {
 		n.inputGrad(dx, x, y, dy)
 	}
 }
 
+// addChannelSums sums a value of each plane over the rows, and adds the result to the gradient of a parameter.
+func (n *norm) addChannelSums(ref model.Ref, ofPlane []float32) {
+	n.p.addGradient(ref, func(dst []float32) {
+		for c := range dst {
+			var sum float64
+			for i := range n.p.n {
+				sum += float64(ofPlane[i*n.shape.C+c])
+			}
+			dst[c] += float32(sum)
+		}
+	})
+}
+
+// sumAndDot is the sum of a vector d, and its dot product with a vector x.
+type sumAndDot struct{ sum, dot float64 }
+
 // dotSums returns the sums of d and of d x, with two accumulators each so that additions overlap. In double
 // precision a variance follows from them without loss.
-func dotSums(x, d []float32) [2]float64 {
+func dotSums(x, d []float32) sumAndDot {
 	var s0, s1, q0, q1 float64
 	d = d[:len(x)]
 	i := 0
@@ -215,11 +226,11 @@ func dotSums(x, d []float32) [2]float64 {
 		s0 += float64(d[i])
 		q0 += float64(d[i]) * float64(x[i])
 	}
-	return [2]float64{s0 + s1, q0 + q1}
+	return sumAndDot{s0 + s1, q0 + q1}
 }
 
 // gatedSums is dotSums where y > 0.
-func gatedSums(x, y, d []float32) [2]float64 {
+func gatedSums(x, y, d []float32) sumAndDot {
 	var s0, s1, q0, q1 float64
 	d, y = d[:len(x)], y[:len(x)]
 	i := 0
@@ -235,7 +246,7 @@ func gatedSums(x, y, d []float32) [2]float64 {
 		s0 += a
 		q0 += a * float64(x[i])
 	}
-	return [2]float64{s0 + s1, q0 + q1}
+	return sumAndDot{s0 + s1, q0 + q1}
 }
 
 // inputGrad computes dx = a dy + b x + c with three numbers per plane.
@@ -270,8 +281,8 @@ func (n *norm) coefficients(w []float32) [][3]float32 {
 		var m1, m2 float64
 		for k := range members.count {
 			i := members.first + k*members.step
-			m1 += float64(w[i%C]) * float64(n.sums[i][0])
-			m2 += float64(w[i%C]) * float64(n.sums[i][1])
+			m1 += float64(w[i%C]) * float64(n.sumDy[i])
+			m2 += float64(w[i%C]) * float64(n.sumDyXhat[i])
 		}
 		m := float64(members.count * n.area)
 		inv, mu := float64(n.inv[members.first]), float64(n.mu[members.first])

@@ -45,7 +45,8 @@ type op struct {
 // apply adds o to the graph over children.
 func (p assembler) apply(o *op, children ...*gg.Node) (*gg.Node, error) {
 	// The salt gives all ops other hashes when a graph is built again after a collision (newProgram).
-	o.p, o.id = p.program, p.salt+uint32(len(p.ops)+1)
+	o.id = p.salt + uint32(len(p.ops)+1)
+	o.p = p.program
 	for _, c := range children {
 		source, _ := c.Op().(*op)
 		o.inputs = append(o.inputs, source)
@@ -59,7 +60,8 @@ func (p assembler) apply(o *op, children ...*gg.Node) (*gg.Node, error) {
 	p.ops = append(p.ops, o)
 	o.idle = p.idle
 	// The node needs no gradient if neither its own parameters nor anything before it is trained.
-	p.frozen[node] = !p.net.model.Trains(o.learned...) && !slices.ContainsFunc(children, func(c *gg.Node) bool { return !p.frozen[c] })
+	trainedBefore := slices.ContainsFunc(children, func(c *gg.Node) bool { return !p.frozen[c] })
+	p.frozen[node] = !p.net.model.Trains(o.learned...) && !trainedBefore
 	return node, nil
 }
 
@@ -92,7 +94,8 @@ func (o *op) consume() {
 		if in == nil || in.uses < 0 {
 			continue
 		}
-		if in.left--; in.left == 0 {
+		in.left--
+		if in.left == 0 {
 			in.release()
 		}
 	}

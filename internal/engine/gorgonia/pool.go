@@ -17,17 +17,17 @@ func (p assembler) maxPool(l *model.MaxPool, x *gg.Node, in model.Shape) (*gg.No
 func (p assembler) maxOfWindows(name string, w window, x *gg.Node) (*gg.Node, error) {
 	planeX, planeY := w.in.H*w.in.W, w.area()
 	planes := p.n * w.in.C
-	at := make([]int32, planes*planeY)
+	argmax := make([]int32, planes*planeY)
 	forward := func(y, x []float32) {
 		parallel.For(p.net.threads, planes, func(_, i int) {
-			w.maxPlane(y[i*planeY:(i+1)*planeY], at[i*planeY:(i+1)*planeY], x[i*planeX:(i+1)*planeX])
+			w.maxPlane(y[i*planeY:(i+1)*planeY], argmax[i*planeY:(i+1)*planeY], x[i*planeX:(i+1)*planeX])
 		})
 	}
 	backward := func(dx, _, dy []float32) {
 		parallel.For(p.net.threads, planes, func(_, i int) {
 			d := dx[i*planeX : (i+1)*planeX]
 			clear(d)
-			for j, from := range at[i*planeY : (i+1)*planeY] {
+			for j, from := range argmax[i*planeY : (i+1)*planeY] {
 				d[from] += dy[i*planeY+j]
 			}
 		})
@@ -36,7 +36,7 @@ func (p assembler) maxOfWindows(name string, w window, x *gg.Node) (*gg.Node, er
 }
 
 // maxPlane pools one channel of one image and notes where each maximum was.
-func (w window) maxPlane(y []float32, at []int32, x []float32) {
+func (w window) maxPlane(y []float32, argmax []int32, x []float32) {
 	for oy := range w.out.H {
 		y0, y1 := max(0, oy*w.stride-w.pad), min(w.in.H, oy*w.stride-w.pad+w.kernel)
 		for ox := range w.out.W {
@@ -47,7 +47,7 @@ func (w window) maxPlane(y []float32, at []int32, x []float32) {
 					from = larger(x, from, j)
 				}
 			}
-			y[oy*w.out.W+ox], at[oy*w.out.W+ox] = x[from], int32(from)
+			y[oy*w.out.W+ox], argmax[oy*w.out.W+ox] = x[from], int32(from)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func larger(x []float32, i, j int) int {
 // avgMaxPool adds the sum of global average and global maximum pooling.
 func (p assembler) avgMaxPool(name string, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, planes := in.H*in.W, p.n*in.C
-	at := make([]int32, planes)
+	argmax := make([]int32, planes)
 	forward := func(y, x []float32) {
 		parallel.For(p.net.threads, planes, func(_, i int) {
 			plane := x[i*area : (i+1)*area]
@@ -76,7 +76,7 @@ func (p assembler) avgMaxPool(name string, x *gg.Node, in model.Shape) (*gg.Node
 					best, from = v, j
 				}
 			}
-			y[i], at[i] = float32(sum/float64(area))+best, int32(from)
+			y[i], argmax[i] = float32(sum/float64(area))+best, int32(from)
 		})
 	}
 	backward := func(dx, _, dy []float32) {
@@ -86,7 +86,7 @@ func (p assembler) avgMaxPool(name string, x *gg.Node, in model.Shape) (*gg.Node
 			for j := range plane {
 				plane[j] = mean
 			}
-			plane[at[i]] += dy[i]
+			plane[argmax[i]] += dy[i]
 		})
 	}
 	return p.unary(name, x, model.Shape{C: in.C, H: 1, W: 1}, forward, backward)

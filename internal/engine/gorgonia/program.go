@@ -55,10 +55,11 @@ var errCollision = errors.New("two operations have the same hash")
 // newProgram builds the program of k. Gorgonia merges nodes whose 32-bit hashes are equal without
 // comparing them, so a graph with a hash collision is built again with another salt.
 func (net *network) newProgram(k key) (*program, error) {
+	const lastSalt = 8
 	for salt := uint32(0); ; salt++ {
 		// Salts lie 2^20 apart, so that the IDs of one attempt do not recur in the next.
 		p, err := net.buildProgram(k, salt<<20)
-		if err == nil || !errors.Is(err, errCollision) || salt == 8 {
+		if !errors.Is(err, errCollision) || salt == lastSalt {
 			return p, err
 		}
 	}
@@ -143,18 +144,18 @@ func (p *program) pause(dst []float32, in [][]float32) error {
 
 // checkHashes returns errCollision if an op has the same hash as another node, with which Gorgonia would merge it.
 func (p *program) checkHashes() error {
-	seen := map[uint32]*gg.Node{}
+	byHash := map[uint32]*gg.Node{}
 	for _, n := range p.graph.AllNodes() {
-		other := seen[n.Hashcode()]
-		seen[n.Hashcode()] = n
+		other := byHash[n.Hashcode()]
+		byHash[n.Hashcode()] = n
 		if other == nil || other == n {
 			continue
 		}
 		// Gorgonia's own operations may share a hash. Only a collision that involves one of this package's ops, or a node without an
 		// operation (an input or a parameter), is an error.
-		_, a := n.Op().(*op)
-		_, b := other.Op().(*op)
-		if a || b || n.Op() == nil || other.Op() == nil {
+		_, isOwn := n.Op().(*op)
+		_, otherIsOwn := other.Op().(*op)
+		if isOwn || otherIsOwn || n.Op() == nil || other.Op() == nil {
 			return errCollision
 		}
 	}
@@ -164,17 +165,17 @@ func (p *program) checkHashes() error {
 // countUses tells every op how many consumers it has. An op that Gorgonia's own operations read is
 // never recycled within a run, since they may return views of their inputs.
 func (p *program) countUses() {
-	mine := map[*op]bool{}
+	ownOps := map[*op]bool{}
 	for _, o := range p.ops {
 		for _, in := range o.inputs {
 			if in != nil {
 				in.uses++
 			}
 		}
-		mine[o] = true
+		ownOps[o] = true
 	}
 	for _, n := range p.graph.AllNodes() {
-		if o, ok := n.Op().(*op); ok && mine[o] {
+		if o, ok := n.Op().(*op); ok && ownOps[o] {
 			continue
 		}
 		children := p.graph.From(n.ID())
@@ -198,13 +199,14 @@ func (p *program) forward(x []float32) error {
 	}
 	p.out, p.paused, p.dOut = nil, false, nil
 	// Reaching the pause makes RunAll return an error, which is the successful case here.
-	if err := p.vm.RunAll(); !p.paused {
-		if err == nil {
-			err = errors.New("the machine ran past the pause")
-		}
-		return err
+	err := p.vm.RunAll()
+	if p.paused {
+		return nil
 	}
-	return nil
+	if err == nil {
+		return errors.New("the machine ran past the pause")
+	}
+	return err
 }
 
 // backward runs the rest and returns the gradient with respect to feature maps. ready, if not nil, is called with the range of each

@@ -14,16 +14,16 @@ import (
 func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, count, skip := in.H*in.W, l.Output(in).H, l.Before()
 	class := skip - l.Registers
-	// refs are the parameters that the layer has. In each below, the default case is the position embeddings.
+	// refs are the parameters that the layer has.
 	refs := slices.DeleteFunc([]model.Ref{l.Class, l.Position, l.Register}, func(r model.Ref) bool { return r == model.None })
-	// each calls do for each run of tokens that a parameter is added to, with the index of the parameter's first vector for that run.
-	each := func(ref model.Ref, do func(token, vector, count int)) {
+	// eachRun calls do for each run of tokens that a parameter is added to, with the index of the parameter's first vector for that run.
+	eachRun := func(ref model.Ref, do func(token, vector, count int)) {
 		switch ref {
 		case l.Class:
 			do(0, 0, 1)
 		case l.Register:
 			do(class, 0, l.Registers)
-		default:
+		default: // the position embeddings
 			do(0, 0, class)
 			do(skip, class, area)
 		}
@@ -36,7 +36,7 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 			copy(dst[skip:], values[0][i*area:][:area])
 			for _, ref := range refs {
 				vectors := p.net.param(ref)
-				each(ref, func(token, vector, count int) {
+				eachRun(ref, func(token, vector, count int) {
 					for t := range count {
 						dst[token+t] += vectors[(vector+t)*in.C+c]
 					}
@@ -49,7 +49,7 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 		dy := from[0]
 		for _, ref := range refs {
 			p.addGradient(ref, func(dst []float32) {
-				each(ref, func(token, vector, number int) {
+				eachRun(ref, func(token, vector, number int) {
 					parallel.For(p.net.threads, in.C, func(_, c int) {
 						for t := range number {
 							var sum float64
@@ -90,7 +90,7 @@ func (p assembler) scale(l *model.Scale, x *gg.Node, in model.Shape) (*gg.Node, 
 				var sum float64
 				for i := range p.n {
 					at := (i*in.C + c) * area
-					sum += dotSums(x[at:][:area], dy[at:][:area])[1]
+					sum += dotSums(x[at:][:area], dy[at:][:area]).dot
 				}
 				dw[c] += float32(sum)
 			}
@@ -133,8 +133,8 @@ func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, er
 func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, out := in.H*in.W, l.Output(in)
 	share := 1 / float64(area-l.Skip)
-	// mean returns the index in the output of the mean of channel c of row i.
-	mean := func(i, c int) int { return i*out.C + out.C - in.C + c }
+	// meanIndex returns the index in the output of the mean of channel c of row i.
+	meanIndex := func(i, c int) int { return i*out.C + out.C - in.C + c }
 	forward := func(y, x []float32) {
 		for k := range p.n * in.C {
 			i, c, tokens := k/in.C, k%in.C, x[k*area:][:area]
@@ -146,7 +146,7 @@ func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (
 				for _, v := range tokens[l.Skip:] {
 					sum += float64(v)
 				}
-				y[mean(i, c)] = float32(sum * share)
+				y[meanIndex(i, c)] = float32(sum * share)
 			}
 		}
 	}
@@ -154,8 +154,10 @@ func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (
 		clear(dx)
 		for k := range p.n * in.C {
 			i, c, tokens := k/in.C, k%in.C, dx[k*area:][:area]
-			for t := l.Skip; l.Mean && t < area; t++ {
-				tokens[t] = float32(float64(dy[mean(i, c)]) * share)
+			if l.Mean {
+				for t := l.Skip; t < area; t++ {
+					tokens[t] = float32(float64(dy[meanIndex(i, c)]) * share)
+				}
 			}
 			if l.Class {
 				tokens[0] += dy[i*out.C+c]
