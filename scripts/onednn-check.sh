@@ -81,7 +81,7 @@ grep -m1 'on oneDNN 3\.' "$place/log" || {
 if [ -f bin/libmetrix_onednn.so ]; then
     METRIX_ONEDNN_SHIM=$PWD/bin/libmetrix_onednn.so METRIX_ONEDNN_BITS=$place/installed.txt "$place/onednn.test" -test.run BitsRepeat
     diff "$place/installed.txt" "$place/bits.txt" >&2 || {
-        echo "onednn-check: this oneDNN and the installed one give other bits, so internal/engine/onednn/versions.go must not list both" >&2
+        echo "onednn-check: this oneDNN and the installed one do not give bitwise identical results, so internal/engine/onednn/versions.go must not list both" >&2
         exit 1
     }
 fi

@@ -49,7 +49,7 @@ func (o *attentionPoolOp) forward(b *builder) {
 }
 
 func (o *attentionPoolOp) backward(b *builder) {
-	dy, dx, back := b.takeOne(o.y), b.temporary(b.rowBytes(o.x)), b.kernel("attention_pool_back")
+	dy, dx, back := b.takeGradient(o.y), b.temporary(b.rowBytes(o.x)), b.kernel("attention_pool_back")
 	b.scratch = max(b.scratch, o.scratch)
 	c := o.y.shape.C
 	o.dQuery = make([]float32, b.n*c)
@@ -73,5 +73,5 @@ func (o *attentionPoolOp) backward(b *builder) {
 		}
 		r.report(o.l.Latent, o.l.Q, o.l.B)
 	})
-	b.give(o.x, dx)
+	b.giveGradient(o.x, dx)
 }

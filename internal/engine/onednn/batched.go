@@ -62,8 +62,7 @@ func (c *convolution) derivesWeights() bool { return c.fold != nil || c.base.pac
 
 // refreshBatched updates the copy of the weights that derivesWeights describes. Without such a copy, weights are read in place.
 func (c *convolution) refreshBatched(w *worker, net *network) {
-	// The copy is up to date if it was made from the current version of the parameters.
-	if !c.derivesWeights() || c.fresh[forward] && c.version[forward] == *net.mem.Version {
+	if !c.derivesWeights() || c.isCurrent(net, forward) {
 		return
 	}
 	if c.fold != nil {
@@ -71,7 +70,8 @@ func (c *convolution) refreshBatched(w *worker, net *network) {
 	}
 	if c.base.packed != 0 {
 		// Packed weights are bfloat16, of 2 bytes each.
-		if w.err = c.reserve(forward, 2*c.weights); w.err != nil {
+		w.err = c.reserve(forward, 2*c.weights)
+		if w.err != nil {
 			return
 		}
 		w.run(c.lib.find("matmul_pack", 0), [10]uintptr{c.plainWeights(net), c.packed[forward].Address}, [8]int64{c.base.out, c.base.in})
@@ -102,10 +102,10 @@ func (o *batchedOp) forward(b *builder) {
 }
 
 func (o *batchedOp) backward(b *builder) {
-	c, g := o.c, b.takeOne(o.y)
+	c, g := o.c, b.takeGradient(o.y)
 	// forData and forWeights are the output's gradient g as the tasks of the input gradient and of the weight gradient read it.
 	var forData, x, forWeights *buffer
-	var ofRows []float32
+	var rowBiasGrads []float32
 	if !o.x.frozen {
 		forData = o.toPoints(b, inputToPoints, o.y, g)
 	}
@@ -113,26 +113,26 @@ func (o *batchedOp) backward(b *builder) {
 	if trains {
 		x = o.toPoints(b, inputToPoints, o.x, o.input(b))
 		forWeights = o.toPoints(b, gradientToPoints, o.y, g)
-		ofRows = o.biasOfRows(b, g)
+		rowBiasGrads = o.biasOfRows(b, g)
 	}
 	o.beginTasks(b, g, forData, x, forWeights)
 	if trains {
 		o.weightTasks(b, x, forWeights)
-		o.sumBias(b, ofRows)
+		o.sumBias(b, rowBiasGrads)
 	}
 	if o.x.frozen {
-		b.cutIntoPieces()
+		b.newSectionInPieces()
 		return
 	}
-	b.give(o.x, o.convolve(b, backwardData, forData, o.x, func() *buffer { return b.temporary(b.rowBytes(o.x)) }))
+	b.giveGradient(o.x, o.convolve(b, backwardData, forData, o.x, func() *buffer { return b.temporary(b.rowBytes(o.x)) }))
 }
 
 // input returns x for the weight gradient. If the op that produced x would recompute it only in its own backward pass, as GELU does,
 // input recomputes it now.
 func (o *batchedOp) input(b *builder) *buffer {
-	producer, late := o.x.again.(*notingOp)
-	if o.x.keep || !late {
-		return b.again(o.x)
+	producer, recomputesLate := o.x.recomputer.(*kernelOp)
+	if o.x.keep || !recomputesLate {
+		return b.forwardValue(o.x)
 	}
 	x := b.temporary(b.rowBytes(o.x))
 	producer.recompute(b, x)
@@ -142,7 +142,7 @@ func (o *batchedOp) input(b *builder) *buffer {
 // beginTasks begins the section of the tasks, and keeps the buffers that they read alive in it.
 func (o *batchedOp) beginTasks(b *builder, reads ...*buffer) {
 	b.inPieces()
-	b.cut()
+	b.newSection()
 	for _, x := range reads {
 		if x != nil {
 			x.Use(b.now())
@@ -165,12 +165,12 @@ func (o *batchedOp) convolve(b *builder, direction int, from *buffer, to *value,
 	if o.tiles() == 0 {
 		y := result()
 		o.dataTasks(b, direction, from, y, to)
-		b.cutIntoPieces()
+		b.newSectionInPieces()
 		return y
 	}
 	sums := b.temporary(o.pointBytes(to))
 	o.dataTasks(b, direction, from, sums, to)
-	b.cutIntoPieces()
+	b.newSectionInPieces()
 	sums.Use(b.now())
 	y := result()
 	o.transform(b, pointsToOutput, to, y, sums, direction == forward)
@@ -204,7 +204,8 @@ func (o *batchedOp) transform(b *builder, transform int64, v *value, x, transfor
 
 // dataTasks emits the tasks that write the channels of a value, or of its gradient.
 func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *value) {
-	c, kernel, winograd := o.c, b.kernel(o.kernel()), int64(count(o.tiles() > 0))
+	c, kernel := o.c, b.kernel(o.kernel())
+	winograd := int64(asInt(o.tiles() > 0))
 	rowRanges, channelRanges := o.dataRanges(b, v.shape.C)
 	for _, rows := range rowRanges {
 		for _, channels := range channelRanges {
@@ -249,7 +250,8 @@ func channelSpans(channels, want int) []span {
 
 // weightTasks emits the tasks of the weight gradient. Each sums over all rows.
 func (o *batchedOp) weightTasks(b *builder, x, g *buffer) {
-	c, kernel, winograd := o.c, b.kernel(o.kernel()+"_weights"), int64(count(o.tiles() > 0))
+	c, kernel := o.c, b.kernel(o.kernel()+"_weights")
+	winograd := int64(asInt(o.tiles() > 0))
 	ins, outs := o.weightRanges(b)
 	busy := 2 * len(ins) * len(outs) // The input gradient has work for as many workers again.
 	b.weightGradient(b.now(), busy, x, g, func(at int) { c.weightsByBlocks(b, at, kernel, winograd, ins, outs, x, g) })
@@ -287,25 +289,25 @@ func (o *batchedOp) biasOfRows(b *builder, g *buffer) []float32 {
 		return nil
 	}
 	channels, kernel := int(o.c.base.out), b.kernel("batched_bias")
-	ofRows := make([]float32, b.n*channels)
+	rowBiasGrads := make([]float32, b.n*channels)
 	b.step(func(r *execution, w *worker, s span) {
-		clear(ofRows[s.lo*channels : s.hi*channels])
+		clear(rowBiasGrads[s.lo*channels : s.hi*channels])
 		for row := s.lo; row < s.hi; row++ {
-			p := [10]uintptr{r.at(w, g, span{row, row + 1}), floats(ofRows[row*channels:]), w.scratch.Address}
+			p := [10]uintptr{r.at(w, g, span{row, row + 1}), floats(rowBiasGrads[row*channels:]), w.scratch.Address}
 			w.run(kernel, p, [8]int64{1, int64(channels), pixels(o.y)})
 		}
 	})
-	return ofRows
+	return rowBiasGrads
 }
 
 // sumBias emits the task that adds up what biasOfRows has returned, in the order of the rows.
-func (o *batchedOp) sumBias(b *builder, ofRows []float32) {
-	c, kernel := o.c, b.lib.find("batched_bias", 0) // ofRows is in single precision
-	if ofRows == nil {
+func (o *batchedOp) sumBias(b *builder, rowBiasGrads []float32) {
+	c, kernel := o.c, b.lib.find("batched_bias", 0) // rowBiasGrads is in single precision
+	if rowBiasGrads == nil {
 		return
 	}
 	b.task(func(r *execution, w *worker) {
-		w.run(kernel, [10]uintptr{floats(ofRows), floats(r.net.grad(c.b)), w.scratch.Address}, [8]int64{int64(r.n), c.base.out, 1})
+		w.run(kernel, [10]uintptr{floats(rowBiasGrads), floats(r.net.grad(c.b)), w.scratch.Address}, [8]int64{int64(r.n), c.base.out, 1})
 	})
 }
 

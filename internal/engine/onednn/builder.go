@@ -18,7 +18,7 @@ type span struct{ lo, hi int }
 // Where spans decide the rounding, they depend on the number of rows alone (spanRows). Every span is
 // computed by one thread, so the bits of a result do not depend on the number of workers.
 type section struct {
-	want      int       // most rows of a span
+	maxRows   int       // most rows of a span
 	partition partition // how a row is divided, see parts.go
 	parts     int       // parts of a row; 1 without a partition
 	spans     []span
@@ -28,7 +28,6 @@ type section struct {
 
 	convs     []*convolution // convolutions that the steps use, in the direction below
 	direction int
-	hasConv   bool
 }
 
 // builder turns a graph into sections. To emit work is to add a closure to a section; it runs later, when the program is executed.
@@ -69,10 +68,10 @@ func (b *builder) now() int { return len(b.sections) - 1 }
 
 func (b *builder) section() *section { return b.sections[b.now()] }
 
-// cut begins a new section.
-func (b *builder) cut() {
+// newSection begins a new section.
+func (b *builder) newSection() {
 	i := len(b.sections)
-	b.sections = append(b.sections, &section{want: b.n, parts: 1, extra: b.extras[i], after: b.afters[i]})
+	b.sections = append(b.sections, &section{maxRows: b.n, parts: 1, extra: b.extras[i], after: b.afters[i]})
 	delete(b.extras, i)
 	delete(b.afters, i)
 }
@@ -95,12 +94,12 @@ func (b *builder) task(do func(r *execution, w *worker)) {
 // inPieces splits the current section's rows into several spans, so that workers share its steps even if it has no convolution.
 func (b *builder) inPieces() {
 	s := b.section()
-	s.want = min(s.want, max(b.n/pieces, 1))
+	s.maxRows = min(s.maxRows, max(b.n/pieces, 1))
 }
 
-// cutIntoPieces begins a new section whose steps workers share.
-func (b *builder) cutIntoPieces() {
-	b.cut()
+// newSectionInPieces begins a new section whose steps workers share.
+func (b *builder) newSectionInPieces() {
+	b.newSection()
 	b.inPieces()
 }
 
@@ -166,14 +165,14 @@ func pixels(v *value) int64 { return int64(v.shape.H * v.shape.W) }
 
 // rowBytes is the size of a row of a value.
 func (b *builder) rowBytes(v *value) int64 {
-	if v.plain || v.last {
+	if v.plain || v.channelsLast {
 		return int64(v.shape.Size()) * b.size
 	}
 	return b.blocks(v) * int64(b.lib.block) * pixels(v) * b.size
 }
 
-// give adds a contribution to the gradient with respect to a value, unless the value is frozen.
-func (b *builder) give(v *value, d *buffer) {
+// giveGradient adds a contribution to the gradient with respect to a value, unless the value is frozen.
+func (b *builder) giveGradient(v *value, d *buffer) {
 	if v.frozen {
 		return
 	}
@@ -184,11 +183,11 @@ func (b *builder) give(v *value, d *buffer) {
 // or if a task of this section or a later one still reads it, which pins it.
 func (b *builder) writable(d *buffer) bool { return !d.shared && d.pinned < b.now() }
 
-// take returns the contributions to the gradient with respect to a value: one, or two that are yet to be added.
-func (b *builder) take(v *value) (g0, g1 *buffer) {
+// takeGradients returns the contributions to the gradient with respect to a value: one, or two that are yet to be added.
+func (b *builder) takeGradients(v *value) (g0, g1 *buffer) {
 	for len(v.gradient) > 2 {
 		a, c := v.gradient[0], v.gradient[1]
-		d := b.target(a, c)
+		d := b.gradientTarget(a, c)
 		b.join(d, a, c, nil, v)
 		v.gradient = append([]*buffer{d}, v.gradient[2:]...)
 	}
@@ -202,8 +201,9 @@ func (b *builder) take(v *value) (g0, g1 *buffer) {
 	return g0, g1
 }
 
-// target returns a buffer for the sum of two gradients, or for one modified gradient: one of the two if it is writable, or a new one.
-func (b *builder) target(g0, g1 *buffer) *buffer {
+// gradientTarget returns a buffer for the sum of two gradients, or for one modified gradient. That is one of the two if it is writable,
+// and otherwise a new one.
+func (b *builder) gradientTarget(g0, g1 *buffer) *buffer {
 	switch {
 	case b.writable(g0):
 		return g0
@@ -213,13 +213,13 @@ func (b *builder) target(g0, g1 *buffer) *buffer {
 	return b.temporary(g0.row)
 }
 
-// takeOne returns the gradient with respect to a value in one buffer.
-func (b *builder) takeOne(v *value) *buffer {
-	g0, g1 := b.take(v)
+// takeGradient returns the gradient with respect to a value in one buffer.
+func (b *builder) takeGradient(v *value) *buffer {
+	g0, g1 := b.takeGradients(v)
 	if g1 == nil {
 		return g0
 	}
-	d := b.target(g0, g1)
+	d := b.gradientTarget(g0, g1)
 	b.join(d, g0, g1, nil, v)
 	return d
 }
@@ -239,10 +239,10 @@ func (b *builder) join(dst, a, c *buffer, mask *buffer, v *value) {
 
 func (s span) rows() int64 { return int64(s.hi - s.lo) }
 
-// spans cuts n rows into pieces of nearly equal size, none larger than want.
-func spans(n, want int) []span {
-	want = min(max(want, 1), n)
-	count := (n + want - 1) / want
+// spans cuts n rows into pieces of nearly equal size, none larger than limit.
+func spans(n, limit int) []span {
+	limit = min(max(limit, 1), n)
+	count := (n + limit - 1) / limit
 	list := make([]span, count)
 	for i := range list {
 		list[i] = span{n * i / count, n * (i + 1) / count}
@@ -253,14 +253,15 @@ func spans(n, want int) []span {
 // convolve records that the current section uses a convolution, and limits its spans to the rows that suit the convolution. If the
 // section has a convolution already, a new one begins in the backward pass, or if the two limits differ by a factor of two or more.
 func (b *builder) convolve(c *convolution, direction int, x, y *value) {
-	want := rowsPerCall(c, direction, b.n, b.rowBytes(x)+b.rowBytes(y))
+	limit := rowsPerCall(c, direction, b.n, b.rowBytes(x)+b.rowBytes(y))
 	s := b.section()
-	if s.hasConv && (direction == backwardData || want >= 2*s.want || s.want >= 2*want) {
-		b.cut()
+	if len(s.convs) > 0 && (direction == backwardData || limit >= 2*s.maxRows || s.maxRows >= 2*limit) {
+		b.newSection()
 		s = b.section()
 	}
-	s.convs, s.direction, s.hasConv = append(s.convs, c), direction, true
-	s.want = min(s.want, want)
+	s.convs = append(s.convs, c)
+	s.direction = direction
+	s.maxRows = min(s.maxRows, limit)
 }
 
 // pieces is the least number of pieces that rows are cut into, if there are as many rows.
@@ -271,14 +272,16 @@ const pieces = 8
 // A call's activations are about as large as the weights, but it takes at most an eighth of the n rows.
 func rowsPerCall(c *convolution, direction, n int, row int64) int {
 	least := int64(1)
-	if c.base.last != 0 {
+	if c.base.channelsLast != 0 {
 		least = max(enoughPixels/(c.base.outHeight*c.base.outWidth), 1)
 	}
-	return int(min(max(c.lib.convWeights(c.like[direction])/row, least), max(int64(n)/pieces, 1)))
+	asLargeAsWeights := c.lib.convWeights(c.firstPrimitive[direction]) / row
+	most := max(int64(n)/pieces, 1)
+	return int(min(max(asLargeAsWeights, least), most))
 }
 
-// half is the forward or the backward pass of a program.
-type half struct {
+// pass is the forward or the backward pass of a program.
+type pass struct {
 	sections []*section
 	slab     int64 // bytes of the slab that the sections share
 	local    int64 // bytes of each worker's local buffers
@@ -286,11 +289,11 @@ type half struct {
 }
 
 // finish makes the primitives that the sections need, and assigns the buffers their offsets.
-func (b *builder) finish() (*half, error) {
+func (b *builder) finish() (*pass, error) {
 	b.emitPostponed(b.now() + 1)
 	// Tasks and functions may have been added for sections beyond the last one. Those sections are made now.
 	for len(b.extras) > 0 || len(b.afters) > 0 {
-		b.cut()
+		b.newSection()
 	}
 	for _, s := range b.sections {
 		if err := b.divide(s); err != nil {
@@ -308,7 +311,7 @@ func (b *builder) finish() (*half, error) {
 			shared = append(shared, &t.Span)
 		}
 	}
-	return &half{b.sections, lower.Plan(shared, alignment), lower.Plan(local, alignment), b.scratch}, b.err
+	return &pass{b.sections, lower.Plan(shared, alignment), lower.Plan(local, alignment), b.scratch}, b.err
 }
 
 // divide cuts the rows of a section into spans.
@@ -352,6 +355,6 @@ func (g *graph) builder(n int) *builder {
 		g: g, n: n, workers: len(g.net.workers), parts: 1, lib: g.net.lib, bf16: bf16, size: 4 >> bf16,
 		extras: map[int][]func(*execution, *worker){}, afters: map[int][]func(*execution){},
 	}
-	b.cut()
+	b.newSection()
 	return b
 }

@@ -8,26 +8,26 @@ import (
 // ChannelsLast returns the engine for engine.layout: channels_last. Its backbones keep activations as [row][pixel][channel], the only
 // layout that oneDNN's kernels for AMX take, and leave every convolution to oneDNN.
 func (e *opener) ChannelsLast() engine.Engine {
-	last := *e
-	last.last = true
-	return &last
+	variant := *e
+	variant.channelsLast = true
+	return &variant
 }
 
-// takesLast says whether the convolutions of a graph try channels last. With oneDNN 2, weight gradients in bfloat16 are many times
+// triesChannelsLast says whether the convolutions of a graph try channels last. With oneDNN 2, weight gradients in bfloat16 are many times
 // slower in that layout.
-func (net *network) takesLast(stage model.Stage, mode engine.Mode) bool {
-	return net.last && stage == model.Backbone && (mode == engine.Eval || !net.bf16 || net.lib.major() >= 3)
+func (net *network) triesChannelsLast(stage model.Stage, mode engine.Mode) bool {
+	return net.channelsLast && stage == model.Backbone && (mode == engine.Eval || !net.bf16 || net.lib.major() >= 3)
 }
 
-// lastConvolution returns a convolution with channels last, or nil if oneDNN has no fast kernel for a direction that the graph needs.
+// channelsLastConvolution returns a convolution with channels last, or nil if oneDNN has no fast kernel for a direction that the graph needs.
 // The choice does not depend on the number of rows.
-func (g *graph) lastConvolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x *value) *convolution {
+func (g *graph) channelsLastConvolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x *value) *convolution {
 	block := int64(g.net.lib.block)
 	// Channels must fill whole blocks, except those of the images that a first convolution reads (g.image).
-	if !g.net.takesLast(g.stage, g.mode) || base.out%block != 0 || base.in%block != 0 && x != g.image {
+	if !g.net.triesChannelsLast(g.stage, g.mode) || base.out%block != 0 || base.in%block != 0 && x != g.image {
 		return nil
 	}
-	base.last = 1
+	base.channelsLast = 1
 	c := g.net.layer(name, w, bias, fold, base)
 	directions := []int{forward, backwardWeights, backwardData}
 	// Eval mode needs only the forward pass, and images need no gradient.
@@ -45,8 +45,8 @@ func (g *graph) lastConvolution(name string, w, bias model.Ref, fold model.Layer
 	return c
 }
 
-// acceptsLast says whether a layer takes its input in either layout. All other layers need the blocked layout.
-func (g *graph) acceptsLast(l model.Layer, x *value) bool {
+// acceptsChannelsLast says whether a layer takes its input in either layout. All other layers need the blocked layout.
+func (g *graph) acceptsChannelsLast(l model.Layer, x *value) bool {
 	switch l := l.(type) {
 	case *model.Conv, *model.Linear, *model.Residual, *model.BatchNorm, *model.GroupNorm, *model.Scale, *model.LayerNorm, *model.ReLU, *model.GELU:
 		return true
@@ -57,18 +57,18 @@ func (g *graph) acceptsLast(l model.Layer, x *value) bool {
 	return false
 }
 
-// inLayout returns x with channels last if last is set, and otherwise in the blocked layout. It adds a reorderOp if necessary.
-func (g *graph) inLayout(x *value, last bool) *value {
+// inLayout returns x with channels last if channelsLast is set, and otherwise in the blocked layout. It adds a reorderOp if necessary.
+func (g *graph) inLayout(x *value, channelsLast bool) *value {
 	switch {
-	case x.last == last:
+	case x.channelsLast == channelsLast:
 		return x
 	case x == g.image: // the image is imported in the layout of its only reader
-		x.last = true
+		x.channelsLast = true
 		x.plain = false
 		return x
 	case x.reordered == nil:
 		y := g.value(x.shape)
-		y.last = last
+		y.channelsLast = channelsLast
 		x.reordered = g.add(&reorderOp{x, y}, y, nil, x)
 	}
 	return x.reordered
@@ -77,13 +77,13 @@ func (g *graph) inLayout(x *value, last bool) *value {
 // like returns a new value with the shape and the layout of x.
 func (g *graph) like(x *value) *value {
 	y := g.value(x.shape)
-	y.last = x.last
+	y.channelsLast = x.channelsLast
 	return y
 }
 
 // kernelFor is the address of a kernel for the layout of a value.
 func (b *builder) kernelFor(name string, v *value) uintptr {
-	if v.last {
+	if v.channelsLast {
 		name += "_last"
 	}
 	return b.kernel(name)
@@ -98,17 +98,17 @@ func (o *reorderOp) forward(b *builder) {
 }
 
 func (o *reorderOp) backward(b *builder) {
-	g := b.takeOne(o.y)
+	g := b.takeGradient(o.y)
 	dx := b.temporary(g.row)
 	b.reorder(dx, g, o.x)
-	b.give(o.x, dx)
+	b.giveGradient(o.x, dx)
 }
 
 // reorder emits a copy of a buffer in the layout of the value v.
 func (b *builder) reorder(dst, from *buffer, v *value) {
 	kernel, blocks := b.kernel("reorder"), b.blocks(v)
 	b.step(func(r *execution, w *worker, s span) {
-		w.run(kernel, [10]uintptr{r.at(w, dst, s), r.at(w, from, s)}, [8]int64{s.rows(), blocks, pixels(v), int64(count(v.last))})
+		w.run(kernel, [10]uintptr{r.at(w, dst, s), r.at(w, from, s)}, [8]int64{s.rows(), blocks, pixels(v), int64(asInt(v.channelsLast))})
 	})
 }
 
@@ -119,7 +119,7 @@ const enoughPixels = 512
 // suitsRows says whether a primitive for several rows can replace one call for each row. It must use the same kernel, which the
 // fixed layout of the weights can prevent. In the forward pass it must also give the same bits.
 func (c *convolution) suitsRows(primitive uintptr, direction, rows int) bool {
-	if !c.lib.sameKernel(primitive, c.like[direction]) {
+	if !c.lib.sameKernel(primitive, c.firstPrimitive[direction]) {
 		return false
 	}
 	c.scratch[direction] = max(c.scratch[direction], c.lib.convScratch(primitive))

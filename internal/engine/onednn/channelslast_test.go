@@ -60,7 +60,7 @@ func TestChannelsLastIsKeptAndFused(t *testing.T) {
 			training, err := net.newGraph(model.Backbone, engine.Frozen, false)
 			require.NoError(t, err)
 			for _, conv := range training.convs[1:] { // oneDNN may lack the weight gradient of the first
-				require.EqualValues(t, 1, conv.base.last, conv.name)
+				require.EqualValues(t, 1, conv.base.channelsLast, conv.name)
 			}
 
 			x := noise(c.m.Input.Size())
@@ -96,7 +96,9 @@ func TestProbeSeesRounding(t *testing.T) {
 		m, err := model.Assemble("product", model.Shape{C: 64, H: 1, W: 1}, []model.Layer{layer}, []model.Layer{&model.L2Norm{}})
 		require.NoError(t, err)
 		c := evalProgram(t, opened(t, last, m, 1), 1).graph.convs[0]
-		same := func(w *worker, x, weights, bias, y uintptr) { w.runPrimitive(c, c.like[forward], x, weights, bias, y) }
+		same := func(w *worker, x, weights, bias, y uintptr) {
+			w.runPrimitive(c, c.firstPrimitive[forward], x, weights, bias, y)
+		}
 		require.True(t, c.probe(same, 1, false))
 		require.True(t, c.probe(same, 1, true))
 		require.False(t, c.probe(func(*worker, uintptr, uintptr, uintptr, uintptr) {}, 1, false))
@@ -106,9 +108,9 @@ func TestProbeSeesRounding(t *testing.T) {
 
 func TestTrainingInBF16TakesChannelsLastWithOneDNN3(t *testing.T) {
 	for version, want := range map[string]bool{"2.6.3": false, "3.2.0": true} {
-		net := &network{lib: &library{version: version}, last: true, bf16: true}
-		require.Equal(t, want, net.takesLast(model.Backbone, engine.Train))
-		require.True(t, net.takesLast(model.Backbone, engine.Eval))
+		net := &network{lib: &library{version: version}, channelsLast: true, bf16: true}
+		require.Equal(t, want, net.triesChannelsLast(model.Backbone, engine.Train))
+		require.True(t, net.triesChannelsLast(model.Backbone, engine.Eval))
 	}
 }
 

@@ -6,9 +6,9 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// shorten returns cheaper layers of both stages for calls that return no feature maps, or nil if there is nothing to save. If
+// classTokenLayers returns cheaper layers of both stages for calls that return no feature maps, or nil if there is nothing to save. If
 // the head takes only the class token, the other tokens are not needed after the last attention, so later layers compute one token.
-func shorten(m *model.Network) [][]model.Layer {
+func classTokenLayers(m *model.Network) [][]model.Layer {
 	pool, ok := first(m.Head).(*model.PoolTokens)
 	if !ok || pool.Mean {
 		return nil
@@ -18,15 +18,19 @@ func shorten(m *model.Network) [][]model.Layer {
 		if !ok {
 			continue
 		}
-		at := slices.IndexFunc(block.Main, func(l model.Layer) bool { _, ok := l.(*model.Attention); return ok })
-		if at < 0 {
+		attention := slices.IndexFunc(block.Main, func(l model.Layer) bool {
+			_, ok := l.(*model.Attention)
+			return ok
+		})
+		if attention < 0 {
 			continue
 		}
-		last := *block
-		last.Main = slices.Insert(slices.Clone(block.Main), at+1, model.Layer(pool))
-		last.Shortcut = append(slices.Clone(block.Shortcut), pool)
+		// This is the last block with an attention. The pooling moves into both of its branches, and so out of the head.
+		shortened := *block
+		shortened.Main = slices.Insert(slices.Clone(block.Main), attention+1, model.Layer(pool))
+		shortened.Shortcut = append(slices.Clone(block.Shortcut), pool)
 		backbone := slices.Clone(m.Backbone)
-		backbone[i] = &last
+		backbone[i] = &shortened
 		return [][]model.Layer{model.Backbone: backbone, model.Head: m.Head[1:]}
 	}
 	return nil

@@ -17,7 +17,7 @@ func TestShortenedNetwork(t *testing.T) {
 	e := available(t, engine.F32)
 	m, err := model.Build(model.Spec{Arch: "vit4", Side: 32, Dim: 16})
 	require.NoError(t, err)
-	require.NotNil(t, shorten(m))
+	require.NotNil(t, classTokenLayers(m))
 	const rows = 4
 	tr := enginetest.NewTrainer(t, e, m, rows, 2, metrix.Mix{})
 	x, dOut := noise(rows*m.Input.Size()), noise(rows*m.Dim)
@@ -38,5 +38,5 @@ func TestShortenedNetwork(t *testing.T) {
 
 	mean, err := model.Build(model.Spec{Arch: "vit4", Side: 32, Dim: 16, Pool: "mean"})
 	require.NoError(t, err)
-	require.Nil(t, shorten(mean))
+	require.Nil(t, classTokenLayers(mean))
 }

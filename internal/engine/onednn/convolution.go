@@ -15,14 +15,26 @@ const (
 	backwardWeights
 )
 
-// geometry is the shape and the options of a convolution. It is the C struct of that name in shim/shim.h, field by field. Its flags are
-// 0 or 1: plainInput for images in the caller's C x H x W layout, pointwise for the kernels of shim/pointwise.h, last for channels
-// last, sum for adding to the output's content, paired for multiplying in bfloat16, and packed for weights that matmul_pack has packed.
-// relu and gelu fuse that activation. If the convolution is a range of a layer's output channels, wholeOut is the number of all.
+// geometry is the shape and the options of a convolution. It is the C struct of that name in shim/shim.h, field by field. Flags are
+// 0 or 1.
 type geometry struct {
-	direction, bf16, rows, in, height, width, out, outHeight, outWidth, kernelHeight, kernelWidth int64
-	stride, pad, plainInput, bias, relu, pointwise                                                int64
-	last, sum, gelu, wholeOut, paired, packed                                                     int64
+	direction                 int64
+	bf16                      int64 // flag: activations are bfloat16
+	rows                      int64
+	in, height, width         int64 // the input's channels and size
+	out, outHeight, outWidth  int64 // the output's channels and size
+	kernelHeight, kernelWidth int64
+	stride, pad               int64
+	plainInput                int64 // flag: the input is images in the caller's C x H x W layout
+	bias                      int64 // flag: there is a bias
+	relu                      int64 // flag: a ReLU is fused
+	pointwise                 int64 // flag: the kernels of shim/pointwise.h compute it
+	channelsLast              int64 // flag: the layout is channels last
+	sum                       int64 // flag: the result is added to the output's content
+	gelu                      int64 // flag: a GELU is fused
+	wholeOut                  int64 // if the convolution is a range of a layer's output channels, the number of all
+	paired                    int64 // flag: products are in bfloat16
+	packed                    int64 // flag: matmul_pack has packed the weights
 }
 
 // isProduct says whether the convolution is a product of matrices, whose rows are its pixels.
@@ -33,19 +45,19 @@ func (g geometry) isProduct() bool {
 // convolution is one convolution or linear layer of an opened network. It has oneDNN's primitives (prepared kernels) for each
 // direction and number of rows, and its weights packed in the library's layouts. Its arrays are indexed by direction.
 type convolution struct {
-	lib   *library
-	name  string
-	w, b  model.Ref
-	base  geometry
-	fold  model.Layer        // in Eval mode: the batch norm or layer scale that is folded into the weights
-	byRow [3]map[int]uintptr // primitives by number of rows; 0 if each row takes a call of its own
-	like  [3]uintptr         // the first primitive, which fixes the layout of the weights
+	lib            *library
+	name           string
+	w, b           model.Ref
+	base           geometry
+	fold           model.Layer        // in Eval mode: the batch norm or layer scale that is folded into the weights
+	primitives     [3]map[int]uintptr // primitives by number of rows; 0 if each row takes a call of its own
+	firstPrimitive [3]uintptr         // the primitive for one row, which fixes the layout of the weights
 	// scratch is the number of bytes that the primitives need to run.
 	scratch [3]int64
 	batched bool // the layer has no primitives, see batchedOp
 	matmul  bool // the layer is batched, with the kernels of shim/matmul.h
 
-	byVectors [3]map[int]bool // the numbers of rows for which the kernels of shim/vectors.h replace byRow
+	usesVectors [3]map[int]bool // the numbers of rows for which the kernels of shim/vectors.h replace primitives
 
 	parts  map[geometry]uintptr // primitives for parts of a row; 0 where there is none
 	probed map[probeKey]bool    // results of probes, shared by the network's convolutions
@@ -63,10 +75,10 @@ func (c *convolution) taps() int64 { return c.base.kernelHeight * c.base.kernelW
 
 // prepare makes the primitive for a direction and a number of rows, unless it exists.
 func (c *convolution) prepare(direction, rows int) error {
-	if _, known := c.byRow[direction][rows]; known {
+	if _, known := c.primitives[direction][rows]; known {
 		return nil
 	}
-	if c.like[direction] == 0 && rows != 1 {
+	if c.firstPrimitive[direction] == 0 && rows != 1 {
 		// The layout of the weights must not depend on which call came first.
 		if err := c.prepare(direction, 1); err != nil {
 			return err
@@ -77,23 +89,23 @@ func (c *convolution) prepare(direction, rows int) error {
 	if direction == backwardData {
 		g.bias = 0
 	}
-	p := c.lib.newConv(&g, c.like[direction])
+	p := c.lib.newConv(&g, c.firstPrimitive[direction])
 	// With channels last, a primitive for several rows may be unsuitable. The entry 0 then makes the caller compute them one by one.
-	if g.last != 0 && rows > 1 && direction != backwardWeights && !c.suitsRows(p, direction, rows) {
+	if g.channelsLast != 0 && rows > 1 && direction != backwardWeights && !c.suitsRows(p, direction, rows) {
 		c.lib.freeConv(p)
-		c.byRow[direction][rows] = 0
+		c.primitives[direction][rows] = 0
 		return nil
 	}
 	if message := c.lib.errorOf(p); message != "" {
 		c.lib.freeConv(p)
 		return fmt.Errorf("layer %s, %d rows of %dx%dx%d: %s", c.name, rows, g.in, g.height, g.width, message)
 	}
-	if c.byRow[direction] == nil {
-		c.byRow[direction] = map[int]uintptr{}
+	if c.primitives[direction] == nil {
+		c.primitives[direction] = map[int]uintptr{}
 	}
-	c.byRow[direction][rows] = p
-	if c.like[direction] == 0 {
-		c.like[direction] = p
+	c.primitives[direction][rows] = p
+	if c.firstPrimitive[direction] == 0 {
+		c.firstPrimitive[direction] = p
 	}
 	c.scratch[direction] = max(c.scratch[direction], c.lib.convScratch(p))
 	return nil
@@ -101,11 +113,11 @@ func (c *convolution) prepare(direction, rows int) error {
 
 // close frees the primitives and the packed weights.
 func (c *convolution) close() {
-	for d := range c.byRow {
-		for _, p := range c.byRow[d] {
+	for d := range c.primitives {
+		for _, p := range c.primitives[d] {
 			c.lib.freeConv(p)
 		}
-		c.byRow[d], c.like[d] = nil, 0
+		c.primitives[d], c.firstPrimitive[d] = nil, 0
 	}
 	for _, p := range c.parts {
 		c.lib.freeConv(p)
@@ -117,11 +129,16 @@ func (c *convolution) close() {
 	c.packed = [2]lower.Piece{}
 }
 
+// isCurrent reports whether the packed weights of direction d were made from the current version of the parameters.
+func (c *convolution) isCurrent(net *network, d int) bool {
+	return c.fresh[d] && c.version[d] == *net.mem.Version
+}
+
 // isFresh reports whether refresh has nothing to do. directions is 1 for the forward pass alone, or 2 to include backwardData.
 func (c *convolution) isFresh(net *network, directions int) bool {
 	for d := range directions {
-		needed := c.like[d] != 0 || d == forward && c.derivesWeights()
-		if needed && (!c.fresh[d] || c.version[d] != *net.mem.Version) {
+		needed := c.firstPrimitive[d] != 0 || d == forward && c.derivesWeights()
+		if needed && !c.isCurrent(net, d) {
 			return false
 		}
 	}
@@ -140,10 +157,11 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 		c.refreshBatched(w, net)
 		return
 	}
-	if c.like[d] == 0 || c.fresh[d] && c.version[d] == *net.mem.Version {
+	if c.firstPrimitive[d] == 0 || c.isCurrent(net, d) {
 		return
 	}
-	if w.err = c.reserve(d, c.lib.convWeights(c.like[d])); w.err != nil {
+	w.err = c.reserve(d, c.lib.convWeights(c.firstPrimitive[d]))
+	if w.err != nil {
 		return
 	}
 	x := floats(net.param(c.w))
@@ -151,7 +169,7 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 		c.refold(w, net)
 		x = floats(c.scaled)
 	}
-	w.p = [10]uintptr{c.like[d], x, c.packed[d].Address}
+	w.p = [10]uintptr{c.firstPrimitive[d], x, c.packed[d].Address}
 	if status := w.call(c.lib.pack); status != 0 {
 		w.fail(c.name, status)
 		return

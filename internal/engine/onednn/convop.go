@@ -15,25 +15,26 @@ type convOp struct {
 }
 
 // conv adds a convolution. In Eval mode a batch norm that follows it is folded into its weights, and a
-// ReLU after that is fused into its kernel. n is the number of layers of rest that were absorbed.
-func (g *graph) conv(l *model.Conv, rest []model.Layer, x *value) (y *value, n int, err error) {
+// ReLU after that is fused into its kernel. absorbed is the number of layers of rest that it has taken in.
+func (g *graph) conv(l *model.Conv, rest []model.Layer, x *value) (y *value, absorbed int, err error) {
 	var fold model.Layer
 	relu := false
 	if g.mode == engine.Eval {
 		if bn, ok := first(rest).(*model.BatchNorm); ok {
-			fold, n = bn, 1
+			fold, absorbed = bn, 1
 		}
-		if _, ok := first(rest[n:]).(*model.ReLU); ok {
-			relu, n = true, n+1
+		if _, ok := first(rest[absorbed:]).(*model.ReLU); ok {
+			relu = true
+			absorbed++
 		}
 	}
 	y = g.value(l.Output(x.shape))
 	base := g.geometry(x, y)
 	base.kernelHeight, base.kernelWidth = int64(l.Kernel), int64(l.Kernel)
 	base.stride, base.pad = int64(l.Stride), int64(l.Pad)
-	base.relu = int64(count(relu))
-	base.bias = int64(count(l.B != model.None || fold != nil))
-	return y, n, g.convolution(l.Name, l.W, l.B, fold, base, x, y)
+	base.relu = int64(asInt(relu))
+	base.bias = int64(asInt(l.B != model.None || fold != nil))
+	return y, absorbed, g.convolution(l.Name, l.W, l.B, fold, base, x, y)
 }
 
 // linear is a convolution whose window is the whole image, or one pixel.
@@ -44,13 +45,13 @@ func (g *graph) linear(l *model.Linear, x *value) (*value, error) {
 	if l.Each {
 		base.kernelHeight, base.kernelWidth = 1, 1
 	}
-	base.bias = int64(count(l.B != model.None))
+	base.bias = int64(asInt(l.B != model.None))
 	return y, g.convolution(l.Name, l.W, l.B, nil, base, x, y)
 }
 
 func (g *graph) geometry(x, y *value) geometry {
 	return geometry{
-		bf16: int64(g.net.precision(g.stage)), paired: g.paired(), plainInput: int64(count(x.plain)),
+		bf16: int64(g.net.precision(g.stage)), paired: g.paired(), plainInput: int64(asInt(x.plain)),
 		in: int64(x.shape.C), height: int64(x.shape.H), width: int64(x.shape.W),
 		out: int64(y.shape.C), outHeight: int64(y.shape.H), outWidth: int64(y.shape.W),
 	}
@@ -60,17 +61,17 @@ func (g *graph) geometry(x, y *value) geometry {
 // layout. fold is the layer that is folded into the weights, or nil.
 func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x, y *value) (err error) {
 	base = g.forInference(base)
-	c := g.lastConvolution(name, w, bias, fold, base, x)
-	y.last = c != nil
-	x = g.inLayout(x, y.last)
+	c := g.channelsLastConvolution(name, w, bias, fold, base, x)
+	y.channelsLast = c != nil
+	x = g.inLayout(x, y.channelsLast)
 	if c == nil {
-		base.pointwise = int64(count(g.net.lib.suitsPointwise(base)))
+		base.pointwise = int64(asInt(g.net.lib.suitsPointwise(base)))
 		if c, err = g.net.convolution(name, w, bias, fold, base); err != nil {
 			return err
 		}
 	}
 	// The weight gradient reads x, so x stays on the tape unless the backward pass can recompute it.
-	if x.again == nil {
+	if x.recomputer == nil {
 		x.keep = true
 	}
 	g.convs = append(g.convs, c)
@@ -92,10 +93,10 @@ func (o *convOp) forward(b *builder) {
 	x, y := b.read(o.x), o.output(b)
 	// oneDNN may choose its order of summation by the number of rows, but an image must have the same embedding in any batch. So Eval mode
 	// calls it for one row at a time. With channels last, suitsRows has already checked the bits.
-	singly := b.g.mode == engine.Eval && c.base.last == 0 && c.base.pointwise == 0 && b.lib.kernelOf(c.like[forward]) != "winograd"
+	rowByRow := b.g.mode == engine.Eval && c.base.channelsLast == 0 && c.base.pointwise == 0 && b.lib.kernelOf(c.firstPrimitive[forward]) != "winograd"
 	b.step(func(r *execution, w *worker, s span) {
 		calls, each := int64(1), s
-		if singly {
+		if rowByRow {
 			calls, each = s.rows(), span{0, 1}
 		}
 		for i := range calls {
@@ -108,7 +109,7 @@ func (o *convOp) backward(b *builder) {
 	if !o.x.frozen {
 		b.convolve(o.c, backwardData, o.x, o.y)
 	}
-	g := b.takeOne(o.y)
+	g := b.takeGradient(o.y)
 	if !o.x.frozen {
 		o.backwardData(b, g)
 	}
@@ -122,7 +123,7 @@ func (o *convOp) backwardData(b *builder, g *buffer) {
 	b.step(func(r *execution, w *worker, s span) {
 		w.convolve(c, backwardData, s, r.at(w, dx, s), c.packed[backwardData].Address, 0, r.at(w, g, s))
 	})
-	b.give(o.x, dx)
+	b.giveGradient(o.x, dx)
 }
 
 // weightRows returns the number of rows in one piece of a weight gradient. Each piece is summed by
@@ -133,83 +134,84 @@ func weightRows(n int) int { return max((n+7)/8, 2) }
 // backwardWeights emits the weight gradient as extra tasks of a later section, in which g, the gradient with respect to the output,
 // is complete. The section after that adds up the pieces.
 func (o *convOp) backwardWeights(b *builder, g *buffer) {
-	c, x, list := o.c, b.again(o.x), spans(b.n, weightRows(b.n))
+	c, x := o.c, b.forwardValue(o.x)
+	rowPieces := spans(b.n, weightRows(b.n))
 	// There are three ways: our matrix products, a kernel of ours whose tasks are ranges of output channels, or else oneDNN by pieces of rows.
 	if suitsMatmulWeights(c.base) {
 		o.weightsByMatmul(b, x, g)
 		return
 	}
-	tasks := len(list)
-	kernel := o.kernelByOutputs(b, list)
+	tasks := len(rowPieces)
+	kernel := o.kernelByOutputs(b, rowPieces)
 	if kernel != "" {
 		tasks = int(c.base.out) / o.outputsOfTask(b)
 	}
 	b.weightGradient(b.now()+1, tasks, x, g, func(at int) {
 		if kernel != "" {
-			o.weightsByOutputs(b, kernel, at, x, g, len(list))
+			o.weightsByOutputs(b, kernel, at, x, g, len(rowPieces))
 		} else {
-			o.weightsByPieces(b, at, x, g, list)
+			o.weightsByPieces(b, at, x, g, rowPieces)
 		}
 		b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
 	})
 }
 
-// weightsByPieces emits a weight gradient for each piece of rows in the section at, and their sum in the next section.
-func (o *convOp) weightsByPieces(b *builder, at int, x, g *buffer, list []span) {
+// weightsByPieces emits a weight gradient for each piece of rows in the given section, and their sum in the next section.
+func (o *convOp) weightsByPieces(b *builder, section int, x, g *buffer, rowPieces []span) {
 	c := o.c
-	for _, s := range list {
+	for _, s := range rowPieces {
 		if err := b.prepare(c, backwardWeights, s); err != nil {
 			b.err = err
 			return
 		}
 	}
-	// parts and biases hold the pieces' gradients one after the other, apart and biasApart bytes from each other.
-	apart := aligned(c.lib.convWeights(c.like[backwardWeights]))
-	parts := &buffer{Span: lower.Span{Bytes: apart * int64(len(list)), First: at, Last: at + 1}}
-	biasApart := aligned(c.base.out * 4)
-	biases := &buffer{Span: lower.Span{Bytes: biasApart * int64(len(list)), First: at, Last: at + 1}}
-	b.slab = append(b.slab, parts, biases)
-	for i, s := range list {
-		b.later(at, func(r *execution, w *worker) {
+	// partials and biases hold the pieces' gradients one after the other, stride and biasStride bytes from each other.
+	stride := aligned(c.lib.convWeights(c.firstPrimitive[backwardWeights]))
+	partials := &buffer{Span: lower.Span{Bytes: stride * int64(len(rowPieces)), First: section, Last: section + 1}}
+	biasStride := aligned(c.base.out * 4)
+	biases := &buffer{Span: lower.Span{Bytes: biasStride * int64(len(rowPieces)), First: section, Last: section + 1}}
+	b.slab = append(b.slab, partials, biases)
+	for i, s := range rowPieces {
+		b.later(section, func(r *execution, w *worker) {
 			whole := span{}
-			dw, db := r.at(w, parts, whole)+uintptr(i)*uintptr(apart), uintptr(0)
+			dw, db := r.at(w, partials, whole)+uintptr(i)*uintptr(stride), uintptr(0)
 			if c.b != model.None {
-				db = r.at(w, biases, whole) + uintptr(i)*uintptr(biasApart)
+				db = r.at(w, biases, whole) + uintptr(i)*uintptr(biasStride)
 			}
 			w.convolve(c, backwardWeights, s, r.at(w, x, s), dw, db, r.at(w, g, s))
 		})
 	}
-	o.addUp(b, at+1, parts, apart/4, len(list))
+	o.addUp(b, section+1, partials, stride/4, len(rowPieces))
 	if c.b != model.None {
 		// The kernel fold adds up the pieces. It has nothing to do with folding a layer into the weights.
 		fold := b.kernel("fold")
-		b.later(at+1, func(r *execution, w *worker) {
-			w.run(fold, [10]uintptr{r.at(w, biases, span{}), floats(r.net.grad(c.b))}, [8]int64{c.base.out, int64(len(list)), biasApart / 4})
+		b.later(section+1, func(r *execution, w *worker) {
+			w.run(fold, [10]uintptr{r.at(w, biases, span{}), floats(r.net.grad(c.b))}, [8]int64{c.base.out, int64(len(rowPieces)), biasStride / 4})
 		})
 	}
 }
 
-// addUp emits tasks, in the given section, that add the parts of a weight gradient to the caller's gradient. parts has count gradients,
-// one for each piece of rows, which begin apart floats from each other.
-func (o *convOp) addUp(b *builder, section int, parts *buffer, apart int64, count int) {
+// addUp emits tasks, in the given section, that add partial weight gradients to the caller's gradient. partials has count gradients,
+// one for each piece of rows, which begin stride floats from each other.
+func (o *convOp) addUp(b *builder, section int, partials *buffer, stride int64, count int) {
 	c := o.c
-	if c.lib.convBlocked(c.like[backwardWeights]) == 0 {
-		o.addUpUnknown(b, section, parts, apart, count)
+	if c.lib.convBlocked(c.firstPrimitive[backwardWeights]) == 0 {
+		o.addUpUnknown(b, section, partials, stride, count)
 		return
 	}
 	block := int64(b.lib.block)
 	blocks, unpack := (c.base.out+block-1)/block, b.kernel("unpack")
 	for _, s := range spans(int(blocks), int(max(blocks/4, 1))) {
 		b.later(section, func(r *execution, w *worker) {
-			w.run(unpack, [10]uintptr{r.at(w, parts, span{}), floats(r.net.grad(c.w))},
-				[8]int64{c.base.out, c.base.in, c.taps(), c.base.plainInput, apart, int64(count), int64(s.lo), int64(s.hi)})
+			w.run(unpack, [10]uintptr{r.at(w, partials, span{}), floats(r.net.grad(c.w))},
+				[8]int64{c.base.out, c.base.in, c.taps(), c.base.plainInput, stride, int64(count), int64(s.lo), int64(s.hi)})
 		})
 	}
 }
 
 // addUpUnknown is addUp for a layout of the weights that only oneDNN knows. For each piece, lib.pack converts the gradient to the
 // plain layout, and the kernel fold adds it to the caller's.
-func (o *convOp) addUpUnknown(b *builder, section int, parts *buffer, apart int64, count int) {
+func (o *convOp) addUpUnknown(b *builder, section int, partials *buffer, stride int64, count int) {
 	c := o.c
 	plain := &buffer{Span: lower.Span{Bytes: c.weights * 4, First: section, Last: section}}
 	b.slab = append(b.slab, plain)
@@ -217,7 +219,7 @@ func (o *convOp) addUpUnknown(b *builder, section int, parts *buffer, apart int6
 	b.later(section, func(r *execution, w *worker) {
 		whole := span{}
 		for i := range count {
-			w.p = [10]uintptr{c.like[backwardWeights], r.at(w, parts, whole) + uintptr(i)*uintptr(apart)*4, r.at(w, plain, whole)}
+			w.p = [10]uintptr{c.firstPrimitive[backwardWeights], r.at(w, partials, whole) + uintptr(i)*uintptr(stride)*4, r.at(w, plain, whole)}
 			if status := w.call(c.lib.pack); status != 0 {
 				w.fail(c.name, status)
 				return

@@ -8,16 +8,16 @@ type convPart func(w *worker, x, weights, bias, y uintptr)
 // cannot be divided, or if it is too small to be worth it and the current section is not already divided in the same way.
 func (o *convOp) division(b *builder) division {
 	g, by := o.c.base, partitionOf(o.y)
-	// With channels last, a part reads only its own pixels of the input, so it needs no barrier before it (own).
+	// With channels last, a part reads only its own pixels of the input, so it needs no barrier before it.
 	// A part is worth a section if it has at least leastProducts multiplications.
-	d := division{partition: by, own: g.last != 0, worth: o.c.weights*pixels(o.y) >= int64(b.parts)*leastProducts}
+	d := division{partition: by, needsNoBarrier: g.channelsLast != 0, worthASection: o.c.weights*pixels(o.y) >= int64(b.parts)*leastProducts}
 	switch {
-	case by.by == 0, !d.worth && b.section().partition != by:
+	case by.by == 0, !d.worthASection && b.section().partition != by:
 		return division{}
 	case g.pointwise != 0:
 		o.parts = o.pointwiseParts(b, by)
 	// oneDNN computes the parts of the blocked layout, and with channels last those of a plain matrix product.
-	case g.last == 0 || g.isProduct():
+	case g.channelsLast == 0 || g.isProduct():
 		o.parts = o.libraryParts(b, by)
 	}
 	if o.parts == nil {
@@ -42,7 +42,7 @@ func (o *convOp) pointwiseParts(b *builder, by partition) (parts []convPart) {
 // unless they give the same bits as the whole convolution.
 func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 	c := o.c
-	bytes := c.lib.convWeights(c.like[forward])
+	bytes := c.lib.convWeights(c.firstPrimitive[forward])
 	for _, p := range b.portions(o.y, by) {
 		// A part may be empty. It keeps its place, since workers find their part by its index.
 		if p.values == 0 {
@@ -54,12 +54,12 @@ func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 			return nil
 		}
 		// These are the byte offsets of the part's first pixel in the input, and of its first output channel in the packed weights.
-		toX, toWeights := uintptr(p.pixel*c.base.in*b.size), uintptr(bytes/c.base.out*p.channel)
+		inputOffset, weightOffset := uintptr(p.pixel*c.base.in*b.size), uintptr(bytes/c.base.out*p.channel)
 		parts = append(parts, func(w *worker, x, weights, bias, y uintptr) {
 			if bias != 0 {
 				bias += uintptr(4 * p.channel)
 			}
-			w.runPrimitive(c, primitive, x+toX, weights+toWeights, bias, y+p.offset)
+			w.runPrimitive(c, primitive, x+inputOffset, weights+weightOffset, bias, y+p.offset)
 		})
 	}
 	together := func(w *worker, x, weights, bias, y uintptr) {
@@ -75,10 +75,11 @@ func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 
 // part returns the primitive for a portion of the output, or 0 if that primitive could not use the whole convolution's packed weights.
 func (c *convolution) part(p portion) uintptr {
-	g, whole, like := c.base, c.like[forward], uintptr(0)
+	g, whole := c.base, c.firstPrimitive[forward]
+	var like uintptr // the primitive whose layout of the weights is required, or 0
 	g.rows = 1
 	// With channels last, the part is a column of pixels with all the weights. Otherwise it is a range of the output channels.
-	if g.last != 0 {
+	if g.channelsLast != 0 {
 		g.height, g.outHeight = p.area, p.area
 		g.width, g.outWidth = 1, 1
 		like = whole

@@ -12,10 +12,10 @@ import (
 // kernels, and without AVX2 also most gradients. They computed all tokens where only one is needed, which with AVX2 gives the same
 // bits. In emulated bf16, they used a faulty oneDNN kernel for five tokens.
 func (e *opener) Corrections(m *model.Network) (names []string) {
-	if e.lib.block != 16 && (e.lib.isa != "avx2" || anyLayer(m.Backbone, m.Input, small) || anyLayer(m.Head, m.Features, small)) {
+	if e.lib.block != 16 && (e.lib.isa != "avx2" || anyLayer(m.Backbone, m.Input, slidesOverSmallMap) || anyLayer(m.Head, m.Features, slidesOverSmallMap)) {
 		names = append(names, "small maps without oneDNN's reference")
 	}
-	if e.lib.isa != "avx2" && shorten(m) != nil {
+	if e.lib.isa != "avx2" && classTokenLayers(m) != nil {
 		names = append(names, "class token alone")
 	}
 	if e.precision == engine.BF16 && e.lib.bf16 == 1 && anyLayer(m.Backbone, m.Input, fivePixels) {
@@ -24,8 +24,8 @@ func (e *opener) Corrections(m *model.Network) (names []string) {
 	return names
 }
 
-// small reports whether a window slides over a map of one or two pixels.
-func small(l model.Layer, in model.Shape) bool {
+// slidesOverSmallMap reports whether a window slides over a map of one or two pixels.
+func slidesOverSmallMap(l model.Layer, in model.Shape) bool {
 	c, ok := l.(*model.Conv)
 	return ok && c.Kernel > 1 && c.Pad > 0 && in.W <= 2
 }
@@ -38,14 +38,14 @@ func fivePixels(l model.Layer, in model.Shape) bool {
 	return (conv != nil && conv.Kernel == 1 || linear != nil && linear.Each) && out.H*out.W == 5 && max(in.C, out.C) > 64
 }
 
-// anyLayer reports whether is returns true for any layer and the shape of its input. It also looks inside residual blocks.
-func anyLayer(layers []model.Layer, in model.Shape, is func(model.Layer, model.Shape) bool) bool {
+// anyLayer reports whether matches returns true for any layer and the shape of its input. It also looks inside residual blocks.
+func anyLayer(layers []model.Layer, in model.Shape, matches func(model.Layer, model.Shape) bool) bool {
 	return slices.ContainsFunc(layers, func(l model.Layer) bool {
 		x := in
 		in = l.Output(in)
 		if r, ok := l.(*model.Residual); ok {
-			return anyLayer(r.Main, x, is) || anyLayer(r.Shortcut, x, is)
+			return anyLayer(r.Main, x, matches) || anyLayer(r.Shortcut, x, matches)
 		}
-		return is(l, x)
+		return matches(l, x)
 	})
 }

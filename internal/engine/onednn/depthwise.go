@@ -4,27 +4,28 @@ import "github.com/metrixml/metrix/model"
 
 // depthwiseOp convolves each channel by itself. Its weights are tables, see shim/depthwise_typed.h.
 type depthwiseOp struct {
-	l                      *model.Depthwise
-	x, y                   *value
-	forth, back, tableGrad []float32 // tables of the weights, of the flipped weights for the backward pass, and of the weight gradient
+	l                              *model.Depthwise
+	x, y                           *value
+	table, flippedTable, tableGrad []float32 // tables of the weights, of the flipped weights for the backward pass, and of the weight gradient
 }
 
 func (g *graph) depthwise(l *model.Depthwise, x *value) *value {
 	o := &depthwiseOp{l: l, x: x, y: g.value(x.shape)}
 	block := g.net.lib.block
 	size := (l.Channels + block - 1) / block * block * (1 + l.Kernel*l.Kernel)
-	o.forth, o.back, o.tableGrad = make([]float32, size), make([]float32, size), make([]float32, size)
+	o.table, o.flippedTable, o.tableGrad = make([]float32, size), make([]float32, size), make([]float32, size)
 	g.before = append(g.before, func(net *network) {
 		taps, bias := net.param(l.W), net.param(l.B)
 		n := l.Kernel * l.Kernel
 		for c := range l.Channels {
-			o.forth[o.at(block, c, 0)] = bias[c]
+			o.table[o.at(block, c, 0)] = bias[c]
 			for i, w := range taps[c*n:][:n] {
-				o.forth[o.at(block, c, 1+i)], o.back[o.at(block, c, n-i)] = w, w
+				o.table[o.at(block, c, 1+i)] = w
+				o.flippedTable[o.at(block, c, n-i)] = w
 			}
 		}
 	})
-	if x.again == nil {
+	if x.recomputer == nil {
 		x.keep = true
 	}
 	return g.add(o, o.y, []model.Ref{l.W, l.B}, x)
@@ -55,27 +56,27 @@ func (o *depthwiseOp) convolve(b *builder, to, from *buffer, table []float32) {
 }
 
 func (o *depthwiseOp) division(b *builder) division {
-	return division{partition: partitionOf(o.y), own: true, worth: o.y.shape.Size()*o.l.Kernel*o.l.Kernel >= b.parts*leastProducts}
+	return division{partition: partitionOf(o.y), needsNoBarrier: true, worthASection: o.y.shape.Size()*o.l.Kernel*o.l.Kernel >= b.parts*leastProducts}
 }
 
 func (o *depthwiseOp) forward(b *builder) {
 	x := b.read(o.x)
-	o.convolve(b, b.write(o.y), x, o.forth)
+	o.convolve(b, b.write(o.y), x, o.table)
 }
 
 func (o *depthwiseOp) backward(b *builder) {
-	g := b.takeOne(o.y)
+	g := b.takeGradient(o.y)
 	if !o.x.frozen {
 		dx := b.temporary(b.rowBytes(o.x))
-		o.convolve(b, dx, g, o.back)
-		b.give(o.x, dx)
+		o.convolve(b, dx, g, o.flippedTable)
+		b.giveGradient(o.x, dx)
 	}
 	if !b.g.net.model.Trains(o.l.W, o.l.B) {
 		return
 	}
 	// The weight gradient sums over all rows, so its tasks, one for each channel block, run in the next section. Until then g and x
 	// must stay alive, and g is pinned so that no other gradient overwrites it.
-	at, sum, x := b.now()+1, b.kernel("depthwise_weights"), b.again(o.x)
+	at, sum, x := b.now()+1, b.kernel("depthwise_weights"), b.forwardValue(o.x)
 	g.Use(at)
 	g.pinned = max(g.pinned, at)
 	x.Use(at)

@@ -13,11 +13,11 @@ import (
 
 // opener is the engine.Engine of this package. It opens networks in one precision.
 type opener struct {
-	lib       *library
-	precision engine.Precision
-	last      bool // backbones keep their activations with channels last, see ChannelsLast
-	paired    bool // our own kernels multiply in bfloat16, see Paired
-	shared    int  // threads of all replicas together, see Sharing
+	lib          *library
+	precision    engine.Precision
+	channelsLast bool // backbones keep their activations with channels last, see ChannelsLast
+	paired       bool // our own kernels multiply in bfloat16, see Paired
+	shared       int  // threads of all replicas together, see Sharing
 	// counts the forward passes in progress in the replicas that share threads; nil without Sharing
 	busy *atomic.Int32
 }
@@ -68,7 +68,7 @@ func (e *opener) Description() string { return e.describe(e.lib.version, e.lib.i
 
 func (e *opener) describe(version, isa string) string {
 	text := fmt.Sprintf("onednn: fast CPU engine on oneDNN %s, %s, %v", version, isa, e.precision)
-	if e.last {
+	if e.channelsLast {
 		text += ", channels last"
 	}
 	if e.paired {
@@ -88,8 +88,8 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 	}
 	net := &network{
 		lib: e.lib, model: m, mem: mem, bf16: e.precision == engine.BF16, memory: lower.NewPool(page, e.lib.take, e.lib.give),
-		last: e.last, paired: e.paired, busy: e.busy,
-		l2Eps: []float64{model.L2Eps}, short: shorten(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
+		channelsLast: e.channelsLast, paired: e.paired, busy: e.busy,
+		l2Eps: []float64{model.L2Eps}, classTokenLayers: classTokenLayers(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
 	}
 	var wrapper uintptr
 	// Attention weights underflow, and denormal numbers are slow to multiply. The wrapper calls each kernel with them flushed to zero.
@@ -108,8 +108,8 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 		mode = engine.Eval
 	}
 	for _, s := range []model.Stage{model.Backbone, model.Head} { // makes every convolution once
-		// false asks for all the layers, not the shortened list that computes only the class token.
-		if _, err := net.newGraph(s, mode, false); err != nil {
+		const classTokenOnly = false
+		if _, err := net.newGraph(s, mode, classTokenOnly); err != nil {
 			net.Close()
 			return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)
 		}

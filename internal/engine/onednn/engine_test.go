@@ -81,9 +81,9 @@ func TestFrozenLayersTakeNoBackward(t *testing.T) {
 			continue
 		}
 		trained := !m.Params[c.w].Frozen
-		require.Equal(t, trained, len(c.byRow[backwardWeights]) > 1, c.name)
+		require.Equal(t, trained, len(c.primitives[backwardWeights]) > 1, c.name)
 		if !trained {
-			require.LessOrEqual(t, len(c.byRow[backwardData]), 1, c.name)
+			require.LessOrEqual(t, len(c.primitives[backwardData]), 1, c.name)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func TestTheShimIsCompiledOnceUnlessThatFails(t *testing.T) {
 
 func TestAShimThatLacksAKernelIsRefused(t *testing.T) {
 	without := func(names ...string) error {
-		return (&library{find: func(name string, _ int64) uintptr { return uintptr(count(!slices.Contains(names, name))) }}).checkKernels()
+		return (&library{find: func(name string, _ int64) uintptr { return uintptr(asInt(!slices.Contains(names, name))) }}).checkKernels()
 	}
 	require.NoError(t, without())
 	require.NoError(t, without("matmul", "matmul_weights", "matmul_scratch"), "not every processor has these")

@@ -11,7 +11,7 @@ import (
 func (g *graph) fuse() {
 	for i := 0; i < len(g.ops); i++ {
 		conv, ok := g.ops[i].op.(*convOp)
-		if !ok || conv.c.base.last == 0 || conv.y.readers != 1 {
+		if !ok || conv.c.base.channelsLast == 0 || conv.y.readers != 1 {
 			continue
 		}
 		at := slices.IndexFunc(g.ops, func(o node) bool { return slices.Contains(o.from, conv.y) })
@@ -61,14 +61,14 @@ func (g *graph) absorb(conv *convOp, next node) *convOp {
 		fold = o.scale
 		fused.other = o.other
 		base.bias = 1
-		base.relu = int64(count(o.relu))
+		base.relu = int64(asInt(o.relu))
 	default:
 		return nil
 	}
-	base.sum = int64(count(fused.other != nil))
+	base.sum = int64(asInt(fused.other != nil))
 	fused.c = g.net.layer(c.name, c.w, c.b, fold, base)
 	// The fusion is given up if oneDNN would compute it with another kernel.
-	if fused.c.prepare(forward, 1) != nil || !c.lib.sameKernel(fused.c.like[forward], c.like[forward]) {
+	if fused.c.prepare(forward, 1) != nil || !c.lib.sameKernel(fused.c.firstPrimitive[forward], c.firstPrimitive[forward]) {
 		return nil
 	}
 	return fused

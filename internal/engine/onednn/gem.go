@@ -8,12 +8,12 @@ type gemOp struct {
 	x, y  *value
 	means *buffer
 	// the lower bound to which inputs are clamped, as a slice so that kernels can take its address
-	least      []float32
-	byExponent []float32 // each row's gradient with respect to the exponent
+	eps       []float32
+	dExponent []float32 // each row's gradient with respect to the exponent
 }
 
 func (g *graph) gem(l *model.GeM, x *value) *value {
-	o := &gemOp{l: l, x: x, y: g.value(l.Output(x.shape)), least: []float32{model.GeMEps}}
+	o := &gemOp{l: l, x: x, y: g.value(l.Output(x.shape)), eps: []float32{model.GeMEps}}
 	x.keep = true
 	return g.add(o, o.y, []model.Ref{l.P}, x)
 }
@@ -25,23 +25,23 @@ func (o *gemOp) forward(b *builder) {
 	o.means = b.keepFor(o.y, 4*b.blocks(o.x)*int64(b.lib.block))
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(gem, [10]uintptr{
-			r.at(w, y, s), r.at(w, x, s), r.at(w, o.means, s), floats(r.net.param(o.l.P)), floats(o.least),
+			r.at(w, y, s), r.at(w, x, s), r.at(w, o.means, s), floats(r.net.param(o.l.P)), floats(o.eps),
 		}, o.numbers(s))
 	})
 }
 
 func (o *gemOp) backward(b *builder) {
-	dy, dx, back := b.takeOne(o.y), b.temporary(b.rowBytes(o.x)), b.kernel("gem_back")
-	o.byExponent = make([]float32, b.n)
+	dy, dx, back := b.takeGradient(o.y), b.temporary(b.rowBytes(o.x)), b.kernel("gem_back")
+	o.dExponent = make([]float32, b.n)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(back, [10]uintptr{
-			r.at(w, dx, s), r.at(w, dy, s), r.at(w, o.x.buf, s), floats(r.net.param(o.l.P)), floats(o.least), r.at(w, o.means, s),
-			floats(o.byExponent[s.lo:]),
+			r.at(w, dx, s), r.at(w, dy, s), r.at(w, o.x.buf, s), floats(r.net.param(o.l.P)), floats(o.eps), r.at(w, o.means, s),
+			floats(o.dExponent[s.lo:]),
 		}, o.numbers(s))
 	})
 	b.after(func(r *execution) {
-		addRows(r.net.grad(o.l.P), o.byExponent, 1)
+		addRows(r.net.grad(o.l.P), o.dExponent, 1)
 		r.report(o.l.P)
 	})
-	b.give(o.x, dx)
+	b.giveGradient(o.x, dx)
 }

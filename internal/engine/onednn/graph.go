@@ -9,21 +9,21 @@ import (
 
 // value is an activation that flows between ops: rows of one shape.
 type value struct {
-	shape     model.Shape
-	buf       *buffer
-	plain     bool   // the layout is the caller's C x H x W, for a first convolution of few channels
-	last      bool   // the layout is channels last instead of blocked
-	reordered *value // a copy in the other layout, once one is needed
-	frozen    bool   // the value needs no gradient: it is the images, or depends on no trained layer
-	keep      bool   // the backward pass reads the value, so it stays on the tape
-	again     again  // recomputes the value in the backward pass, if it is not kept
-	mask      bool   // the op that produced the value reads it in its own backward pass
-	readers   int
-	gradient  []*buffer // contributions to the gradient, while the backward pass is being built
+	shape          model.Shape
+	buf            *buffer
+	plain          bool       // the layout is the caller's C x H x W, for a first convolution of few channels
+	channelsLast   bool       // the layout is channels last instead of blocked
+	reordered      *value     // a copy in the other layout, once one is needed
+	frozen         bool       // the value needs no gradient: it is the images, or depends on no trained layer
+	keep           bool       // the backward pass reads the value, so it stays on the tape
+	recomputer     recomputer // recomputes the value in the backward pass, if it is not kept
+	readByProducer bool       // the op that produced the value reads it in its own backward pass
+	readers        int
+	gradient       []*buffer // contributions to the gradient, while the backward pass is being built
 }
 
-// again is an op that can recompute its output from a value that is kept.
-type again interface{ again(b *builder, y *buffer) }
+// recomputer is an op that can recompute its output from a value that is kept.
+type recomputer interface{ recomputeInto(b *builder, y *buffer) }
 
 // op is one step of a stage. Both methods emit steps to the builder; backward is called in reverse
 // order of forward.
@@ -55,14 +55,14 @@ type graph struct {
 	image   *value // equals in if its only reader is a first convolution of few channels; otherwise nil
 }
 
-// newGraph translates the layers of a stage into ops. With short, it takes the layers that compute only the class token after the last
-// attention (shorten).
-func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*graph, error) {
+// newGraph translates the layers of a stage into ops. With classTokenOnly, it takes the layers of classTokenLayers, which compute
+// only the class token after the last attention.
+func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly bool) (*graph, error) {
 	g := &graph{net: net, stage: stage, mode: mode}
 	layers := net.model.Layers(stage)
 	in := net.model.StageInput(stage)
-	if short {
-		layers = net.short[stage]
+	if classTokenOnly {
+		layers = net.classTokenLayers[stage]
 		if stage == model.Head {
 			in = model.Shape{C: in.C, H: 1, W: 1}
 		}
@@ -74,7 +74,8 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, short bool) (*
 	if c, ok := first(layers).(*model.Conv); ok && g.in.frozen && c.In <= fewChannels {
 		g.image = g.in
 		if c.Kernel == c.Stride && c.Pad == 0 {
-			layers, load.patch = g.patches(c, layers[1:]), c.Kernel
+			layers = g.patches(c, layers[1:])
+			load.patch = c.Kernel
 		} else {
 			g.in.plain = true
 		}
@@ -111,7 +112,7 @@ func (g *graph) markFrozen() {
 	}
 	for _, v := range g.values {
 		if v.frozen {
-			v.keep, v.again = read[v], nil
+			v.keep, v.recomputer = read[v], nil
 		}
 	}
 }
@@ -157,7 +158,7 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 		_, relu := first(layers[i+1:]).(*model.ReLU)
 		// used counts the layers that this turn consumes: layers[i], and those that are fused into it.
 		used := 1
-		if !g.acceptsLast(layers[i], x) {
+		if !g.acceptsChannelsLast(layers[i], x) {
 			x = g.inLayout(x, false)
 		}
 		switch l := layers[i].(type) {
@@ -176,14 +177,14 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 		case *model.BatchNorm, *model.GroupNorm, *model.Scale:
 			n := g.measure(l, x)
 			x = g.normalise(n, nil, relu)
-			used += count(relu)
+			used += asInt(relu)
 		case *model.Residual:
 			y, err := g.residual(l, x, relu)
 			if err != nil {
 				return nil, err
 			}
 			x = y
-			used += count(relu)
+			used += asInt(relu)
 		case *model.ReLU:
 			x = g.relu(x)
 		case *model.MaxPool:
@@ -222,8 +223,8 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	return x, nil
 }
 
-// count returns 1 for true and 0 for false.
-func count(b bool) int {
+// asInt returns 1 for true and 0 for false.
+func asInt(b bool) int {
 	if b {
 		return 1
 	}
@@ -235,40 +236,40 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	dropped := l.Drop > 0 && g.mode != engine.Eval // stochastic depth: rows can skip the main branch
 	// The branch's last norm is split off, so that it can add the shortcut, unless rows can skip the branch or a convolution absorbs it.
 	main := l.Main
-	var last model.Layer
+	var lastNorm model.Layer
 	if len(main) > 0 && !dropped && !g.folds(main) {
-		last = main[len(main)-1]
+		lastNorm = main[len(main)-1]
 	}
-	switch last.(type) {
+	switch lastNorm.(type) {
 	case *model.BatchNorm, *model.GroupNorm, *model.Scale:
 		main = main[:len(main)-1]
 	default:
-		last = nil
+		lastNorm = nil
 	}
 	y, err := g.layers(main, x)
 	if err != nil {
 		return nil, err
 	}
 	var n *norm
-	if last != nil {
-		n = g.measure(last, y)
+	if lastNorm != nil {
+		n = g.measure(lastNorm, y)
 	}
-	short, err := g.layers(l.Shortcut, x)
+	shortcut, err := g.layers(l.Shortcut, x)
 	if err != nil {
 		return nil, err
 	}
-	short = g.inLayout(short, y.last)
+	shortcut = g.inLayout(shortcut, y.channelsLast)
 	if n != nil {
-		return g.normalise(n, short, relu), nil
+		return g.normalise(n, shortcut, relu), nil
 	}
 	sum := g.like(y)
-	rectifies := relu && g.mode == engine.Eval && !y.last // With channels last, fuse merges the sum and the ReLU into a convolution.
-	var add op = &joinOp{a: y, b: short, y: sum, relu: rectifies}
+	fusesReLU := relu && g.mode == engine.Eval && !y.channelsLast // With channels last, fuse merges the sum and the ReLU into a convolution.
+	var add op = &joinOp{a: y, b: shortcut, y: sum, relu: fusesReLU}
 	if dropped {
-		add = &dropOp{at: l.DropAt, x: y, other: short, y: sum}
+		add = &dropOp{at: l.DropAt, x: y, other: shortcut, y: sum}
 	}
-	g.add(add, sum, nil, y, short)
-	if relu && !rectifies {
+	g.add(add, sum, nil, y, shortcut)
+	if relu && !fusesReLU {
 		return g.relu(sum), nil
 	}
 	return sum, nil

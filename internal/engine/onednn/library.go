@@ -56,10 +56,10 @@ func openShim(path string) (*library, error) {
 		return nil, fmt.Errorf("onednn: loading %s: %w", path, err)
 	}
 	l := &library{path: path}
-	var start, block, bf16, version, number func() int64
+	var start, block, bf16, version, shimABI func() int64
 	var isa func() int32
 	for name, target := range map[string]any{
-		"mx_start": &start, "mx_abi": &number, "mx_block": &block, "mx_bf16": &bf16, "mx_version": &version, "mx_kernel": &l.find,
+		"mx_start": &start, "mx_abi": &shimABI, "mx_block": &block, "mx_bf16": &bf16, "mx_version": &version, "mx_kernel": &l.find,
 		"dnnl_get_effective_cpu_isa": &isa, "mx_alloc": &l.alloc, "mx_free": &l.free,
 		"mx_conv": &l.newConv, "mx_conv_free": &l.freeConv, "mx_conv_error": &l.errorOf, "mx_conv_way": &l.kernelOf,
 		"mx_conv_weights": &l.convWeights, "mx_conv_scratch": &l.convScratch, "mx_conv_blocked": &l.convBlocked,
@@ -75,7 +75,7 @@ func openShim(path string) (*library, error) {
 		}
 		purego.RegisterFunc(target, address)
 	}
-	if n := number(); n != abi {
+	if n := shimABI(); n != abi {
 		return nil, fmt.Errorf("onednn: %s has interface %d, this program %d: rebuild it", path, n, abi)
 	}
 	switch start() {

@@ -21,17 +21,17 @@ func (b *builder) spanRows(s *section) int {
 	roundsByRows := func(c *convolution) bool { return !b.treatsRowsApart(c, s.direction) }
 	// The section's own limit stays for few workers, for the head, and where the size of a span affects the bits.
 	if b.workers <= 2 || b.g.stage != model.Backbone || slices.ContainsFunc(s.convs, roundsByRows) {
-		return s.want
+		return s.maxRows
 	}
 	// Otherwise spans shrink until each worker has two, but not below leastSpanPixels.
 	image := b.g.net.model.Input
-	return min(s.want, max(b.n/(2*b.workers), leastSpanPixels/(image.H*image.W), 1))
+	return min(s.maxRows, max(b.n/(2*b.workers), leastSpanPixels/(image.H*image.W), 1))
 }
 
 // treatsRowsApart says whether a convolution gives a row the same bits in any span. Our kernels do. oneDNN may choose its order of
 // summation by the number of rows, so in Eval mode it is called for one row at a time, unless a probe has shown that it need not be.
 func (b *builder) treatsRowsApart(c *convolution, direction int) bool {
-	return b.g.mode == engine.Eval || c.base.pointwise != 0 || b.lib.kernelOf(c.like[direction]) == "winograd"
+	return b.g.mode == engine.Eval || c.base.pointwise != 0 || b.lib.kernelOf(c.firstPrimitive[direction]) == "winograd"
 }
 
 // postponed holds the weight gradients that have no section yet.

@@ -13,18 +13,18 @@ import (
 
 // network is an opened network: its programs and the memory that they share.
 type network struct {
-	lib     *library
-	model   *model.Network
-	short   [][]model.Layer // the layers of each stage that compute only the class token after the last attention; nil if that saves nothing
-	mem     *host.Memory
-	bf16    bool
-	last    bool // the backbone keeps its activations with channels last
-	paired  bool // our own kernels multiply in bfloat16
-	workers []*worker
-	spare   []*worker     // extra workers for calls with few rows, see Sharing
-	busy    *atomic.Int32 // number of forward passes in progress in the networks that share the spare threads
-	memory  *lower.Pool   // tapes and slabs
-	l2Eps   []float64
+	lib              *library
+	model            *model.Network
+	classTokenLayers [][]model.Layer // the layers of each stage that compute only the class token after the last attention; nil if that saves nothing
+	mem              *host.Memory
+	bf16             bool
+	channelsLast     bool // the backbone keeps its activations with channels last
+	paired           bool // our own kernels multiply in bfloat16
+	workers          []*worker
+	spare            []*worker     // extra workers for calls with few rows, see Sharing
+	busy             *atomic.Int32 // number of forward passes in progress in the networks that share the spare threads
+	memory           *lower.Pool   // tapes and slabs
+	l2Eps            []float64
 
 	programs *lower.Cache[key, *program]
 	convs    map[convKey]*convolution
@@ -57,7 +57,7 @@ func (net *network) bufferSum(ref model.Ref) []float32 {
 
 // precision returns 1 if the activations of a stage are bfloat16, and otherwise 0; library.find takes this number. The head, whose
 // work is small, always computes in single precision.
-func (net *network) precision(s model.Stage) int { return count(net.bf16 && s == model.Backbone) }
+func (net *network) precision(s model.Stage) int { return asInt(net.bf16 && s == model.Backbone) }
 
 // layer returns the convolution of a layer. The first call creates it, without primitives.
 func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base geometry) *convolution {
@@ -72,7 +72,7 @@ func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base
 		lib: net.lib, name: name, w: w, b: bias, fold: fold, base: base,
 		weights: int64(net.model.Params[w].Size), probed: net.probed,
 	}
-	if (net.model.BatchedKernels || base.paired != 0) && base.last == 0 {
+	if (net.model.BatchedKernels || base.paired != 0) && base.channelsLast == 0 {
 		c.matmul = net.lib.suitsMatmul(base)
 		c.batched = c.matmul || suitsBatched(base)
 	}
@@ -107,15 +107,16 @@ func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n 
 		net.busy.Add(1)
 		defer net.busy.Add(-1)
 	}
-	// The shortened layers serve unless the caller needs whole feature maps.
-	t, err := net.forward(key{stage, mode, n, net.short != nil && !net.mem.Maps}, x)
+	// The cheaper layers serve unless the caller needs whole feature maps.
+	classTokenOnly := net.classTokenLayers != nil && !net.mem.Maps
+	t, err := net.forward(key{stage, mode, n, classTokenOnly}, x)
 	if err != nil {
 		return nil, fmt.Errorf("onednn: forward of the %v, %d rows: %w", stage, n, err)
 	}
 	return t, nil
 }
 
-// forward runs the forward half of the program for k on the rows x, and returns a new tape. It builds the program on first use.
+// forward runs the forward pass of the program for k on the rows x, and returns a new tape. It builds the program on first use.
 func (net *network) forward(k key, x []float32) (*tape, error) {
 	p, err := net.programs.Get(k, func() (*program, error) { return net.newProgram(k) })
 	if err != nil {
@@ -153,7 +154,7 @@ func (net *network) refresh(p *program) error {
 		directions = 1
 	}
 	stale := slices.DeleteFunc(slices.Clone(p.graph.convs), func(c *convolution) bool { return c.isFresh(net, directions) })
-	err := parallel(p.free(), len(stale)*directions, func(w *worker, i int) {
+	err := parallel(p.freeWorkers(), len(stale)*directions, func(w *worker, i int) {
 		stale[len(stale)-1-i/directions].refresh(w, net, i%directions) // The last layers have the most weights.
 	})
 	// The buffers that the workers have lent for scaled weights are dropped.
@@ -184,11 +185,11 @@ func (net *network) Backward(t host.Tape, dOut []float32, ready func(lo, hi int)
 	return dMaps, nil
 }
 
-// backward runs the backward half of a tape's program. For the head it returns the gradient of the feature maps, which the next
+// backward runs the backward pass of a tape's program. For the head it returns the gradient of the feature maps, which the next
 // call overwrites. ready is told each range of parameters whose gradients are complete.
 func (net *network) backward(t *tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
 	p := t.p
-	h, err := p.back()
+	h, err := p.backwardPass()
 	if err != nil {
 		return nil, err
 	}

@@ -17,28 +17,28 @@ const (
 // How the backward pass finds the mask of a ReLU after a norm: there is none, or it follows from the norm's input, or from its
 // output. See reduce in typed.h.
 const (
-	open = iota
-	byInput
-	byOutput
+	noMask = iota
+	maskByInput
+	maskByOutput
 )
 
 // norm is a batch or group norm, y = relu(a x + b + other), with a and b per channel, for group norm per row and channel.
 // It also computes a layer scale. bn is set only for a batch norm, scale only for a layer scale, and groups only for a group norm.
 // index is its place in graph.norms, and so in tape.norms and program.sums. area is the number of pixels of a row.
 type norm struct {
-	bn       *model.BatchNorm
-	scale    *model.Scale
-	groups   int
-	kind     int
-	w, b     model.Ref
-	x, y     *value
-	other    *value // the value that is added to the output, or nil
-	relu     bool
-	index    int
-	measured int // section that collects the statistics
-	channels int // padded to whole blocks
-	area     int64
-	blocks   int64
+	bn           *model.BatchNorm
+	scale        *model.Scale
+	groups       int
+	kind         int
+	w, b         model.Ref
+	x, y         *value
+	other        *value // the value that is added to the output, or nil
+	relu         bool
+	index        int
+	statsSection int // section that collects the statistics
+	channels     int // padded to whole blocks
+	area         int64
+	blocks       int64
 }
 
 // affine is what a norm's forward pass saves for the backward pass: floats for each channel, or for each row and channel.
@@ -84,10 +84,10 @@ func (g *graph) normalise(n *norm, other *value, relu bool) *value {
 	from := []*value{n.x}
 	// Without other, the backward pass can recompute y from x. With it, y is kept if the mask of the ReLU must be read from it.
 	if other == nil {
-		n.y.again = n
+		n.y.recomputer = n
 	} else {
 		from = append(from, other)
-		n.y.keep, n.y.mask = relu, relu
+		n.y.keep, n.y.readByProducer = relu, relu
 	}
 	return g.add(n, n.y, []model.Ref{n.w, n.b}, from...)
 }
@@ -151,7 +151,7 @@ func (o measureOp) forward(b *builder) {
 		return
 	}
 	x, stats := b.read(n.x), b.kernelFor("stats", n.x)
-	n.measured = b.now()
+	n.statsSection = b.now()
 	b.step(func(r *execution, w *worker, s span) {
 		t := &r.p.sums[n.index]
 		from := s.lo * n.channels
@@ -208,13 +208,13 @@ func (s *affine) set(i int, mean, variance float64, w, shift float32) {
 func (n *norm) combineGroups(r *execution, rows span) {
 	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w, shift := r.net.param(n.w), r.net.param(n.b)
-	per := len(w) / n.groups
+	groupChannels := len(w) / n.groups
 	for i := rows.lo; i < rows.hi; i++ {
 		for g := range n.groups {
-			lo := i*n.channels + g*per
-			mean, m2 := n.combine(t, lo, 1, per)
-			for c := range per {
-				s.set(lo+c, mean, m2/(float64(per)*float64(n.area)), w[g*per+c], shift[g*per+c])
+			lo := i*n.channels + g*groupChannels
+			mean, m2 := n.combine(t, lo, 1, groupChannels)
+			for c := range groupChannels {
+				s.set(lo+c, mean, m2/(float64(groupChannels)*float64(n.area)), w[g*groupChannels+c], shift[g*groupChannels+c])
 			}
 		}
 	}
@@ -224,8 +224,8 @@ func (n *norm) division(b *builder) division { return b.elementwise(n.y) }
 
 func (n *norm) forward(b *builder) {
 	// The statistics of the batch are complete only when the section that collects them has ended.
-	if n.kind == ofBatch && n.measured == b.now() {
-		b.cut()
+	if n.kind == ofBatch && n.statsSection == b.now() {
+		b.newSection()
 	}
 	x := b.read(n.x)
 	var other *buffer
@@ -237,7 +237,7 @@ func (n *norm) forward(b *builder) {
 
 // apply emits y = relu(a x + b + other).
 func (n *norm) apply(b *builder, y, x, other *buffer) {
-	affine, relu := b.kernelFor("affine", n.x), int64(count(n.relu))
+	affine, relu := b.kernelFor("affine", n.x), int64(asInt(n.relu))
 	b.stepOver(n.y, func(r *execution, w *worker, s span, p portion) {
 		a, shift := n.coefficients(r, s)
 		skip := uintptr(4 * p.channel)
@@ -246,19 +246,19 @@ func (n *norm) apply(b *builder, y, x, other *buffer) {
 	})
 }
 
-// again returns the buffer of a forward value for the steps of a backward pass, and recomputes the value if it was not kept. The
+// forwardValue returns the buffer of a forward value for the steps of a backward pass, and recomputes the value if it was not kept. The
 // output of a norm is recomputed from the norm's input, which is kept. That costs one pass over the input, which the
 // norm's own backward pass, soon after, finds in the cache.
-func (b *builder) again(v *value) *buffer {
+func (b *builder) forwardValue(v *value) *buffer {
 	if v.keep {
 		return v.buf
 	}
 	y := b.temporary(b.rowBytes(v))
-	v.again.again(b, y)
+	v.recomputer.recomputeInto(b, y)
 	return y
 }
 
-func (n *norm) again(b *builder, y *buffer) { n.apply(b, y, n.x.buf, nil) }
+func (n *norm) recomputeInto(b *builder, y *buffer) { n.apply(b, y, n.x.buf, nil) }
 
 // coefficients are the addresses of scale and shift for a span.
 func (n *norm) coefficients(r *execution, s span) (a, b uintptr) {
@@ -273,20 +273,20 @@ func (n *norm) backward(b *builder) {
 	switch n.kind {
 	case ofBatch:
 		b.after(n.differentiate)
-		b.cut()
+		b.newSection()
 	case ofRunning:
 		b.after(n.differentiate)
 	case ofGroups:
 		b.step(n.differentiateGroups)
-		b.after(n.reportGroups)
+		b.after(n.addGroupGradients)
 	}
 	if n.other != nil {
-		b.give(n.other, g)
+		b.giveGradient(n.other, g)
 	}
 	if n.x.frozen {
 		return
 	}
-	dx := n.place(b, g)
+	dx := n.inputGradBuffer(b, g)
 	g.Use(b.now())
 	dx.Use(b.now())
 	x, slope := n.x.buf, b.kernelFor("slope", n.x)
@@ -300,23 +300,24 @@ func (n *norm) backward(b *builder) {
 		}
 		w.run(slope, p, [8]int64{s.rows(), n.blocks, n.area, n.stride()})
 	})
-	b.give(n.x, dx)
+	b.giveGradient(n.x, dx)
 }
 
 // reduce emits the gradient with respect to y, masked by the ReLU, and its sums over pixels. It returns the masked
 // gradient.
 func (n *norm) reduce(b *builder) *buffer {
-	g0, g1 := b.take(n.y)
-	g, stop := g0, int64(open)
+	g0, g1 := b.takeGradients(n.y)
+	g, maskKind := g0, int64(noMask)
+	// dst receives the sum of both gradients, masked by the ReLU. It is nil if g0 is that already.
 	var dst, y *buffer
 	if n.relu || g1 != nil {
-		dst = b.target(g0, g1)
+		dst = b.gradientTarget(g0, g1)
 		g = dst
 	}
 	if n.relu {
-		stop = byInput
+		maskKind = maskByInput
 		if n.other != nil {
-			stop, y = byOutput, n.y.buf
+			maskKind, y = maskByOutput, n.y.buf
 		}
 	}
 	x, reduce := n.x.buf, b.kernelFor("reduce", n.x)
@@ -326,19 +327,19 @@ func (n *norm) reduce(b *builder) *buffer {
 		w.run(reduce, [10]uintptr{
 			r.at(w, dst, s), r.at(w, g0, s), r.at(w, g1, s), r.at(w, x, s), r.at(w, y, s), a, shift,
 			floats(r.tape.norms[n.index].mean[s.lo*int(n.stride()):]), floats(t.s1[from:]), floats(t.s2[from:]),
-		}, [8]int64{s.rows(), n.blocks, n.area, n.stride(), stop})
+		}, [8]int64{s.rows(), n.blocks, n.area, n.stride(), maskKind})
 	})
 	return g
 }
 
-// place returns the buffer for the gradient with respect to x. It reuses g, or x's own buffer if nothing reads that any more.
-func (n *norm) place(b *builder, g *buffer) *buffer {
+// inputGradBuffer returns the buffer for the gradient with respect to x. It reuses g, or x's own buffer if nothing reads that any more.
+func (n *norm) inputGradBuffer(b *builder, g *buffer) *buffer {
 	switch {
 	// g can be overwritten only if it has not also been given to the other branch.
 	case n.kind == ofRunning && n.other == nil && b.writable(g):
 		return g
 	// x can be overwritten if this norm is its only reader, and the op that produced it does not read it in its own backward pass.
-	case n.x.buf.onTape && n.x.readers == 1 && !n.x.mask:
+	case n.x.buf.onTape && n.x.readers == 1 && !n.x.readByProducer:
 		return n.x.buf
 	}
 	return b.temporary(b.rowBytes(n.x))
@@ -365,12 +366,12 @@ func (n *norm) differentiate(r *execution) {
 			t.b[c] = float32(-a * s.inverse[c] * s.inverse[c] * s2 / m)
 			t.c[c] = float32(-a * s1 / m)
 		}
-		r.addNorm(n, c, s1, s2*s.inverse[c])
+		r.addNormGradient(n, c, s1, s2*s.inverse[c])
 	}
 	r.report(n.w, n.b)
 }
 
-func (r *execution) addNorm(n *norm, c int, shift, scale float64) {
+func (r *execution) addNormGradient(n *norm, c int, shift, scale float64) {
 	r.net.grad(n.w)[c] += float32(scale)
 	if n.b != model.None {
 		r.net.grad(n.b)[c] += float32(shift)
@@ -381,18 +382,18 @@ func (r *execution) addNorm(n *norm, c int, shift, scale float64) {
 func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
 	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w := r.net.param(n.w)
-	per := len(w) / n.groups
-	m := float64(per) * float64(n.area)
+	groupChannels := len(w) / n.groups
+	m := float64(groupChannels) * float64(n.area)
 	for i := rows.lo; i < rows.hi; i++ {
 		for g := range n.groups {
-			lo := i*n.channels + g*per
+			lo := i*n.channels + g*groupChannels
 			var g1, g2 float64
-			for c := range per {
-				g1 += float64(w[g*per+c]) * float64(t.s1[lo+c])
-				g2 += float64(w[g*per+c]) * float64(t.s2[lo+c])
+			for c := range groupChannels {
+				g1 += float64(w[g*groupChannels+c]) * float64(t.s1[lo+c])
+				g2 += float64(w[g*groupChannels+c]) * float64(t.s2[lo+c])
 			}
 			inverse := s.inverse[lo]
-			for c := lo; c < lo+per; c++ {
+			for c := lo; c < lo+groupChannels; c++ {
 				t.b[c] = float32(-inverse * inverse * inverse * g2 / m)
 				t.c[c] = float32(-inverse * g1 / m)
 			}
@@ -400,8 +401,8 @@ func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
 	}
 }
 
-// reportGroups adds the gradients of a group norm's weight and bias, summed over all rows.
-func (n *norm) reportGroups(r *execution) {
+// addGroupGradients adds the gradients of a group norm's weight and bias, summed over all rows.
+func (n *norm) addGroupGradients(r *execution) {
 	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
 	for c := range r.net.param(n.w) {
 		var shift, scale float64
@@ -409,7 +410,7 @@ func (n *norm) reportGroups(r *execution) {
 			shift += float64(t.s1[i])
 			scale += float64(t.s2[i]) * s.inverse[i]
 		}
-		r.addNorm(n, c, shift, scale)
+		r.addNormGradient(n, c, shift, scale)
 	}
 	r.report(n.w, n.b)
 }

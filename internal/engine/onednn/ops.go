@@ -12,21 +12,23 @@ type importOp struct {
 	patch int // side of the patches that become pixels of x; 0 if pixels stay what they are
 }
 
+// kernel returns the name of the kernel that writes the layout of x, and a function that gives its integer arguments.
+func (o *importOp) kernel() (name string, numbers func(rows int64) [8]int64) {
+	channels, height, width := int64(o.from.C), int64(o.from.H), int64(o.from.W)
+	switch {
+	case o.x.channelsLast:
+		return "patches_last", func(rows int64) [8]int64 { return [8]int64{rows, channels, height, width, int64(max(o.patch, 1))} }
+	case o.x.plain:
+		return "plain", func(rows int64) [8]int64 { return [8]int64{rows * int64(o.from.Size())} }
+	case o.patch > 0:
+		return "patches", func(rows int64) [8]int64 { return [8]int64{rows, channels, height, width, int64(o.patch)} }
+	}
+	return "pack", func(rows int64) [8]int64 { return [8]int64{rows, int64(o.x.shape.C), pixels(o.x)} }
+}
+
 func (o *importOp) forward(b *builder) {
 	x, size := b.write(o.x), o.from.Size()
-	name, numbers := "pack", func(rows int64) [8]int64 { return [8]int64{rows, int64(o.x.shape.C), pixels(o.x)} }
-	switch {
-	case o.x.last:
-		name, numbers = "patches_last", func(rows int64) [8]int64 {
-			return [8]int64{rows, int64(o.from.C), int64(o.from.H), int64(o.from.W), int64(max(o.patch, 1))}
-		}
-	case o.x.plain:
-		name, numbers = "plain", func(rows int64) [8]int64 { return [8]int64{rows * int64(size)} }
-	case o.patch > 0:
-		name, numbers = "patches", func(rows int64) [8]int64 {
-			return [8]int64{rows, int64(o.from.C), int64(o.from.H), int64(o.from.W), int64(o.patch)}
-		}
-	}
+	name, numbers := o.kernel()
 	kernel := b.kernel(name)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(kernel, [10]uintptr{r.at(w, x, s), floats(r.x[s.lo*size:])}, numbers(s.rows()))
@@ -37,7 +39,7 @@ func (o *importOp) backward(b *builder) {
 	if o.x.frozen {
 		return
 	}
-	d, unblock := b.takeOne(o.x), b.kernel("unblock")
+	d, unblock := b.takeGradient(o.x), b.kernel("unblock")
 	size, channels, area := o.x.shape.Size(), int64(o.x.shape.C), pixels(o.x)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(unblock, [10]uintptr{floats(r.dMaps[s.lo*size:]), r.at(w, d, s)}, [8]int64{s.rows(), channels, area})
@@ -61,7 +63,7 @@ func (o *exportOp) backward(b *builder) {
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(pack, [10]uintptr{r.at(w, d, s), floats(r.dOut[s.lo*size:])}, [8]int64{s.rows(), channels, area})
 	})
-	b.give(o.y, d)
+	b.giveGradient(o.y, d)
 }
 
 // reluOp is a ReLU that could not be fused into the op before it.
@@ -69,7 +71,7 @@ type reluOp struct{ x, y *value }
 
 func (g *graph) relu(x *value) *value {
 	y := g.like(x)
-	y.keep, y.mask = true, true
+	y.keep, y.readByProducer = true, true
 	return g.add(&reluOp{x, y}, y, nil, x)
 }
 
@@ -83,10 +85,10 @@ func (o *reluOp) forward(b *builder) {
 }
 
 func (o *reluOp) backward(b *builder) {
-	g0, g1 := b.take(o.y)
-	d := b.target(g0, g1)
+	g0, g1 := b.takeGradients(o.y)
+	d := b.gradientTarget(g0, g1)
 	b.join(d, g0, g1, o.y.buf, o.y)
-	b.give(o.x, d)
+	b.giveGradient(o.x, d)
 }
 
 // joinOp adds two values.
@@ -100,16 +102,16 @@ func (o *joinOp) division(b *builder) division { return b.elementwise(o.y) }
 func (o *joinOp) forward(b *builder) {
 	left, right, y, join := b.read(o.a), b.read(o.b), b.write(o.y), b.kernel("join")
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
-		w.run(join, [10]uintptr{r.in(w, y, s, p), r.in(w, left, s, p), r.in(w, right, s, p)}, [8]int64{p.values * s.rows(), int64(count(o.relu))})
+		w.run(join, [10]uintptr{r.in(w, y, s, p), r.in(w, left, s, p), r.in(w, right, s, p)}, [8]int64{p.values * s.rows(), int64(asInt(o.relu))})
 	})
 }
 
 func (o *joinOp) backward(b *builder) {
-	d := b.takeOne(o.y)
+	d := b.takeGradient(o.y)
 	// Both inputs get the same buffer, so the backward pass of neither may overwrite it.
 	d.shared = true
-	b.give(o.a, d)
-	b.give(o.b, d)
+	b.giveGradient(o.a, d)
+	b.giveGradient(o.b, d)
 }
 
 // dropOp is stochastic depth: it multiplies the rows of a branch by the factors of engine.Forward.Keep, and adds another branch.
@@ -156,31 +158,31 @@ func (o *dropOp) forward(b *builder) {
 }
 
 func (o *dropOp) backward(b *builder) {
-	g, slope := b.takeOne(o.y), b.kernel("slope")
+	g, slope := b.takeGradient(o.y), b.kernel("slope")
 	g.shared = true
 	dx := b.temporary(g.row)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(slope, [10]uintptr{r.at(w, dx, s), r.at(w, g, s), 0, o.factors(r, o.at, s)}, o.numbers(b, s))
 	})
-	b.give(o.x, dx)
-	b.give(o.other, g)
+	b.giveGradient(o.x, dx)
+	b.giveGradient(o.other, g)
 }
 
-// notingOp is an op without parameters, such as a pooling or an L2 normalisation. Its backward pass needs either its input again,
-// or the notes that the forward pass has saved, such as the indices of maxima or the lengths of rows.
-type notingOp struct {
-	x, y      *value
-	reads     bool  // the backward pass reads x
-	anyLayout bool  // one kernel serves both layouts
-	scratch   int64 // bytes that a worker needs
+// kernelOp is an op without parameters that is one kernel in each direction, such as a pooling or an L2 normalisation. Its notes are
+// what the forward kernel saves for the backward kernel, such as the indices of maxima or the lengths of rows.
+type kernelOp struct {
+	x, y       *value
+	readsInput bool  // the backward pass reads x
+	anyLayout  bool  // one kernel serves both layouts
+	scratch    int64 // bytes that a worker needs
 	// table has constants that both kernels read, such as the cosines and sines of a rotary embedding.
-	table   []float32
-	notes   *buffer
-	redoes  bool                                  // the backward kernel can also recompute y, with the same bits
-	redone  *buffer                               // the buffer into which the backward kernel recomputes y
-	bytes   func(b *builder) int64                // size of a row's notes
-	kernel  string                                // name of the forward kernel; the backward kernel's has the suffix _back
-	numbers func(b *builder, rows int64) [8]int64 // integer arguments of both kernels
+	table                []float32
+	notes                *buffer
+	recomputesInBackward bool                                  // the backward kernel can also recompute y, with the same bits
+	recomputed           *buffer                               // the buffer into which the backward kernel recomputes y
+	bytes                func(b *builder) int64                // size of a row's notes
+	kernel               string                                // name of the forward kernel; the backward kernel's has the suffix _back
+	numbers              func(b *builder, rows int64) [8]int64 // integer arguments of both kernels
 }
 
 func (g *graph) maxPool(l *model.MaxPool, x *value) *value {
@@ -202,7 +204,7 @@ func (g *graph) globalMax(x *value) *value {
 // maxOfWindows adds a max pooling with the output shape out. The last windows may reach beyond the input.
 func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value {
 	in, y := x.shape, g.value(out)
-	return g.add(&maxPoolOp{&notingOp{
+	return g.add(&maxPoolOp{&kernelOp{
 		x: x, y: y,
 		// The notes are one byte for each output: the index of the maximum in its window.
 		bytes:  func(b *builder) int64 { return b.rowBytes(y) / b.size },
@@ -214,8 +216,8 @@ func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value
 	}}, y, nil, x)
 }
 
-// maxPoolOp is a notingOp whose forward can be divided by channels.
-type maxPoolOp struct{ *notingOp }
+// maxPoolOp is a kernelOp whose forward can be divided by channels.
+type maxPoolOp struct{ *kernelOp }
 
 func (o *maxPoolOp) division(b *builder) division { return b.elementwise(o.x) }
 
@@ -233,7 +235,7 @@ func (o *maxPoolOp) forward(b *builder) {
 }
 
 func (g *graph) avgMax(x *value) *value {
-	return g.noting(&notingOp{
+	return g.addKernelOp(&kernelOp{
 		x: x, y: g.value(model.Shape{C: x.shape.C, H: 1, W: 1}),
 		bytes:   func(b *builder) int64 { return b.blocks(x) * int64(b.lib.block) * 4 },
 		kernel:  "avgmax",
@@ -244,8 +246,8 @@ func (g *graph) avgMax(x *value) *value {
 // l2 adds an L2 normalisation. Its backward pass reads the output, and a note of 8 bytes for each row.
 func (g *graph) l2(x *value) *value {
 	y := g.value(x.shape)
-	y.keep, y.mask = true, true
-	return g.noting(&notingOp{
+	y.keep, y.readByProducer = true, true
+	return g.addKernelOp(&kernelOp{
 		x: x, y: y,
 		bytes:   func(*builder) int64 { return 8 },
 		kernel:  "l2",
@@ -253,9 +255,9 @@ func (g *graph) l2(x *value) *value {
 	})
 }
 
-func (g *graph) noting(o *notingOp) *value { return g.add(o, o.y, nil, o.x) }
+func (g *graph) addKernelOp(o *kernelOp) *value { return g.add(o, o.y, nil, o.x) }
 
-func (o *notingOp) forward(b *builder) {
+func (o *kernelOp) forward(b *builder) {
 	x, y := b.read(o.x), b.write(o.y)
 	o.notes = b.keepFor(o.y, o.bytes(b))
 	b.scratch = max(b.scratch, o.scratch)
@@ -268,46 +270,45 @@ func (o *notingOp) forward(b *builder) {
 }
 
 // kernelOf is the address of a kernel of an op, which has the op's name and a suffix.
-func (b *builder) kernelOf(o *notingOp, suffix string) uintptr {
+func (b *builder) kernelOf(o *kernelOp, suffix string) uintptr {
 	if o.anyLayout {
 		return b.kernel(o.kernel + suffix)
 	}
 	return b.kernelFor(o.kernel+suffix, o.x)
 }
 
-// again recomputes y. It leaves that to the op's backward kernel if the kernel can do it and runs next.
-func (o *notingOp) again(b *builder, y *buffer) {
-	if o.redoes && o.y.readers == 1 {
-		o.redone = y
+// recomputeInto recomputes y. It leaves that to the op's backward kernel if the kernel can do it and runs next.
+func (o *kernelOp) recomputeInto(b *builder, y *buffer) {
+	if o.recomputesInBackward && o.y.readers == 1 {
+		o.recomputed = y
 		return
 	}
 	o.recompute(b, y)
 }
 
-func (o *notingOp) recompute(b *builder, y *buffer) {
+func (o *kernelOp) recompute(b *builder, y *buffer) {
 	kernel := b.kernel(o.kernel)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(kernel, [10]uintptr{r.at(w, y, s), r.at(w, o.x.buf, s)}, o.numbers(b, s.rows()))
 	})
 }
 
-func (o *notingOp) backward(b *builder) {
-	dy, dx := b.takeOne(o.y), b.temporary(b.rowBytes(o.x))
+func (o *kernelOp) backward(b *builder) {
+	dy, dx := b.takeGradient(o.y), b.temporary(b.rowBytes(o.x))
 	kernel := b.kernelOf(o, "_back")
 	var y, x *buffer
-	// mask says that the op's backward pass reads its own output.
-	if o.y.mask {
+	if o.y.readByProducer {
 		y = o.y.buf
 	}
-	if o.reads {
+	if o.readsInput {
 		x = o.x.buf
 	}
 	b.scratch = max(b.scratch, o.scratch)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(kernel, [10]uintptr{
 			r.at(w, dx, s), r.at(w, dy, s), r.at(w, o.notes, s), floats(r.net.l2Eps), r.at(w, y, s), r.at(w, x, s), w.scratch.Address, floats(o.table),
-			r.at(w, o.redone, s),
+			r.at(w, o.recomputed, s),
 		}, o.numbers(b, s.rows()))
 	})
-	b.give(o.x, dx)
+	b.giveGradient(o.x, dx)
 }

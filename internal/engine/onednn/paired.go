@@ -11,7 +11,7 @@ const pairedISA = "avx512_core_bf16"
 // instruction set, it returns the engine unchanged.
 func (e *opener) Paired() engine.Engine {
 	paired := *e
-	paired.paired = e.precision == engine.BF16 && !e.last && e.lib.isa == pairedISA
+	paired.paired = e.precision == engine.BF16 && !e.channelsLast && e.lib.isa == pairedISA
 	return &paired
 }
 
@@ -19,10 +19,10 @@ func (e *opener) Paired() engine.Engine {
 func (e *opener) HasOneSetOfKernels() bool { return e.paired }
 
 // paired is 1 if the products of this graph are paired, and otherwise 0.
-func (g *graph) paired() int64 { return int64(count(g.net.paired) * g.net.precision(g.stage)) }
+func (g *graph) paired() int64 { return int64(asInt(g.net.paired) * g.net.precision(g.stage)) }
 
-// leastInferredPixels is the size of the smallest map whose pixels alone pay for reading the weights of a convolution.
-const leastInferredPixels = 7 * 7
+// leastEvalPixels is the size of the smallest map whose pixels alone pay for reading the weights of a convolution.
+const leastEvalPixels = 7 * 7
 
 // forInference adapts a paired layer to Eval mode, in which a call often has one row and the weights do not change. Packing the weights
 // for each call would then take longer than the products. So a matrix product keeps its weights packed, and other layers with large
@@ -32,7 +32,7 @@ func (g *graph) forInference(base geometry) geometry {
 	case g.mode != engine.Eval || base.paired == 0:
 	case g.net.lib.suitsMatmul(base):
 		base.packed = 1
-	case base.outHeight*base.outWidth >= leastInferredPixels:
+	case base.outHeight*base.outWidth >= leastEvalPixels:
 		base.paired = 0
 	}
 	return base

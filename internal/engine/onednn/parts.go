@@ -24,8 +24,8 @@ const (
 // division is how an op can be computed in parts.
 type division struct {
 	partition
-	own   bool // a part reads only the same part of its inputs, so it can follow the op that wrote them without a barrier
-	worth bool // the op has enough work to begin a divided section for it
+	needsNoBarrier bool // a part reads only the same part of its inputs, so it can follow the op that wrote them without a barrier
+	worthASection  bool // the op has enough work to begin a divided section for it
 }
 
 // divisible is an op that can be computed in parts. All other ops take whole rows.
@@ -33,7 +33,10 @@ type divisible interface{ division(b *builder) division }
 
 // admit prepares for an op's forward steps: it begins a new section if the current one divides rows in a way that does not suit the op.
 func (b *builder) admit(o op) {
-	if m, ok := o.(measureOp); b.parts == 1 || ok && m.kind == ofRunning { // such a measureOp has no steps
+	if b.parts == 1 {
+		return
+	}
+	if m, ok := o.(measureOp); ok && m.kind == ofRunning { // such an op has no steps
 		return
 	}
 	var d division
@@ -42,24 +45,24 @@ func (b *builder) admit(o op) {
 	}
 	switch now := b.section().partition; {
 	// The op can go on in the current section, on the parts that the ops before it have written.
-	case d.own && d.partition == now:
+	case d.needsNoBarrier && d.partition == now:
 	// The op gets a new divided section, whose spans are single rows.
-	case d.worth && d.by != 0:
-		b.cut()
+	case d.worthASection && d.by != 0:
+		b.newSection()
 		s := b.section()
 		s.partition = d.partition
 		s.parts = b.parts
-		s.want = 1
+		s.maxRows = 1
 	// The op takes whole rows, so the divided section must end. In an undivided section, nothing needs to change.
 	case now.by != 0:
-		b.cut()
+		b.newSection()
 	}
 }
 
 // partitionOf is how the rows of a value are divided, if they can be.
 func partitionOf(v *value) partition {
 	switch {
-	case v.last:
+	case v.channelsLast:
 		return partition{byPixels, pixels(v)}
 	case !v.plain && v.shape.C%partChannels == 0:
 		return partition{byChannels, int64(v.shape.C)}
@@ -69,7 +72,7 @@ func partitionOf(v *value) partition {
 
 // elementwise returns the division of an op that computes each element of y from the inputs' elements at the same index.
 func (b *builder) elementwise(y *value) division {
-	return division{partition: partitionOf(y), own: true, worth: y.shape.Size() >= b.parts*leastValues}
+	return division{partition: partitionOf(y), needsNoBarrier: true, worthASection: y.shape.Size() >= b.parts*leastValues}
 }
 
 // partChannels is what the channels of a part are a multiple of: whole blocks, and pairs of them for the kernel pointwise.

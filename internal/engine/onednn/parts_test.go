@@ -105,7 +105,9 @@ func TestProbeSeesTheOrderOfSumsInBF16(t *testing.T) {
 		m, err := model.Assemble("conv", model.Shape{C: in, H: 16, W: 16}, []model.Layer{layer}, []model.Layer{&model.AvgMaxPool{}, &model.L2Norm{}})
 		require.NoError(t, err)
 		c := evalProgram(t, opened(t, e, m, 1), 1).graph.convs[0]
-		same := func(w *worker, x, weights, bias, y uintptr) { w.runPrimitive(c, c.like[forward], x, weights, bias, y) }
+		same := func(w *worker, x, weights, bias, y uintptr) {
+			w.runPrimitive(c, c.firstPrimitive[forward], x, weights, bias, y)
+		}
 		require.True(t, c.probe(same, 1, true), "%d channels", in)
 
 		bytes, _ := c.rowBytes()
@@ -141,10 +143,10 @@ func TestSpareThreadsAreForAReplicaThatComputesAlone(t *testing.T) {
 	m := beginning(t, model.Spec{Arch: "conv4", Side: 16}, 1)
 	first, second := opened(t, e, m, 2), opened(t, e, m, 2)
 	first.busy.Add(1)
-	require.Len(t, evalProgram(t, first, 1).free(), 4)
-	require.Len(t, evalProgram(t, first, 4).free(), 2)
+	require.Len(t, evalProgram(t, first, 1).freeWorkers(), 4)
+	require.Len(t, evalProgram(t, first, 4).freeWorkers(), 2)
 	second.busy.Add(1)
-	require.Len(t, evalProgram(t, first, 1).free(), 2)
+	require.Len(t, evalProgram(t, first, 1).freeWorkers(), 2)
 }
 
 // BenchmarkSingleImage is the latency of a backbone.

@@ -22,8 +22,11 @@ func (c *convolution) hasBitsOfSingleRows(compute convPart, rows, parts int) boo
 	k := probeKey{base: c.base, rows: rows, parts: parts}
 	same, known := c.probed[k]
 	if !known {
-		// Channels last and bfloat16 must also pass the probe with cancelling terms.
-		same = c.probe(compute, rows, false) && (c.base.last == 0 && c.base.bf16 == 0 || c.probe(compute, rows, true))
+		const plainTerms, cancellingTerms = false, true
+		same = c.probe(compute, rows, plainTerms)
+		if same && (c.base.channelsLast != 0 || c.base.bf16 != 0) {
+			same = c.probe(compute, rows, cancellingTerms)
+		}
 		c.probed[k] = same
 	}
 	return same
@@ -38,8 +41,11 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 		return false
 	}
 	xRow, yRow := c.rowBytes()
-	// The last argument of probeValues is a seed. Both outputs begin alike, because a convolution may add to its output's content.
-	x, weights, bias := probeValues(xRow*int64(rows), 1), probeValues(c.lib.convWeights(c.like[forward]), 2), probeValues(4*c.base.out, 3)
+	// The last argument of probeValues is a seed.
+	x := probeValues(xRow*int64(rows), 1)
+	weights := probeValues(c.lib.convWeights(c.firstPrimitive[forward]), 2)
+	bias := probeValues(4*c.base.out, 3)
+	// Both outputs begin alike, because a convolution may add to its output's content.
 	want, got := probeValues(yRow*int64(rows), 4), probeValues(yRow*int64(rows), 4)
 	if cancelling {
 		c.cancel(x, weights)
@@ -52,7 +58,7 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 		biasAt = addressOf(bias)
 	}
 	for i := range uintptr(rows) {
-		w.runPrimitive(c, c.like[forward], addressOf(x)+i*uintptr(xRow), addressOf(weights), biasAt, addressOf(want)+i*uintptr(yRow))
+		w.runPrimitive(c, c.firstPrimitive[forward], addressOf(x)+i*uintptr(xRow), addressOf(weights), biasAt, addressOf(want)+i*uintptr(yRow))
 	}
 	compute(w, addressOf(x), addressOf(weights), biasAt, addressOf(got))
 	runtime.KeepAlive([][]uint16{x, weights, bias})
@@ -62,23 +68,23 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 // cancel makes all weights equal, and the second half of each pixel's channels the negative of the first, whose sizes vary widely.
 // A channel in the middle and those that fill the last block stay small.
 func (c *convolution) cancel(x, weights []uint16) {
-	const sign, exponent = 0x8000, 7
+	const sign, exponentShift = 0x8000, 7 // of a bfloat16, which is also the upper half of a float32
 	one := uint16(math.Float32bits(1) >> 16)
 	for i := range weights {
 		weights[i] = one
 	}
-	halves := 2 >> c.base.bf16 // 16-bit words of a value; the last has its sign and exponent
-	top, in, area := halves-1, int(c.base.in), int(c.base.height*c.base.width)
+	words := 2 >> c.base.bf16 // 16-bit words of a value; the last has its sign and exponent
+	top, in, area := words-1, int(c.base.in), int(c.base.height*c.base.width)
 	block := c.inputBlock()
 	rowBytes, _ := c.rowBytes()
 	for row := range slices.Chunk(x, int(rowBytes/2)) {
-		channel := func(i int) []uint16 { return row[(i/block*area*block+i%block)*halves:] }
+		channel := func(i int) []uint16 { return row[(i/block*area*block+i%block)*words:] }
 		for i := range in / 2 {
 			lo, hi := channel(i), channel(in-1-i)
-			for at := 0; at < area*block*halves; at += block * halves {
+			for at := 0; at < area*block*words; at += block * words {
 				// This raises the value's exponent by a pseudo-random number below 32. The mirrored channel gets the same value, negated.
-				lo[at+top] += lo[at+top] % 32 << exponent
-				copy(hi[at:], lo[at:at+halves])
+				lo[at+top] += lo[at+top] % 32 << exponentShift
+				copy(hi[at:], lo[at:at+words])
 				hi[at+top] ^= sign
 			}
 		}
@@ -88,7 +94,7 @@ func (c *convolution) cancel(x, weights []uint16) {
 // inputBlock is the number of channels that lie side by side in the input.
 func (c *convolution) inputBlock() int {
 	switch {
-	case c.base.last != 0:
+	case c.base.channelsLast != 0:
 		return int(c.base.in)
 	case c.base.plainInput != 0:
 		return 1
@@ -99,7 +105,8 @@ func (c *convolution) inputBlock() int {
 // probeValues returns aligned memory with noise of a magnitude from 0.5 to 2, whether it is read as bfloat16 or as float32.
 func probeValues(bytes int64, seed uint64) []uint16 {
 	all := make([]uint16, (bytes+alignment)/2)
-	values := all[-addressOf(all)%alignment/2:][:bytes/2]
+	padding := -addressOf(all) % alignment // bytes up to the next aligned address
+	values := all[padding/2:][:bytes/2]
 	for i := range values {
 		seed = seed*6364136223846793005 + 1442695040888963407
 		// The sign, the exponent's lowest bit and the mantissa are random, and 0x3f00 is 0.5 in bfloat16.
@@ -114,7 +121,7 @@ func addressOf(x []uint16) uintptr { return uintptr(unsafe.Pointer(&x[0])) }
 func (c *convolution) rowBytes() (x, y int64) {
 	g, block := c.base, int64(c.lib.block)
 	in, out, size := g.in, (g.out+block-1)/block*block, int64(4>>g.bf16)
-	if g.last == 0 && g.plainInput == 0 {
+	if g.channelsLast == 0 && g.plainInput == 0 {
 		in = (in + block - 1) / block * block
 	}
 	return in * g.height * g.width * size, out * g.outHeight * g.outWidth * size

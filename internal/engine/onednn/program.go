@@ -9,10 +9,10 @@ import (
 
 // key says what a program computes.
 type key struct {
-	stage model.Stage
-	mode  engine.Mode
-	n     int
-	short bool // only the class token is computed after the last attention, see shorten
+	stage          model.Stage
+	mode           engine.Mode
+	n              int
+	classTokenOnly bool // only the class token is computed after the last attention, see classTokenLayers
 }
 
 // program is one stage over n rows, forward and backward. It serves any number of tapes, one call at
@@ -23,14 +23,14 @@ type program struct {
 	graph     *graph
 	workers   []*worker // the network's workers, and with few rows also its spare workers
 	divided   bool      // it has fewer rows than workers, see parts.go
-	forward   *half
-	backward  *half // built on first use
+	forward   *pass
+	backward  *pass // built on first use
 	tapeBytes int64
 	sums      []sums // workspace of each norm
 }
 
 func (net *network) newProgram(k key) (*program, error) {
-	g, err := net.newGraph(k.stage, k.mode, k.short)
+	g, err := net.newGraph(k.stage, k.mode, k.classTokenOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -59,16 +59,16 @@ func (net *network) newProgram(k key) (*program, error) {
 	return p, nil
 }
 
-// free returns the workers that the program can use now. Spare workers are left out while another replica computes.
-func (p *program) free() []*worker {
+// freeWorkers returns the workers that the program can use now. Spare workers are left out while another replica computes.
+func (p *program) freeWorkers() []*worker {
 	if p.net.busy != nil && p.net.busy.Load() > 1 {
 		return p.net.workers
 	}
 	return p.workers
 }
 
-// back returns the backward half, and builds it on first use.
-func (p *program) back() (*half, error) {
+// backwardPass returns the backward pass, and builds it on first use.
+func (p *program) backwardPass() (*pass, error) {
 	if p.backward != nil {
 		return p.backward, nil
 	}
@@ -90,7 +90,7 @@ func (p *program) back() (*half, error) {
 	return h, err
 }
 
-// execution is one run of one half of a program.
+// execution is one run of one pass of a program.
 type execution struct {
 	net  *network
 	p    *program
@@ -118,7 +118,7 @@ func (r *execution) at(w *worker, b *buffer, s span) uintptr {
 }
 
 // run goes through the sections.
-func (r *execution) run(h *half) error {
+func (r *execution) run(h *pass) error {
 	net := r.net
 	for _, w := range r.p.workers {
 		if err := w.equip(net.lib, h.scratch, h.local); err != nil {
@@ -143,7 +143,7 @@ func (r *execution) run(h *half) error {
 }
 
 func (r *execution) section(s *section) error {
-	err := parallel(r.p.free(), s.tasks(), func(w *worker, i int) { r.task(s, w, i) })
+	err := parallel(r.p.freeWorkers(), s.tasks(), func(w *worker, i int) { r.task(s, w, i) })
 	if err == nil {
 		r.conclude(s)
 	}

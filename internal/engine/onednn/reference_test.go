@@ -87,7 +87,7 @@ func plan(t *testing.T, lib *library, m *model.Network, bf16 bool) {
 		require.NoError(t, err)
 		p, err := net.newProgram(key{stage, engine.Train, 20, false})
 		require.NoError(t, err)
-		_, err = p.back()
+		_, err = p.backwardPass()
 		require.NoError(t, err)
 	}
 	require.NoError(t, net.Close())

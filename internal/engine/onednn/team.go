@@ -33,7 +33,7 @@ func (r *execution) runAsTeam(sections []*section) error {
 	for _, s := range sections {
 		mostTasks = max(mostTasks, s.tasks())
 	}
-	workers := r.p.free()
+	workers := r.p.freeWorkers()
 	workers = workers[:min(len(workers), mostTasks, runtime.GOMAXPROCS(0))] // A worker that polls must not keep another from computing.
 	t.open(0)
 	var others sync.WaitGroup
@@ -48,8 +48,8 @@ func (r *execution) runAsTeam(sections []*section) error {
 // work takes tasks for the worker with a number, until the pass ends or another replica needs its thread.
 func (t *team) work(number int) {
 	w := t.r.p.workers[number]
-	// The spare workers have the highest numbers, and program.free leaves them out while another replica computes.
-	for at := t.await(0); at < len(t.sections) && number < len(t.r.p.free()); at = t.await(at + 1) {
+	// The spare workers have the highest numbers, and program.freeWorkers leaves them out while another replica computes.
+	for at := t.await(0); at < len(t.sections) && number < len(t.r.p.freeWorkers()); at = t.await(at + 1) {
 		s, p := t.sections[at], &t.progress[at]
 		for i := int(p.taken.Add(1)) - 1; i < s.tasks(); i = int(p.taken.Add(1)) - 1 {
 			if w.err == nil {

@@ -8,12 +8,12 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// none is notingOp.bytes for an op that saves no notes.
-func none(*builder) int64 { return 0 }
+// noNotes is kernelOp.bytes for an op that saves no notes.
+func noNotes(*builder) int64 { return 0 }
 
-// geluOp is a notingOp whose forward pass can be divided or fused.
+// geluOp is a kernelOp whose forward pass can be divided or fused.
 type geluOp struct {
-	*notingOp
+	*kernelOp
 	exact bool // the exact GELU, not an approximation
 }
 
@@ -30,19 +30,19 @@ func (o *geluOp) forward(b *builder) {
 func (g *graph) gelu(l *model.GELU, x *value) *value {
 	// A kernel's numbers are integers, so the coefficients of the approximation are passed as their bits. Slope is 0 for the exact GELU.
 	slope, cube := int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))
-	o := &notingOp{
-		x: x, y: g.like(x), reads: true, anyLayout: true,
-		redoes:  l.Slope == 0, // the backward kernel would round the approximation differently
-		kernel:  "gelu",
-		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.rowBytes(x) / b.size, slope, cube} },
+	o := &kernelOp{
+		x: x, y: g.like(x), readsInput: true, anyLayout: true,
+		recomputesInBackward: l.Slope == 0, // the backward kernel would round the approximation differently
+		kernel:               "gelu",
+		numbers:              func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.rowBytes(x) / b.size, slope, cube} },
 	}
-	x.keep, o.y.again = true, o
+	x.keep, o.y.recomputer = true, o
 	return g.add(&geluOp{o, l.Slope == 0}, o.y, nil, x)
 }
 
-// attentionOp is a notingOp whose forward pass can be divided by heads.
+// attentionOp is a kernelOp whose forward pass can be divided by heads.
 type attentionOp struct {
-	*notingOp
+	*kernelOp
 	heads int64
 }
 
@@ -51,11 +51,11 @@ func (o *attentionOp) division(b *builder) division {
 	if width/o.heads%int64(b.lib.block) != 0 {
 		return division{}
 	}
-	return division{partition: partition{byHeads, o.heads}, worth: 2*width*pixels(o.y)*pixels(o.y) >= int64(b.parts)*leastProducts}
+	return division{partition: partition{byHeads, o.heads}, worthASection: 2*width*pixels(o.y)*pixels(o.y) >= int64(b.parts)*leastProducts}
 }
 
 func (o *attentionOp) forward(b *builder) {
-	x, y, kernel, parts := b.read(o.x), b.write(o.y), b.kernelOf(o.notingOp, ""), b.section().parts
+	x, y, kernel, parts := b.read(o.x), b.write(o.y), b.kernelOf(o.kernelOp, ""), b.section().parts
 	b.scratch = max(b.scratch, o.scratch)
 	b.step(func(r *execution, w *worker, s span) {
 		numbers := o.numbers(b, s.rows())
@@ -75,13 +75,13 @@ func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value
 	numbers := func(rows int64) [8]int64 {
 		return [8]int64{rows, int64(out.C), pixels(x), int64(l.Heads), queries, 7: g.paired()}
 	}
-	o := &notingOp{
-		x: x, y: g.value(out), reads: true,
+	o := &kernelOp{
+		x: x, y: g.value(out), readsInput: true,
 		kernel:  "attention",
 		numbers: func(_ *builder, rows int64) [8]int64 { return numbers(rows) },
 	}
 	o.scratch = g.net.lib.scratchOf("attention", numbers(1))
-	o.y.last = x.last
+	o.y.channelsLast = x.channelsLast
 	x.keep = true
 	return g.add(&attentionOp{o, int64(l.Heads)}, o.y, nil, x)
 }
@@ -94,14 +94,14 @@ func (g *graph) rotary(l *model.Rotary, x *value) *value {
 	// The table has all cosines and then all sines, each as [block of angles][token][angle]. sines is the index of the first sine.
 	sines := (size/2 + block - 1) / block * block * len(angles)
 	table := make([]float32, 2*sines)
-	for p, by := range angles {
-		for k, angle := range by {
+	for p, ofToken := range angles {
+		for k, angle := range ofToken {
 			at := (k/block*len(angles)+p)*block + k%block
 			table[at], table[sines+at] = float32(math.Cos(angle)), float32(math.Sin(angle))
 		}
 	}
-	return g.noting(&notingOp{
-		x: x, y: g.value(x.shape), bytes: none, table: table,
+	return g.addKernelOp(&kernelOp{
+		x: x, y: g.value(x.shape), bytes: noNotes, table: table,
 		kernel: "rotary",
 		numbers: func(_ *builder, rows int64) [8]int64 {
 			return [8]int64{rows, int64(x.shape.C), pixels(x), int64(l.Heads), int64(l.Skip)}
@@ -110,11 +110,11 @@ func (g *graph) rotary(l *model.Rotary, x *value) *value {
 }
 
 func (g *graph) poolTokens(l *model.PoolTokens, x *value) *value {
-	return g.noting(&notingOp{
-		x: x, y: g.value(l.Output(x.shape)), bytes: none,
+	return g.addKernelOp(&kernelOp{
+		x: x, y: g.value(l.Output(x.shape)), bytes: noNotes,
 		kernel: "pool_tokens",
 		numbers: func(_ *builder, rows int64) [8]int64 {
-			return [8]int64{rows, int64(x.shape.C), pixels(x), int64(l.Skip), int64(count(l.Class)), int64(count(l.Mean))}
+			return [8]int64{rows, int64(x.shape.C), pixels(x), int64(l.Skip), int64(asInt(l.Class)), int64(asInt(l.Mean))}
 		},
 	})
 }
@@ -132,9 +132,9 @@ func (g *graph) tokens(l *model.Tokens, x *value) *value {
 	return g.add(o, o.y, []model.Ref{l.Class, l.Register, l.Position}, x)
 }
 
-// each calls do for every learned value, together with its entry in the table. b is the number of channels in a block, and view
+// each calls do for every learned value, together with its entry in the table. block is the number of channels in a block, and view
 // returns either the weights or the gradients of a parameter.
-func (o *tokensOp) each(b int, view func(model.Ref) []float32, do func(learned, table *float32)) {
+func (o *tokensOp) each(block int, view func(model.Ref) []float32, do func(learned, table *float32)) {
 	// skip counts the tokens before the patches: class tokens, and then registers. Registers have no position embedding.
 	channels, tokens, skip := o.l.Channels, o.y.shape.H, o.l.Before()
 	class := skip - o.l.Registers
@@ -144,9 +144,9 @@ func (o *tokensOp) each(b int, view func(model.Ref) []float32, do func(learned, 
 		}
 		for t := range to - from {
 			vector := view(ref)[(from+t)*channels:][:channels]
-			for lo := 0; lo < channels; lo += b {
-				table := o.table[lo*tokens+(token+t)*b:]
-				for c := range min(b, channels-lo) {
+			for lo := 0; lo < channels; lo += block {
+				table := o.table[lo*tokens+(token+t)*block:]
+				for c := range min(block, channels-lo) {
 					do(&vector[lo+c], &table[c])
 				}
 			}
@@ -176,7 +176,7 @@ func (o *tokensOp) forward(b *builder) {
 		clear(o.table)
 		o.each(block, r.net.param, func(learned, table *float32) { *table += *learned })
 	})
-	b.cut()
+	b.newSection()
 	x, y, add := b.read(o.x), b.write(o.y), b.kernel("tokens")
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(add, [10]uintptr{r.at(w, y, s), r.at(w, x, s), floats(o.table)}, o.numbers(b, s.rows()))
@@ -184,13 +184,13 @@ func (o *tokensOp) forward(b *builder) {
 }
 
 func (o *tokensOp) backward(b *builder) {
-	g, sum := b.takeOne(o.y), b.kernel("tokens_sum")
+	g, sum := b.takeGradient(o.y), b.kernel("tokens_sum")
 	if !o.x.frozen {
 		dx, back := b.temporary(b.rowBytes(o.x)), b.kernel("tokens_back")
 		b.step(func(r *execution, w *worker, s span) {
 			w.run(back, [10]uintptr{r.at(w, dx, s), r.at(w, g, s)}, o.numbers(b, s.rows()))
 		})
-		b.give(o.x, dx)
+		b.giveGradient(o.x, dx)
 	}
 	// The gradient of the table sums over all rows, so its tasks run in the next section. g is pinned against being overwritten until then.
 	at, rows := b.now()+1, int64(b.n)
@@ -224,7 +224,7 @@ func (g *graph) layerNorm(l *model.LayerNorm, x *value) *value {
 		o.ones = slices.Repeat([]float32{1}, l.Channels)
 		o.zeros = make([]float32, l.Channels)
 	}
-	o.y.again = o
+	o.y.recomputer = o
 	x.keep = true
 	return g.add(o, o.y, []model.Ref{l.W, l.B}, x)
 }
@@ -241,7 +241,7 @@ func (o *layerNormOp) numbers(s span) [8]int64 {
 }
 
 func (o *layerNormOp) division(b *builder) division {
-	if !o.y.last {
+	if !o.y.channelsLast {
 		return division{}
 	}
 	return b.elementwise(o.y)
@@ -252,10 +252,10 @@ func (o *layerNormOp) forward(b *builder) {
 	y := b.write(o.y)
 	// The notes are two floats for each pixel.
 	o.notes = b.keepFor(o.y, 2*4*pixels(o.x))
-	o.again(b, y)
+	o.recomputeInto(b, y)
 }
 
-func (o *layerNormOp) again(b *builder, y *buffer) {
+func (o *layerNormOp) recomputeInto(b *builder, y *buffer) {
 	normalise := b.kernelFor("layernorm", o.x)
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
 		notes := r.at(w, o.notes, s) + uintptr(2*4*p.pixel)
@@ -268,12 +268,12 @@ func (o *layerNormOp) again(b *builder, y *buffer) {
 
 // backward also adds, in the same pass, the gradient that has reached x through a residual connection.
 func (o *layerNormOp) backward(b *builder) {
-	g, back := b.takeOne(o.y), b.kernelFor("layernorm_back", o.x)
+	g, back := b.takeGradient(o.y), b.kernelFor("layernorm_back", o.x)
 	var other *buffer
 	if len(o.x.gradient) == 1 {
-		other = b.takeOne(o.x)
+		other = b.takeGradient(o.x)
 	}
-	dx := b.target(g, nil)
+	dx := b.gradientTarget(g, nil)
 	channels := int(b.blocks(o.x)) * b.lib.block
 	o.dw, o.db = make([]float32, b.n*channels), make([]float32, b.n*channels)
 	b.step(func(r *execution, w *worker, s span) {
@@ -291,14 +291,14 @@ func (o *layerNormOp) backward(b *builder) {
 			r.report(o.l.W, o.l.B)
 		})
 	}
-	b.give(o.x, dx)
+	b.giveGradient(o.x, dx)
 }
 
-// addRows adds the sum of rows to dst. apart is the stride from row to row.
-func addRows(dst, rows []float32, apart int) {
+// addRows adds the sum of rows to dst. stride is the distance from row to row.
+func addRows(dst, rows []float32, stride int) {
 	for c := range dst {
 		var sum float64
-		for i := c; i < len(rows); i += apart {
+		for i := c; i < len(rows); i += stride {
 			sum += float64(rows[i])
 		}
 		dst[c] += float32(sum)

@@ -20,7 +20,7 @@ func TestGELUHasTheSameBitsOnTheWayBack(t *testing.T) {
 	all = all[-floats(all)%alignment/4:]
 	x, y, again, dx := all[:n], all[n:2*n], all[2*n:3*n], all[3*n:4*n]
 	for _, l := range []model.GELU{{}, {Slope: 1.702}, {Slope: 1.596, Cube: 0.0714}} {
-		if !new(graph).gelu(&l, &value{}).again.(*notingOp).redoes {
+		if !new(graph).gelu(&l, &value{}).recomputer.(*kernelOp).recomputesInBackward {
 			continue
 		}
 		numbers := [8]int64{n, int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))}

@@ -11,7 +11,7 @@ const leastVectors = 4
 // suitsVectors says whether the kernels of shim/vectors.h can compute a convolution. They are for linear layers in single precision whose
 // rows are vectors (maps of one pixel), as in a head.
 func (l *library) suitsVectors(g geometry) bool {
-	plain := g.bf16 == 0 && g.plainInput == 0 && g.last == 0 && g.relu == 0
+	plain := g.bf16 == 0 && g.plainInput == 0 && g.channelsLast == 0 && g.relu == 0
 	return l.vectors != 0 && plain && g.isProduct() && g.height*g.width == 1 && g.in%16 == 0 && g.out%16 == 0
 }
 
@@ -29,10 +29,10 @@ func (c *convolution) prepareVectors(direction, rows int) {
 		same = c.probeVectors(direction, rows)
 		c.probed[k] = same
 	}
-	if c.byVectors[direction] == nil {
-		c.byVectors[direction] = map[int]bool{}
+	if c.usesVectors[direction] == nil {
+		c.usesVectors[direction] = map[int]bool{}
 	}
-	c.byVectors[direction][rows] = same
+	c.usesVectors[direction][rows] = same
 }
 
 // probeVectors reports whether the kernels of shim/vectors.h give the same bits as the primitive, on noise.
@@ -40,7 +40,7 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 	w := &worker{}
 	defer w.release(c.lib)
 	// The kernels read the primitive's weights, so these must have no padding.
-	if c.lib.convWeights(c.like[direction]) != 4*c.weights || w.equip(c.lib, c.scratch[direction], 0) != nil {
+	if c.lib.convWeights(c.firstPrimitive[direction]) != 4*c.weights || w.equip(c.lib, c.scratch[direction], 0) != nil {
 		return false
 	}
 	g := c.base
@@ -57,7 +57,7 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 		case byLibrary && direction == backwardWeights:
 			w.addPrimitiveGradient(c, rows, addressOf(x), addressOf(weights), bias, addressOf(y))
 		case byLibrary:
-			w.runPrimitive(c, c.byRow[direction][rows], addressOf(x), addressOf(weights), biasAt, addressOf(y))
+			w.runPrimitive(c, c.primitives[direction][rows], addressOf(x), addressOf(weights), biasAt, addressOf(y))
 		case direction == backwardWeights:
 			clear(bias)
 			pointers := [10]uintptr{addressOf(x), addressOf(y), addressOf(weights), biasAt}
@@ -80,7 +80,7 @@ func (w *worker) addPrimitiveGradient(c *convolution, rows int, x, dw uintptr, d
 	if g.bias != 0 {
 		dbAt = addressOf(db)
 	}
-	w.runPrimitive(c, c.byRow[backwardWeights][rows], x, addressOf(blocked), dbAt, dy)
+	w.runPrimitive(c, c.primitives[backwardWeights][rows], x, addressOf(blocked), dbAt, dy)
 	w.run(c.lib.find("unpack", 0), [10]uintptr{addressOf(blocked), dw}, [8]int64{g.out, g.in, 1, 0, 0, 1, 0, g.out / int64(c.lib.block)})
 	runtime.KeepAlive(blocked)
 }
@@ -102,7 +102,7 @@ func (o *convOp) weightsByVectors(b *builder, list []span) bool {
 		return false
 	}
 	differs := func(s span) bool {
-		return b.prepare(c, backwardWeights, s) != nil || !c.byVectors[backwardWeights][s.hi-s.lo]
+		return b.prepare(c, backwardWeights, s) != nil || !c.usesVectors[backwardWeights][s.hi-s.lo]
 	}
 	return !slices.ContainsFunc(list, differs)
 }

@@ -34,7 +34,7 @@ func TestVectorsPassTheirProbe(t *testing.T) {
 			for _, rows := range []int{leastVectors, 8, 19} {
 				require.NoError(t, c.prepare(direction, rows))
 				c.prepareVectors(direction, rows)
-				require.True(t, c.byVectors[direction][rows], "%+v, direction %d, %d rows", shape, direction, rows)
+				require.True(t, c.usesVectors[direction][rows], "%+v, direction %d, %d rows", shape, direction, rows)
 			}
 		}
 		c.close()

@@ -13,7 +13,7 @@ var sameBits = [...]string{"3.2.0", "2.6.0", "2.6.3"}
 // EarlierDescriptions is for engine.Descriptions. It returns the descriptions with the other versions of oneDNN that give the same bits,
 // and the description of earlier releases, which knew one instruction set of oneDNN 3 only by its number.
 func (e *opener) EarlierDescriptions() (all []string) {
-	if e.last { // the kernels for channels last differ from version to version
+	if e.channelsLast { // the kernels for channels last differ from version to version
 		return nil
 	}
 	if e.lib.isa == "avx512_core_amx" && e.lib.major() >= 3 {

@@ -93,17 +93,17 @@ func takeError(workers []*worker) (first error) {
 func (w *worker) convolve(c *convolution, direction int, s span, src, weights, bias, dst uintptr) {
 	// The kernels of shim/vectors.h come first, where a probe has allowed them. Next is oneDNN's primitive for this number of rows.
 	// Without one, the primitive for one row is called for each.
-	if c.byVectors[direction][s.hi-s.lo] && direction != backwardWeights {
+	if c.usesVectors[direction][s.hi-s.lo] && direction != backwardWeights {
 		w.runVectors(c, direction, s.hi-s.lo, src, weights, bias, dst)
 		return
 	}
-	if primitive := c.byRow[direction][s.hi-s.lo]; primitive != 0 {
+	if primitive := c.primitives[direction][s.hi-s.lo]; primitive != 0 {
 		w.runPrimitive(c, primitive, src, weights, bias, dst)
 		return
 	}
 	srcRow, dstRow := c.rowBytes()
 	for i := range s.rows() {
-		w.runPrimitive(c, c.like[direction], src+uintptr(i*srcRow), weights, bias, dst+uintptr(i*dstRow))
+		w.runPrimitive(c, c.firstPrimitive[direction], src+uintptr(i*srcRow), weights, bias, dst+uintptr(i*dstRow))
 	}
 }
 
