@@ -15,27 +15,27 @@ import (
 // bucket is how many gradients a step sums at a time.
 const bucket = 2 << 20
 
-// returned maps each value of train.wire to the format in which the sums come back to the ranks.
-var returned = map[string]allreduce.Wire{"exact": allreduce.Float32, "short": allreduce.BFloat16, "byte": allreduce.Float8}
+// sumFormats maps each value of train.wire to the format in which the sums come back to the ranks.
+var sumFormats = map[string]allreduce.Wire{"exact": allreduce.Float32, "short": allreduce.BFloat16, "byte": allreduce.Float8}
 
 // gradients are the synthetic gradients of a rank. They are integers in Exact if they stand for several shards, and otherwise
 // floats in Sums.
 type gradients struct {
 	engine.Blocks
-	training engine.Training
-	back     allreduce.Wire
-	layers   []float32 // pattern of gradients that is repeated to fill Sums
+	training  engine.Training
+	sumFormat allreduce.Wire
+	layers    []float32 // pattern of gradients that is repeated to fill Sums
 }
 
 func newGradients(cfg allreduce.Config, o options) (*gradients, error) {
-	g := &gradients{back: returned[o.wire], layers: layers(cfg.Rank, o.wire)}
+	g := &gradients{sumFormat: sumFormats[o.wire], layers: layers(cfg.Rank, o.wire)}
 	g.training = engine.Training{Shards: cfg.World, ClipValue: 1e3, Short: o.wire == "short"}
 	g.Sums = make([]float32, o.floats)
 	g.Backbone.Hi, g.Proxies.Hi = o.floats, o.floats
 	if !o.summed && o.wire != "byte" {
 		return g, nil
 	}
-	g.renew()
+	g.refill()
 	g.Exact = make([]int64, o.floats)
 	if g.training.Short {
 		return g, exact.AddRounded(g.Exact, g.Sums, cfg.World)
@@ -59,9 +59,9 @@ func layers(rank run.Rank, wire string) []float32 {
 	return x
 }
 
-// renew fills Sums with the gradients again, since an all-reduce overwrites them. It does nothing if the gradients are the
+// refill fills Sums with the gradients again, since an all-reduce overwrites them. It does nothing if the gradients are the
 // integers in Exact, which an all-reduce leaves unchanged.
-func (g *gradients) renew() {
+func (g *gradients) refill() {
 	for at := 0; at < len(g.Sums) && g.Exact == nil; {
 		at += copy(g.Sums[at:], g.layers)
 	}
@@ -78,7 +78,7 @@ func (g *gradients) sum(ctx context.Context, ring *allreduce.Ring, step run.Step
 		}
 		err := host.Reduce(&g.Blocks, &g.training, part, acc, latest, func(own engine.Summands) error {
 			// The host's summands stay valid after this function.
-			buckets <- allreduce.Bucket{Summands: own, Sums: part.Of(g.Sums), Parts: pieces(part.Len(), g.training.Shards), Wire: g.back}
+			buckets <- allreduce.Bucket{Summands: own, Sums: part.Of(g.Sums), Parts: pieces(part.Len(), g.training.Shards), Wire: g.sumFormat}
 			return nil
 		})
 		if err != nil {

@@ -68,7 +68,7 @@ func main() {
 }
 
 func (o options) check() error {
-	if _, known := returned[o.wire]; !known {
+	if _, known := sumFormats[o.wire]; !known {
 		return fmt.Errorf("-wire is %q; use exact, short or byte", o.wire)
 	}
 	if o.floats < 1 || o.rounds < 1 {

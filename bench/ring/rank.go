@@ -38,7 +38,7 @@ type rank struct {
 
 // takePart connects to the other ranks and measures.
 func takePart(cfg allreduce.Config, o options) (_ result, err error) {
-	own, err := o.load(credentials.Worker)
+	creds, err := o.load(credentials.Worker)
 	if err != nil {
 		return result{}, err
 	}
@@ -52,7 +52,7 @@ func takePart(cfg allreduce.Config, o options) (_ result, err error) {
 	if r.gradients, err = newGradients(cfg, o); err != nil {
 		return result{}, err
 	}
-	if err := r.join(own); err != nil {
+	if err := r.join(creds); err != nil {
 		return result{}, err
 	}
 	measured, err := r.measure(context.Background())
@@ -63,8 +63,8 @@ func takePart(cfg allreduce.Config, o options) (_ result, err error) {
 	return measured, err
 }
 
-func (r *rank) join(own *credentials.Credentials) (err error) {
-	if r.nc, err = connect(r.options, own); err != nil {
+func (r *rank) join(creds *credentials.Credentials) (err error) {
+	if r.nc, err = connect(r.options, creds); err != nil {
 		return err
 	}
 	t, err := allreduce.NATS(r.nc, r.cfg)
@@ -72,7 +72,7 @@ func (r *rank) join(own *credentials.Credentials) (err error) {
 		return err
 	}
 	if !r.nats {
-		t = allreduce.Direct(t, r.cfg, &allreduce.Links{NATS: r.nc, TLS: own.With(credentials.Worker), Plaintext: r.plaintext, Logger: slog.Default()})
+		t = allreduce.Direct(t, r.cfg, &allreduce.Links{NATS: r.nc, TLS: creds.With(credentials.Worker), Plaintext: r.plaintext, Logger: slog.Default()})
 	}
 	r.ring, err = allreduce.New(r.cfg, t)
 	return err
@@ -99,7 +99,7 @@ func (r *rank) measure(ctx context.Context) (all result, err error) {
 
 // round measures one all-reduce. Its CPU time includes what this rank still does for slower ranks.
 func (r *rank) round(ctx context.Context, step run.Step) (one result, err error) {
-	r.gradients.renew()
+	r.gradients.refill()
 	used, err := r.cpuSeconds()
 	if err != nil {
 		return one, err

@@ -53,7 +53,7 @@ func main() {
 
 // giveUp ends the process, and the coordinators with it.
 func (b *bench) giveUp(err error) {
-	for _, c := range b.group {
+	for _, c := range b.coordinators {
 		_ = c.Process.Kill()
 	}
 	fmt.Fprintln(os.Stderr, "scale:", err)
@@ -62,22 +62,22 @@ func (b *bench) giveUp(err error) {
 
 // bench is one run with many members.
 type bench struct {
-	dir     string
-	members int
-	verbose bool
-	nats    *natsd.Server
-	group   []*exec.Cmd // coordinators
-	recipe  *recipe.Recipe
-	data    *dataset.Set
-	running sync.WaitGroup
-	steps   chan time.Time // times at which members finish steps
+	dir          string
+	members      int
+	verbose      bool
+	nats         *natsd.Server
+	coordinators []*exec.Cmd // coordinators
+	recipe       *recipe.Recipe
+	data         *dataset.Set
+	running      sync.WaitGroup
+	steps        chan time.Time // times at which members finish steps
 	// cancel has a function for each member that ends it without notice, as a power cut does.
 	cancel map[int]func()
 
-	mu      sync.Mutex
-	planned run.Generation // the newest generation of which a member has heard
-	// heard is when the first member heard of that generation.
-	heard time.Time
+	mu         sync.Mutex
+	generation run.Generation // the newest generation of which a member has heard
+	// firstHeard is when the first member heard of that generation.
+	firstHeard time.Time
 }
 
 func (b *bench) measure(program string) error {
@@ -121,7 +121,12 @@ func (b *bench) measure(program string) error {
 		end()
 	}
 	b.running.Wait()
-	for _, c := range b.group {
+	return b.stopCoordinators()
+}
+
+// stopCoordinators ends the coordinators, and prints the peak memory and the CPU time of each.
+func (b *bench) stopCoordinators() error {
+	for _, c := range b.coordinators {
 		_ = c.Process.Signal(syscall.SIGTERM)
 		if err := c.Wait(); err != nil {
 			return fmt.Errorf("coordinator: %w", err)
@@ -135,17 +140,17 @@ func (b *bench) measure(program string) error {
 // report prints how long it takes from an event until a member hears of a new generation, and until a step is done in it.
 func (b *bench) report(what string, event func()) {
 	b.mu.Lock()
-	before := b.planned
+	before := b.generation
 	b.mu.Unlock()
 	start := time.Now()
 	event()
 	for {
 		done := <-b.steps
 		b.mu.Lock()
-		planned, heard := b.planned, b.heard
+		generation, firstHeard := b.generation, b.firstHeard
 		b.mu.Unlock()
-		if planned > before && done.After(heard) {
-			fmt.Printf("%s: %.2f s, %.2f s\n", what, heard.Sub(start).Seconds(), done.Sub(start).Seconds())
+		if generation > before && done.After(firstHeard) {
+			fmt.Printf("%s: %.2f s, %.2f s\n", what, firstHeard.Sub(start).Seconds(), done.Sub(start).Seconds())
 			return
 		}
 	}
@@ -173,7 +178,7 @@ func (b *bench) startCoordinators(ctx context.Context, program string) error {
 		if err := c.Start(); err != nil {
 			return err
 		}
-		b.group = append(b.group, c)
+		b.coordinators = append(b.coordinators, c)
 	}
 	return nil
 }
@@ -247,8 +252,8 @@ func (b *bench) start(i int) {
 func (b *bench) hear(g run.Generation) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if g > b.planned {
-		b.planned, b.heard = g, time.Now()
+	if g > b.generation {
+		b.generation, b.firstHeard = g, time.Now()
 	}
 }
 

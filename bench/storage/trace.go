@@ -58,13 +58,18 @@ func readTrace(prefix string) ([]*phase, error) {
 			phases = append(phases, p)
 		}
 		m := callLine.FindStringSubmatch(line)
-		if m == nil || m[3] == "0" && (m[2] == "read" || m[2] == "getdents64") {
+		if m == nil {
+			continue
+		}
+		start, call, result := m[1], m[2], m[3]
+		if result == "0" && (call == "read" || call == "getdents64") { // the end of a file or a folder
 			continue
 		}
 		p.requests++
 		if strings.Contains(line, "(DELAYED)") {
-			now, _ := strconv.ParseFloat(m[1], 64) // strace prints the time as a number.
-			waiting = append(slices.DeleteFunc(waiting, func(began float64) bool { return began+delay.Seconds() <= now }), now)
+			now, _ := strconv.ParseFloat(start, 64) // strace prints the time as a number.
+			waiting = slices.DeleteFunc(waiting, func(began float64) bool { return began+delay.Seconds() <= now })
+			waiting = append(waiting, now)
 			p.inFlight = max(p.inFlight, len(waiting))
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// kept are the environment variables that reach tests. A final * matches any suffix.
-var kept = []string{
+// keptVariables are the environment variables that reach tests. A final * matches any suffix.
+var keptVariables = []string{
 	// Tests must pass in any time zone.
 	"TZ",
 	// Go's runtime and test tools.
@@ -27,7 +27,7 @@ var testServerVariables = []string{"AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS
 
 // Keeps reports whether a variable of the user's shell reaches tests.
 func Keeps(name string) bool {
-	return slices.ContainsFunc(kept, func(pattern string) bool {
+	return slices.ContainsFunc(keptVariables, func(pattern string) bool {
 		prefix, isPattern := strings.CutSuffix(pattern, "*")
 		return name == pattern || isPattern && strings.HasPrefix(name, prefix)
 	})

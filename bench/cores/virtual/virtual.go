@@ -52,6 +52,7 @@ func Measure(cores int, work func() error) (*Profile, error) {
 	err := work()
 	p.Elapsed = p.now() - began
 	p.CPU = clock(unix.CLOCK_PROCESS_CPUTIME_ID) - process
+	// This thread's CPU time is p.Elapsed + p.saved, and the rest is that of other goroutines.
 	others := p.CPU - p.Elapsed - p.saved
 	p.Elapsed += others / float64(cores)
 	return p, err
@@ -69,7 +70,7 @@ func For(threads, n int, work func(thread, i int)) {
 		}
 		return
 	}
-	began, saved := p.now(), p.saved
+	began, savedBefore := p.now(), p.saved
 	busy := make([]float64, max(min(threads, n), 1))
 	p.depth++
 	for i := range n {
@@ -82,8 +83,9 @@ func For(threads, n int, work func(thread, i int)) {
 	elapsed := slices.Max(busy)
 	if p.depth == 0 {
 		name := fmt.Sprintf("%s, %d tasks", callSite(), n)
+		cpu := p.now() - began + p.saved - savedBefore // now leaves out what nested loops have saved
 		sum := p.Loops[name]
-		p.Loops[name] = Cost{sum.CPU + p.now() - began + p.saved - saved, sum.Elapsed + elapsed}
+		p.Loops[name] = Cost{sum.CPU + cpu, sum.Elapsed + elapsed}
 	}
 	p.saved += p.now() - began - elapsed
 }

@@ -32,22 +32,24 @@ func main() {
 // repeated returns the names of the tests to skip. go test skips a name in all packages, so a name is returned only if no package
 // needs its test of that name in the plain pass.
 func repeated(both, plainOnly []string) ([]string, error) {
-	needed := map[string]bool{}
+	neededInPlainPass := map[string]bool{}
 	for i, dir := range slices.Concat(both, plainOnly) {
 		uses, err := readUses(dir)
 		if err != nil {
 			return nil, err
 		}
-		differs := uses.reaching("Short", "Long", "UnderRace")
-		all := i >= len(both) || differs["TestMain"] || differs["init"] || differs["_"]
+		// A test that reaches one of these names may run differently in the two passes.
+		differsByPass := uses.reaching("Short", "Long", "UnderRace")
+		// All tests of a folder are needed if the race pass leaves it out, or if code that runs before any test differs.
+		keepsAll := i >= len(both) || differsByPass["TestMain"] || differsByPass["init"] || differsByPass["_"]
 		for name := range uses {
 			if name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz")) {
-				needed[name] = needed[name] || all || differs[name]
+				neededInPlainPass[name] = neededInPlainPass[name] || keepsAll || differsByPass[name]
 			}
 		}
 	}
-	maps.DeleteFunc(needed, func(_ string, is bool) bool { return is })
-	return slices.Sorted(maps.Keys(needed)), nil
+	maps.DeleteFunc(neededInPlainPass, func(_ string, is bool) bool { return is })
+	return slices.Sorted(maps.Keys(neededInPlainPass)), nil
 }
 
 // uses maps each top-level name of a package's tests to the identifiers in its declaration. Methods count as part of their type.

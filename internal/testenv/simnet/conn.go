@@ -108,7 +108,8 @@ func (c *conn) poll(b []byte) (n int, wait time.Duration, err error) {
 	}
 	wait = forever
 	if !c.deadline.IsZero() {
-		if wait = time.Until(c.deadline); wait <= 0 {
+		wait = time.Until(c.deadline)
+		if wait <= 0 {
 			return 0, 0, os.ErrDeadlineExceeded
 		}
 	}
@@ -116,12 +117,14 @@ func (c *conn) poll(b []byte) (n int, wait time.Duration, err error) {
 		return 0, wait, nil
 	}
 	p := &c.inbox[0]
-	if held := max(time.Until(p.due), c.owner.CutOff(), c.peer.owner.CutOff()); held > 0 && !c.instant.Load() {
-		return 0, min(wait, held), nil
+	delay := max(time.Until(p.due), c.owner.CutOff(), c.peer.owner.CutOff())
+	if delay > 0 && !c.instant.Load() {
+		return 0, min(wait, delay), nil
 	}
 	if p.data == nil {
 		return 0, 0, io.EOF
 	}
+	// The server's first PONG ends the NATS handshake.
 	if c.instant.Load() && bytes.HasPrefix(p.data, []byte("PONG")) {
 		c.instant.Store(false)
 	}

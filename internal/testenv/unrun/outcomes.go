@@ -38,7 +38,7 @@ func readOutcomes(folder fs.FS) (outcomes, error) {
 
 // add takes the output of one go test -json.
 func (o outcomes) add(events []byte) {
-	said := map[string][]string{}
+	outputs := map[string][]string{}
 	for line := range bytes.Lines(events) {
 		var e struct{ Action, Package, Test, Output string }
 		if json.Unmarshal(line, &e) != nil || e.Test == "" || strings.Contains(e.Test, "/") { // go also prints lines that are no events
@@ -49,9 +49,9 @@ func (o outcomes) add(events []byte) {
 		case e.Action == "pass":
 			o.passed[test] = true
 		case e.Action == "skip":
-			o.skipped[test] = append(o.skipped[test], strings.Join(said[test], " "))
+			o.skipped[test] = append(o.skipped[test], strings.Join(outputs[test], " "))
 		case text != "" && !strings.HasPrefix(text, "=== ") && !strings.HasPrefix(text, "--- "):
-			said[test] = append(said[test], text)
+			outputs[test] = append(outputs[test], text)
 		}
 	}
 }
