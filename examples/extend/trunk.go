@@ -9,24 +9,24 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// plain is a trunk made of metrix's layers, which every engine computes: three convolutions, each with half
+// plain is a backbone made of metrix's layers, which every engine computes: three convolutions, each with half
 // the pixels and twice the channels of the one before. The head (pooling, linear layer, unit length) is
 // metrix's own.
 func plain() model.Architecture {
-	return model.Architecture{Name: "plain", Least: 8, Width: 16, Layers: func(s model.Spec) (trunk []model.Layer, channels int) {
+	return model.Architecture{Name: "plain", Least: 8, Width: 16, Layers: func(s model.Spec) (backbone []model.Layer, channels int) {
 		in, out := 3, s.Width
 		for i := range 3 {
-			trunk = append(trunk,
+			backbone = append(backbone,
 				&model.Conv{Name: fmt.Sprintf("conv%d", i), In: in, Out: out, Kernel: 3, Stride: 2, Pad: 1},
 				&model.GroupNorm{Name: fmt.Sprintf("norm%d", i), Channels: out, Groups: 8},
 				&model.ReLU{})
 			in, out = out, 2*out
 		}
-		return trunk, in
+		return backbone, in
 	}}
 }
 
-// perceptron is a trunk that Gorgonia computes: its parameters and output are declared here, its computation
+// perceptron is a backbone that Gorgonia computes: its parameters and output are declared here, its computation
 // is the graph that mlp builds.
 func perceptron() model.Architecture {
 	const features = 64
