@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"slices"
 	"strings"
 
 	"golang.org/x/sys/cpu"
 
+	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/recipe"
@@ -25,88 +25,141 @@ const (
 	isaOpenBLAS = "OPENBLAS_CORETYPE"
 )
 
-// isaLevel is an ISA level. name is oneDNN's name for it, in lower case, and processor is OpenBLAS's name for a processor that has it.
-// here says that this machine supports the level.
+// isaLevel is an ISA level.
 type isaLevel struct {
-	name, processor string
-	here            bool
+	name      string // oneDNN's name for the level, in lower case
+	processor string // OpenBLAS's name for a processor that has the level
+	supported bool   // this machine has the level
+}
+
+// variables returns the environment variables that limit the libraries to the level, with their values.
+func (l isaLevel) variables() map[string]string {
+	return map[string]string{isaOneDNN: strings.ToUpper(l.name), isaOpenBLAS: l.processor}
 }
 
 // isaLevels are the levels of x86 processors, the lowest first.
 func isaLevels() []isaLevel {
 	x := &cpu.X86
-	wide := x.HasAVX512F && x.HasAVX512BW && x.HasAVX512VL && x.HasAVX512DQ
+	avx512 := x.HasAVX512F && x.HasAVX512BW && x.HasAVX512VL && x.HasAVX512DQ
 	return []isaLevel{
 		{"sse41", "Nehalem", x.HasSSE41},
 		{"avx2", "Haswell", x.HasAVX2 && x.HasFMA},
-		{"avx512_core", "SkylakeX", wide},
-		{"avx512_core_bf16", "SkylakeX", wide && x.HasAVX512BF16},
-		{"avx512_core_amx", "SkylakeX", wide && x.HasAVX512BF16 && x.HasAMXTile && x.HasAMXBF16},
+		{"avx512_core", "SkylakeX", avx512},
+		{"avx512_core_bf16", "SkylakeX", avx512 && x.HasAVX512BF16},
+		{"avx512_core_amx", "SkylakeX", avx512 && x.HasAVX512BF16 && x.HasAMXTile && x.HasAMXBF16},
 	}
+}
+
+// supportedLevel returns the level with a name, if this machine has it.
+func supportedLevel(name string) (isaLevel, bool) {
+	for _, l := range isaLevels() {
+		if l.name == name && l.supported {
+			return l, true
+		}
+	}
+	return isaLevel{}, false
+}
+
+// highestISA returns the highest level that this machine has and that a precision uses, up to limit, which may be empty.
+// It returns auto on processors other than x86.
+func highestISA(precision, limit string) string {
+	highest := "auto"
+	if runtime.GOARCH != "amd64" {
+		return highest
+	}
+	for _, l := range isaLevels() {
+		if l.supported {
+			highest = l.name
+		}
+		// The levels above avx512_core add only instructions for bf16.
+		if l.name == limit || l.name == "avx512_core" && precision != "bf16" {
+			break
+		}
+	}
+	return highest
+}
+
+// newRunISA returns the level that a new run gets in this process. The limit for oneDNN in the environment also limits the run.
+func newRunISA(precision string) string {
+	return highestISA(precision, strings.ToLower(os.Getenv(isaOneDNN)))
 }
 
 // FixISA replaces engine.isa auto, in the recipe of a new run, by the highest level that this machine has and that
 // the precision uses. On processors other than x86, auto stays.
 func FixISA(e *recipe.Engine) {
-	if e.ISA != "auto" || runtime.GOARCH != "amd64" {
-		return
-	}
-	// The user's limit for oneDNN also limits the run. The levels above avx512_core add only instructions for bf16.
-	limit := strings.ToLower(os.Getenv(isaOneDNN))
-	for _, l := range isaLevels() {
-		if l.here {
-			e.ISA = l.name
-		}
-		if l.name == limit || l.name == "avx512_core" && e.Precision != "bf16" {
-			return
-		}
+	if e.ISA == "auto" {
+		e.ISA = newRunISA(e.Precision)
 	}
 }
 
 // UseISA limits the libraries of this process to the ISA level of a run, unless the user has set their variables. The libraries must
 // not have started yet. A worker whose processor lacks the level is refused when it joins the run.
-func UseISA(level string) error {
-	for _, l := range isaLevels() {
-		if l.name != level || !l.here {
+func UseISA(name string) error {
+	level, supported := supportedLevel(name)
+	if !supported {
+		return nil
+	}
+	for variable, value := range level.variables() {
+		if os.Getenv(variable) != "" {
 			continue
 		}
-		for variable, value := range map[string]string{isaOneDNN: strings.ToUpper(l.name), isaOpenBLAS: l.processor} {
-			if os.Getenv(variable) != "" {
-				continue
-			}
-			if err := os.Setenv(variable, value); err != nil {
-				return err
-			}
+		if err := os.Setenv(variable, value); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// UseISAInProgram is UseISA for a run inside another program, which may have started the libraries already. If oneDNN then computes at
-// another level, UseISAInProgram refuses the run, and leaves the environment as it was.
-func UseISAInProgram(r *recipe.Recipe, level string) error {
-	// own is the level that a new run would get here. Nothing needs limiting for that level, or can be for one that this machine lacks.
-	own := recipe.Engine{ISA: "auto", Precision: r.Engine.Precision}
-	FixISA(&own)
-	if level == own.ISA || !slices.ContainsFunc(isaLevels(), func(l isaLevel) bool { return l.name == level && l.here }) {
+// UseISAInProgram is UseISA for a run inside another program, which may have started the libraries already. name may be auto.
+// If a library then computes at another level, UseISAInProgram refuses the run, and leaves the environment as it was.
+func UseISAInProgram(r *recipe.Recipe, name string) error {
+	precision := r.Engine.Precision
+	ofNewRuns := newRunISA(precision)
+	if name == "auto" {
+		name = ofNewRuns
+	}
+	level, supported := supportedLevel(name)
+	unlimited := name == ofNewRuns && name == highestISA(precision, "")
+	// A run on GPUs uses neither library, so it must not limit the program's later runs.
+	if !supported || unlimited || IsGPU(r.Engine.Name) {
 		return nil
 	}
-	before := map[string]string{isaOneDNN: os.Getenv(isaOneDNN), isaOpenBLAS: os.Getenv(isaOpenBLAS)}
-	if err := UseISA(level); err != nil || !mayTakeOneDNN(r, "") {
-		return err
-	}
-	// onednn.ISA starts the library if it has not started, and then finds the variables that UseISA has set.
-	started := onednn.ISA()
-	sameInF32 := own.Precision != "bf16" && strings.HasPrefix(started, "avx512") && strings.HasPrefix(level, "avx512")
-	if started == "" || started == level || sameInF32 {
-		return nil
-	}
-	err := fmt.Errorf("the run computes with the instruction set %s, but this process already uses %s; start the program with %s=%s, "+
-		"or train the run in a process of its own", level, started, isaOneDNN, strings.ToUpper(level))
-	for variable, value := range before {
-		if value == "" {
-			err = errors.Join(err, os.Unsetenv(variable))
+	var addedVariables []string
+	for variable := range level.variables() {
+		if os.Getenv(variable) == "" {
+			addedVariables = append(addedVariables, variable)
 		}
 	}
+	if err := UseISA(name); err != nil {
+		return err
+	}
+	other := otherISAInUse(r, level)
+	if other == "" {
+		return nil
+	}
+	err := fmt.Errorf("the run computes with the instruction set %s, but this process already uses %s; start the program with %s=%s and %s=%s, "+
+		"or train the run in a process of its own", name, other, isaOneDNN, strings.ToUpper(name), isaOpenBLAS, level.processor)
+	for _, variable := range addedVariables {
+		err = errors.Join(err, os.Unsetenv(variable))
+	}
 	return usererror.Mark(err)
+}
+
+// otherISAInUse returns the instruction set of a library that does not keep to a run's level, or "". It starts the libraries that it
+// asks, which then read the variables that UseISA has set.
+func otherISAInUse(r *recipe.Recipe, level isaLevel) string {
+	// oneDNN is asked whatever the run's engine, because later runs take their level from its variable.
+	ofOneDNN := onednn.ISA()
+	sameInF32 := r.Engine.Precision != "bf16" && strings.HasPrefix(ofOneDNN, "avx512") && strings.HasPrefix(level.name, "avx512")
+	if ofOneDNN != "" && ofOneDNN != level.name && !sameInF32 {
+		return ofOneDNN
+	}
+	if Expected(r) != "gorgonia" {
+		return ""
+	}
+	ofOpenBLAS := gorgonia.KernelsOf(gorgonia.New().Description()).ISA
+	if ofOpenBLAS != "" && !strings.EqualFold(ofOpenBLAS, level.processor) {
+		return "OpenBLAS's kernels for " + ofOpenBLAS
+	}
+	return ""
 }

@@ -61,5 +61,5 @@ func remedyForEngine(own, needed string) string {
 func lacksKernels(name string) bool {
 	levels := isaLevels()
 	at := slices.IndexFunc(levels, func(l isaLevel) bool { return l.name == name || l.processor == name })
-	return at >= 0 && !levels[at].here
+	return at >= 0 && !levels[at].supported
 }

@@ -19,7 +19,7 @@ func TestTheRemedyForAnotherEngineNamesItsCause(t *testing.T) {
 	for _, level := range isaLevels() {
 		blas := Remedy(portable+"OpenBLAS 0.3.21 for Prescott", portable+"OpenBLAS 0.3.21 for "+level.processor)
 		dnn := Remedy(fast+"avx, f32", fast+level.name+", f32")
-		if level.here {
+		if level.supported {
 			assert.Contains(t, blas, "set OPENBLAS_CORETYPE="+level.processor)
 			assert.Contains(t, dnn, "set ONEDNN_MAX_CPU_ISA=")
 		} else {

@@ -39,11 +39,7 @@ func configured(eng engine.Engine, settings recipe.Engine) engine.Engine {
 }
 
 // isaForBF16 is the instruction set that bf16 gets on this machine.
-func isaForBF16() string {
-	e := recipe.Engine{Precision: "bf16", ISA: "auto"}
-	FixISA(&e)
-	return e.ISA
-}
+func isaForBF16() string { return newRunISA("bf16") }
 
 // hasOneDNN2 reports whether this machine's oneDNN is older than version 3.
 func hasOneDNN2() bool {

@@ -60,10 +60,10 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	}, nil
 }
 
-// useISA is devices.UseISA, unless devices.Check has already started the libraries in this process. The limit on the instruction
-// set would then only mislead the program's later runs about its processor.
+// useISA is devices.UseISA, except inside another program. There, job.Prepare has limited the libraries already, as far as it could.
+// A further limit would only mislead the program's later runs about the instruction set in use.
 func (p *Process) useISA(level string) error {
-	if p.inside && !devices.CanUseGPUs() {
+	if p.inside {
 		return nil
 	}
 	return devices.UseISA(level)
