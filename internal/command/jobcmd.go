@@ -146,7 +146,9 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 	view, out := newPrinter(cmd, false).fitToScreen(o.verbose), cmd.OutOrStdout()
 	// On a terminal, the lines of Execute become events, and the state of the Jobs goes into the live line.
 	if view.Shows(output.Summary) {
-		out, o.Live = infoWriter{view.Send}, view.jobState
+		out = infoWriter{view.Send}
+		o.Live = view.jobState
+		o.PodNotes = view.Send
 	}
 	err = o.Execute(ctx, out)
 	// Release deletes what the command no longer needs in the cluster, and Left names what remains there.

@@ -68,12 +68,9 @@ func (p *printer) fitToScreen(verbose bool) *printer {
 // Send shows an event, and keeps it for the run's report. It implements local.Screen.
 func (p *printer) Send(e event.Event) {
 	p.notes.Add(e)
-	if p.tagged && e.Kind != event.Detail {
-		e.Code = cmp.Or(e.Code, event.SetupNote)
-	}
 	line := output.FromEvent(e)
 	if p.tagged {
-		line = output.Line{Text: e.Tagged()}
+		line = output.Line{Text: e.InPod().Tagged()}
 	}
 	_ = p.Show(line) // The work goes on if nobody reads about it.
 }

@@ -48,7 +48,7 @@ const (
 	TwinBegins  Code = "twin" // the twin is the same run without mixup
 	RefitBegins Code = "refit"
 	Progress    Code = "progress"
-	SetupNote   Code = "setup" // a note on the data or the recipe, which the runs of a sweep have in common
+	SetupNote   Code = "setup" // a note on the data or the recipe, which the runs of a sweep have in common; Subject is its Kind
 	Incident    Code = "incident"
 )
 
@@ -82,6 +82,33 @@ func OfProgress(figures ...string) Event {
 
 // Figures returns what OfProgress was given. Any other text is one figure.
 func (e Event) Figures() []string { return strings.Split(e.Text, figureSeparator) }
+
+// InPod returns the event as a pod writes it for metrix job. A remark or a warning without a code becomes a SetupNote.
+func (e Event) InPod() Event {
+	if e.Kind != Detail && e.Code == "" {
+		e.Code = SetupNote
+		e.Subject = string(e.Kind)
+	}
+	return e
+}
+
+// FromPod turns a parsed SetupNote into an event for every reader, with the kind and the prefix that it had in the pod. The notes of
+// pods of earlier releases have no kind, and are shown as they are.
+func (e Event) FromPod() Event {
+	restored := Info(e.Text)
+	if e.Subject == "" {
+		return restored
+	}
+	restored.Kind = Kind(e.Subject)
+	restored.Topic = NoteTopic
+	for _, prefix := range []string{notePrefix, warningPrefix} {
+		if text, found := strings.CutPrefix(e.Text, prefix); found {
+			restored.Prefix = prefix
+			restored.Text = text
+		}
+	}
+	return restored
+}
 
 // Tagged returns the event's line, with its code at the end if it has one.
 func (e Event) Tagged() string {

@@ -38,12 +38,18 @@ type Event struct {
 // NoteTopic is the topic of a note that a terminal shows.
 const NoteTopic = "note"
 
+// The prefixes of notes and warnings in the detailed output.
+const (
+	notePrefix    = "Note: "
+	warningPrefix = "Warning: "
+)
+
 // Info returns what a command is doing, for every reader.
 func Info(text string) Event { return Event{Text: text, Always: true} }
 
 // Notice returns a note for every reader, which no report keeps.
 func Notice(text string) Event {
-	return Event{Topic: NoteTopic, Prefix: "Note: ", Text: text, Always: true}
+	return Event{Topic: NoteTopic, Prefix: notePrefix, Text: text, Always: true}
 }
 
 // Field returns a named value for every reader. The detailed output has it in the 13th column.
@@ -52,13 +58,13 @@ func Field(name, value string) Event {
 }
 
 // Note returns a remark.
-func Note(text string) Event { return Event{Kind: Remark, Prefix: "Note: ", Text: text} }
+func Note(text string) Event { return Event{Kind: Remark, Prefix: notePrefix, Text: text} }
 
 // Advice returns a warning whose line in the detailed output begins with "Note: ".
-func Advice(text string) Event { return Event{Kind: Warning, Prefix: "Note: ", Text: text} }
+func Advice(text string) Event { return Event{Kind: Warning, Prefix: notePrefix, Text: text} }
 
 // Warn returns a warning.
-func Warn(text string) Event { return Event{Kind: Warning, Prefix: "Warning: ", Text: text} }
+func Warn(text string) Event { return Event{Kind: Warning, Prefix: warningPrefix, Text: text} }
 
 // Mishap returns a remark about a failure from which the run recovers by itself. A terminal shows it, too.
 func Mishap(text string) Event {

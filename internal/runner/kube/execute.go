@@ -69,7 +69,7 @@ func (s *Submission) train(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
-	f := Follower{Namespace: s.Namespace, Every: 3 * time.Second, Timeout: s.Timeout, Out: out, Shown: s.Shown, Live: s.Live}
+	f := Follower{Namespace: s.Namespace, Every: 3 * time.Second, Timeout: s.Timeout, Out: out, Shown: s.Shown, Live: s.Live, PodNotes: s.PodNotes}
 	err = f.apply(ctx, manifests, s.Jobs)
 	s.applied = err == nil || ctx.Err() != nil // an interrupted request may have arrived
 	if err != nil {

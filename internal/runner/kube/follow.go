@@ -24,6 +24,8 @@ type Follower struct {
 	Shown     []string // the notes on the runs that the command has shown, and that are left out if pods tell them
 	// Live, if not nil, receives the routine states instead of Out. Each text replaces the previous one; the last is empty.
 	Live func(text string)
+	// PodNotes, if not nil, receives the pods' notes and warnings instead of Out, so that a terminal can label them.
+	PodNotes event.Sink
 
 	last    map[string]string // the last reported state of each Job, by its name
 	figures map[string]string // the last written training figures of each Job

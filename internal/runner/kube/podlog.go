@@ -51,8 +51,8 @@ func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState
 	for _, e := range s.notes {
 		switch {
 		case slices.Contains(f.Shown, e.Text):
-		case e.Code == event.SetupNote: // all runs of a sweep have the same setup notes
-			f.once("", e.Text)
+		case e.Code == event.SetupNote:
+			f.showSetupNote(e)
 		default:
 			f.once(job.Name+": ", e.Text)
 		}
@@ -69,4 +69,15 @@ func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState
 		text += fmt.Sprintf(" on %d of %d pods", joined, len(pods))
 	}
 	return jobState{text: text, figures: s.figures, running: true}
+}
+
+// showSetupNote shows a pod's note once, and without the name of its Job, since all runs of a sweep have the same setup notes.
+func (f *Follower) showSetupNote(e event.Event) {
+	switch {
+	case f.PodNotes == nil:
+		f.once("", e.Text)
+	case !f.noted[e.Text]:
+		f.noted[e.Text] = true
+		f.PodNotes.Send(e.FromPod())
+	}
 }

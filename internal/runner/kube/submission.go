@@ -11,6 +11,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -28,6 +29,7 @@ type Submission struct {
 	ControlPlane PlaneChoice
 	StorageClass string            // storage class of the command's own claim; empty for the cluster's default
 	Live         func(text string) // as in Follower
+	PodNotes     event.Sink        // as in Follower
 
 	Runs  []Planned // the runs, with the paths that the user has given
 	Jobs  []*Job    // the Jobs that are to run
