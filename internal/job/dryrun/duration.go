@@ -116,7 +116,7 @@ func remedy(r *recipe.Recipe) string {
 	if half := r.Data.Size / 2; r.Data.Width == 0 && half >= 64 && (half%14 == 0 || half%16 == 0) {
 		smaller := fmt.Sprint("--set data.size=", half)
 		// data.resize is halved too, unless it is likely to follow data.size by default.
-		if !r.KeepsFeatures() && r.Data.Resize != r.Data.Size*8/7 || r.Data.Resize == r.Data.Size {
+		if !r.KeepsFeatures() && r.Data.Resize != recipe.UsualResize(r.Data.Size) || r.Data.Resize == r.Data.Size {
 			smaller += fmt.Sprint(" --set data.resize=", r.Data.Resize/2)
 		}
 		ways = append(ways, smaller+" (about 4 times as fast)")
