@@ -27,20 +27,22 @@ type Bytes struct {
 	Bytes int64  `json:"bytes"`
 }
 
-// needs estimates the sizes for n, the network that the steps train. With cached features (model.features keep), n is only the head.
-func (d *Plan) needs(r *recipe.Recipe, n *model.Network, form metrix.Form) sizes {
-	// A value is a float32 of 4 bytes. untrained has the bytes of the frozen backbone, if n is only the head.
-	untrained := 4 * int64(d.Parameters-n.NumParams())
-	weights, buffers := int64(n.NumParams()+d.Proxies), int64(n.NumBuffers())
-	needs := sizes{Sent: d.sent(r, n, false, 0), Memory: d.memory(r, n, form, 0)}
-	needs.MemoryBytes = Total(needs.Memory)
-	// A checkpoint has the weights, the optimizer's moments, the buffers and the cross-batch memory.
-	needs.Checkpoint = 4*(weights+moments(r)*int64(d.trainable+d.Proxies)+buffers) + 4*int64(r.Memory.Size)*int64(n.Dim) + untrained
-	// The disk holds at most train.keep checkpoints and one more, and two copies of the best model, which has no optimizer.
-	needs.Disk = int64(r.Train.Keep+1)*needs.Checkpoint + 8*(weights+buffers) + 2*untrained
-	// Files is the part of mixup's data that the gradient cache keeps on disk, for all rows of the worker's shards.
-	needs.Files = int64(d.Batch.Rows/d.Batch.Shards*d.Batch.Own) * (mixedBytes(r, n) - mixedInMemory(r, n))
-	return needs
+// estimateSizes estimates the sizes for n, the network that the steps train. With cached features, n is only the head.
+func (d *Plan) estimateSizes(r *recipe.Recipe, n *model.Network, form metrix.Form) sizes {
+	const noGPUs, noNCCL = 0, 0
+	s := sizes{Sent: d.traffic(r, n, notFused, noNCCL), Memory: d.memory(r, n, form, noGPUs)}
+	s.MemoryBytes = Total(s.Memory)
+
+	// A model has the weights, the proxies and the buffers, such as batch norm's statistics. d.Parameters includes a frozen backbone.
+	modelBytes := floatBytes * int64(d.Parameters+d.Proxies+n.NumBuffers())
+	optimizerBytes := momentBytes(r) * int64(d.trainableParams+d.Proxies)
+	crossBatchMemoryBytes := floatBytes * int64(r.Memory.Size) * int64(n.Dim)
+	s.Checkpoint = modelBytes + optimizerBytes + crossBatchMemoryBytes
+	// The disk holds at most train.keep checkpoints and one more, and two copies of the best model.
+	s.Disk = int64(r.Train.Keep+1)*s.Checkpoint + 2*modelBytes
+	// The gradient cache may keep mixup's data in files.
+	s.Files = int64(d.Batch.workerRows()) * (mixedBytes(r, n) - mixedInMemory(r, n))
+	return s
 }
 
 // moments is how many values the optimizer keeps for each weight.
@@ -51,10 +53,15 @@ func moments(r *recipe.Recipe) int64 {
 	return 2
 }
 
+// momentBytes is the memory of the optimizer for one weight.
+func momentBytes(r *recipe.Recipe) int64 { return floatBytes * moments(r) }
+
 // mixedBytes is the memory that mixup needs for a row: its partners, the mixes and their gradients.
 func mixedBytes(r *recipe.Recipe, n *model.Network) int64 {
+	// These are the numbers of images, or of feature maps and their gradients, that a worker holds for one mix.
+	const imagesPerMix, mapsPerMix = 2, 5
 	images, maps := mixes(r)
-	return 4 * max(2*images*int64(n.Input.Size()), 5*maps*int64(n.Features.Size()))
+	return floatBytes * max(imagesPerMix*images*int64(n.Input.Size()), mapsPerMix*maps*int64(n.Features.Size()))
 }
 
 // mixedInMemory is mixedBytes, or 0 if the gradient cache keeps that data in files.
@@ -91,74 +98,100 @@ func allNegatives(r *recipe.Recipe, n *model.Network) (mixes, packed int64) {
 	return int64((classes - 1) * r.Batch.Images), int64(pooling.Width())
 }
 
-// allNegativesBytes is the memory of mixup with all negatives: packed feature maps and their exact gradients, the worker's own feature
-// maps and their gradients, and the embeddings of the mixes. If the GPUs fuse the mixes, the host holds at most the pairs.
+// mixBytes is the memory for one value of a mix's embedding, with the copies and the gradients that a step makes of it.
+const mixBytes = 2 * withGradientBytes
+
+// allNegativesBytes is the host memory of mixup with all negatives.
 func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) int64 {
-	mixes, packed := allNegatives(r, n)
-	if mixes == 0 {
+	mixesPerRow, packedSize := allNegatives(r, n)
+	if mixesPerRow == 0 {
 		return 0
 	}
 	rows := int64(d.Batch.Rows)
-	// partners is the number of rows whose packed maps the worker holds, and ofMix the bytes of one mix.
-	partners := rows
+	partnerRows := rows
 	if r.Mix.Partners == "shard" {
-		partners = rows / int64(d.Batch.Shards) * int64(d.Batch.Own)
+		partnerRows = int64(d.Batch.workerRows())
 	}
-	ofMix := 24 * int64(n.Dim)
-	if gpus > 0 && d.mixup(r).Fused {
-		ofMix = 24
+	bytesPerMix := mixBytes * int64(n.Dim)
+	if gpus > 0 && d.mixup(r).Fused { // The embeddings stay on the GPUs, and the host holds at most the list of the pairs.
+		bytesPerMix = mixBytes
 	}
-	return 12*partners*packed + 12*d.held(r)*int64(n.Features.Size()) + rows*mixes*ofMix
+	packedMaps := withGradientBytes * partnerRows * packedSize
+	ownMaps := withGradientBytes * d.heldRows(r) * int64(n.Features.Size())
+	return packedMaps + ownMaps + rows*mixesPerRow*bytesPerMix
 }
 
 // partnersSent names the traffic of mixup.
 const partnersSent = "images and feature maps"
 
-// sent returns the bytes that a worker sends in a step. ncclRanks is the number of GPUs of all workers with NCCL, and otherwise 0.
-// A fused step keeps the embeddings of mixes on their GPU, and gathers feature maps unpacked, in float32.
-func (d *Plan) sent(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks int64) []Bytes {
+// notFused is the argument for a step that leaves its mixup to the host.
+const notFused = false
+
+// traffic returns the bytes that a worker sends in a step. ncclRanks is the number of GPUs of all workers with NCCL, and otherwise 0.
+func (d *Plan) traffic(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks int64) []Bytes {
 	workers, rows := int64(r.Workers), int64(d.Batch.Rows)
 	if workers == 1 {
 		return nil
 	}
-	images, maps := mixes(r)
-	var partners int64 // bytes for each row: its mixup partners, and the data that comes back
-	if r.Mix.Images == "fetch" {
-		partners = 4 * images * int64(n.Input.Size())
+	// sent gives the bytes that a worker sends to exchange some data. Through the hosts, that is all but its own part.
+	throughHosts := func(bytes int64) int64 { return bytes * (workers - 1) / workers }
+	sent := throughHosts
+	gradients := throughHosts(d.gradientBytes(r, n))
+	if ncclRanks > 0 {
+		// Every exchange is an all-reduce in one ring of all GPUs. Only batch norm's statistics still pass through the hosts.
+		sent = func(bytes int64) int64 { return 2 * bytes * (ncclRanks - 1) / ncclRanks }
+		statistics := throughHosts(exactWireBytes * int64(n.NumBuffers()))
+		gradients = sent(sumBytes*(int64(d.trainableParams)+d.sampledProxyParams)) + statistics
 	}
-	// feature is the bytes of one value of a feature map, together with its gradient in the backward pass.
-	feature := int64(8)
-	if r.Mix.Wire == "bfloat16" {
-		feature = 4
-	}
-	all, packed := allNegatives(r, n)
-	if fused {
-		all, packed, feature = 0, int64(n.Features.Size()), 8
-	}
-	d.mixesSent = max(images, maps, all)
-	// A step mixes at one level, so the largest of the three kinds of partners counts: images, feature maps, or packed feature maps.
-	partners = max(partners, feature*maps*int64(n.Features.Size()), (feature/2+8)*packed*workers)
-	if r.Mix.Partners == "shard" {
-		partners = 0
-	}
-	// elsewhere is the part of some bytes that goes to other workers.
-	elsewhere := func(bytes int64) int64 { return bytes * (workers - 1) / workers }
-	gradients := elsewhere(d.gradientBytes(r, n))
-	if ncclRanks > 0 { // every exchange is an all-reduce in one ring of all GPUs, and sums stay integers
-		statistics := elsewhere(exactWireBytes * int64(n.NumBuffers()))
-		elsewhere = func(bytes int64) int64 { return 2 * bytes * (ncclRanks - 1) / ncclRanks }
-		gradients = elsewhere(8*(int64(d.trainable)+d.sampled)) + statistics
-	}
+	embeddings := rows * (1 + gatheredMixes(r, n, fused))
 	return []Bytes{
 		{"gradients", gradients},
-		{"embeddings", elsewhere(exactWireBytes * rows * (1 + d.mixesSent) * int64(n.Dim))},
-		{partnersSent, elsewhere(partners * rows / workers)},
+		{"embeddings", sent(exactWireBytes * embeddings * int64(n.Dim))},
+		{partnersSent, sent(partnerBytes(r, n, fused) * rows / workers)},
 	}
+}
+
+// gatheredMixes is the number of mixed embeddings that the workers gather for each row.
+func gatheredMixes(r *recipe.Recipe, n *model.Network, fused bool) int64 {
+	if r.Workers == 1 {
+		return 0
+	}
+	images, maps := mixes(r)
+	if fused { // The mixes with all negatives stay on their GPU.
+		return max(images, maps)
+	}
+	withAllNegatives, _ := allNegatives(r, n)
+	return max(images, maps, withAllNegatives)
+}
+
+// partnerBytes is the data that workers exchange for the mixup partners of one row, with the gradients that come back.
+func partnerBytes(r *recipe.Recipe, n *model.Network, fused bool) int64 {
+	if r.Mix.Partners == "shard" {
+		return 0
+	}
+	valueBytes := int64(floatBytes) // of a feature map
+	if r.Mix.Wire == "bfloat16" && !fused {
+		valueBytes = bf16Bytes
+	}
+	// With all negatives, every worker gathers the maps of all rows: packed, or whole in a fused step.
+	_, gatheredSize := allNegatives(r, n)
+	if fused {
+		gatheredSize = int64(n.Features.Size())
+	}
+	images, maps := mixes(r)
+	var fetchedImages int64
+	if r.Mix.Images == "fetch" {
+		fetchedImages = floatBytes * images * int64(n.Input.Size())
+	}
+	hardestMaps := 2 * valueBytes * maps * int64(n.Features.Size()) // Each map's gradient comes back in the same format.
+	gatheredMaps := (valueBytes + sumBytes) * gatheredSize * int64(r.Workers)
+	// A step mixes at one level, so the largest of the three counts.
+	return max(fetchedImages, hardestMaps, gatheredMaps)
 }
 
 // The approximate bytes of one value in an all-reduce, for each train.wire: the bytes of its summand plus the bytes of its sum.
 const (
-	exactWireBytes = 8 + 4
+	exactWireBytes = sumBytes + floatBytes
 	shortWireBytes = 3 + 2
 	byteWireBytes  = 1 + 1
 )
@@ -173,8 +206,7 @@ func (d *Plan) gradientBytes(r *recipe.Recipe, n *model.Network) int64 {
 	case "byte":
 		weight = byteWireBytes
 	}
-	// d.sampled is the number of proxy parameters that a step uses.
-	return weight*int64(d.trainable) + max(weight, shortWireBytes)*d.sampled + exactWireBytes*int64(n.NumBuffers())
+	return weight*int64(d.trainableParams) + max(weight, shortWireBytes)*d.sampledProxyParams + exactWireBytes*int64(n.NumBuffers())
 }
 
 // Total returns the sum of the parts' bytes.

@@ -17,73 +17,73 @@ func (d *Plan) AboutClassSizes(r *recipe.Recipe, train *dataset.Split) []string 
 
 // droppedClasses says how many classes are too small for batch.by_size drop.
 func droppedClasses(r *recipe.Recipe, classes [][]int) []string {
-	dropped, images := 0, 0
+	smallClasses, images := 0, 0
 	for _, class := range classes {
 		if len(class) < r.Batch.Images {
-			dropped++
+			smallClasses++
 			images += len(class)
 		}
 	}
 	if r.Batch.BySize != "drop" || images == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("batch.by_size is drop, so the run does not train on the %d images of the %d classes that have fewer than %d", images, dropped, r.Batch.Images)}
+	return []string{fmt.Sprintf("batch.by_size is drop, so the run does not train on the %d images of the %d classes that have fewer than %d", images, smallClasses, r.Batch.Images)}
 }
 
 // hardNegatives advises against multi-similarity where it has lost accuracy in docs/reference/results.md: with a large batch of small
 // classes, and without grouped negatives.
 func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 	const largeBatch, enoughImages = 512, 4
-	small := 0
+	smallClasses := 0
 	for _, images := range classes {
 		if len(images) < enoughImages {
-			small++
+			smallClasses++
 		}
 	}
 	grouped := classorder.GroupCount(r.Batch.Classes, r.Loss.GroupClasses) > 1
-	if r.Loss.Form != "multi_similarity" || grouped || d.Batch.Rows < largeBatch || 2*small <= len(classes) || r.Searches() {
+	if r.Loss.Form != "multi_similarity" || grouped || d.Batch.Rows < largeBatch || 2*smallClasses <= len(classes) || r.Searches() {
 		return nil
 	}
 	return []string{fmt.Sprintf("%d %% of the classes have fewer than %d images. On such data, multi-similarity lost more accuracy at a large batch "+
-		"than SupCon (see 'metrix help docs/guides/scaling.md'); try --set loss.form=supcon", 100*small/len(classes), enoughImages)}
+		"than SupCon (see 'metrix help docs/guides/scaling.md'); try --set loss.form=supcon", 100*smallClasses/len(classes), enoughImages)}
 }
 
 // longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
-func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, all int) []string {
-	drawn := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // images that an epoch draws from each class
-	largest, unseen := 0, 0
+func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, allImages int) []string {
+	drawnPerClass := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // images that an epoch draws from each class
+	largestClass, unseenImages := 0, 0
 	for _, images := range classes {
-		largest = max(largest, len(images))
-		unseen += max(0, len(images)-drawn)
+		largestClass = max(largestClass, len(images))
+		unseenImages += max(0, len(images)-drawnPerClass)
 	}
 	bySize := r.Batch.BySize == "drop" || r.Batch.BySize == "pad"
 	// The warning needs a largest class of which an epoch draws less than a tenth, and more than a quarter of all images left out.
-	if bySize || largest <= 10*drawn || 4*unseen <= all {
+	if bySize || largestClass <= 10*drawnPerClass || 4*unseenImages <= allImages {
 		return nil
 	}
 	return []string{fmt.Sprintf("the classes have a long tail: an epoch draws about %d images of each, also of the largest with %d, and leaves out %d %% of "+
-		"all images; train for more epochs", drawn, largest, 100*unseen/all)}
+		"all images; train for more epochs", drawnPerClass, largestClass, 100*unseenImages/allImages)}
 }
 
 // singleImages warns of classes without a positive pair. The remedy depends on whether the dataset or its split is the cause.
 func (d *Plan) singleImages(r *recipe.Recipe, classes [][]int) []string {
-	single := 0
+	singleImageClasses := 0
 	for _, images := range classes {
 		if len(images) == 1 {
-			single++
+			singleImageClasses++
 		}
 	}
 	// The warning needs more than a quarter of such classes, and batches that take several images from each of them.
-	if r.Batch.Images == 1 || r.Batch.BySize == "drop" || 4*single <= len(classes) {
+	if r.Batch.Images == 1 || r.Batch.BySize == "drop" || 4*singleImageClasses <= len(classes) {
 		return nil
 	}
 	remedy := "leave them out, or take a loss with proxies and batch.images: 1"
 	// singleBySplit counts the classes whose other images the split has held out.
-	if 2*d.Data.singleBySplit > single {
+	if 2*d.Data.singleBySplit > singleImageClasses {
 		remedy = "most have more images, which are held out; --protocol new holds out whole classes instead"
 	}
 	return []string{fmt.Sprintf("%d %% of the classes of a batch have a single image, whose only positives are its own augmentations; %s",
-		100*single/len(classes), remedy)}
+		100*singleImageClasses/len(classes), remedy)}
 }
 
 // singleBySplit counts the classes that have one image in train, and more in the pool from which it was selected.

@@ -20,7 +20,10 @@ type Search struct {
 }
 
 // pairSeconds is the processor time for a query and a gallery row, as measured on a core with AVX2.
-func pairSeconds(dim int) float64 { return (1 + 0.025*float64(dim)) * 1e-9 }
+func pairSeconds(dim int) float64 {
+	const nanosecondsPerPair, nanosecondsPerDimension = 1, 0.025
+	return (nanosecondsPerPair + nanosecondsPerDimension*float64(dim)) * 1e-9
+}
 
 // searchSeconds is the processor time to rank the given number of query-gallery pairs. A single worker whose queries are the gallery
 // computes each similarity only once for both of its images.
@@ -60,17 +63,18 @@ func (s Search) String() string {
 
 // costlyLoss names the keys that make a loss with many candidates cheaper.
 func (d *Plan) costlyLoss(r *recipe.Recipe, form metrix.Form, dim int) (advice []string) {
-	const many, fewRows = 100_000, 16 // many counts classes, and fewRows the anchors of a shard
+	const manyClasses, manyCandidates, fewAnchors = 100_000, 4000, 16
 	candidates := int64(d.Batch.Rows)
 	if form.Candidates == metrix.Proxy {
-		// d.sampled is the number of proxy parameters that a step uses, dim for each proxy.
-		candidates = d.sampled / int64(dim)
+		candidates = d.sampledProxyParams / int64(dim)
 	}
-	if shards := r.LossShards(); candidates >= 4000 && d.Batch.Rows < fewRows*shards && shards > r.Workers && !d.mixup(r).Fused {
+	shards := r.LossShards()
+	smallShards := d.Batch.Rows < fewAnchors*shards
+	if candidates >= manyCandidates && smallShards && shards > r.Workers && !d.mixup(r).Fused {
 		advice = append(advice, fmt.Sprintf("each of the %d shards of the loss sums gradients for %d candidates, which takes longer than the loss itself; "+
 			"set loss.shards to %d", shards, candidates, r.Workers))
 	}
-	if d.Data.Train.Classes >= many && form.UsesProxies() && r.Loss.SampleRate == 0 {
+	if d.Data.Train.Classes >= manyClasses && form.UsesProxies() && r.Loss.SampleRate == 0 {
 		advice = append(advice, fmt.Sprintf("every step computes with the proxies of all %d classes; loss.sample_rate: 0.1 takes a tenth of them (Partial FC)", d.Data.Train.Classes))
 	}
 	return advice

@@ -15,6 +15,7 @@ import (
 func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 	if s := r.Data.Synth; s.Classes > 0 {
 		expected := func(classes int) dataset.Count {
+			// synth.images is the size of the largest class, and the others are somewhat smaller.
 			return dataset.Count{Classes: classes, Images: classes * max(2, s.Images-1)}
 		}
 		data, train, err := assume("the images are not generated yet, so these are their expected numbers", expected(s.Classes), expected(cmp.Or(s.TestClasses, s.Classes)))
@@ -48,11 +49,9 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 		data.Protocol += "; the counts are before near-duplicates are grouped"
 	}
 	data.plan = plan
-	// pooled counts the labelled images of both splits. chosen counts those whose features a head search computes, and is 0 if it takes
-	// all. guessed counts the unlabelled images whose labels the run guesses.
-	data.pooled = len(plan.Pool.Images)
-	data.chosen = len(plan.Featured)
-	data.guessed = plan.Guessed
+	data.labelledImages = len(plan.Pool.Images)
+	data.searchImages = len(plan.Featured)
+	data.unlabelledImages = plan.Guessed
 	// The gallery begins at the index test.Gallery(). Its kind decides whether a GPU can rank against it.
 	data.kind = kindOf(test.Images[test.Gallery():])
 	if embedsOnce(r) {
@@ -63,35 +62,34 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 	if !plan.Given && plan.Featured == nil {
 		data.singleBySplit = singleBySplit(plan.Pool, train)
 	}
-	// tested and validated count the images that are held out for the test and for validation. A head search cross-validates instead,
-	// on the images that folded counts.
-	data.tested = count(heldOut(plan, plan.Test))
-	if r.Searches() {
-		data.folded, data.queries, data.gallery = count(plan.Pool.Select(plan.Fitted(plan.Test.Train))), len(plan.Test.Queries), len(plan.Test.Gallery)
+	data.heldOutTest = count(heldOut(plan, plan.Test))
+	if r.Searches() { // A head search cross-validates, and so holds out no images for validation.
+		data.crossValidation = count(plan.Pool.Select(plan.Fitted(plan.Test.Train)))
+		data.queries = len(plan.Test.Queries)
+		data.gallery = len(plan.Test.Gallery)
 	} else if len(plan.Validation) > 0 {
-		data.validated = count(heldOut(plan, plan.Validation[0]))
+		data.validation = count(heldOut(plan, plan.Validation[0]))
 	}
 	if _, packed := set.Packed(); !packed {
-		// decoded is the size of an image in the loader's cache, which a raw pack does not use.
-		data.decoded = decodedSize(train)
+		data.decodedImageBytes = decodedSize(train)
 	}
 	return data, train
 }
 
-// indexed is the number of images in a worker's index, its list of the images' paths and classes.
-func (d Data) indexed() int {
-	if d.chosen > 0 {
-		return d.pooled
+// imagesInIndex is the number of images in a worker's index, its list of the images' paths and classes.
+func (d Data) imagesInIndex() int {
+	if d.searchImages > 0 {
+		return d.labelledImages
 	}
 	return d.Train.Images + d.Test.Images
 }
 
-// featured is the number of images whose features are computed, if the run caches them.
-func (d Data) featured() int {
-	if d.pooled == 0 {
+// imagesWithFeatures is the number of images whose features are computed, if the run caches them.
+func (d Data) imagesWithFeatures() int {
+	if d.labelledImages == 0 {
 		return d.Train.Images + d.Test.Images
 	}
-	return cmp.Or(d.chosen, d.pooled+d.guessed)
+	return cmp.Or(d.searchImages, d.labelledImages+d.unlabelledImages)
 }
 
 // heldOut returns the queries and gallery images of a fold that it does not train on, each once.
@@ -105,21 +103,25 @@ func heldOut(plan *split.Plan, f split.Fold) *dataset.Split {
 	return plan.Pool.Select(slices.Compact(images))
 }
 
-// photograph is the assumed size in bytes of a decoded image, when no image can be read.
-const photograph = 4 * 500 * 375
+// photographBytes is the assumed size in bytes of a decoded image, when no image can be read.
+const photographBytes = decodedPixelBytes * 500 * 375
 
 // decodedSize decodes a few images of a split, and returns their mean size in bytes.
 func decodedSize(s *dataset.Split) int64 {
-	var bytes, n int64
-	for k, sample := 0, min(8, len(s.Images)); k < sample; k++ {
-		if img, err := s.Decode(k * len(s.Images) / sample); err == nil {
-			bytes, n = bytes+int64(len(img.Pix)), n+1
+	const mostImages = 8
+	var bytes, decodedImages int64
+	sample := min(mostImages, len(s.Images))
+	for k := range sample {
+		img, err := s.Decode(k * len(s.Images) / sample)
+		if err == nil {
+			bytes += int64(len(img.Pix))
+			decodedImages++
 		}
 	}
-	if n == 0 {
-		return photograph
+	if decodedImages == 0 {
+		return photographBytes
 	}
-	return bytes / n
+	return bytes / decodedImages
 }
 
 // assume makes a training split of the given size, with the images spread evenly over the classes. why becomes Data.Assumed.
@@ -128,5 +130,5 @@ func assume(why string, train, test dataset.Count) (Data, *dataset.Split, error)
 	for i := range s.Images {
 		s.Images[i].Class = i % train.Classes
 	}
-	return Data{Assumed: why, Train: train, Test: test, decoded: photograph}, s, nil
+	return Data{Assumed: why, Train: train, Test: test, decodedImageBytes: photographBytes}, s, nil
 }

@@ -24,25 +24,25 @@ func GPUDemand(r *recipe.Recipe, classes int, nccl bool) (*gpumemory.Demand, err
 	}
 	b := r.Batch
 	d := Plan{
-		Batch:   Batch{Classes: b.Classes, Images: b.Images, Rows: b.Classes*b.Images + r.Semi.Unlabelled, Shards: b.Shards},
-		sampled: int64(form.NumProxies(r.SampledClasses(classes)) * n.Dim),
+		Batch:              Batch{Classes: b.Classes, Images: b.Images, Rows: b.Classes*b.Images + r.Semi.Unlabelled, Shards: b.Shards},
+		sampledProxyParams: int64(form.NumProxies(r.SampledClasses(classes)) * n.Dim),
 	}
 	d.Data.Train.Classes = classes
-	withShards := func(own, gpus int) gpumemory.Run {
+	withShards := func(workerShards, gpus int) gpumemory.Run {
 		plan := d
-		plan.Batch.Own = own
+		plan.Batch.Own = workerShards
 		return plan.onGPU(r, n, gpus)
 	}
 	demand := &gpumemory.Demand{Alone: func(gpus int) gpumemory.Run { return withShards(b.Shards, gpus) }}
 	if !nccl || b.Shards == 1 {
 		return demand, nil
 	}
-	own := (b.Shards + r.Workers - 1) / r.Workers
+	workerShards := ceilDiv(b.Shards, r.Workers)
 	if r.Workers == 1 { // the recipe does not count the workers of a job, so there may be one for each shard
-		own = 1
+		workerShards = 1
 	}
 	demand.UsesFabric = func(limit int64) bool {
-		return d.whyTheRing(r, n, withShards(own, 1), gpumemory.Card{Limit: limit}) == ""
+		return d.whyNoNCCLOnCard(r, n, withShards(workerShards, 1), gpumemory.Card{Limit: limit}) == ""
 	}
 	return demand, nil
 }

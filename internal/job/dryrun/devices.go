@@ -23,15 +23,18 @@ const (
 	// The allocator's pool grows in large pieces, and exceeds the peak by about 1/unusedPoolPart.
 	unusedPoolPart = 4
 	// extractedWeightBytes is the memory for one weight on a GPU that only extracts features: a float32, and its copy in bf16.
-	extractedWeightBytes = 4 + 2
+	extractedWeightBytes = floatBytes + bf16Bytes
+	// blocksInTransit is the number of blocks of images that each GPU has in transit during an evaluation.
+	blocksInTransit = 2
 )
 
 // pluginMemory is the host memory of XLA's plugin, given the bytes of the images that are in transit to the GPUs at one time. The images
 // pass through a page-locked pool, which doubles when it is full and has gaps. Weights and gradients are page-locked in place, at no cost.
 func pluginMemory(images int64) []Bytes {
+	withGaps := images + images/2
 	return []Bytes{
 		{"XLA's plugin", pluginBytes},
-		{"page-locked buffers", 1 << bits.Len64(uint64(images+images/2))},
+		{"page-locked buffers", 1 << bits.Len64(uint64(withGaps))}, // the next power of two
 	}
 }
 
@@ -48,8 +51,7 @@ func allocatorIndex(gpus int, bytes int64, card gpumemory.Card) Bytes {
 
 // extractionMemory is the host memory with which GPUs extract the cached features of a network.
 func extractionMemory(n *model.Network, gpus int, card gpumemory.Card) []Bytes {
-	// Each GPU has two blocks of float32 images in transit.
-	images := 4 * int64(n.Input.Size()) * 2 * evaluate.BlockRows * int64(gpus)
+	images := imageBytes(n) * blocksInTransit * evaluate.BlockRows * int64(gpus)
 	return append(pluginMemory(images), Bytes{"images of the feature extraction", images}, allocatorIndex(gpus, extractedWeightBytes*int64(n.NumParams()), card))
 }
 
@@ -73,33 +75,38 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 		return err
 	}
 	run := d.onGPU(r, n, gpus)
-	// whyTheRing is empty if the steps can use NCCL.
-	d.usesNCCL = d.AsksForNCCL && d.whyTheRing(r, n, run, largest) == ""
+	d.usesNCCL = d.AsksForNCCL && d.whyNoNCCLOnCard(r, n, run, largest) == ""
 	var ncclRanks int64
 	if d.usesNCCL {
 		ncclRanks = int64(r.Workers * gpus)
 	}
-	d.Memory, d.Sent = d.memory(r, n, form, gpus), d.sent(r, n, run.MixesAll, ncclRanks)
+	d.Memory = d.memory(r, n, form, gpus)
+	d.Sent = d.traffic(r, n, run.MixesAll, ncclRanks)
+	d.mixesSent = gatheredMixes(r, n, run.MixesAll)
 	d.Mixup = d.mixupText(r)
 	d.Loss = d.lossOnGPUs(r)
 	// Within gives the fastest variant of the run that fits a memory limit, or else the smallest. All variants have the same result.
-	placed, _ := run.Within(largest.Limit)
-	for _, term := range placed.Terms() {
-		d.gpu = append(d.gpu, Bytes(term))
+	variant, _ := run.Within(largest.Limit)
+	for _, term := range variant.Terms() {
+		d.gpuMemory = append(d.gpuMemory, Bytes(term))
 	}
 	d.cards = d.fits(run, cards, !finishesShards(r))
 	d.GPUFit = nil
 	for _, card := range d.cards {
 		d.GPUFit = append(d.GPUFit, card.String())
 	}
-	run.Recompute = false // a worker skips the gradient cache if it has the room
-	fastest, _ := run.Within(largest.Limit)
-	held := fastest.Bytes()
-	if fastest.Recompute && fastest.MixedImages == 0 && !finishesShards(r) { // the worker keeps the activations of as many shards as fit
-		held = max(held, run.Usable(largest.Limit))
-	}
-	d.addMemory(allocatorIndex(gpus, held, largest))
+	d.addMemory(allocatorIndex(gpus, allocatedOnGPU(r, run, largest), largest))
 	return nil
+}
+
+// allocatedOnGPU is the memory that a run takes on a card. That can be more than it needs, since a worker uses spare room for speed.
+func allocatedOnGPU(r *recipe.Recipe, run gpumemory.Run, card gpumemory.Card) int64 {
+	run.Recompute = false // a worker skips the gradient cache if it has the room
+	fastest, _ := run.Within(card.Limit)
+	if fastest.Recompute && fastest.MixedImages == 0 && !finishesShards(r) { // the worker keeps the activations of as many shards as fit
+		return max(fastest.Bytes(), run.Usable(card.Limit))
+	}
+	return fastest.Bytes()
 }
 
 // finishesShards reports whether a step finishes each shard before the next, and so repeats no forward pass (internal/train/step/earlyshards.go).
@@ -112,8 +119,8 @@ func finishesShards(r *recipe.Recipe) bool {
 const busyRows = 64
 
 // FewerShards returns a smaller number of shards that still fits the card and does not move mixup between the GPUs and the host. It
-// returns 0 if there is none. gpus is the run's total number of GPUs, and each is the number per worker.
-func (d *Plan) FewerShards(r *recipe.Recipe, gpus, each int, card gpumemory.Card) (fewest int) {
+// returns 0 if there is none. gpus is the run's total number of GPUs, of which a worker has workerGPUs.
+func (d *Plan) FewerShards(r *recipe.Recipe, gpus, workerGPUs int, card gpumemory.Card) (fewest int) {
 	other := *r
 	// The search ends once a shard is large enough to keep a GPU busy. The shards must divide evenly among the GPUs, and the batch's
 	// classes and unlabelled images among the shards.
@@ -122,7 +129,7 @@ func (d *Plan) FewerShards(r *recipe.Recipe, gpus, each int, card gpumemory.Card
 			continue
 		}
 		other.Batch.Shards = shards
-		if d.WouldFit(&other, each, card) && d.mixup(&other).OnHost() == d.mixup(r).OnHost() {
+		if d.WouldFit(&other, workerGPUs, card) && d.mixup(&other).OnHost() == d.mixup(r).OnHost() {
 			fewest = shards
 		}
 	}
@@ -159,26 +166,26 @@ func (f cardFit) String() string { return f.name + ": " + f.text }
 // all shards on one worker. recomputes says that the gradient cache repeats forward passes, which the user is then told.
 func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) (all []cardFit) {
 	alone := run
-	alone.Shards = (d.Batch.Shards + run.GPUs - 1) / run.GPUs
+	alone.Shards = ceilDiv(d.Batch.Shards, run.GPUs)
 	for _, card := range cards {
-		// fitsWithAll says that the run fits while all its workers take part, and fits that it does so even on one worker alone.
+		// fitsWithAll says that the run fits while all its workers take part, and fitsAlone that it does so on one worker.
 		// fitsWithAll is enough for a run that waits for all its workers before it begins (BeginsTogether).
-		placed, fitsWithAll := run.Within(card.Limit)
-		smallest, fits := alone.Within(card.Limit)
+		variant, fitsWithAll := run.Within(card.Limit)
+		smallest, fitsAlone := alone.Within(card.Limit)
 		text := plainFit
 		remedy := ""
 		switch {
-		case !fits && smallest.FitsButForNCCL(card.Limit):
+		case !fitsAlone && smallest.FitsButForNCCL(card.Limit):
 			text = "is tried, but leaves little memory for NCCL"
-		case !fits && fitsWithAll && d.BeginsTogether:
+		case !fitsAlone && fitsWithAll && d.BeginsTogether:
 			text = "fits, unless workers are lost"
-		case !fits:
+		case !fitsAlone:
 			remedy = gpumemory.LastResort
 			if micro := alone.Micro(card.Limit); micro > 0 {
 				remedy = fmt.Sprintf("add --set batch.micro=%d", micro)
 			}
 			text = fmt.Sprintf("does not fit (needs %s, has %s usable); %s", usertext.Bytes(smallest.Bytes()), usertext.Bytes(run.Usable(card.Limit)), remedy)
-		case placed.Recompute && !run.Recompute && recomputes:
+		case variant.Recompute && !run.Recompute && recomputes:
 			text = "fits, by recomputing activations"
 		}
 		all = append(all, cardFit{card.Name, text, remedy})
@@ -187,19 +194,19 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 }
 
 // GPUBytes is the memory of each GPU at its peak, after OnGPUs.
-func (d *Plan) GPUBytes() int64 { return Total(d.gpu) }
+func (d *Plan) GPUBytes() int64 { return Total(d.gpuMemory) }
 
 // onGPU describes the work of the busiest GPU, as input for package gpumemory.
 func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run {
 	images, maps := mixes(r)
 	form, _ := r.Loss.NewForm() // Of has already reported any error
 	return gpumemory.Run{
-		Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampled),
+		Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampledProxyParams),
 		FusedAttention: r.Engine.Attention == "cudnn" || gpumemory.ForcesFusedAttention(),
 		Moments:        int(moments(r)), EMA: r.Optimizer.Average > 0, ClipNorm: r.Optimizer.ClipNorm > 0,
 		GPUs: min(gpus, d.Batch.Shards), ThroughHost: r.Workers > 1 || r.Train.Wire != "exact", ByteWire: r.Train.Wire == "byte",
 		Batch: gpumemory.Batch{
-			Rows: d.Batch.Rows / d.Batch.Shards, Shards: (d.Batch.Own + gpus - 1) / gpus,
+			Rows: d.Batch.shardRows(), Shards: ceilDiv(d.Batch.Own, gpus),
 			Classes: d.Batch.Classes, ClassRows: d.Batch.Images, Unlabelled: r.Semi.Unlabelled, Remembered: r.Memory.Size,
 			GroupClasses: form.GroupClasses,
 			MixedImages:  int(images), MixedMaps: int(maps), MixesAll: d.mixup(r).Fused, WithinShards: r.Mix.Partners == "shard",

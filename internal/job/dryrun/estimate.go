@@ -34,13 +34,13 @@ func (d *Plan) Estimate(r *recipe.Recipe, at Layout, loading Loading) *Estimate 
 	_, gbit := p.links()
 	h100, busy := p.seconds(p.h100, gbit)
 	t4, _ := p.seconds(p.t4, gbit)
-	e := &Estimate{H100: h100 / 3600, T4: t4 / 3600, Busy: percent(busy / h100), GPUs: at.allGPUs(), AdvisedCores: p.advised(), GivenCores: p.given}
+	e := &Estimate{H100: h100 / secondsPerHour, T4: t4 / secondsPerHour, Busy: percent(busy / h100), GPUs: at.allGPUs(), AdvisedCores: p.advisedCores(), GivenCores: p.givenCores}
 	e.OmitsNATS = p.omitsNATS()
 	if at.Nodes > 1 {
 		alone := p.onOneNode()
 		seconds, _ := alone.seconds(alone.h100, gbit)
 		e.Gbit = gbit
-		e.OneNode = seconds / 3600
+		e.OneNode = seconds / secondsPerHour
 	}
 	return e
 }
@@ -50,7 +50,7 @@ func (e *Estimate) Duration() *Duration {
 	if e == nil {
 		return nil
 	}
-	return &Duration{Seconds: 3600 * e.H100, OnGPUs: e}
+	return &Duration{Seconds: secondsPerHour * e.H100, OnGPUs: e}
 }
 
 // String describes the estimate. For several nodes it omits the cores, which Nodes.Fields reports.
@@ -65,15 +65,15 @@ func (e *Estimate) String() string {
 const natsIsOmitted = "this is for direct connections, and not for --transport nats, which takes 2.7 times their CPU time and sends all bytes through one server"
 
 func (e *Estimate) hours() string {
-	h100 := timeText(3600 * e.H100)
+	h100 := timeText(secondsPerHour * e.H100)
 	busy := fmt.Sprintf("busy for %d %% of the whole run", e.Busy)
 	switch {
 	case e.Gbit > 0:
-		return fmt.Sprintf("by estimate, %s on %d H100s at %d Gbit/s, which are %s; on one node, %s", h100, e.GPUs, e.Gbit, busy, timeText(3600*e.OneNode))
+		return fmt.Sprintf("by estimate, %s on %d H100s at %d Gbit/s, which are %s; on one node, %s", h100, e.GPUs, e.Gbit, busy, timeText(secondsPerHour*e.OneNode))
 	case e.GPUs > 1:
 		return fmt.Sprintf("by estimate, %s on %d H100s, which are %s, %s", h100, e.GPUs, busy, e.cores())
 	}
-	return fmt.Sprintf("by estimate, %s on an H100 and %s on a T4; the H100 is %s, %s", h100, timeText(3600*e.T4), busy, e.cores())
+	return fmt.Sprintf("by estimate, %s on an H100 and %s on a T4; the H100 is %s, %s", h100, timeText(secondsPerHour*e.T4), busy, e.cores())
 }
 
 func (e *Estimate) cores() string {

@@ -14,8 +14,8 @@ import (
 // The costs of an evaluation on a worker with GPUs. bench/model/README.md has the source of each.
 const (
 	// blockSeconds is the time of a GPU's host thread for one block of images, per parameter tensor of the network. It was measured for
-	// a ResNet-50, which has 161 tensors.
-	blockSeconds = throughput.DriverMargin * 0.74e-3 / 161
+	// a ResNet-50.
+	blockSeconds = throughput.DriverMargin * 0.74e-3 / throughput.ResNet50Tensors
 	// rankingShare is the host's time while a GPU ranks, as a share of the time that the host would need for the same pairs.
 	rankingShare = 0.02
 
@@ -55,9 +55,9 @@ func pairsForGPUs(r *recipe.Recipe, queries, gallery int, kind galleryKind) int6
 
 // embedding returns the time to embed the images, and the mean time for which a GPU is busy in it. A GPU waits for the upload of each
 // block, and then for the kernel launches if they are slower than the computation.
-func (p *placed) embedding(c card, images int64) (whole, busy float64) {
+func (p *placedRun) embedding(c gpuSpeed, images int64) (whole, busy float64) {
 	n, gpus := p.network, float64(p.at.allGPUs())
-	forward := 2 * multiplications(n.Backbone, n.Input) / c.flops
+	forward := forwardFlops(n) / c.flops
 	launch := blockSeconds * float64(len(n.Params)) / evaluate.BlockRows
 	upload := float64(n.Input.Size()) / throughput.Bus
 	// An image takes as long as the GPUs need for it, or as the cores need to load it and launch its kernels, whichever is slower.
@@ -67,12 +67,12 @@ func (p *placed) embedding(c card, images int64) (whole, busy float64) {
 
 // ranking is like embedding, for ranking the pairs of a stage. The GPUs wait while all cores rank the host's pairs. While the GPUs rank,
 // each also waits for one host thread.
-func (p *placed) ranking(c card, work Stage) (whole, busy float64) {
+func (p *placedRun) ranking(c gpuSpeed, work Stage) (whole, busy float64) {
 	dim, gpus := p.network.Dim, float64(p.at.allGPUs())
 	onHost := p.plan.searchSeconds(work.Pairs-work.pairsForGPUs, dim) / p.allCores()
 	pairs := float64(work.pairsForGPUs)
-	busy = pairs * 2 * float64(dim) / c.rankingFlops / gpus
+	busy = pairs * flopsPerMultiplication * float64(dim) / c.rankingFlops / gpus
 	return onHost + busy + rankingShare*pairs*pairSeconds(dim)/min(gpus, p.allCores()), busy
 }
 
-func (p *placed) allCores() float64 { return float64(p.at.Nodes) * p.cores() }
+func (p *placedRun) allCores() float64 { return float64(p.at.Nodes) * p.cores() }

@@ -14,7 +14,7 @@ import (
 )
 
 // placedOnSOP puts the paper's baseline on a node.
-func placedOnSOP(t *testing.T, gpus int, cores float64, set ...string) *placed {
+func placedOnSOP(t *testing.T, gpus int, cores float64, set ...string) *placedRun {
 	plan, r, loading := onSOP(t, "multi_similarity_baseline", set...)
 	n, err := r.NewNetwork()
 	require.NoError(t, err)
@@ -31,7 +31,7 @@ func TestEachTermOfAnEmbeddedImage(t *testing.T) {
 	whole, busy := p.embedding(p.h100, 2)
 	require.InEpsilon(t, upload+forward, whole, 0.01, "the GPUs set the pace")
 	require.InEpsilon(t, forward, busy, 0.01)
-	whole, _ = p.embedding(card{flops: 1e18}, 2)
+	whole, _ = p.embedding(gpuSpeed{flops: 1e18}, 2)
 	require.InEpsilon(t, upload+launch, whole, 0.01, "their threads do")
 
 	p = placedOnSOP(t, 2, 2)

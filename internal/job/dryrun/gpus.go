@@ -16,7 +16,7 @@ const (
 	mostImages = 20000
 )
 
-// t4Flops is the assumed FLOP/s of a T4 in f32.
+// t4Flops is the assumed FLOP/s of a T4 in f32: a third of its peak.
 const t4Flops = 8.1e12 / 3
 
 // imagesPerSecond estimates the training throughput of an H100, including the host's time to launch kernels.
@@ -24,11 +24,11 @@ func imagesPerSecond(r *recipe.Recipe, n *model.Network) float64 {
 	return launchedPerSecond(r, n, float64(r.Batch.Shards)*shardSeconds(r, n))
 }
 
-// launchedPerSecond is the images per second of an H100 whose host takes host seconds to launch a batch.
-func launchedPerSecond(r *recipe.Recipe, n *model.Network, host float64) float64 {
-	rate := 1 / imageSeconds(r, n, h100Flops(r))
-	launched := float64(r.Batch.Classes*r.Batch.Images+r.Semi.Unlabelled) / host
-	return math.Ceil(min(rate, launched, mostImages)/100) * 100
+// launchedPerSecond is the images per second of an H100 whose host takes hostSeconds to launch a batch, rounded up to hundreds.
+func launchedPerSecond(r *recipe.Recipe, n *model.Network, hostSeconds float64) float64 {
+	computeLimit := 1 / imageSeconds(r, n, h100Flops(r))
+	launchLimit := float64(r.Batch.Classes*r.Batch.Images+r.Semi.Unlabelled) / hostSeconds
+	return math.Ceil(min(computeLimit, launchLimit, mostImages)/100) * 100
 }
 
 // h100Flops is the FLOP/s that an H100 reaches in the recipe's precision.
@@ -39,11 +39,10 @@ func h100Flops(r *recipe.Recipe) float64 {
 	return f32Flops
 }
 
-// imageSeconds is a GPU's time for an image and its mixes. The backward pass has two products for each of the forward pass.
+// imageSeconds is a GPU's time for an image and its mixes.
 func imageSeconds(r *recipe.Recipe, n *model.Network, flops float64) float64 {
 	images, _ := mixes(r)
-	// A multiplication counts as 2 FLOPs, with its addition.
-	return 3 * 2 * multiplications(n.Backbone, n.Input) * float64(1+images) / flops
+	return trainingPasses * forwardFlops(n) * float64(1+images) / flops
 }
 
 // shardSeconds is the host's time to launch all passes of a shard.
@@ -67,6 +66,11 @@ func repeatedShare(r *recipe.Recipe, shards int) float64 {
 	return 1 - 1/float64(shards)
 }
 
+// forwardFlops is the work of the backbone's forward pass for one image.
+func forwardFlops(n *model.Network) float64 {
+	return flopsPerMultiplication * multiplications(n.Backbone, n.Input)
+}
+
 // multiplications counts the multiplications of the matrix products and convolutions in the forward pass of one image.
 func multiplications(layers []model.Layer, in model.Shape) (sum float64) {
 	for _, l := range layers {
@@ -76,7 +80,7 @@ func multiplications(layers []model.Layer, in model.Shape) (sum float64) {
 			sum += float64(out.Size() * l.In * l.Kernel * l.Kernel)
 		case *model.Linear:
 			sum += float64(out.Size() * l.In)
-		case *model.Attention:
+		case *model.Attention: // one product for the scores, and one to apply them
 			sum += float64(2 * out.Size() * in.H * in.W)
 		case *model.Residual:
 			sum += multiplications(l.Main, in) + multiplications(l.Shortcut, in)

@@ -30,7 +30,8 @@ const (
 	goSeconds    = 3.4e-3
 	readSeconds  = 0.15e-3 // to read its decoded pixels
 
-	// These times grow with the crop, and are for a crop of 224 x 224 pixels.
+	// These times grow with the crop, and are for a crop of cropPixels.
+	cropPixels       = 224 * 224
 	cropSeconds      = 0.2e-3
 	colorSeconds     = 0.7e-3
 	operationSeconds = 1.1e-3 // for one operation of RandAugment
@@ -41,21 +42,20 @@ func LoadingOf(r *recipe.Recipe, data Data, set *dataset.Set) Loading {
 	l := Loading{Pack: loader.ExactPack{Reading: r.Data.Reading(), Delivery: r.Data.Delivery(0)}, pixels: typicalPixels}
 	if set != nil {
 		_, l.Packed = set.Packed()
-		if !l.Packed && r.Data.Store == 0 && data.decoded > 0 {
-			// A decoded pixel has 4 bytes. In a raw pack, it has 3.
-			l.pixels = float64(data.decoded) / 4
+		if !l.Packed && r.Data.Store == 0 && data.decodedImageBytes > 0 {
+			l.pixels = float64(data.decodedImageBytes) / decodedPixelBytes
 		}
 		return l
 	}
 	if side := r.Data.Synth.Side; r.Data.Synth.Classes > 0 && side > 0 {
 		l.pixels = float64(side * side)
 	}
-	stored := l.pixels
+	storedPixels := l.pixels
 	if side := float64(r.Data.Store); side > 0 {
 		// data.store is the shorter side of a stored image, which is assumed to have the aspect ratio 4:3.
-		stored = min(stored, side*side*4/3)
+		storedPixels = min(storedPixels, side*side*4/3)
 	}
-	l.Pack.Bytes = int64(3 * stored * float64(data.Train.Images+data.Test.Images))
+	l.Pack.Bytes = int64(packedPixelBytes * storedPixels * float64(data.Train.Images+data.Test.Images))
 	return l
 }
 
@@ -77,7 +77,7 @@ func (l Loading) seconds(r *recipe.Recipe) float64 {
 		cropping += colorSeconds
 	}
 	crop := t.Bounds()
-	return (decoding+readSeconds)*l.pixels/typicalPixels + cropping*float64(crop.X*crop.Y)/(224*224)
+	return (decoding+readSeconds)*l.pixels/typicalPixels + cropping*float64(crop.X*crop.Y)/cropPixels
 }
 
 // cores is the number of cores that the data loader needs so that gpus H100s never wait.
@@ -125,7 +125,7 @@ const UnknownCores = math.MaxInt32
 // LoaderAdvice warns if the cores cannot load the images of some concurrent runs fast enough. It names a remedy if that is the same for
 // all runs. With UnknownCores, it says how many cores are needed, unless a single core can load all images.
 func LoaderAdvice(cores int, runs ...Demand) []string {
-	var needed, images, gpus float64
+	var neededCores, images, gpus float64
 	var threads int
 	remedies := map[string]bool{}
 	for _, d := range runs {
@@ -135,7 +135,7 @@ func LoaderAdvice(cores int, runs ...Demand) []string {
 		if d.gpus == 0 {
 			continue
 		}
-		needed += d.Cores()
+		neededCores += d.Cores()
 		images += d.images
 		gpus += float64(d.gpus)
 		// threads is the most that engine.threads lets all runs use together. A run without that limit may use all cores.
@@ -145,14 +145,14 @@ func LoaderAdvice(cores int, runs ...Demand) []string {
 	enough := float64(cores)
 	where := fmt.Sprintf(" here, and has %d", cores)
 	if cores == UnknownCores {
-		enough = gpus + 1
+		enough = gpus + 1 // one core to launch each GPU's kernels, and one to load
 		where = ""
 	}
-	if needed <= enough {
+	if neededCores <= enough {
 		return nil
 	}
 	text := fmt.Sprintf("the data loader takes %.2f ms of a core for an image, and an H100 trains on an estimated %.0f a second: it needs about %.0f cores for the GPUs%s",
-		1e3*(needed-gpus)/images, images/gpus, math.Ceil(needed), where)
+		1e3*(neededCores-gpus)/images, images/gpus, math.Ceil(neededCores), where)
 	for remedy := range remedies {
 		if len(remedies) == 1 && remedy != "" {
 			text += "; " + remedy

@@ -20,22 +20,22 @@ import (
 
 // Measured constants of a worker with the engine onednn; bench/large/memory.py compares the estimate with the peak of runs.
 const (
-	programBytes = 62 << 20
-	indexBytes   = 260 // per image: its path and class, the hash of its file, and its position in the sampler's plan
-	openingBytes = 450 // per image while the dataset is opened, before anything else is allocated
-	queryBytes   = 100 // per test image in an evaluation, besides its embedding
-	decodedBytes = 72  // per cached image, besides its pixels
+	programBytes    = 62 << 20
+	indexBytes      = 260 // per image: its path and class, the hash of its file, and its position in the sampler's plan
+	openingBytes    = 450 // per image while the dataset is opened, before anything else is allocated
+	queryBytes      = 100 // per test image in an evaluation, besides its embedding
+	cacheEntryBytes = 72  // per cached image, besides its pixels
 )
 
-// OutOfMemory warns if the workers together need more memory than the machine has. has is in bytes, and 0 if it is unknown.
-func (d *Plan) OutOfMemory(workers int, has uint64) []string {
-	needs := int64(workers) * d.MemoryBytes
-	if has == 0 || uint64(needs) <= has {
+// OutOfMemory warns if the workers together need more memory than the machine has. machineBytes is 0 if it is unknown.
+func (d *Plan) OutOfMemory(workers int, machineBytes uint64) []string {
+	neededBytes := int64(workers) * d.MemoryBytes
+	if machineBytes == 0 || uint64(neededBytes) <= machineBytes {
 		return nil
 	}
 	largest, remedy := d.lessMemory()
 	return []string{fmt.Sprintf("the run may run out of memory: it needs an estimated %s, and this machine has %s; the largest part is %s: %s",
-		usertext.Bytes(needs), usertext.Bytes(int64(has)), largest, remedy)}
+		usertext.Bytes(neededBytes), usertext.Bytes(int64(machineBytes)), largest, remedy)}
 }
 
 // lessMemory names the largest part of a worker's memory, and what makes it smaller.
@@ -55,96 +55,133 @@ func (d *Plan) lessMemory() (largest, remedy string) {
 
 // memory lists a worker's host memory at its peak. n is the network that the steps train, and gpus is 0 on CPUs.
 func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) []Bytes {
-	// A float32 has 4 bytes, and an exact gradient, which is an integer, has 8. moments is the number of values that the optimizer keeps
-	// for a weight. d.Proxies counts the parameters of all proxies, and d.sampled those that one step uses. d.Parameters exceeds n's
-	// only with cached features, where n is the head and the rest is the frozen backbone (the trunk).
-	held, dim := d.held(r), int64(n.Dim)
-	images, _ := mixes(r)
-	pixels, all := 4*int64(n.Input.Size()), int64(d.Data.indexed())
-	perWeight, copied := d.hostWeightBytes(r, gpus), 8+4*moments(r)+averageBytes(r) // copied is per weight, for the checkpoint and the best model
-	loaded := pixels
-	if !r.KeepsFeatures() && r.Data.Transform().TakesBytes() {
-		// The loader keeps a byte for each value, and no float32.
-		loaded /= 4
+	parts := d.heap(r, n, form, gpus)
+	// Go's garbage collector lets the heap grow in proportion to what is allocated, even if that is not resident.
+	var notResident int64
+	// inTransit is the bytes of an evaluation's images that are on their way to the GPUs.
+	inTransit := imageBytes(n) * min(blocksInTransit*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))
+	if gpus > 0 {
+		parts = append(parts, Bytes{"images of an evaluation", inTransit})
+		// Each further GPU has a host buffer for gradients, of which half counts.
+		notResident = floatBytes * int64(n.NumParams()) * int64(gpus-1) / 2
 	}
-	batch := held * loaded
-	if whole := loaded * int64(d.Batch.Rows/d.Batch.Shards*d.Batch.Own); gpus > 0 && 3*whole <= loader.PrefetchBytes {
-		batch = whole // GPUs would wait for images that are loaded shard by shard
+	mostGarbage := (Total(parts) + notResident) * cli.GCPercent / 100
+	garbage := mostGarbage * 2 / 3 // A short run has no garbage, and a long one has mostGarbage.
+
+	// The engines allocate outside of Go's heap.
+	if gpus == 0 {
+		mixedImages, _ := mixes(r)
+		parts = append(parts, Bytes{"activations", d.heldRows(r) * (1 + mixedImages) * activations(r, n)})
+	} else {
+		const batchesInTransit = 2
+		parts = append(parts, pluginMemory(max(inTransit, batchesInTransit*d.loadedBatchBytes(r, n, gpus)))...)
 	}
-	stored := int64(0) // bytes of all proxies, if a step uses only a sample of them
-	if d.sampled < int64(d.Proxies) {
-		stored = (4 + 4*moments(r)) * int64(d.Proxies)
-	}
-	// snapshot is the copy of the state from which a checkpoint is written. A run with very many proxies makes no such copy.
-	snapshot := copied*(int64(n.NumParams())+d.sampled) + stored
-	if !outbox.CopiesState(stored) {
-		snapshot = 0
-	}
-	heap := []Bytes{
-		{"parameters, gradients and optimizer", perWeight * int64(n.NumParams())},
-		{"a checkpoint that is being written", snapshot + 8*int64(d.Parameters-n.NumParams())},
-		{"proxies", (20+4*moments(r)+averageBytes(r))*d.sampled + stored},
-		{"images of three batches", 3 * batch},
-		{"mixed rows", held*mixedInMemory(r, n) + d.allNegativesBytes(r, n, gpus)},
-		{"the loss", d.loss(r, form, dim)},
-		{"the index of the images", indexBytes * all},
-		{"embeddings of an evaluation", (4*dim + queryBytes) * int64(d.Data.Test.Images)},
+	return append(parts, Bytes{"garbage", garbage}, Bytes{"the program", programBytes})
+}
+
+// heap lists what a worker holds in Go's heap with any engine.
+func (d *Plan) heap(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) []Bytes {
+	dim, indexedImages := int64(n.Dim), int64(d.Data.imagesInIndex())
+	// With cached features, n is the head, and the other parameters are those of the frozen backbone.
+	frozenBackbone := floatBytes * int64(d.Parameters-n.NumParams())
+	// A parameter of a proxy has its value, its gradient as a float32 and as an exact sum, and a copy.
+	bytesPerProxyParam := 3*floatBytes + sumBytes + momentBytes(r) + averageBytes(r)
+	parts := []Bytes{
+		{"parameters, gradients and optimizer", d.hostWeightBytes(r, gpus) * int64(n.NumParams())},
+		{"a checkpoint that is being written", d.snapshotBytes(r, n) + 2*frozenBackbone},
+		{"proxies", bytesPerProxyParam*d.sampledProxyParams + d.proxyStoreBytes(r)},
+		{"images of three batches", prefetchedBatches * d.loadedBatchBytes(r, n, gpus)},
+		{"mixed rows", d.heldRows(r)*mixedInMemory(r, n) + d.allNegativesBytes(r, n, gpus)},
+		{"the loss", d.lossBytes(r, form, dim)},
+		{"the index of the images", indexBytes * indexedImages},
+		{"embeddings of an evaluation", (floatBytes*dim + queryBytes) * int64(d.Data.Test.Images)},
 	}
 	if r.KeepsFeatures() {
-		heap = append(heap, Bytes{"the trunk", 4 * int64(d.Parameters-n.NumParams())}, Bytes{"features of all images", int64(d.Data.featured()) * (pixels + innerFeatureBytes(r))})
-	} else if d.Data.decoded > 0 {
-		// The loader caches the decoded images that this worker sees, up to CacheBytes.
-		seen := min(int64(d.Data.Train.Images), d.Steps*int64(d.Batch.Rows)/int64(r.Workers))
-		heap = append(heap, Bytes{"decoded images", min(loader.CacheBytes, seen*d.Data.decoded) + decodedBytes*min(seen, loader.CacheBytes/d.Data.decoded)})
+		// The head's input is an image's features.
+		features := int64(d.Data.imagesWithFeatures()) * (imageBytes(n) + innerFeatureBytes(r))
+		parts = append(parts, Bytes{"the trunk", frozenBackbone}, Bytes{"features of all images", features})
+	} else if d.Data.decodedImageBytes > 0 {
+		parts = append(parts, Bytes{"decoded images", d.loaderCacheBytes(r)})
 	}
 	// Opening the dataset comes before all else, so it counts only as far as it exceeds the other parts.
-	heap = append(heap, Bytes{"opening the dataset", max(0, openingBytes*all-Total(heap))})
-	// evaluated is the bytes of an evaluation's images that are in transit: two blocks for each GPU.
-	evaluated := pixels * min(2*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))
-	reserved := int64(0) // allocated but not resident; it still raises the garbage collector's heap target
-	if gpus > 0 {
-		heap = append(heap, Bytes{"images of an evaluation", evaluated})
-		reserved = 4 * int64(n.NumParams()) * int64(gpus-1) / 2 // each further GPU has a host buffer for gradients, of which half counts
+	return append(parts, Bytes{"opening the dataset", max(0, openingBytes*indexedImages-Total(parts))})
+}
+
+// imageBytes is the size of a network's input for one row.
+func imageBytes(n *model.Network) int64 { return floatBytes * int64(n.Input.Size()) }
+
+// prefetchedBatches is the number of batches that the data loader holds.
+const prefetchedBatches = 3
+
+// loadedBatchBytes is the size of the images that the loader delivers at once.
+func (d *Plan) loadedBatchBytes(r *recipe.Recipe, n *model.Network, gpus int) int64 {
+	bytesPerImage := imageBytes(n)
+	if !r.KeepsFeatures() && r.Data.Transform().TakesBytes() { // The loader keeps a byte for each value, and no float32.
+		bytesPerImage /= floatBytes
 	}
-	garbage := (Total(heap) + reserved) * cli.GCPercent / 100 * 2 / 3 // a short run has no garbage, and a long one all that the collector allows
-	if gpus == 0 {
-		heap = append(heap, Bytes{"activations", held * (1 + images) * activations(r, n)})
-	} else {
-		heap = append(heap, pluginMemory(max(evaluated, 2*batch))...)
+	// GPUs would wait for images that are loaded shard by shard, so they get all of the worker's rows if those fit.
+	allRows := bytesPerImage * int64(d.Batch.workerRows())
+	if gpus > 0 && prefetchedBatches*allRows <= loader.PrefetchBytes {
+		return allRows
 	}
-	return append(heap, Bytes{"garbage", garbage}, Bytes{"the program", programBytes})
+	return d.heldRows(r) * bytesPerImage
+}
+
+// loaderCacheBytes is the size of the loader's cache, which keeps the decoded images that this worker draws, up to loader.CacheBytes.
+func (d *Plan) loaderCacheBytes(r *recipe.Recipe) int64 {
+	drawnImages := min(int64(d.Data.Train.Images), d.Steps*int64(d.Batch.Rows)/int64(r.Workers))
+	cachedImages := min(drawnImages, loader.CacheBytes/d.Data.decodedImageBytes)
+	return min(loader.CacheBytes, drawnImages*d.Data.decodedImageBytes) + cacheEntryBytes*cachedImages
+}
+
+// proxyStoreBytes is the memory of all proxies and their moments if a step uses only a sample of them, and otherwise 0.
+func (d *Plan) proxyStoreBytes(r *recipe.Recipe) int64 {
+	if d.sampledProxyParams >= int64(d.Proxies) {
+		return 0
+	}
+	return (floatBytes + momentBytes(r)) * int64(d.Proxies)
+}
+
+// snapshotBytes is the copy of the state from which a checkpoint is written. A run with very many proxies makes no such copy.
+func (d *Plan) snapshotBytes(r *recipe.Recipe, n *model.Network) int64 {
+	store := d.proxyStoreBytes(r)
+	if !outbox.CopiesState(store) {
+		return 0
+	}
+	// A weight is copied twice: for the checkpoint and for the best model.
+	bytesPerWeight := 2*floatBytes + momentBytes(r) + averageBytes(r)
+	return bytesPerWeight*(int64(n.NumParams())+d.sampledProxyParams) + store
 }
 
 // hostWeightBytes is what the host holds for a weight: its value, moments and EMA, and its gradient unless that stays on the GPUs. The
 // gradients of several shards are summed as integers.
 func (d *Plan) hostWeightBytes(r *recipe.Recipe, gpus int) int64 {
-	state := 4 + 4*moments(r) + averageBytes(r)
+	state := floatBytes + momentBytes(r) + averageBytes(r)
 	// The gradients stay on the GPUs of a single worker that no others can join. A worker with one shard has a float32 gradient, and
 	// one with several also has their sum.
 	switch {
 	case gpus > 0 && r.Workers == 1 && !d.elastic:
 		return state
 	case d.Batch.Own == 1:
-		return state + 4
+		return state + floatBytes
 	}
-	return state + 4 + 8
+	return state + floatBytes + sumBytes
 }
 
 // averageBytes is the memory of one weight's exponential moving average (EMA), or 0 if the run keeps none.
 func averageBytes(r *recipe.Recipe) int64 {
 	if r.Optimizer.Average > 0 {
-		return 4
+		return floatBytes
 	}
 	return 0
 }
 
-// held is the number of rows whose images and activations are in memory at a time.
-func (d *Plan) held(r *recipe.Recipe) int64 {
-	shard := int64(d.Batch.Rows / d.Batch.Shards)
+// heldRows is the number of rows whose images and activations are in memory at a time.
+func (d *Plan) heldRows(r *recipe.Recipe) int64 {
 	if r.Batch.GradientCache == "on" {
-		return shard
+		return int64(d.Batch.shardRows())
 	}
-	return shard * int64(d.Batch.Own)
+	return int64(d.Batch.workerRows())
 }
 
 // activations is the bytes of one row's activations, which the backward pass needs.
@@ -161,30 +198,41 @@ func withFrozen(r *recipe.Recipe, n *model.Network) *model.Network {
 	return n.Freeze(func(p model.Param) bool { return rate(p) == 0 })
 }
 
-// loss is the memory of the loss: the embeddings of the global batch, and the similarities of one shard of the loss.
-func (d *Plan) loss(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
-	rows, memory, shards := int64(d.Batch.Rows), int64(r.Memory.Size), int64(r.LossShards())
-	images, maps := mixes(r)
-	anchors, candidates := rows/shards, rows+memory
-	// A loss with proxies has them either as its anchors or as its candidates. d.sampled is their number times dim.
+// lossBytes is the memory of the loss: the embeddings of the global batch, and the similarities of one shard of the loss.
+func (d *Plan) lossBytes(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
+	rows, memoryRows, shards := int64(d.Batch.Rows), int64(r.Memory.Size), int64(r.LossShards())
+	anchors, candidates := rows/shards, rows+memoryRows
+	// A loss with proxies has them either as its anchors or as its candidates.
+	proxies := d.sampledProxyParams / dim
 	if form.Anchors == metrix.Proxy {
-		anchors = d.sampled / dim / shards
+		anchors = proxies / shards
 	} else if form.Candidates == metrix.Proxy {
-		candidates = d.sampled / dim
+		candidates = proxies
 	}
-	pair := int64(8) // a similarity and its gradient
-	// Embedding mixup adds the similarity of a mix and its gradient.
-	if level := r.Mix.Level; (level == metrix.LevelEmbed || level == metrix.LevelRandom) && !form.Virtual {
-		pair += 8
-	}
+	images, maps := mixes(r)
+	embeddings := mixBytes * rows * (1 + max(images, maps)) * dim
+	crossBatchMemory := floatBytes * memoryRows * dim
+	shardOfLoss := floatPairBytes*anchors*dim + similarityBytes(r, form)*anchors*candidates
+	// Each further term of a sum of losses has its own gradients, and the anchors and similarities of a shard.
+	furtherTerm := sumBytes*rows*dim + floatPairBytes*rows/shards*(dim+rows+memoryRows)
+	return embeddings + crossBatchMemory + shardOfLoss + int64(len(r.Loss.Terms()))*furtherTerm
+}
+
+// floatPairBytes is a float32 with its gradient as a float32.
+const floatPairBytes = 2 * floatBytes
+
+// similarityBytes is the memory for one pair of an anchor and a candidate.
+func similarityBytes(r *recipe.Recipe, form metrix.Form) int64 {
+	switch level := r.Mix.Level; {
 	// A virtual form adds the mixes of each class to the batch as rows, so K images become K(K+1)/2.
-	if form.Virtual && r.Mix.Level != metrix.LevelNone {
-		larger := float64(r.Batch.Images+1) / 2
-		pair = int64(math.Ceil(float64(pair) * larger * larger))
+	case form.Virtual && level != metrix.LevelNone:
+		growth := float64(r.Batch.Images+1) / 2
+		return int64(math.Ceil(floatPairBytes * growth * growth))
+	// Embedding mixup adds the similarity of a mix.
+	case level == metrix.LevelEmbed || level == metrix.LevelRandom:
+		return 2 * floatPairBytes
 	}
-	// further is for the other terms of a sum of losses.
-	further := int64(len(r.Loss.Terms())) * (8*rows*dim + 8*rows/shards*(dim+rows+memory))
-	return 24*rows*(1+max(images, maps))*dim + 4*memory*dim + 8*anchors*dim + pair*anchors*candidates + further
+	return floatPairBytes
 }
 
 // innerFeatureBytes is the extra memory per image of a head search that tries inner blocks: all the image's features, and one fit's copy.
@@ -194,5 +242,5 @@ func innerFeatureBytes(r *recipe.Recipe) int64 {
 	}
 	with := *r
 	with.Model.InnerBlocks = "yes"
-	return 2 * 4 * int64(headsearch.FullSize(&with).Model.Dim)
+	return 2 * floatBytes * int64(headsearch.FullSize(&with).Model.Dim)
 }

@@ -66,25 +66,26 @@ func (d *Plan) OnNodes(r *recipe.Recipe, at Layout, loading Loading, alternative
 	if err != nil {
 		return nil, err
 	}
-	own := d.place(r, n, at, loading)
+	run := d.place(r, n, at, loading)
 	e := &Nodes{
-		Cores: own.advised(), LaunchCores: own.launchCores, LoaderCores: own.loaderCores, AllReduceCores: own.allReduceCores,
-		GivenCores: own.given, OnHost: d.onHost(r), OmitsNATS: own.omitsNATS(), usesNCCL: own.at.NCCL,
+		Cores: run.advisedCores(), LaunchCores: run.launchCores, LoaderCores: run.loaderCores, AllReduceCores: run.allReduceCores,
+		GivenCores: run.givenCores, OnHost: d.onHost(r), OmitsNATS: run.omitsNATS(), usesNCCL: run.at.NCCL,
 	}
 	if e.LoaderCores > e.LaunchCores {
 		e.FasterLoader = loading.faster()
 	}
 	// Fabrics compare the default transport with NCCL on InfiniBand or RoCE.
-	e.Fabrics = own.fabrics()
+	e.Fabrics = run.fabrics()
 	if at.NCCL {
-		e.NoNCCL = own.noNCCL
+		e.NoNCCL = run.noNCCL
 	}
-	alone := own.onOneNode()
-	speeds, _ := own.links()
+	oneNode := run.onOneNode()
+	speeds, _ := run.links()
 	for _, gbit := range speeds {
-		seconds, _ := own.seconds(own.h100, gbit)
-		speed := alone.stepSeconds(alone.h100.step, gbit) / own.stepSeconds(own.h100.step, gbit)
-		e.Links = append(e.Links, Link{Gbit: gbit, Busy: own.busyInSteps(gbit), Speed: max(0.01, math.Round(100*speed)/100), Hours: seconds / 3600})
+		seconds, _ := run.seconds(run.h100, gbit)
+		speed := oneNode.stepSeconds(oneNode.h100.step, gbit) / run.stepSeconds(run.h100.step, gbit)
+		// The speed is rounded to two decimals, but not to 0, which stands for an unknown speed.
+		e.Links = append(e.Links, Link{Gbit: gbit, Busy: run.busyInSteps(gbit), Speed: max(0.01, math.Round(100*speed)/100), Hours: seconds / secondsPerHour})
 	}
 	for _, a := range alternatives {
 		other := a.Plan.place(a.Recipe, n, a.Layout, loading)

@@ -23,25 +23,25 @@ type Layout struct {
 
 func (at Layout) allGPUs() int { return at.Nodes * at.Workers * at.GPUs }
 
-// placed is a run on a particular layout. Every estimate for GPUs comes from it. bench/model/README.md lists the inputs of the
+// placedRun is a run on a particular layout. Every estimate for GPUs comes from it. bench/model/README.md lists the inputs of the
 // estimates; none of them was measured on a GPU.
-type placed struct {
+type placedRun struct {
 	plan    Plan
 	recipe  recipe.Recipe
 	network *model.Network
 	at      Layout
 	loading Loading
 
-	h100, t4 card
+	h100, t4 gpuSpeed
 	noNCCL   string // why the steps cannot use NCCL, whatever the transport; empty if they can
 
 	// The cores of a node.
 	launchCores, loaderCores, allReduceCores int     // cores that the node needs with H100s
-	given                                    float64 // cores that the node has; 0 if unknown
+	givenCores                               float64 // cores that the node has; 0 if unknown
 }
 
-// card has the speed of a kind of GPU, and a run's steps on it.
-type card struct {
+// gpuSpeed has the speed of a kind of GPU, and a run's steps on it.
+type gpuSpeed struct {
 	flops, rankingFlops float64
 	step                throughput.Work
 	headOnly            throughput.Work // a step in which the backbone has no backward pass
@@ -51,56 +51,60 @@ type card struct {
 const startSeconds = 30
 
 // place puts the plan of r on a layout, whatever number of workers it was made for.
-func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Loading) *placed {
-	p := &placed{plan: *d, recipe: *r, network: n, at: at, loading: loading, given: at.Cores}
-	d, r = &p.plan, &p.recipe
+func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Loading) *placedRun {
+	p := &placedRun{plan: *d, recipe: *r, network: n, at: at, loading: loading, givenCores: at.Cores}
+	d, r = &p.plan, &p.recipe                            // From here on, only the copies are changed.
 	r.Workers = min(at.Nodes*at.Workers, d.Batch.Shards) // further workers are spares
-	d.Batch.Own = (d.Batch.Shards + r.Workers - 1) / r.Workers
-	d.mixesSent = 0 // stepOf sets it again
+	d.Batch.Own = ceilDiv(d.Batch.Shards, r.Workers)
 
 	run := d.onGPU(r, n, at.GPUs)
 	run.Recompute = false // a worker skips the gradient cache if it has the room
 	cards := gpumemory.CommonCards()
 	h100 := cards[len(cards)-1]
 	// Whether the steps can use NCCL and must recompute activations is decided for an H100, the largest of the common cards.
-	p.noNCCL = d.whyTheRing(r, n, run, h100)
+	p.noNCCL = d.whyNoNCCLOnCard(r, n, run, h100)
 	p.at.NCCL = at.NCCL && p.noNCCL == ""
 
 	// Within gives the fastest variant of the run that fits the card. A T4 is assumed to recompute with the gradient cache or mixed images.
 	run, _ = run.Within(h100.Limit)
 	mixed, _ := mixes(r)
-	p.h100 = p.card(h100Flops(r), run.Recompute)
-	p.t4 = p.card(t4Flops, r.Batch.GradientCache == "on" || mixed > 0)
+	p.h100 = p.speedOn(h100Flops(r), run.Recompute)
+	p.t4 = p.speedOn(t4Flops, r.Batch.GradientCache == "on" || mixed > 0)
 	p.h100.rankingFlops = h100RankingFlops
 	p.t4.rankingFlops = t4RankingFlops
+	p.countCores()
+	return p
+}
 
+// countCores sets the cores that a node has and needs.
+func (p *placedRun) countCores() {
+	r, at := &p.recipe, p.at
 	// engine.threads can limit a node to fewer cores than it has.
 	if threads := float64(at.Workers * r.Engine.Threads); threads > 0 {
-		p.given = min(cmp.Or(at.Cores, threads), threads)
+		p.givenCores = min(cmp.Or(at.Cores, threads), threads)
 	}
 	// Each GPU that has a shard needs one core to launch its kernels. The all-reduce's cores are sized for the fastest link.
-	p.launchCores = min(at.Workers*at.GPUs, d.Batch.Shards)
-	p.loaderCores = loading.cores(r, n, p.launchCores)
+	p.launchCores = min(at.Workers*at.GPUs, p.plan.Batch.Shards)
+	p.loaderCores = p.loading.cores(r, p.network, p.launchCores)
 	if at.Nodes*at.Workers > 1 {
 		cluster := p.cluster(linkSpeeds[0])
 		cluster.OtherCores = float64(p.launchCores + p.loaderCores)
 		p.allReduceCores = throughput.Measured().Cores(p.h100.step, cluster)
 	}
-	return p
 }
 
-// card describes the steps on GPUs that reach the given FLOP/s. recomputes says that they lack the memory to keep all activations.
-func (p *placed) card(flops float64, recomputes bool) card {
+// speedOn describes the steps on GPUs that reach the given FLOP/s. recomputes says that they lack the memory to keep all activations.
+func (p *placedRun) speedOn(flops float64, recomputes bool) gpuSpeed {
 	const forward = 1 - throughput.Backward
 	w := p.plan.stepOf(&p.recipe, p.network, flops)
-	c := card{flops: flops, step: w, headOnly: w}
+	c := gpuSpeed{flops: flops, step: w, headOnly: w}
 	c.headOnly.Compute *= forward
 	c.headOnly.Launch *= forward
 	// Such a step has one leg of the backward pass (see throughput.Leg), without any gradients of the backbone.
 	c.headOnly.Legs = []throughput.Leg{{Compute: 1, Launch: 1}}
 	if recomputes {
 		gpus := p.at.allGPUs()
-		passes := 1 + forward*repeatedShare(&p.recipe, (w.Shards+gpus-1)/gpus)
+		passes := 1 + forward*repeatedShare(&p.recipe, ceilDiv(w.Shards, gpus))
 		c.step.Compute *= passes
 		c.step.Launch *= passes
 	}
@@ -108,11 +112,11 @@ func (p *placed) card(flops float64, recomputes bool) card {
 }
 
 // omitsNATS reports whether gradients pass through NATS, which the throughput model does not cover.
-func (p *placed) omitsNATS() bool { return p.at.NATS && p.recipe.Workers > 1 }
+func (p *placedRun) omitsNATS() bool { return p.at.NATS && p.recipe.Workers > 1 }
 
 // onOneNode places the same batch on one of the nodes, with the same cores. If the engine allows it, one worker gets all the node's GPUs,
 // and then has no gradients to compress.
-func (p *placed) onOneNode() *placed {
+func (p *placedRun) onOneNode() *placedRun {
 	r := p.recipe
 	at := Layout{Nodes: 1, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.cores()}
 	if engine.HasOnGPUs(r.Engine.Name, engine.SeveralDevices) {
@@ -123,52 +127,56 @@ func (p *placed) onOneNode() *placed {
 	return p.plan.place(&r, p.network, at, p.loading)
 }
 
-// advised is the number of cores that a node needs.
-func (p *placed) advised() int { return p.launchCores + p.loaderCores + p.allReduceCores }
+// advisedCores is the number of cores that a node needs.
+func (p *placedRun) advisedCores() int { return p.launchCores + p.loaderCores + p.allReduceCores }
 
 // cores is the number of cores per node that the estimates assume.
-func (p *placed) cores() float64 { return cmp.Or(p.given, float64(p.advised())) }
+func (p *placedRun) cores() float64 { return cmp.Or(p.givenCores, float64(p.advisedCores())) }
 
-func (p *placed) cluster(gbit int) throughput.Cluster {
+func (p *placedRun) cluster(gbit int) throughput.Cluster {
 	return throughput.Cluster{Nodes: p.at.Nodes, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.cores(), Gbit: float64(gbit), NCCL: p.at.NCCL}
 }
 
 // stepSeconds is the time of a step, in which the data loader shares the cores.
-func (p *placed) stepSeconds(w throughput.Work, gbit int) float64 {
+func (p *placedRun) stepSeconds(w throughput.Work, gbit int) float64 {
 	loading := float64(p.plan.Batch.Rows) * p.loading.seconds(&p.recipe)
 	return throughput.Measured().Loaded(w, p.cluster(gbit), loading)
 }
 
 // computing is the mean time for which a GPU computes in a step.
-func (p *placed) computing(w throughput.Work) float64 {
+func (p *placedRun) computing(w throughput.Work) float64 {
 	return float64(w.Shards) * w.Compute / float64(p.at.allGPUs())
 }
 
 // busyInSteps is the percentage of a step in which the H100s compute.
-func (p *placed) busyInSteps(gbit int) int {
+func (p *placedRun) busyInSteps(gbit int) int {
 	return percent(p.computing(p.h100.step) / p.stepSeconds(p.h100.step, gbit))
 }
 
 func percent(share float64) int { return int(math.Round(100 * share)) }
 
 // seconds is the time of all runs of the plan and of its refit, and the mean time for which a GPU computes in them.
-func (p *placed) seconds(c card, gbit int) (whole, busy float64) {
+func (p *placedRun) seconds(c gpuSpeed, gbit int) (whole, busy float64) {
+	run, refit := p.plan.work()
+	runs := float64(max(1, len(p.plan.Runs)))
+	runWhole, runBusy := p.stageSeconds(c, gbit, run)
+	refitWhole, refitBusy := p.stageSeconds(c, gbit, refit)
+	return runs*runWhole + refitWhole, runs*runBusy + refitBusy
+}
+
+// stageSeconds is like seconds, for the work of one run or one refit.
+func (p *placedRun) stageSeconds(c gpuSpeed, gbit int, work Stage) (whole, busy float64) {
 	d := &p.plan
-	add := func(work Stage, times float64) {
-		steps := float64(work.Trained) / float64(d.Batch.Rows)
-		headOnly := steps * min(1, p.recipe.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(max(1, d.Steps)))
-		steps -= headOnly
-		training := steps*p.stepSeconds(c.step, gbit) + headOnly*p.stepSeconds(c.headOnly, gbit)
-		if work.Trained > 0 {
-			whole += times * startSeconds
-		}
-		embedding, busyEmbedding := p.embedding(c, work.Embedded)
-		ranking, busyRanking := p.ranking(c, work)
-		whole += times * (training + embedding + ranking)
-		busy += times * (steps*p.computing(c.step) + headOnly*p.computing(c.headOnly) + busyEmbedding + busyRanking)
+	steps := float64(work.Trained) / float64(d.Batch.Rows)
+	headOnlySteps := steps * min(1, p.recipe.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(max(1, d.Steps)))
+	fullSteps := steps - headOnlySteps
+	training := fullSteps*p.stepSeconds(c.step, gbit) + headOnlySteps*p.stepSeconds(c.headOnly, gbit)
+	busyTraining := fullSteps*p.computing(c.step) + headOnlySteps*p.computing(c.headOnly)
+	embedding, busyEmbedding := p.embedding(c, work.Embedded)
+	ranking, busyRanking := p.ranking(c, work)
+	whole = training + embedding + ranking
+	if work.Trained > 0 {
+		whole += startSeconds
 	}
-	run, refit := d.work()
-	add(run, float64(max(1, len(d.Runs))))
-	add(refit, 1)
-	return whole, busy
+	return whole, busyTraining + busyEmbedding + busyRanking
 }

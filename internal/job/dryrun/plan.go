@@ -49,19 +49,19 @@ type Plan struct {
 	// ForIdleGPUs is the change that would use the GPUs that have no shard. It is nil if no GPU is idle, or no known change helps.
 	ForIdleGPUs *Remedy `json:"-"`
 
-	sampled         int64   // proxy parameters that one step uses
-	whiteningImages int     // the number of training images that a whitening embeds
-	classMeanImages int     // the number of training images that are embedded to compute the class means
-	trainable       int     // number of trainable parameters
-	elastic         bool    // further workers may join at any time
-	searches        bool    // the run is a head search
-	usesNCCL        bool    // the traffic in Sent goes from GPU to GPU
-	mixesSent       int64   // mixed embeddings that workers gather for each row
-	gpu             []Bytes // memory of each GPU; none on CPUs
+	sampledProxyParams int64   // the parameters of the proxies that one step uses
+	whiteningImages    int     // the number of training images that a whitening embeds
+	classMeanImages    int     // the number of training images that are embedded to compute the class means
+	trainableParams    int     // number of trainable parameters
+	elastic            bool    // further workers may join at any time
+	searches           bool    // the run is a head search
+	usesNCCL           bool    // the traffic in Sent goes from GPU to GPU
+	mixesSent          int64   // mixed embeddings that workers gather for each row
+	gpuMemory          []Bytes // memory of each GPU; none on CPUs
 
 	cards []cardFit // the source of GPUFit, from the smallest GPU to the largest
 
-	firstEvaluation string // ends the line of the evaluations
+	firstEvaluation string // the clause on the evaluation before the first step; empty if there is none
 }
 
 // Data describes the dataset of a plan: the counts of its images and classes, and how it is split.
@@ -76,14 +76,18 @@ type Data struct {
 	Test     dataset.Count `json:"test"`
 
 	// Test counts what the evaluations embed, which can include training images as the gallery. The next fields count the parts of the split.
-	folded, validated, tested dataset.Count // folded is what a head search cross-validates on
+	crossValidation dataset.Count // the images on which a head search cross-validates
+	validation      dataset.Count // the images that are held out for validation
+	heldOutTest     dataset.Count // the images that are held out for the test
 
-	plan    *split.Plan // nil if the counts are assumed, and in a Plan
-	gallery int         // gallery images of a head search, whose Test has only the queries
-	queries int         // number of queries among the test images, if the rest are the gallery
-	decoded int64       // mean bytes of a training image in the loader's cache; 0 for a raw pack, which needs no cache
+	plan              *split.Plan // nil if the counts are assumed, and in a Plan
+	gallery           int         // gallery images of a head search, whose Test has only the queries
+	queries           int         // number of queries among the test images, if the rest are the gallery
+	decodedImageBytes int64       // mean bytes of a training image in the loader's cache; 0 for a raw pack, which needs no cache
 
-	pooled, chosen, guessed int // the numbers of labelled images, of those whose features a head search computes (0 for all), and of unlabelled ones
+	labelledImages   int // the labelled images of both splits
+	unlabelledImages int // the images whose labels the run guesses
+	searchImages     int // the images whose features a head search computes; 0 if it takes all
 
 	kind galleryKind // properties of the evaluations' gallery
 
@@ -99,6 +103,14 @@ type Batch struct {
 	Shards  int `json:"shards"`
 	Own     int `json:"most_shards_of_a_worker"`
 }
+
+// shardRows is the number of rows of a shard.
+func (b Batch) shardRows() int { return b.Rows / b.Shards }
+
+// workerRows is the number of rows of the busiest worker.
+func (b Batch) workerRows() int { return b.shardRows() * b.Own }
+
+func ceilDiv(a, b int) int { return (a + b - 1) / b }
 
 // Of plans the runs of the recipe r on the given data, for CPUs. titles names the runs, and train has the training images.
 func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Plan, error) {
@@ -119,11 +131,11 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 		Network: network.Name, Parameters: network.NumParams(), PerEpoch: batches.StepsPerEpoch(),
 		Batch: Batch{
 			Classes: r.Batch.Classes, Images: r.Batch.Images, Rows: batches.Rows(), Shards: r.Batch.Shards,
-			Own: (r.Batch.Shards + r.Workers - 1) / r.Workers,
+			Own: ceilDiv(r.Batch.Shards, r.Workers),
 		},
 	}
 	d.Proxies = form.NumProxies(len(train.Classes)) * network.Dim
-	d.sampled = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
+	d.sampledProxyParams = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
 	d.Loss = sumText(r)
 	d.Selection = selectionOf(r, data)
 	d.Steps = r.Steps(d.PerEpoch)
@@ -133,28 +145,23 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	if headsearch.StartsAtClassMeans(r) {
 		d.classMeanImages = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
 	}
-	d.Evaluations = 2 // before the first step and after the last
-	d.firstEvaluation = ", including one before the first step"
-	if r.Train.EvalInitial == "no" {
-		d.Evaluations--
-		d.firstEvaluation = ""
-	}
-	if _, last := r.Whitening(); last && !r.DeliversLast() {
-		d.Evaluations++ // the trained head is evaluated before the whitening
-	}
-	d.Evaluations += periodicEvaluations(r, d.Steps, d.PerEpoch)
-	if d.trainable, err = trainable(r, network); err != nil {
+	d.countEvaluations(r)
+	d.trainableParams, err = countTrainable(r, network)
+	if err != nil {
 		return nil, err
 	}
 	// With cached features the steps train only the head, so the sizes below are those of the head.
 	if r.KeepsFeatures() {
-		if network, err = r.NewHead(); err != nil {
+		network, err = r.NewHead()
+		if err != nil {
 			return nil, err
 		}
 	}
-	d.trainable = min(d.trainable, network.NumParams())
+	d.trainableParams = min(d.trainableParams, network.NumParams())
 	d.searches = r.Searches()
-	d.sizes, d.Search = d.needs(r, network, form), d.search(r)
+	d.sizes = d.estimateSizes(r, network, form)
+	d.mixesSent = gatheredMixes(r, network, notFused)
+	d.Search = d.search(r)
 	d.Stages = d.stages(r)
 	d.Data.plan = nil // A sweep keeps a Plan for each row, and a split has the size of the dataset.
 	run, refit := d.work()
@@ -168,6 +175,19 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	return d, nil
 }
 
+// countEvaluations sets the number of evaluations of a run.
+func (d *Plan) countEvaluations(r *recipe.Recipe) {
+	const afterLastStep = 1
+	d.Evaluations = periodicEvaluations(r, d.Steps, d.PerEpoch) + afterLastStep
+	if r.Train.EvalInitial != "no" {
+		d.Evaluations++
+		d.firstEvaluation = ", including one before the first step"
+	}
+	if _, whitensAfter := r.Whitening(); whitensAfter && !r.DeliversLast() {
+		d.Evaluations++ // the trained head is evaluated before the whitening
+	}
+}
+
 // warnings computes Plan.Warnings.
 func (d *Plan) warnings(r *recipe.Recipe, train *dataset.Split) []event.Event {
 	advice := event.Advice("")
@@ -179,8 +199,8 @@ func (d *Plan) warnings(r *recipe.Recipe, train *dataset.Split) []event.Event {
 	return append(all, advice.Each(d.AboutClassSizes(r, train)...)...)
 }
 
-// trainable counts the parameters whose learning rate is not 0.
-func trainable(r *recipe.Recipe, n *model.Network) (count int, err error) {
+// countTrainable counts the parameters whose learning rate is not 0.
+func countTrainable(r *recipe.Recipe, n *model.Network) (count int, err error) {
 	rate, err := r.NewRate()
 	for _, p := range n.Params {
 		if rate == nil || rate(p) != 0 {
@@ -195,12 +215,12 @@ func (d Data) String() string {
 		return fmt.Sprintf("%d images of %d classes for %s", c.Images, c.Classes, use)
 	}
 	text := part(d.Train, "training")
-	if d.folded.Images > 0 {
-		text = part(d.folded, "training and validation")
-	} else if d.validated.Images > 0 {
-		text += ", " + part(d.validated, "validation")
+	if d.crossValidation.Images > 0 {
+		text = part(d.crossValidation, "training and validation")
+	} else if d.validation.Images > 0 {
+		text += ", " + part(d.validation, "validation")
 	}
-	text += ", " + part(cmp.Or(d.tested, d.Test), "testing")
+	text += ", " + part(cmp.Or(d.heldOutTest, d.Test), "testing")
 	if d.Assumed != "" {
 		return text + " (" + d.Assumed + ")"
 	}

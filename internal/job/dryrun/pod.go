@@ -52,7 +52,7 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 		data, train, _ = assume("", dataset.Count{Classes: r.Batch.Classes, Images: r.Batch.Classes * max(2, r.Batch.Images)}, dataset.Count{})
 	}
 	if loading.Packed {
-		data.decoded = 0
+		data.decodedImageBytes = 0
 	}
 	p := Pod{Cores: 1}
 	sizedFor := 1 // number of workers that the batch was sized for
@@ -71,8 +71,11 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 		plans[workers] = d
 	}
 	alone := plans[1]
-	p.Alone, p.Share, p.Sized = alone.MemoryBytes, plans[r.Workers].MemoryBytes, plans[sizedFor].MemoryBytes
-	p.Checkpoint, p.Disk = alone.Checkpoint, alone.Disk+alone.Files+4*int64(alone.Parameters)
+	p.Alone = alone.MemoryBytes
+	p.Share = plans[r.Workers].MemoryBytes
+	p.Sized = plans[sizedFor].MemoryBytes
+	p.Checkpoint = alone.Checkpoint
+	p.Disk = alone.Disk + alone.Files + floatBytes*int64(alone.Parameters) // The last term is the initial model.
 	if r.KeepsFeatures() {
 		p.Disk += p.Alone // an upper bound for the cached features
 	}
@@ -85,27 +88,28 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 		p.FasterLoader = ", or " + faster
 	}
 	p.BusyCores = gpus + loading.cores(&r, network, gpus)
-	each := requestedCores(&r, network, loading.Packed)
-	cores := func(most float64) int { return int(math.Ceil(float64(gpus) * min(each, most))) }
+	wantedPerGPU := requestedCores(&r, network, loading.Packed)
+	cores := func(most float64) int { return int(math.Ceil(float64(gpus) * min(wantedPerGPU, most))) }
 	p.Cores, p.MostCores = cores(coresPerGPU), cores(mostCoresPerGPU)
 	return p, nil
 }
 
 // requestedCores is the number of cores that a pod would request for each GPU, if nodes had no limit. One core launches the GPU's kernels.
 func requestedCores(r *recipe.Recipe, n *model.Network, packed bool) float64 {
-	mixed, _ := mixes(r)
+	mixedImages, _ := mixes(r)
 	// shard is the host's time to launch a shard, with a second pass if there are mixed images. The result is the launching core, and
 	// the cores that load the images as fast as an H100 trains on them.
-	shard := tensorSeconds * float64(len(n.Params)) * float64(1+min(1, mixed))
+	shard := tensorSeconds * float64(len(n.Params)) * float64(1+min(1, mixedImages))
 	images := launchedPerSecond(r, n, float64(r.Batch.Shards)*shard+restSeconds)
-	loaded := float64(decodedPixels)
+	pixelsPerCore := float64(decodedPixels)
 	switch {
 	case packed:
-		loaded = packedPixels
+		pixelsPerCore = packedPixels
 	case r.Data.Decoder == dataset.DecoderTurbo:
-		loaded = turboPixels
+		pixelsPerCore = turboPixels
 	}
-	return 1 + images*float64(n.Input.Size()/3)/loaded
+	const channels = 3
+	return 1 + images*float64(n.Input.Size()/channels)/pixelsPerCore
 }
 
 // planOfPod returns the plan for one worker, in a run with the given number of workers.

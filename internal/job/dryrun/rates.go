@@ -18,8 +18,8 @@ type Rates struct {
 	WarmupSteps int64   `json:"warmup_steps"`
 	Scaling     string  `json:"scaling,omitempty"` // how the learning rate was scaled, for people
 
-	drops  string // text on the steps at which the learning rates change
-	others string // text on the other hyperparameters that follow the batch size
+	drops                string // text on the steps at which the learning rates change
+	otherHyperparameters string // text on the other hyperparameters that follow the batch size
 }
 
 func (d *Plan) rates(r *recipe.Recipe) Rates {
@@ -36,7 +36,7 @@ func (d *Plan) rates(r *recipe.Recipe) Rates {
 		rates.Scaling = fmt.Sprintf("%s scaling of %.3g from a batch of %d to %d", o.LRScaling, o.LR, o.LRBatchSize, d.Batch.Rows)
 	}
 	if o.LRBatchSize > 0 && o.LRBatchSize != d.Batch.Rows {
-		rates.others = followers(r)
+		rates.otherHyperparameters = scaledHyperparameters(r)
 	}
 	return rates
 }
@@ -74,8 +74,8 @@ func (d *Plan) drops(s optim.Schedule) string {
 	return fmt.Sprintf("; the rate %s at steps %s and %s", verb, strings.Join(reached[:last], ", "), reached[last])
 }
 
-// followers states the hyperparameters that follow the batch size beside learning rate and warm-up, each after a semicolon.
-func followers(r *recipe.Recipe) (text string) {
+// scaledHyperparameters states the hyperparameters that follow the batch size beside learning rate and warm-up, each after a semicolon.
+func scaledHyperparameters(r *recipe.Recipe) (text string) {
 	o := r.Optimizer
 	if strings.HasPrefix(o.Name, "adam") {
 		text += fmt.Sprintf("; betas %v and %v", o.Betas[0], o.Betas[1])
@@ -106,7 +106,7 @@ func (d *Plan) Schedule(terms output.Terms) string {
 	if r.Scaling != "" {
 		text += " (" + r.Scaling + ")"
 	}
-	return fmt.Sprintf("%s; %d steps, %d of them warm-up%s%s", text, d.Steps, min(r.WarmupSteps, d.Steps), r.drops, r.others)
+	return fmt.Sprintf("%s; %d steps, %d of them warm-up%s%s", text, d.Steps, min(r.WarmupSteps, d.Steps), r.drops, r.otherHyperparameters)
 }
 
 // With fewer steps than these, a larger batch can lose accuracy (docs/reference/results.md). Group norm needs more steps than batch norm.
@@ -119,20 +119,20 @@ const (
 
 // FewSteps warns of a batch above optimizer.lr_batch_size that leaves too few steps.
 func (d *Plan) FewSteps(r *recipe.Recipe) []string {
-	enough, otherwise := int64(enoughSteps), "Use a smaller batch"
+	leastSteps, alternative := int64(enoughSteps), "Use a smaller batch"
 	if r.Model.Norm == "group" && r.Model.Pretrained == "" {
-		enough, otherwise = enoughStepsWithGroupNorm, "Use model.norm batch, which needs far fewer steps than group norm, or a smaller batch"
+		leastSteps, alternative = enoughStepsWithGroupNorm, "Use model.norm batch, which needs far fewer steps than group norm, or a smaller batch"
 	}
 	if r.Model.Pretrained != "" && r.Loss.Form == "supcon" && !r.KeepsFeatures() {
-		enough = enoughStepsToFineTune
+		leastSteps = enoughStepsToFineTune
 	}
-	if base := r.Optimizer.LRBatchSize; base == 0 || d.Batch.Rows <= base || d.Steps >= enough || r.Searches() {
+	if base := r.Optimizer.LRBatchSize; base == 0 || d.Batch.Rows <= base || d.Steps >= leastSteps || r.Searches() {
 		return nil
 	}
 	perEpoch := int64(d.PerEpoch)
-	remedy := fmt.Sprint("train.epochs=", (enough+perEpoch-1)/perEpoch)
+	remedy := fmt.Sprint("train.epochs=", (leastSteps+perEpoch-1)/perEpoch)
 	if r.Train.Steps > 0 {
-		remedy = fmt.Sprint("train.steps=", enough)
+		remedy = fmt.Sprint("train.steps=", leastSteps)
 	}
 	switch r.Schedule.Name {
 	case "step":
@@ -141,5 +141,5 @@ func (d *Plan) FewSteps(r *recipe.Recipe) []string {
 		remedy += " and proportionally later milestones"
 	}
 	return []string{fmt.Sprintf("with a batch of %d, the run has only %d steps; below about %d, a large batch can lose accuracy (see 'metrix help docs/guides/scaling.md'). %s, or --set %s",
-		d.Batch.Rows, d.Steps, enough, otherwise, remedy)}
+		d.Batch.Rows, d.Steps, leastSteps, alternative, remedy)}
 }

@@ -61,7 +61,7 @@ func (d *Plan) dataLines() (lines output.Report) {
 
 // trainingLines say what is trained, and how.
 func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
-	lines.Add(output.Aligned("model", "%s, %d parameters (%d trainable), and %d of the proxies", d.Network, d.Parameters, d.trainable, d.Proxies))
+	lines.Add(output.Aligned("model", "%s, %d parameters (%d trainable), and %d of the proxies", d.Network, d.Parameters, d.trainableParams, d.Proxies))
 	if d.searches {
 		lines.Add(output.Aligned("steps", "a head search on cached features; validation selects the head and its number of steps"))
 	} else {
@@ -97,14 +97,14 @@ func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
 func (d *Plan) resourceLines() (lines output.Report) {
 	memory := usertext.Bytes(d.MemoryBytes)
 	lines.Add(detail("checkpoint", "%s each; at most %s on disk for all of them, including the best model", usertext.Bytes(d.Checkpoint), usertext.Bytes(d.Disk)))
-	if d.gpu == nil {
+	if d.gpuMemory == nil {
 		host := output.Aligned("memory", "a worker needs about %s: %s", memory, partsText(d.Memory))
 		lines.Add(host.Abridged(fmt.Sprintf("about %s for a worker", memory)))
 	} else {
-		gpu := usertext.Bytes(Total(d.gpu))
+		gpu := usertext.Bytes(Total(d.gpuMemory))
 		host := output.Aligned("memory", "a worker needs about %s on the host: %s", memory, partsText(d.Memory))
 		lines.Add(host.Abridged(fmt.Sprintf("about %s on each GPU, and %s on the host for a worker", gpu, memory)))
-		lines.Add(detail("GPU memory", "each GPU needs about %s: %s", gpu, partsText(d.gpu)))
+		lines.Add(detail("GPU memory", "each GPU needs about %s: %s", gpu, partsText(d.gpuMemory)))
 	}
 	caveats := d.FitCaveats()
 	for _, fit := range d.GPUFit {

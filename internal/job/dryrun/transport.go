@@ -50,8 +50,8 @@ func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 	return ""
 }
 
-// whyTheRing is WhyNoNCCL for a particular kind of GPU, whose memory can be a further reason.
-func (d *Plan) whyTheRing(r *recipe.Recipe, n *model.Network, run gpumemory.Run, card gpumemory.Card) string {
+// whyNoNCCLOnCard is WhyNoNCCL for a particular kind of GPU, whose memory can be a further reason.
+func (d *Plan) whyNoNCCLOnCard(r *recipe.Recipe, n *model.Network, run gpumemory.Run, card gpumemory.Card) string {
 	if reason := d.WhyNoNCCL(r, n); reason != "" {
 		return reason
 	}
@@ -75,7 +75,7 @@ func (d *Plan) way() string {
 }
 
 // links returns the network bandwidths in Gbit/s for which a run is estimated, and the bandwidth that its total time assumes.
-func (p *placed) links() (all []int, usual int) {
+func (p *placedRun) links() (all []int, usual int) {
 	if p.at.NCCL {
 		return fabricSpeeds, usualFabric
 	}
@@ -83,7 +83,7 @@ func (p *placed) links() (all []int, usual int) {
 }
 
 // fabrics compares the transports at each of fabricSpeeds, with the same cores for both. It is empty if the run cannot use NCCL.
-func (p *placed) fabrics() (all []Fabric) {
+func (p *placedRun) fabrics() (all []Fabric) {
 	if p.noNCCL != "" {
 		return nil
 	}

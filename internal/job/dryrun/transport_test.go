@@ -64,7 +64,7 @@ func TestThePlanTakesTheRingOnCardsWithoutRoomForNCCL(t *testing.T) {
 	var reasons []string
 	for limit := int64(2 << 30); limit < 20<<30; limit += 128 << 20 {
 		if _, fits := run.Within(limit); fits {
-			reasons = append(reasons, d.whyTheRing(r, n, run, gpumemory.Card{Limit: limit}))
+			reasons = append(reasons, d.whyNoNCCLOnCard(r, n, run, gpumemory.Card{Limit: limit}))
 		}
 	}
 	require.Equal(t, []string{gpumemory.NoRoomForFabric, ""}, slices.Compact(reasons))

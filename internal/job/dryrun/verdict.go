@@ -78,10 +78,10 @@ func (t *Duration) sentence() string {
 	if e == nil {
 		return "it takes " + t.onCPU()
 	}
-	h100 := timeText(3600 * e.H100)
-	text := fmt.Sprintf("%s on an H100, and %s on a T4", h100, timeText(3600*e.T4))
+	h100 := timeText(secondsPerHour * e.H100)
+	text := fmt.Sprintf("%s on an H100, and %s on a T4", h100, timeText(secondsPerHour*e.T4))
 	if e.Gbit > 0 {
-		text = fmt.Sprintf("%s on %d H100s at %d Gbit/s, and %s on one node", h100, e.GPUs, e.Gbit, timeText(3600*e.OneNode))
+		text = fmt.Sprintf("%s on %d H100s at %d Gbit/s, and %s on one node", h100, e.GPUs, e.Gbit, timeText(secondsPerHour*e.OneNode))
 	} else if e.GPUs > 1 {
 		text = fmt.Sprintf("%s on %d H100s", h100, e.GPUs)
 	}

@@ -20,15 +20,16 @@ func (d *Plan) stepOf(r *recipe.Recipe, n *model.Network, flops float64) through
 	rows := float64(d.Batch.Rows) / float64(d.Batch.Shards)
 	w := throughput.Work{
 		Shards: d.Batch.Shards, Compute: rows * imageSeconds(r, n, flops), Launch: shardSeconds(r, n),
-		Proxies: float64(d.sampled), Wire: r.Train.Wire,
+		Proxies: float64(d.sampledProxyParams), Wire: r.Train.Wire,
 	}
-	// sent also sets mixesSent, the number of mixed embeddings that are gathered for each row.
-	for _, sent := range d.sent(r, n, d.mixup(r).Fused, 0) {
+	const noNCCL = 0
+	fused := d.mixup(r).Fused
+	for _, sent := range d.traffic(r, n, fused, noNCCL) {
 		if sent.What == partnersSent {
 			w.Exchanged = float64(sent.Bytes)
 		}
 	}
-	w.Embeddings = rows * float64(1+d.mixesSent) * float64(n.Dim)
+	w.Embeddings = rows * float64(1+gatheredMixes(r, n, fused)) * float64(n.Dim)
 	n = withFrozen(r, n)
 	for _, p := range n.Params {
 		if p.Stage == model.Head && !p.Frozen {

@@ -12,12 +12,12 @@ func (d *Plan) NeedsWorkerPerGPU(r *recipe.Recipe, tasks, gpus int, card gpumemo
 	if err != nil || r.KeepsFeatures() {
 		return false
 	}
-	fits := func(workers, each int) bool {
-		plan, placed := *d, *r
-		placed.Workers = min(workers, d.Batch.Shards) // further workers are spares
-		plan.Batch.Own = (d.Batch.Shards + placed.Workers - 1) / placed.Workers
-		run := plan.onGPU(&placed, n, each)
-		run.GPUs = each // the GPUs sum among themselves even if some have no shard
+	fits := func(workers, workerGPUs int) bool {
+		plan, trial := *d, *r
+		trial.Workers = min(workers, d.Batch.Shards) // further workers are spares
+		plan.Batch.Own = ceilDiv(d.Batch.Shards, trial.Workers)
+		run := plan.onGPU(&trial, n, workerGPUs)
+		run.GPUs = workerGPUs // the GPUs sum among themselves even if some have no shard
 		_, fits := run.Within(card.Limit)
 		return fits
 	}

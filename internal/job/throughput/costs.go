@@ -25,28 +25,34 @@ type Costs struct {
 	LinkedUpdate float64 // the time of each GPU's thread after the sums, while the queues are empty
 }
 
+// measuredGPUs is the number of GPUs among which some of the measured times are divided.
+const measuredGPUs = 8
+
 // Measured returns the costs of this release. bench/model/README.md has the command that measures each.
 func Measured() Costs {
 	return Costs{
 		AllReduce: map[string]float64{"exact": 18.7e-9, "short": 13.5e-9, "byte": 8.0e-9},
 		Packing:   1.0e-9,
 
-		Exposed:           18e-3 / 8,
+		Exposed:           18e-3 / measuredGPUs,
 		Serial:            0.67e-3,
 		SerialPerProxy:    0.06e-9,
 		UploadedGradients: 1,
 		LateSums:          2.1e6 / 4,
 		EarlyProxies:      true,
 
-		LinkedLoss:   9.9e-3 / 8,
-		LinkedSum:    0.42e-3 / 8,
-		LinkedUpdate: 8.2e-3 / 8,
+		LinkedLoss:   9.9e-3 / measuredGPUs,
+		LinkedSum:    0.42e-3 / measuredGPUs,
+		LinkedUpdate: 8.2e-3 / measuredGPUs,
 	}
 }
 
 // DriverMargin multiplies the measured cost of kernel launches. They were measured on a stub driver, which itself costs nothing.
 const DriverMargin = 1.25
 
+// ResNet50Tensors is the number of parameter tensors of the network on which launches were measured.
+const ResNet50Tensors = 161
+
 // Launch is the time of a GPU's host thread for one shard of a network with the given number of parameter tensors, including DriverMargin.
-// BenchmarkLaunch of the xla engine measured it for the 161 tensors of a ResNet-50.
-func Launch(tensors int) float64 { return DriverMargin * 7.4e-3 * float64(tensors) / 161 }
+// BenchmarkLaunch of the xla engine measured it for a ResNet-50.
+func Launch(tensors int) float64 { return DriverMargin * 7.4e-3 * float64(tensors) / ResNet50Tensors }

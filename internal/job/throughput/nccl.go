@@ -20,43 +20,55 @@ func (s step) usesNCCL() bool { return s.NCCL && s.world() > 1 && s.Wire == "exa
 // secondsWithNCCL is the time of a step with NCCL. It simulates the launches, the programs and the sums, each of which waits for
 // the one before.
 func (s step) secondsWithNCCL() float64 {
-	const forward = 1 - Backward
-	// rows counts the values of all embeddings, and maps the bytes that all workers together exchange for mixup.
-	rows := float64(s.Shards) * s.Embeddings
-	maps := s.Exchanged * float64(s.world()) / float64(s.world()-1)
-	// e has three clocks: when the host has launched its programs, when the GPUs have computed them, and when NCCL has finished its sums.
-	// own is the number of shards of the busiest GPU. The costs whose names begin with Linked are the host's times with NCCL: between
-	// the passes, to queue one sum for one GPU, and before the update.
-	var e ends
-	// First come the forward passes of a GPU's own shards, the gathering of the embeddings, and the sum of their gradients. Then come
-	// the backward passes of all shards but the last, which the loop below follows leg by leg.
-	e.launched = s.own()*forward*s.Launch + s.LinkedLoss
-	e.computed = max(s.own()*forward*s.Compute+s.overFabric(4*rows+maps)+s.overFabric(8*rows), e.launched)
-	e.launched += (s.own() - 1) * Backward * s.Launch
-	e.computed = max(e.computed+(s.own()-1)*Backward*s.Compute, e.launched)
-	issued, summing := e.launched, 0.0 // the sums run without a pause from summing to e.summed
-	// sum queues the all-reduce of some gradients, which are integers of 8 bytes.
-	sum := func(values float64) {
-		if values > 0 {
-			issued = max(issued, e.launched) + s.LinkedSum*float64(s.GPUs)
-			if begins := max(e.computed, issued); begins > e.summed {
-				summing, e.summed = begins, begins
-			}
-			e.summed += s.overFabric(8 * values)
-		}
-	}
+	t := ncclTimeline{ends: s.beforeLastBackward()}
 	for i, leg := range s.Legs {
-		e.launched += leg.Launch*Backward*s.Launch + scaling // a small program makes integers of the gradients
+		t.launched += leg.Launch*Backward*s.Launch + scaling // a small program makes integers of the gradients
 		if i == 0 {
-			sum(s.Proxies)
-			sum(s.Head)
+			s.queueSum(&t, s.Proxies)
+			s.queueSum(&t, s.Head)
 		}
-		e.computed = max(besideSums(e.computed, leg.Compute*Backward*s.Compute, summing, e.summed), e.launched)
-		sum(leg.Gradients)
+		t.computed = max(besideSums(t.computed, leg.Compute*Backward*s.Compute, t.summingSince, t.summed), t.launched)
+		s.queueSum(&t, leg.Gradients)
 	}
 	// After the sums, the workers exchange two messages, and the host does its serial work of the step.
 	const commit = 2 * message
-	return max(e.computed, e.summed) + commit + s.LinkedUpdate + s.Serial + s.Proxies*s.SerialPerProxy
+	return max(t.computed, t.summed) + commit + s.LinkedUpdate + s.Serial + s.Proxies*s.SerialPerProxy
+}
+
+// ncclTimeline has the times that a simulated step has reached, counted from its start.
+type ncclTimeline struct {
+	ends
+	sumQueued    float64 // the host has queued the latest sum
+	summingSince float64 // NCCL has worked without a pause from this time to summed
+}
+
+// beforeLastBackward simulates a step up to the backward pass of a GPU's last shard.
+func (s step) beforeLastBackward() (e ends) {
+	const forward = 1 - Backward
+	shards := s.shardsPerGPU()
+	embeddingValues := float64(s.Shards) * s.Embeddings
+	mixupBytes := s.Exchanged * float64(s.world()) / float64(s.world()-1) // of all workers together
+	// First come the forward passes, the gathering of the embeddings, and the sum of their gradients.
+	e.launched = shards*forward*s.Launch + s.LinkedLoss
+	e.computed = max(shards*forward*s.Compute+s.overFabric(floatBytes*embeddingValues+mixupBytes)+s.overFabric(sumBytes*embeddingValues), e.launched)
+	// Then come the backward passes of all shards but the last.
+	e.launched += (shards - 1) * Backward * s.Launch
+	e.computed = max(e.computed+(shards-1)*Backward*s.Compute, e.launched)
+	return e
+}
+
+// queueSum adds the all-reduce of some gradients to a timeline. It begins once it is queued, its gradients are computed, and the
+// sum before it has ended.
+func (s step) queueSum(t *ncclTimeline, gradients float64) {
+	if gradients <= 0 {
+		return
+	}
+	t.sumQueued = max(t.sumQueued, t.launched) + s.LinkedSum*float64(s.GPUs)
+	if ready := max(t.computed, t.sumQueued); ready > t.summed {
+		t.summingSince = ready
+		t.summed = ready
+	}
+	t.summed += s.overFabric(sumBytes * gradients)
 }
 
 // besideSums returns the end time of kernels that start at begin and need work seconds alone, if sums slow them down between from and to.
@@ -71,7 +83,7 @@ func besideSums(begin, work, from, to float64) float64 {
 func (s step) overFabric(bytes float64) float64 {
 	gpus, rate := float64(s.allGPUs()), nvlink
 	if s.Nodes > 1 {
-		rate = min(nvlink, fabricEfficiency*s.Gbit*1e9/8)
+		rate = min(nvlink, fabricEfficiency*s.Gbit*bytesPerGbit)
 	}
 	return fabricLatency + 2*bytes*(gpus-1)/gpus/rate
 }

@@ -16,6 +16,8 @@ const (
 	chunk      = 1 << 17 // integers in a frame
 )
 
+const bytesPerGbit = 1e9 / 8
+
 // wireBytes is the bytes that a value takes to the rank that sums it and back, for each train.wire.
 var wireBytes = map[string]float64{"exact": 9, "short": 5, "byte": 2.1}
 
@@ -30,7 +32,7 @@ type step struct {
 // seconds is the time of the step.
 func (s step) seconds() float64 {
 	if s.world() == 1 && s.Wire == "exact" { // nothing passes through the host
-		return OneNode(s.GPUs, s.own()*s.Compute, s.weights()+float64(s.Shards)*s.Embeddings, s.own()*s.Launch)
+		return OneNode(s.GPUs, s.shardsPerGPU()*s.Compute, s.weights()+float64(s.Shards)*s.Embeddings, s.shardsPerGPU()*s.Launch)
 	}
 	if s.usesNCCL() {
 		return s.secondsWithNCCL()
@@ -40,20 +42,19 @@ func (s step) seconds() float64 {
 	pass := max(s.Compute, s.Launch)
 	host := s.Exposed + s.Serial + s.Proxies*s.SerialPerProxy
 	// All passes of the busiest GPU count in full, except the last backward pass, which update includes.
-	return (s.own()-Backward)*pass + s.loss() + s.update(s.lastBackward()) + host
+	return (s.shardsPerGPU()-Backward)*pass + s.loss() + s.update(s.lastBackward()) + host
 }
 
-// own is the number of shards of the busiest GPU.
-func (s step) own() float64 { return float64((s.Shards + s.allGPUs() - 1) / s.allGPUs()) }
+// shardsPerGPU is the number of shards of the busiest GPU.
+func (s step) shardsPerGPU() float64 { return float64((s.Shards + s.allGPUs() - 1) / s.allGPUs()) }
 
 // loss is the time between the forward and the backward pass, in which the embeddings and their gradients cross the host and the network.
 func (s step) loss() float64 {
-	all, own := float64(s.Shards)*s.Embeddings, s.own()*s.Embeddings
-	// An embedding's value has 4 bytes, and its gradient is an integer of 8.
-	copies := (4*all + 8*own*s.UploadedGradients) / Bus
-	network := s.across(all, "exact") + 2*s.latency() + s.Exchanged*float64(s.Workers)/s.bandwidth()
+	allValues, ownValues := float64(s.Shards)*s.Embeddings, s.shardsPerGPU()*s.Embeddings
+	copies := (floatBytes*allValues + sumBytes*ownValues*s.UploadedGradients) / Bus
+	network := s.across(allValues, "exact") + 2*s.latency() + s.Exchanged*float64(s.Workers)/s.bandwidth()
 	// Among the GPUs of a worker, the embeddings and the proxies each cost half an all-reduce.
-	return copies + network + s.within(all)/2 + s.within(s.Proxies)/2
+	return copies + network + s.within(allValues)/2 + s.within(s.Proxies)/2
 }
 
 // ends has the times at which the parts of the last shard's backward pass end, counted from the start of that pass.
@@ -71,16 +72,16 @@ func (s step) lastBackward() (e ends) {
 	if s.EarlyProxies {
 		e.summed = proxies
 	}
-	e.launched = -(s.own() - 1) * Backward * max(0, s.Compute-s.Launch) // the host has got ahead during the other shards
+	e.launched = -(s.shardsPerGPU() - 1) * Backward * max(0, s.Compute-s.Launch) // the host has got ahead during the other shards
 	head := s.Head
 	for _, leg := range s.Legs {
 		e.launched += leg.Launch*Backward*s.Launch + s.collective()
 		if s.Wire == "byte" {
 			e.launched += scaling
 		}
-		// A leg is summed among the worker's GPUs, copied to the host as integers of 8 bytes, and then summed across the workers.
+		// A leg is summed among the worker's GPUs, copied to the host as integers, and then summed across the workers.
 		e.computed = max(e.computed+leg.Compute*Backward*s.Compute, e.launched) + s.within(leg.Gradients)/2
-		onHost := e.computed + 8*leg.Gradients/float64(s.GPUs)/Bus
+		onHost := e.computed + sumBytes*leg.Gradients/float64(s.GPUs)/Bus
 		e.summed = max(e.summed, onHost) + s.across(leg.Gradients+head, s.Wire)
 		head = 0
 	}
@@ -90,23 +91,30 @@ func (s step) lastBackward() (e ends) {
 	return e
 }
 
-// update is the time at which the GPUs have all sums, from the beginning of the last backward pass. The late sums are the last
-// LateSums gradients of the all-reduce, and all others are early. The early sums return in pieces, each
-// with a collective of its own. XLA queues them behind the backward pass, so they overlap only with the rest of the all-reduce. The copy of
-// a piece overlaps with the collective of a largest piece before it. Each GPU then fetches the late sums by itself.
+// update is the time at which the GPUs have all sums, from the beginning of the last backward pass.
+//
+// The last LateSums gradients of the all-reduce are the late sums, which each GPU fetches by itself at the end. All others are early
+// sums, which return to the GPUs while the all-reduce goes on.
 func (s step) update(e ends) float64 {
-	const largestPiece, smallerPieces = 1 << 25, 2
-	weights := s.weights()
-	late := min(weights, s.LateSums)
-	ready := e.summed + s.LateMessages*message
-	early := weights - late
-	if early == 0 {
-		return ready + s.collective() + s.deliver(late)
+	lateSums := min(s.weights(), s.LateSums)
+	earlySums := s.weights() - lateSums
+	allSummed := e.summed + s.LateMessages*message
+	if earlySums == 0 {
+		return allSummed + s.collective() + s.deliver(lateSums)
 	}
-	largest := math.Floor(early / largestPiece)
-	overlapped := min(s.upload(max(0, early-largestPiece)), s.within(largest*largestPiece)/4)
-	ready = max(ready, max(e.computed, e.launched+(smallerPieces+largest)*s.collective())+s.deliver(early)-overlapped)
-	return ready + scaling + 4*late/Bus // a small program inserts the late sums, and costs as much as scaling a leg
+	// A small program inserts the late sums, and costs as much as scaling a leg.
+	return max(allSummed, s.earlySumsArrive(e, earlySums)) + scaling + floatBytes*lateSums/Bus
+}
+
+// earlySumsArrive is the time at which the GPUs have the early sums. These return in pieces, each with a collective of its own,
+// which XLA queues behind the backward pass.
+func (s step) earlySumsArrive(e ends, sums float64) float64 {
+	const fullPieceValues, smallerPieces = 1 << 25, 2
+	fullPieces := math.Floor(sums / fullPieceValues)
+	begin := max(e.computed, e.launched+(smallerPieces+fullPieces)*s.collective())
+	// The upload of a piece overlaps with the collective of a full piece before it.
+	overlap := min(s.upload(max(0, sums-fullPieceValues)), s.gather(fullPieces*fullPieceValues))
+	return begin + s.deliver(sums) - overlap
 }
 
 // weights is the number of gradients.
@@ -119,10 +127,13 @@ func (s step) weights() float64 {
 }
 
 // deliver is the time in which sums reach the GPUs. Each GPU gets its part from the host, and the other parts from its neighbours.
-func (s step) deliver(sums float64) float64 { return s.upload(sums) + s.within(sums)/4 }
+func (s step) deliver(sums float64) float64 { return s.upload(sums) + s.gather(sums) }
+
+// gather is the time of an all-gather among the GPUs of one worker: half an all-reduce, of float32 values that are half as large.
+func (s step) gather(values float64) float64 { return s.within(values) / 4 }
 
 // upload is the time in which each GPU of a worker gets its part of some float32 sums from the host.
-func (s step) upload(sums float64) float64 { return 4 * sums / float64(s.GPUs) / Bus }
+func (s step) upload(sums float64) float64 { return floatBytes * sums / float64(s.GPUs) / Bus }
 
 // proxyWire is the wire format of the proxies' gradients. They are never scaled to a byte.
 func (s step) proxyWire() string {
@@ -168,10 +179,11 @@ func (s step) bandwidth() float64 {
 		return math.Inf(1)
 	}
 	peers := 1
-	if s.Workers == 1 && s.Nodes <= 64 {
+	const mostDirectNodes = 64
+	if s.Workers == 1 && s.Nodes <= mostDirectNodes {
 		peers = s.Nodes - 1
 	}
-	return min(efficiency*s.Gbit*1e9/8, float64(peers*s.stripes())*connection)
+	return min(efficiency*s.Gbit*bytesPerGbit, float64(peers*s.stripes())*connection)
 }
 
 // world is the number of workers of all nodes.

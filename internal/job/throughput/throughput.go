@@ -20,6 +20,12 @@ const (
 	scaling    = 0.1e-3 // seconds to launch the program that scales a leg's gradients for train.wire byte
 )
 
+// The bytes of one value.
+const (
+	floatBytes = 4 // an embedding's value, or a summed gradient
+	sumBytes   = 8 // a gradient that is being summed, as an integer
+)
+
 // Work is a training step. Times are in seconds, and sizes are numbers of values.
 type Work struct {
 	Shards        int     // shards of the global batch
@@ -53,7 +59,7 @@ func (c Cluster) allGPUs() int { return c.Nodes * c.Workers * c.GPUs }
 
 // Within is the time in which the GPUs of one worker all-reduce the given number of integers.
 func Within(gpus int, values float64) float64 {
-	return 2 * 8 * values * float64(gpus-1) / float64(gpus) / nvlink
+	return 2 * sumBytes * values * float64(gpus-1) / float64(gpus) / nvlink
 }
 
 // OneNode is the time of a step on the GPUs of a single worker, given their time for their shards, the values that they all-reduce, and the
@@ -72,28 +78,28 @@ func (k Costs) Seconds(w Work, c Cluster) float64 { return step{k, w, c}.seconds
 // Here c.Cores counts all cores of a node. The loader and the launches take as many as they need, and the all-reduce gets the rest.
 func (k Costs) Loaded(w Work, c Cluster, loading float64) float64 {
 	const bisections = 40
-	all := c.Cores
-	// other is a node's CPU seconds for loading and launching. With NCCL, they get the cores that NCCL's threads leave, but at least half.
-	other := (loading + float64(w.Shards)*w.Launch) / float64(c.Nodes)
+	nodeCores := c.Cores
+	// otherSeconds is a node's CPU seconds for loading and launching. With NCCL, they get the cores that NCCL's threads leave, but at least half.
+	otherSeconds := (loading + float64(w.Shards)*w.Launch) / float64(c.Nodes)
 	if c.Nodes*c.Workers == 1 {
-		return max(k.Seconds(w, c), other/all)
+		return max(k.Seconds(w, c), otherSeconds/nodeCores)
 	}
 	if (step{k, w, c}).usesNCCL() {
-		return max(k.Seconds(w, c), other/max(all/2, all-float64(c.proxyCores())))
+		return max(k.Seconds(w, c), otherSeconds/max(nodeCores/2, nodeCores-float64(c.proxyCores())))
 	}
 	// A bisection finds the division of the cores at which the step and the other work take equally long. few and many are its bounds
 	// on the cores for the all-reduce.
-	few, many := 0.0, all
+	few, many := 0.0, nodeCores
 	for range bisections {
 		c.Cores = (few + many) / 2
-		c.OtherCores = all - c.Cores
-		if k.Seconds(w, c) > other/c.OtherCores {
+		c.OtherCores = nodeCores - c.Cores
+		if k.Seconds(w, c) > otherSeconds/c.OtherCores {
 			few = c.Cores
 		} else {
 			many = c.Cores
 		}
 	}
-	return max(k.Seconds(w, c), other/c.OtherCores)
+	return max(k.Seconds(w, c), otherSeconds/c.OtherCores)
 }
 
 // Busy is the share of a step in which the GPUs compute, from 0 to 1, if the data loader keeps up.
