@@ -9,7 +9,7 @@
 //		model.Register(...)    // an architecture
 //		gorgonia.Register(...) // what an architecture's model.External layer computes
 //		optim.Register(...)    // an optimizer
-//	dataset.Register(...)  // the layout of a dataset
+//		dataset.Register(...)  // the layout of a dataset
 //		os.Exit(app.Main())
 //	}
 //

@@ -171,8 +171,7 @@ func devicesFrom(device, count, visible int) (numbers []int, err error) {
 		return listed, nil
 	}
 	if rank := os.Getenv(LocalRank); device == RankDevice && rank != "" {
-		// The count is above any rank, so the rank is only parsed and checked.
-		process, err := DeviceOfRank(rank, 1<<20)
+		process, err := parseRank(rank)
 		if err != nil {
 			return nil, err
 		}

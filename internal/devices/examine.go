@@ -74,23 +74,18 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 	if number, err := deviceFor("auto", device); err == nil { // the engines report an error themselves
 		device = number
 	}
-	tried := try(e.Precision, device)
+	xlaFailure := try(e.Precision, device)
 	r := &Report{
 		Program: Program{Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH},
 		Machine: ReadMachine(os.DirFS("/")), CUDA: probe.Look(), OpenBLAS: gorgonia.FindBLAS().String(),
 		JPEGTurbo: dataset.HasTurbo(), Asked: e.Name, Precision: e.Precision,
 	}
 	for _, name := range Names {
-		s := State{Name: name}
-		eng, err := openNamed(name, e.Precision, device, nil)
-		if err == nil {
-			s.Description = eng.Description()
-			err = Close(eng)
-		}
+		description, err := describe(name, e.Precision, device)
 		if name == "xla" {
-			err = cmp.Or(err, tried)
+			err = cmp.Or(err, xlaFailure)
 		}
-		s.Usable = err == nil
+		s := State{Name: name, Usable: err == nil, Description: description}
 		if err != nil {
 			s.Reason = usererror.Sentence(err)
 		}
@@ -104,8 +99,8 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 	if err != nil {
 		return r, err
 	}
-	if eng.Name() == "xla" && tried != nil {
-		return r, errors.Join(tried, Close(eng))
+	if eng.Name() == "xla" && xlaFailure != nil {
+		return r, errors.Join(xlaFailure, Close(eng))
 	}
 	at := newPlacement(eng.Name(), e.Precision, device)
 	r.Used, r.Device = eng.Name(), at.Device()
@@ -113,4 +108,14 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 		r.Speed = speedNote(e.Precision, isaForBF16(), hasOneDNN2())
 	}
 	return r, Close(eng)
+}
+
+// describe opens and closes an engine, and returns its description.
+func describe(name, precision string, device int) (string, error) {
+	eng, err := openNamed(name, precision, device, nil)
+	if err != nil {
+		return "", err
+	}
+	description := eng.Description()
+	return description, Close(eng)
 }

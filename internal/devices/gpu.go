@@ -35,7 +35,8 @@ func OnGPU(r *recipe.Recipe) bool {
 func Cards() (cards []gpumemory.Card, err error) {
 	share, err := gpumemory.Fraction()
 	for _, d := range probe.Devices() {
-		if card := (gpumemory.Card{Name: d.Name, Limit: int64(share * float64(d.MemoryBytes))}); card.Limit > 0 && !slices.Contains(cards, card) {
+		card := gpumemory.Card{Name: d.Name, Limit: int64(share * float64(d.MemoryBytes))}
+		if card.Limit > 0 && !slices.Contains(cards, card) {
 			cards = append(cards, card)
 		}
 	}

@@ -106,16 +106,16 @@ func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) NonUse
 	if list, set := os.LookupEnv(EnvVisible); set && (list == "" || list == "-1") {
 		return NonUse{} // the user has hidden them
 	}
-	m, present := probe.Driver()
-	plugin, missing := xla.Look()
-	forNVIDIA := missing == nil && isForNVIDIA(plugin)
+	m, hasDriver := probe.Driver()
+	plugin, pluginErr := xla.Look()
+	forNVIDIA := pluginErr == nil && isForNVIDIA(plugin)
 	idle := func(format string, args ...any) NonUse {
 		return NonUse{Reason: fmt.Sprintf(format, args...), GPUs: len(m.Devices)}
 	}
 	// The first case that applies is the explanation. If none gives one, the errors of the skipped GPU engines are searched below.
 	switch {
 	// The driver lists no GPU, although its state or an installed plugin for NVIDIA suggests that there is one.
-	case len(m.Devices) == 0 && asked == "auto" && (present || forNVIDIA):
+	case len(m.Devices) == 0 && asked == "auto" && (hasDriver || forNVIDIA):
 		return NonUse{Reason: m.Driver.Problem}
 	// There is no GPU, so there is nothing to explain.
 	case len(m.Devices) == 0:
@@ -125,8 +125,8 @@ func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) NonUse
 		return idle("the engine is set to %s; set it to auto to use them", asked)
 	// The engine cuda needs no plugin, so only skipped can say why it is not used.
 	case cuda.Built && chosen == "auto":
-	case missing != nil:
-		return idle("%v", missing)
+	case pluginErr != nil:
+		return idle("%v", pluginErr)
 	case !plugin.Accelerates():
 		return idle("XLA's plugin %s is the one for the CPU; install that for GPUs (see 'metrix help docs/guides/gpu.md'), and unset %s", plugin.Path, xla.EnvPlugin)
 	}

@@ -96,7 +96,8 @@ func UsePrecision(e *recipe.Engine, precision string) {
 // It ignores the version of oneDNN. On AMX it advises the flag --precision, which also sets the layout (UsePrecision).
 func slowInference(e recipe.Engine, isa string) string {
 	e.ISA = isa
-	why := slowBF16(e, false)
+	const oneDNN2 = false
+	why := slowBF16(e, oneDNN2)
 	if why != "" && isa == isaAMX {
 		return "bf16 uses AMX only with --precision bf16, and is otherwise slower than f32"
 	}
@@ -107,24 +108,24 @@ func slowInference(e recipe.Engine, isa string) string {
 // or slower than f32.
 func OpenToEmbed(r *recipe.Recipe, name string, log *slog.Logger) (engine.Engine, Placement, error) {
 	eng, at, err := Open(r, name, RankDevice, log)
-	why := ""
+	whyF32 := ""
 	switch {
 	case r.Engine.Precision == "f32":
 	case err != nil:
-		why = r.Engine.Precision + " is not available here"
+		whyF32 = r.Engine.Precision + " is not available here"
 	case eng.Name() == "onednn":
-		why = slowInference(r.Engine, isaForBF16())
+		whyF32 = slowInference(r.Engine, isaForBF16())
 	}
-	if why == "" {
+	if whyF32 == "" {
 		return eng, at, err
 	}
-	single := *r
-	UsePrecision(&single.Engine, "f32")
-	fallback, fallbackAt, failed := Open(&single, name, RankDevice, log)
+	inF32 := *r
+	UsePrecision(&inF32.Engine, "f32")
+	fallback, fallbackAt, fallbackErr := Open(&inF32, name, RankDevice, log)
 	// If f32 fails too, the outcome of the first attempt stands, whether that is an engine or an error.
-	if failed != nil {
+	if fallbackErr != nil {
 		return eng, at, err
 	}
-	log.Info(why + "; computing in f32")
+	log.Info(whyF32 + "; computing in f32")
 	return fallback, fallbackAt, nil
 }

@@ -52,8 +52,8 @@ func Visible() int {
 // visibleDevices returns the environment variables that restrict the visible GPUs of AMD or Intel, given the PCI vendor ID.
 func visibleDevices(vendor string) []string {
 	return map[string][]string{
-		"0x1002": {"ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "CUDA_VISIBLE_DEVICES"},
-		"0x8086": {"ZE_AFFINITY_MASK"},
+		"0x1002": {"ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "CUDA_VISIBLE_DEVICES"}, // AMD
+		"0x8086": {"ZE_AFFINITY_MASK"},                                                    // Intel
 	}[vendor]
 }
 
@@ -64,10 +64,9 @@ func otherGPUs(root fs.FS, lookup func(string) (string, bool)) (most int) {
 	byVendor := map[string]int{}
 	for _, node := range nodes {
 		text, _ := fs.ReadFile(root, "sys/class/drm/"+path.Base(node)+"/device/vendor")
-		if vendor := strings.TrimSpace(string(text)); visibleDevices(vendor) != nil {
-			if f, err := root.Open(node); err == nil && f.Close() == nil {
-				byVendor[vendor]++
-			}
+		vendor := strings.TrimSpace(string(text))
+		if visibleDevices(vendor) != nil && canOpen(root, node) {
+			byVendor[vendor]++
 		}
 	}
 	for vendor, n := range byVendor {
@@ -82,12 +81,23 @@ func otherGPUs(root fs.FS, lookup func(string) (string, bool)) (most int) {
 	return most
 }
 
+func canOpen(root fs.FS, name string) bool {
+	f, err := root.Open(name)
+	return err == nil && f.Close() == nil
+}
+
 // DeviceOfRank assigns the visible GPUs to the processes of a host: process i takes GPU i. If
 // there are more processes than GPUs, they share the GPUs.
 func DeviceOfRank(rank string, devices int) (int, error) {
-	i, err := strconv.Atoi(rank)
-	if err != nil || i < 0 {
+	process, err := parseRank(rank)
+	return process % max(1, devices), err
+}
+
+// parseRank reads the value of the variable LocalRank.
+func parseRank(rank string) (int, error) {
+	process, err := strconv.Atoi(rank)
+	if err != nil || process < 0 {
 		return 0, fmt.Errorf("%s is %q; it must be the number of this process on its host, from 0", LocalRank, rank)
 	}
-	return i % max(1, devices), nil
+	return process, nil
 }

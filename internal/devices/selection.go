@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -59,27 +60,27 @@ func find(e recipe.Engine, device int, demand *gpumemory.Demand) (engine.Engine,
 		eng, err := openNamed(e.Name, e.Precision, device, demand)
 		return configured(eng, e), nil, err
 	}
-	var faster []Skipped
+	var skipped []Skipped
 	for _, name := range Names {
 		if name == "xla" && !Accelerated() {
-			faster = append(faster, Skipped{name, xla.ErrNoPlugin})
+			skipped = append(skipped, Skipped{name, xla.ErrNoPlugin})
 			continue
 		}
 		eng, err := openNamed(name, e.Precision, device, demand)
 		if err == nil {
-			return configured(eng, e), faster, nil
+			return configured(eng, e), skipped, nil
 		}
 		// The GPU exists but is faulty. Falling back to another engine would change the result of the run.
 		if cuda.FailureOf(err) == cuda.Lost || errors.Is(err, gpudriver.ErrCorrupts) {
-			return nil, faster, err
+			return nil, skipped, err
 		}
-		faster = append(faster, Skipped{name, err})
+		skipped = append(skipped, Skipped{name, err})
 	}
 	var errs []error
-	for _, s := range faster {
+	for _, s := range skipped {
 		errs = append(errs, s.Reason)
 	}
-	return nil, faster, fmt.Errorf("no engine computes in %s here: %w", e.Precision, errors.Join(errs...))
+	return nil, skipped, fmt.Errorf("no engine computes in %s here: %w", e.Precision, errors.Join(errs...))
 }
 
 // openNamed opens the named engine, or returns why it cannot be used.
@@ -128,47 +129,58 @@ func openXLA(precision string, device int, demand *gpumemory.Demand) (engine.Eng
 	return p.Open(engine.Precision(precision), device)
 }
 
-// Of returns the engine settings of a recipe; a name that is not empty overrides engine.name. It also checks that the engine can
-// compute the network: only gorgonia computes user-defined layers (Network.External), and cuda computes only some networks. Inner
-// blocks are the means of a backbone's inner layers, which are appended to its pooled features.
+// Of returns the engine settings of a recipe; a name that is not empty overrides engine.name. It refuses an engine that cannot compute
+// the network, and replaces auto if that could select such an engine.
 func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	e := r.Engine
 	if name != "" {
 		e.Name = name
 	}
+	// Inner blocks are means of a backbone's inner layers, appended to its pooled features. With auto, a run computes them too.
 	widest := *r
-	if r.Model.InnerBlocks == "auto" { // with auto, the network that computes the features has inner blocks
+	if r.Model.InnerBlocks == "auto" {
 		widest.Model.InnerBlocks = "yes"
 	}
 	network, err := widest.NewNetwork()
 	if err != nil {
 		return e, err
 	}
-	square := network.Input.H == network.Input.W
-	switch {
-	// The first three cases refuse the networks that the engine cuda cannot compute.
-	case e.Name == "cuda" && !square:
-		return e, usererror.Mark(errors.New("engine cuda takes square images only, and data.width is set; use engine xla or auto"))
-	case e.Name == "cuda" && widest.Model.InnerBlocks == "yes":
-		return e, usererror.Mark(errors.New("engine cuda does not compute inner blocks; use engine xla or auto, or train with --set model.inner_blocks=no"))
-	case !network.External && e.Name == "cuda" && !cuda.Computes(network):
-		return e, usererror.Mark(fmt.Errorf("engine cuda does not compute %s with the pooling %s and the head %s; use another engine or auto", r.Model.Arch, r.Model.Pool, r.Model.Head))
+	if e.Name == "cuda" {
+		if err := checkForCUDA(widest.Model, network); err != nil {
+			return e, usererror.Mark(err)
+		}
+	}
+	// Only gorgonia computes user-defined layers.
+	if network.External {
+		if e.Name != "auto" && e.Name != "gorgonia" {
+			return e, usererror.Mark(fmt.Errorf("engine %s cannot compute the architecture %s, which is a Gorgonia graph; use engine auto or gorgonia", e.Name, r.Model.Arch))
+		}
+		e.Name = "gorgonia"
+	}
 	// auto could select cuda, which cannot compute this network, so another engine is named here.
-	case !network.External && e.Name == "auto" && cuda.Built && (!square || !cuda.Computes(network)):
+	if e.Name == "auto" && cuda.Built && (!isSquare(network.Input) || !cuda.Computes(network)) {
 		e.Name = "onednn"
 		if Accelerated() {
 			e.Name = "xla"
 		}
-		return e, nil
-	case !network.External:
-		return e, nil
-	// From here on the network has user-defined layers, so auto becomes gorgonia and other engines are refused.
-	case e.Name != "auto" && e.Name != "gorgonia":
-		return e, usererror.Mark(fmt.Errorf("engine %s cannot compute the architecture %s, which is a Gorgonia graph; use engine auto or gorgonia", e.Name, r.Model.Arch))
 	}
-	e.Name = "gorgonia"
 	return e, nil
 }
+
+// checkForCUDA refuses the networks that the engine cuda cannot compute. It leaves those with user-defined layers to Of.
+func checkForCUDA(m recipe.Model, network *model.Network) error {
+	switch {
+	case !isSquare(network.Input):
+		return errors.New("engine cuda takes square images only, and data.width is set; use engine xla or auto")
+	case m.InnerBlocks == "yes":
+		return errors.New("engine cuda does not compute inner blocks; use engine xla or auto, or train with --set model.inner_blocks=no")
+	case !network.External && !cuda.Computes(network):
+		return fmt.Errorf("engine cuda does not compute %s with the pooling %s and the head %s; use another engine or auto", m.Arch, m.Pool, m.Head)
+	}
+	return nil
+}
+
+func isSquare(input model.Shape) bool { return input.H == input.W }
 
 // Open opens the engine of a recipe; a name that is not empty overrides engine.name. The caller must show the Placement to the user.
 // If auto falls back to a slower engine, such as from onednn, the reason is logged.
@@ -182,19 +194,20 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 	if err != nil {
 		return nil, Placement{}, err
 	}
-	if device, err = deviceFor(e.Name, device); err != nil {
+	device, err = deviceFor(e.Name, device)
+	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	eng, faster, err := find(e, device, demand)
+	eng, skipped, err := find(e, device, demand)
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
 	at := newPlacement(eng.Name(), e.Precision, device)
 	if len(at.GPUs) == 0 {
-		at.Unused = whyUnused(r, cmp.Or(name, r.Engine.Name), e.Name, faster).String()
+		at.Unused = whyUnused(r, cmp.Or(name, r.Engine.Name), e.Name, skipped).String()
 	}
 	// The lack of a GPU engine is normal. A warning is due only if onednn was skipped, or an installed xla was skipped for cuda.
-	for _, s := range faster {
+	for _, s := range skipped {
 		if s.Name == "onednn" || s.Name == "xla" && eng.Name() == "cuda" && Accelerated() {
 			log.Warn("using the slower engine "+eng.Name(), "instead of", s.Name, "reason", s.Reason)
 		}
@@ -267,15 +280,19 @@ func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Place
 	if err != nil {
 		return nil, at, err
 	}
-	all := []engine.Engine{first}
 	switch first.Name() {
 	case "xla":
-		return all, at, nil
-	// The other GPUs are opened below.
+		return []engine.Engine{first}, at, nil
 	case "cuda":
-	default:
-		return slices.Repeat(all, min(2, threads)), at, nil
+		return withOtherCUDADevices(first, at)
 	}
+	const replicasOnCPU = 2
+	return slices.Repeat([]engine.Engine{first}, min(replicasOnCPU, threads)), at, nil
+}
+
+// withOtherCUDADevices returns an engine cuda for each visible GPU, given the one that is open already and its placement.
+func withOtherCUDADevices(first engine.Engine, at Placement) ([]engine.Engine, Placement, error) {
+	all := []engine.Engine{first}
 	for device := range Visible() {
 		if device == at.GPUs[0] {
 			continue
@@ -284,7 +301,8 @@ func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Place
 		if err != nil {
 			return nil, at, errors.Join(Blame(err), CloseAll(all))
 		}
-		all, at.GPUs = append(all, next), append(at.GPUs, device)
+		all = append(all, next)
+		at.GPUs = append(at.GPUs, device)
 	}
 	return all, at, nil
 }
