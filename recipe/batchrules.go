@@ -50,28 +50,28 @@ func (s *resolution) fitBatch(b Batch, classes int) Batch {
 // smallerBatch returns b with at most available classes, in shards about as large as before. Micro and Shards stay 0 if they are
 // 0 in b.
 func smallerBatch(b Batch, available int) Batch {
-	most := b.Classes // the most classes of a shard
+	mostPerShard := b.Classes // the most classes of a shard
 	switch {
 	case b.Micro > 0:
-		most = max(1, b.Micro/b.Images)
+		mostPerShard = max(1, b.Micro/b.Images)
 	case b.Shards > 0:
-		most = max(1, b.Classes/b.Shards)
+		mostPerShard = max(1, b.Classes/b.Shards)
 	}
 	for classes := available; classes > 1; classes-- {
 		if b.SuperClasses > 0 && classes%b.SuperClasses != 0 {
 			continue
 		}
-		// part is the classes of a shard. It must divide the classes, and stay above half of the most that a shard could have.
-		for part := min(most, classes); 2*part > min(most, classes); part-- {
-			if classes%part != 0 {
+		// The classes of a shard must divide those of the batch, and stay above half of the most that a shard could have.
+		for perShard := min(mostPerShard, classes); 2*perShard > min(mostPerShard, classes); perShard-- {
+			if classes%perShard != 0 {
 				continue
 			}
 			b.Classes = classes
 			if b.Micro > 0 {
-				b.Micro = part * b.Images
+				b.Micro = perShard * b.Images
 			}
 			if b.Shards > 0 {
-				b.Shards = classes / part
+				b.Shards = classes / perShard
 			}
 			return b
 		}
@@ -134,11 +134,11 @@ func (s *resolution) smallerThan(classes int) string {
 // the batch are an error.
 func (s *resolution) otherBatch() bool {
 	b, base := s.Batch, s.base.Batch
-	// limited says that the batch takes about all classes of the data, so the data may have set its size. followsData says that a rule
-	// chooses the batch by the classes of the data; the empty key keeps those conditions from leaving a remark.
-	limited := s.trainingClasses() > 0 && b.Classes+max(1, b.SuperClasses) > s.trainingClasses()
-	followsData := s.searchesManyClasses("") || s.tunesOnSmallClasses("")
-	return b.Classes != base.Classes || b.Images != base.Images || limited || followsData
+	// If the batch takes about all classes of the data, the data may have set its size.
+	takesAllClasses := s.trainingClasses() > 0 && b.Classes+max(1, b.SuperClasses) > s.trainingClasses()
+	// A rule may also have chosen the batch by the classes of the data.
+	followsData := s.searchesManyClasses(noKey) || s.tunesOnSmallClasses(noKey)
+	return b.Classes != base.Classes || b.Images != base.Images || takesAllClasses || followsData
 }
 
 // divides reports whether the batch can be cut into the given number of equal shards.
@@ -199,7 +199,7 @@ func (s *resolution) moreShards(workers int) string {
 		return "The key batch.gpus sizes the batch for several GPUs"
 	case s.Batch.Micro > 0:
 		return "To use all, lower batch.micro or raise batch.classes"
-	case s.live():
+	case s.hasLiveBatchNorm():
 		return "Live batch norm uses per-shard statistics, so the shards must not be smaller. A larger batch.classes, or model.norm group, allows more workers"
 	}
 	for shards := workers; shards <= s.Batch.Classes; shards++ {
@@ -266,11 +266,11 @@ func (s *resolution) shardsForHardware() (shards int, why string) {
 	switch {
 	case b.Micro > 0 && s.rows()%b.Micro == 0:
 		return s.rows() / b.Micro, "the batch size divided by batch.micro"
-	case s.live():
-		// From one shard for each class, the number is lowered until each has enough, which is 8 classes and 32 images.
+	case s.hasLiveBatchNorm():
+		// From one shard for each class, the number is lowered until each has usualShard.
 		trial := *s.Recipe
 		trial.Batch.Shards = b.Classes
-		for trial.normalisesLess(enough) {
+		for trial.normalisesLess(usualShard) {
 			trial.Batch.Shards--
 		}
 		return trial.Batch.Shards, "at least 8 classes and 32 images each, for live batch norm"

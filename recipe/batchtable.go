@@ -99,7 +99,7 @@ func (s *resolution) shardRules() []rule {
 			replaces: baseValue, change: fittedToData,
 		},
 		{
-			key: "batch.micro", value: "the next lower value that divides the batch", when: whenIndivisive,
+			key: "batch.micro", value: "the next lower value that divides the batch", when: whenIndivisible,
 			applies: s.microDoesNotFit, set: s.fitMicro,
 			replaces: anyValue, change: "lowered to divide the batch", because: s.whyDivide,
 		},
@@ -136,7 +136,7 @@ func (s *resolution) shardRules() []rule {
 			replaces: baseValue, change: "replaced by batch.micro",
 		},
 		{
-			key: "batch.shards", value: "the next lower value that divides the batch", when: whenIndivisive,
+			key: "batch.shards", value: "the next lower value that divides the batch", when: whenIndivisible,
 			applies: s.shardsDoNotFit, set: s.fitShards,
 			replaces: anyValue, change: "lowered to divide the batch", because: s.whyDivide,
 		},

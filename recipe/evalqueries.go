@@ -24,7 +24,7 @@ func (e *Eval) SampledQueries(queries int) int {
 // queriesField is the field of eval.queries. It is part of the hash only where a recipe has asked for a sample.
 func (e *Eval) queriesField() field {
 	f := intField("queries", &e.Queries, 0, allQueries).addedWith("0")
-	f.outside = e.Queries == allQueries || e.Queries == 0
+	f.outsideHash = e.Queries == allQueries || e.Queries == 0
 	return f
 }
 

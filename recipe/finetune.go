@@ -15,35 +15,37 @@ func (r *Recipe) NewRate() (func(model.Param) float64, error) {
 	if m.Frozen == "" && m.LoRA == 0 && o.BackboneLRScale == 1 && o.LayerDecay == 1 {
 		return nil, nil
 	}
-	// backbone and frozen are offsets in the flat vector of all parameters: the end of the backbone, and that of its frozen layers.
-	backbone, err := spec.Made()
+	// The ends are offsets in the flat vector of all parameters, which has the backbone's first.
+	backboneEnd, err := spec.Made()
 	if err != nil {
 		return nil, err
 	}
-	frozen := 0
+	frozenEnd := 0
 	if m.Frozen != "" {
-		if frozen, err = spec.End(m.Frozen); err != nil {
+		frozenEnd, err = spec.End(m.Frozen)
+		if err != nil {
 			return nil, err
 		}
 	}
-	var ends []int // the offset at which the parameters of each block end
+	var blockEnds []int // the offset at which the parameters of each block end
 	for _, cut := range spec.Cuts() {
 		end, err := spec.End(cut)
 		if err != nil {
 			return nil, err
 		}
-		ends = append(ends, end)
+		blockEnds = append(blockEnds, end)
 	}
-	slices.Sort(ends)
-	ends = slices.Compact(ends)
+	slices.Sort(blockEnds)
+	blockEnds = slices.Compact(blockEnds)
 	return func(p model.Param) float64 {
 		switch {
-		case p.Offset >= backbone:
+		case p.Offset >= backboneEnd:
 			return 1
-		case p.Offset < frozen, m.LoRA > 0 && !strings.Contains(p.Name, ".lora_"):
+		case p.Offset < frozenEnd, m.LoRA > 0 && !strings.Contains(p.Name, ".lora_"):
 			return 0
 		}
-		before, _ := slices.BinarySearch(ends, p.Offset+1)
-		return o.BackboneLRScale * math.Pow(o.LayerDecay, float64(len(ends)-before))
+		// The rate falls by the factor LayerDecay for each block between the parameter and the head.
+		block, _ := slices.BinarySearch(blockEnds, p.Offset+1)
+		return o.BackboneLRScale * math.Pow(o.LayerDecay, float64(len(blockEnds)-block))
 	}, nil
 }

@@ -85,7 +85,7 @@ func (c scene) unstated(t *testing.T) (decided, constant []string) {
 		setting := key + "=" + f.shownValue()
 		switch {
 		case s.stated(key), s.isAuto(key):
-		case strings.HasPrefix(key, "batch."), s.reasons[key] != "" && strings.Count(key, ".") == 1:
+		case strings.HasPrefix(key, "batch."), s.ruleOrigins[key] != "" && strings.Count(key, ".") == 1:
 			decided = append(decided, setting)
 		default:
 			constant = append(constant, setting)

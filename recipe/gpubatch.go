@@ -3,12 +3,12 @@ package recipe
 // batchRequest is a batch that is to be sized for GPUs.
 type batchRequest struct {
 	Batch
-	open       batchKeys // open has the keys that the sizing may change.
-	base       Batch     // base is the batch whose shard size each GPU is to get.
-	unlabelled int       // unlabelled is the number of unlabelled rows in the batch.
-	live       bool      // live says that batch norm takes its statistics from each shard.
-	cached     bool      // cached says that features are cached. Steps then take almost no time, so the batch keeps its size.
-	lowered    bool      // lowered says that the stated classes were more than the data has, so they are only rounded.
+	open               batchKeys // open has the keys that the sizing may change.
+	base               Batch     // base is the batch whose shard size each GPU is to get.
+	unlabelled         int       // unlabelled is the number of unlabelled rows in the batch.
+	liveBatchNorm      bool      // Batch norm takes its statistics from each shard.
+	cachedFeatures     bool      // Steps on cached features take almost no time, so the batch keeps its size.
+	classesWereLowered bool      // The stated classes were more than the data has, so they are only rounded.
 }
 
 // batchKeys is a set of the keys batch.classes, batch.images, batch.micro and batch.shards.
@@ -55,20 +55,20 @@ func (d batchData) fills(classes, supers int) bool {
 	if supers == 0 || len(d.supers) == 0 {
 		return true
 	}
-	each := classes / supers
-	filled, pooled := 0, 0
+	classesPerSuper := classes / supers
+	filledSupers, pooledClasses := 0, 0
 	for _, size := range d.supers {
 		switch {
-		case size >= each:
-			filled++
-		case pooled+size >= each:
-			filled++
-			pooled = 0
+		case size >= classesPerSuper:
+			filledSupers++
+		case pooledClasses+size >= classesPerSuper:
+			filledSupers++
+			pooledClasses = 0
 		default:
-			pooled += size
+			pooledClasses += size
 		}
 	}
-	return filled >= supers
+	return filledSupers >= supers
 }
 
 // shardRows is the size of a shard of the base batch, but at least what keeps a GPU busy and what live batch norm needs.
@@ -81,9 +81,8 @@ func (q batchRequest) shardRows() int {
 	if b.Shards > 0 {
 		rows = max(rows, b.Classes*b.Images/b.Shards)
 	}
-	// enough is the default minimum of a shard with live batch norm.
-	if q.live {
-		rows = max(rows, enough.classes*b.Images)
+	if q.liveBatchNorm {
+		rows = max(rows, usualShard.classes*b.Images)
 	}
 	return rows
 }
@@ -95,7 +94,7 @@ func (q batchRequest) wantedRows(gpus int) int {
 
 // wantedClasses is the number of classes that fills wantedRows.
 func (q batchRequest) wantedClasses(gpus int) int {
-	if q.cached || q.lowered {
+	if q.cachedFeatures || q.classesWereLowered {
 		return q.Classes
 	}
 	// If batch.images is stated and below that of the base, a shard needs more classes to have the same rows.
@@ -108,13 +107,13 @@ func (q batchRequest) wantedClasses(gpus int) int {
 
 // roundClasses rounds up to fill the GPUs, the stated shards and the super classes equally, or down to what the data can give.
 func (q batchRequest) roundClasses(classes int, data batchData, gpus int) int {
-	stated := max(1, q.SuperClasses)
+	statedUnit := max(1, q.SuperClasses)
 	if !q.open.shards {
-		stated = lcm(stated, q.Shards)
+		statedUnit = lcm(statedUnit, q.Shards)
 	}
 	// The number must be a multiple of unit. The first unit includes the GPUs; the second, tried if the data cannot fill the first,
 	// does not.
-	for _, unit := range []int{lcm(stated, gpus), stated} {
+	for _, unit := range []int{lcm(statedUnit, gpus), statedUnit} {
 		rounded := roundUp(max(2, classes), unit)
 		if data.classes > 0 {
 			rounded = min(rounded, data.classes-data.classes%unit)
@@ -166,10 +165,10 @@ func (q batchRequest) shardsFor(gpus int) int {
 	// most is the largest number of shards that are still large enough. The loop looks for a multiple of gpus, up to most, that
 	// divides the batch. Failing that, the result is the largest number up to gpus that does.
 	most := min(q.Classes, r.rows()/q.shardRows())
-	if q.live {
-		most = min(most, q.Classes/enough.classes)
+	if q.liveBatchNorm {
+		most = min(most, q.Classes/usualShard.classes)
 	}
-	for shards := most - most%gpus; shards > gpus && !q.cached; shards -= gpus {
+	for shards := most - most%gpus; shards > gpus && !q.cachedFeatures; shards -= gpus {
 		if r.divides(shards) {
 			return shards
 		}

@@ -31,7 +31,7 @@ func TestTheSamplerAcceptsEverySizedBatch(t *testing.T) {
 		b.Classes = (2 + draw.IntN(4)) * b.Shards * max(1, b.SuperClasses)
 		b.Micro = draw.IntN(2) * b.Classes * b.Images / b.Shards
 		either := func() bool { return draw.IntN(2) == 0 }
-		q := batchRequest{Batch: b, base: b, live: either(), cached: either(), unlabelled: draw.IntN(2) * b.Shards * 4}
+		q := batchRequest{Batch: b, base: b, liveBatchNorm: either(), cachedFeatures: either(), unlabelled: draw.IntN(2) * b.Shards * 4}
 		q.open = batchKeys{classes: true, images: either(), micro: b.Micro > 0, shards: either()}
 		refusal := func(b Batch) error {
 			_, err := sampler.New(sampler.Config{Shards: b.Shards, Classes: b.Classes, Images: b.Images, SuperClasses: b.SuperClasses, Supers: supers}, classes, nil)

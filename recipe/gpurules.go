@@ -34,7 +34,7 @@ func (s *resolution) sizesMicro(key string) bool { return s.Batch.Micro > 0 && s
 
 // batchRequest describes the batch as the rules have decided it so far.
 func (s *resolution) batchRequest(open batchKeys) batchRequest {
-	return batchRequest{Batch: s.Batch, open: open, base: s.batchToSize(), unlabelled: s.Semi.Unlabelled, live: s.live(), cached: s.KeepsFeatures()}
+	return batchRequest{Batch: s.Batch, open: open, base: s.batchToSize(), unlabelled: s.Semi.Unlabelled, liveBatchNorm: s.hasLiveBatchNorm(), cachedFeatures: s.KeepsFeatures()}
 }
 
 func (s *resolution) batchData() batchData {
@@ -52,7 +52,7 @@ func (s *resolution) hasLoweredClasses() bool {
 // the first call decides all keys.
 func (s *resolution) sizedBatch(open batchKeys) Batch {
 	q := s.batchRequest(open)
-	q.lowered = s.hasLoweredClasses()
+	q.classesWereLowered = s.hasLoweredClasses()
 	// Plain arithmetic serves if there is no search, and for a resumed run whose micro-batch has been lowered. Any other resumed run
 	// keeps its batch. A new run searches once, and s.sizing keeps the result.
 	switch begun := s.facts.Begun; {

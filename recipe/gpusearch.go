@@ -41,8 +41,8 @@ const fewerClassesTries = 8
 // would get by stating the corrected value.
 func (z batchSearch) find() sizing {
 	found := z.withFewestStated()
-	// lowered says that the stated classes were more than the data has, so they too have been replaced.
-	if !z.lowered && z.agrees(found.Batch) {
+	// Classes that were lowered to fit the data have been replaced too.
+	if !z.classesWereLowered && z.agrees(found.Batch) {
 		return found
 	}
 	// The second search takes the values that were found as the stated ones.
@@ -50,9 +50,10 @@ func (z batchSearch) find() sizing {
 	if !z.open.micro {
 		z.Micro = found.Micro
 	}
-	z.open.classes = z.open.classes && !z.lowered
-	z.lowered = false
-	if again := z.withFewestStated(); again.Batch != found.Batch {
+	z.open.classes = z.open.classes && !z.classesWereLowered
+	z.classesWereLowered = false
+	again := z.withFewestStated()
+	if again.Batch != found.Batch {
 		return again
 	}
 	return found
@@ -61,20 +62,32 @@ func (z batchSearch) find() sizing {
 // withFewestStated tries the subsets of the stated keys, beginning with the empty one, and opens the other keys. It returns the first
 // result in which those opened keys have their stated values anyway.
 func (z batchSearch) withFewestStated() sizing {
-	// A set bit stands for a key that stays stated. A subset is skipped if it would close an open key, or opens no further key.
-	const keys = 4
-	for bits := range 1 << keys {
-		open := batchKeys{classes: bits&1 == 0, images: bits&2 == 0, micro: bits&4 == 0, shards: bits&8 == 0}
-		if !open.covers(z.open) || open == z.open {
+	for _, open := range keySets() {
+		if !open.covers(z.open) || open == z.open { // The set would close an open key, or opens no further one.
 			continue
 		}
 		found := z.opening(open).search()
-		kept := batchKeys{classes: !open.classes, images: !open.images, micro: !open.micro, shards: !open.shards}
-		if kept.covers(z.replaced(found.Batch)) {
+		stillStated := batchKeys{classes: !open.classes, images: !open.images, micro: !open.micro, shards: !open.shards}
+		if stillStated.covers(z.replaced(found.Batch)) {
 			return found
 		}
 	}
 	return z.search()
+}
+
+// keySets lists all sets of keys, from the full set to the empty one. A set comes before each of its subsets.
+func keySets() (all []batchKeys) {
+	choices := []bool{true, false}
+	for _, shards := range choices {
+		for _, micro := range choices {
+			for _, images := range choices {
+				for _, classes := range choices {
+					all = append(all, batchKeys{classes: classes, images: images, micro: micro, shards: shards})
+				}
+			}
+		}
+	}
+	return all
 }
 
 // covers reports whether k has all keys of other.
@@ -105,25 +118,32 @@ func (q batchRequest) agrees(b Batch) bool { return q.replaced(b) == batchKeys{}
 // search returns the batch without a flaw that keeps the most GPUs busy. If the stated values allow none, it returns the batch
 // of sizeBatch.
 func (z batchSearch) search() sizing {
-	// first is the batch of plain arithmetic for as many GPUs as the data has classes for.
-	most := z.data.usableGPUs(z.gpus)
-	first := z.cut(sizeBatch(z.batchRequest, z.data, most), most)
-	// busy is the number of GPUs that best keeps busy in effect, if its shards do not divide equally. Fewer GPUs are not tried.
-	best, busy := first, 0
-	for gpus := most; gpus > busy; gpus-- {
+	arithmetic, usableGPUs := z.arithmeticBatch()
+	keepsStated := z.agrees(arithmetic)
+	// The fallback is the first sound batch for all usable GPUs whose shards they cannot share equally. It is as fast as a batch for
+	// fallbackGPUs would be, so fewer GPUs are not tried.
+	fallback, fallbackGPUs := arithmetic, 0
+	for gpus := usableGPUs; gpus > fallbackGPUs; gpus-- {
 		for b := range z.candidates(gpus) {
-			// A candidate is skipped if it has a flaw, or replaces a stated value that the first batch keeps. The first one with equally many
-			// shards for each GPU wins. Failing that, the first sound batch for all GPUs is kept.
-			switch {
-			case z.agrees(first) && !z.agrees(b), z.flaw(b, gpus) != "":
-			case b.Shards%gpus == 0:
+			if keepsStated && !z.agrees(b) || z.flaw(b, gpus) != "" {
+				continue
+			}
+			if b.Shards%gpus == 0 {
 				return z.explain(b, gpus)
-			case gpus == most && busy == 0:
-				best, busy = b, b.Shards/ceilDiv(b.Shards, gpus)
+			}
+			if gpus == usableGPUs && fallbackGPUs == 0 {
+				fallback = b
+				fallbackGPUs = b.Shards / ceilDiv(b.Shards, gpus)
 			}
 		}
 	}
-	return z.explain(best, most)
+	return z.explain(fallback, usableGPUs)
+}
+
+// arithmeticBatch returns the batch of sizeBatch for as many GPUs as the data has classes for, and that number of GPUs.
+func (z batchSearch) arithmeticBatch() (b Batch, usableGPUs int) {
+	usableGPUs = z.data.usableGPUs(z.gpus)
+	return z.cut(sizeBatch(z.batchRequest, z.data, usableGPUs), usableGPUs), usableGPUs
 }
 
 // flaw says what is wrong with a batch for the given number of GPUs. It is empty for a sound batch.
@@ -143,7 +163,8 @@ func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 		q := z.batchRequest
 		// For each number of classes, the images of a class are lowered one by one, but not below those of the base batch.
 		q.open.classes = false
-		for _, q.Classes = range z.classCounts(gpus) {
+		for _, classes := range z.classCounts(gpus) {
+			q.Classes = classes
 			for b := sizeBatch(q, z.data, gpus); ; b.Images-- {
 				b = z.cut(b, gpus)
 				if !yield(b) {
@@ -193,27 +214,26 @@ func (z batchSearch) explain(b Batch, gpus int) sizing {
 	if b.Shards%z.gpus == 0 {
 		return sizing{Batch: b, gpus: z.gpus}
 	}
-	most := z.data.usableGPUs(z.gpus)
-	first := z.cut(sizeBatch(z.batchRequest, z.data, most), most)
+	arithmetic, usableGPUs := z.arithmeticBatch()
 	found := sizing{Batch: b, gpus: gpus}
-	// If the arithmetic batch, first, suits all usable GPUs, the limit is the data's classes, or the flaw for which it was given up.
+	// If the arithmetic batch suits all usable GPUs, the limit is the data's classes, or the flaw for which it was given up.
 	// Otherwise the limit is the first value that those GPUs cannot share equally.
 	switch {
-	case first.Shards%most == 0 && b == first:
-		found.limit = fmt.Sprintf("there are only %d classes to train on", most)
-	case first.Shards%most == 0:
-		found.limit = z.flaw(first, most)
+	case arithmetic.Shards%usableGPUs == 0 && b == arithmetic:
+		found.limit = fmt.Sprintf("there are only %d classes to train on", usableGPUs)
+	case arithmetic.Shards%usableGPUs == 0:
+		found.limit = z.flaw(arithmetic, usableGPUs)
 		found.flawed = true
-	case z.unlabelled%most != 0:
+	case z.unlabelled%usableGPUs != 0:
 		found.limit = fmt.Sprintf("the shards must divide semi.unlabelled, which is %d", z.unlabelled)
-	case !z.open.shards && z.Shards%most != 0:
+	case !z.open.shards && z.Shards%usableGPUs != 0:
 		found.limit = fmt.Sprintf("batch.shards is set to %d", z.Shards)
-	case first.Classes%most != 0 && !z.open.classes:
+	case arithmetic.Classes%usableGPUs != 0 && !z.open.classes:
 		found.limit = fmt.Sprintf("batch.classes is set to %d", z.Classes)
-	case first.Classes%most != 0:
+	case arithmetic.Classes%usableGPUs != 0:
 		found.limit = fmt.Sprintf("the dataset has too few classes to fill both the GPUs and the %d of batch.super_classes equally", z.SuperClasses)
 	default:
-		found.limit = fmt.Sprintf("batch.micro is %d", first.Micro)
+		found.limit = fmt.Sprintf("batch.micro is %d", arithmetic.Micro)
 	}
 	return found
 }

@@ -46,7 +46,7 @@ func (s *resolution) origins() (all []Origin) {
 		o := Origin{
 			Key:   strings.TrimSuffix(key, f.key) + f.shownKey(),
 			Value: f.shownValue(),
-			From:  cmp.Or(s.reasons[key], s.given[key], "default"),
+			From:  cmp.Or(s.ruleOrigins[key], s.statedAt[key], "default"),
 			Note:  notes[key],
 		}
 		if s.isOwn(key) || key == "model.parent" && s.isOwn("model.pretrained") {

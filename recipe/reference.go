@@ -59,7 +59,7 @@ func Reference() []Section {
 // explain makes the explanation of a field in a section, with its released names.
 func (f field) explain(section, meaning string) Key {
 	k := Key{join(section, f.shownKey()), f.shownValue(), meaning, f.valid()}
-	if f.usual != "" {
+	if f.usualKey != "" {
 		k.Meaning += ". Also called " + join(section, f.key) + ", as in a run's recipe.yaml"
 	}
 	if usual := f.usualValue; usual.name != "" {

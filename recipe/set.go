@@ -38,7 +38,7 @@ func override(set string) (layer, error) {
 	l := layer{file: where, root: value}
 	// A mapping replaces the whole section at that path.
 	if value.Kind == yaml.MappingNode {
-		l.whole = strings.Join(parts, ".")
+		l.replacedSection = strings.Join(parts, ".")
 	}
 	for _, key := range slices.Backward(parts) {
 		l.root = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{{Kind: yaml.ScalarNode, Value: key}, l.root}}

@@ -7,18 +7,18 @@ import "slices"
 // classSizes returns the number of images of each training class. It is nil if the sizes are unknown, or there are fewer than 2
 // classes.
 func (s *resolution) classSizes() []int {
-	if s.sizes != nil {
-		return *s.sizes
+	if s.countedSizes != nil {
+		return *s.countedSizes
 	}
-	s.sizes = new([]int)
+	s.countedSizes = new([]int)
 	if s.facts.ClassSizes != nil {
 		counted, err := s.facts.ClassSizes(s.Recipe)
 		s.fail(err)
 		if len(counted) >= 2 {
-			*s.sizes = counted
+			*s.countedSizes = counted
 		}
 	}
-	return *s.sizes
+	return *s.countedSizes
 }
 
 // trainingClasses is the number of classes that batches can take.
@@ -49,6 +49,9 @@ const manyClasses = 512
 // uncountedSearch is the note of a head search in a Job whose images only the cluster can read.
 const uncountedSearch = "the classes cannot be counted from here, so the head search keeps its small batch; " +
 	"with 512 classes or more, add --set loss.form=supcon --set batch.classes=128 --set batch.images=2"
+
+// noKey is the argument with which other code asks a rule's condition, without leaving a note.
+const noKey = ""
 
 // searchesManyClasses reports whether the head search needs a larger batch. In the search's few steps, a small batch pairs each
 // class with few others. If the classes cannot be counted, it leaves a note.

@@ -32,29 +32,29 @@ type builtInPart struct {
 
 // statedParams are the hyperparameters of the loss in one layer.
 type statedParams struct {
-	values   map[string]float64
-	source   layerKind
-	form     string // the loss that the layer names beside them, or empty
-	override bool   // the layer is --set loss.params.NAME
+	values map[string]float64
+	source layerKind
+	form   string // the loss that the layer names beside them, or empty
 }
 
 // apply decodes a layer into the recipe, and records the keys that it sets.
 func (s *resolution) apply(l layer, from layerKind) error {
-	// The decoder sets the values, and lists the keys of this layer in s.touched.
-	s.layer, s.touched = l, nil
+	// The decoder sets the values, and lists the keys of this layer in s.layerKeys.
+	s.layer = l
+	s.layerKeys = nil
 	if err := s.section(s.Recipe, "", l.root); err != nil {
 		return err
 	}
 	s.layers++
-	// A layer can take back a statement, by the value auto or by replacing a whole section (l.whole). Other pins skip this pass,
+	// A layer can take back a statement, by the value auto or by replacing a whole section (l.replacedSection). Other pins skip this pass,
 	// since they are many and remove no statement.
-	if from != fromPin || l.whole != "" {
+	if from != fromPin || l.replacedSection != "" {
 		maps.DeleteFunc(s.statements, func(key string, _ statement) bool { return !s.stated(key) })
 	}
-	for _, key := range s.touched {
+	for _, key := range s.layerKeys {
 		s.statements[key] = statement{source: from, layer: s.layers, rows: s.rows(), classes: s.Batch.Classes}
 	}
-	if slices.Contains(s.touched, "batch.classes") {
+	if slices.Contains(s.layerKeys, "batch.classes") {
 		s.statedClasses = append(s.statedClasses, s.Batch.Classes)
 	}
 	s.params = s.withLayer(s.params, "loss", s.Loss.first(), from)
@@ -66,15 +66,15 @@ func (s *resolution) apply(l layer, from layerKind) error {
 
 // withLayer adds the hyperparameters that the current layer has for the loss in a section to those of the earlier layers.
 func (s *resolution) withLayer(earlier []statedParams, path string, loss Term, from layerKind) []statedParams {
-	// whole is the section that an override replaces entirely. The earlier hyperparameters go with it.
-	if s.whole == "loss" || s.whole == path {
+	// If an override replaces the whole section, the earlier hyperparameters go with it.
+	if s.replacedSection == "loss" || s.replacedSection == path {
 		earlier = nil
 	}
-	if !slices.Contains(s.touched, path+".params") {
+	if !slices.Contains(s.layerKeys, path+".params") {
 		return earlier
 	}
-	p := statedParams{values: loss.Params, source: from, override: from != fromFile && s.whole == ""}
-	if slices.Contains(s.touched, path+".form") {
+	p := statedParams{values: loss.Params, source: from}
+	if slices.Contains(s.layerKeys, path+".form") {
 		p.form = loss.Form
 	}
 	return append(earlier, p)
@@ -125,7 +125,7 @@ func (p statedParams) areFor(form string) bool {
 }
 
 // stated reports whether a layer has set a key.
-func (s *resolution) stated(key string) bool { return s.given[key] != "" }
+func (s *resolution) stated(key string) bool { return s.statedAt[key] != "" }
 
 // statedBy reports whether a layer of some kind has set a key last.
 func (s *resolution) statedBy(kind layerKind, key string) bool {
@@ -151,7 +151,7 @@ func (in input) tellChosen() {
 		return
 	}
 	for key := range s.byKey {
-		ofRun := s.writtenOut && s.inBase(key) || s.statedBy(fromPin, key)
+		ofRun := s.baseHasAllKeys && s.inBase(key) || s.statedBy(fromPin, key)
 		if s.stated(key) && !s.isOfBuiltIn(key) && !ofRun {
 			in.facts.Chosen(key, s.value(key))
 		}
@@ -169,13 +169,13 @@ func (s *resolution) pin(setting, where string) error {
 	if err := s.apply(l, fromPin); err != nil {
 		return err
 	}
-	for _, key := range s.touched {
-		s.fixed[key] = true
+	for _, key := range s.layerKeys {
+		s.pinned[key] = true
 	}
-	if slices.Contains(s.touched, "loss.params") && l.whole == "" { // The pin sets one hyperparameter, and the others stay.
+	if slices.Contains(s.layerKeys, "loss.params") && l.replacedSection == "" { // The pin sets one hyperparameter, and the others stay.
 		maps.Copy(params, s.Loss.Params)
 		s.Loss.Params = params
-		s.fixed["loss.params"] = false
+		s.pinned["loss.params"] = false
 	}
 	return nil
 }
@@ -184,8 +184,8 @@ func (s *resolution) pin(setting, where string) error {
 func (s *resolution) isComplete(except ...string) bool {
 	complete := true
 	for key, f := range s.byKey {
-		// A field with a value before was added in a later release, so a recipe may lack it.
-		complete = complete && (f.before != "" || s.stated(key) || slices.Contains(except, key))
+		// A field with an olderValue was added in a later release, so a recipe may lack it.
+		complete = complete && (f.olderValue != "" || s.stated(key) || slices.Contains(except, key))
 	}
 	return complete
 }

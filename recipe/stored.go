@@ -23,7 +23,7 @@ func ParseStored(file string, src []byte) (*Recipe, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !s.writtenOut {
+	if !s.baseHasAllKeys {
 		return Parse(file, src, nil)
 	}
 	if err := s.migrate(false); err != nil {

@@ -52,7 +52,7 @@ func (s *resolution) lossRules() []rule {
 		{
 			key: "model.search", value: "`auto`",
 			when:    whenFineTuned + ", the head is `residual`, all images are labelled, and batch norm is not `live`",
-			applies: func(string) bool { return s.fineTuned() && s.canWhiten() && !s.live() }, set: s.setTo("auto"),
+			applies: func(string) bool { return s.fineTuned() && s.canWhiten() && !s.hasLiveBatchNorm() }, set: s.setTo("auto"),
 		},
 		{
 			key: "model.search", value: "`whitening` or `none` in place of `auto`",
@@ -224,7 +224,7 @@ func (s *resolution) predictionRules() []rule {
 		{
 			key: "eval.prediction", value: "the initial model's",
 			when:    "it is the checkpoint of a run, whose threshold holds for that rule",
-			applies: func(string) bool { return s.initial != nil && s.initial.Checkpoint },
+			applies: func(string) bool { return s.initialModel != nil && s.initialModel.Checkpoint },
 			set:     s.takeFromModel,
 			source:  s.modelOrigin,
 		},

@@ -1,0 +1,158 @@
+package recipe
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// This file finds the keys that have no effect, such as optimizer.momentum with Adam, so that a user who sets one is told.
+
+// headOnlyStatistics is the key that is stated once for all recipes of the paper, also for the recipes whose batch norm is frozen.
+const headOnlyStatistics = "schedule.head_only_statistics"
+
+// disabled is a group of keys that have no effect because of the value of another key.
+type disabled struct {
+	keys   string // the paths of the keys; a path that ends in a dot stands for all keys of a section
+	cause  string // the other key
+	reason string // continues "it has no effect, since"
+}
+
+// disabledList collects groups of disabled keys. If a key is in several groups, the first gives the reason.
+type disabledList []disabled
+
+// add adds a group if its condition holds. The last arguments format its reason.
+func (l *disabledList) add(holds bool, keys, cause, format string, args ...any) {
+	if holds {
+		*l = append(*l, disabled{keys, cause, fmt.Sprintf(format, args...)})
+	}
+}
+
+// disabledKeys lists the combinations in which a valid recipe does not use a key. What cannot work at all is refused instead (validate.go).
+func (s *resolution) disabledKeys() []disabled {
+	return slices.Concat(s.disabledInOptimization(), s.disabledInSchedule(), s.disabledInMemoryAndTerms(), s.disabledInModelAndData(), s.disabledInSemi(), s.disabledInMixup())
+}
+
+func (s *resolution) disabledInOptimization() (found disabledList) {
+	o := s.Optimizer
+	found.add(s.usesBetas(), "optimizer.momentum", "optimizer.name", "optimizer.name is %s, whose momentum is the first of optimizer.betas", o.Name)
+	found.add(o.Name == "sgd", "optimizer.betas optimizer.eps", "optimizer.name", "optimizer.name is sgd")
+	found.add(!s.form().UsesProxies(), "optimizer.proxy_lr_scale loss.proxy_init loss.proxy_std", "loss.form", "the loss %s has no proxies", s.Loss.Form)
+	found.add(s.Loss.Form != groupedLoss, "loss.group_classes", "loss.form", "loss.form is %s, not %s", s.Loss.Form, groupedLoss)
+	found.add(s.Searches(), "loss.proxy_init", "model.search", "a head search draws the proxies of each candidate at random")
+	found.add(s.Loss.ProxyInit == "class_means" && s.Semi.Labelled == 1 && !s.Searches(), "loss.proxy_std", "loss.proxy_init", "loss.proxy_init is class_means, not random")
+	found.add(!s.Model.hasLinearHead(), "model.head_init", "model.head", "the head %s has no random weights", s.Model.Head)
+	found.add(s.Semi.Labelled < 1, "loss.proxy_init", "semi.labelled", "class means would use the labels that semi.labelled hides")
+	found.add(o.LRBatchSize == 0, "optimizer.lr_scaling", "optimizer.lr_batch_size", "optimizer.lr_batch_size is 0")
+	return found
+}
+
+func (s *resolution) disabledInSchedule() (found disabledList) {
+	plan, t := s.Schedule, s.Train
+	found.add(plan.Name != "step", "schedule.every_epochs", "schedule.name", "schedule.name is %s, not step", plan.Name)
+	found.add(plan.Name != "step" && plan.Name != "multistep", "schedule.factor", "schedule.name", "schedule.name is %s, not step", plan.Name)
+	found.add(plan.Name != "multistep", "schedule.milestones schedule.milestone_steps", "schedule.name", "schedule.name is %s, not multistep", plan.Name)
+	found.add(plan.Name != "cosine", "schedule.min_lr", "schedule.name", "schedule.name is %s, not cosine", plan.Name)
+	found.add(plan.WarmupSteps == 0, "schedule.warmup_limit_epochs schedule.warmup_limit_share", "schedule.warmup_steps", "schedule.warmup_steps is 0")
+	found.add(!plan.drops(), "schedule.warmup_limit_share", "schedule.name", "the learning rate does not drop in steps")
+	found.add(plan.HeadOnlyEpochs == 0, headOnlyStatistics, "schedule.head_only_epochs", "schedule.head_only_epochs is 0")
+	found.add(!s.hasLiveBatchNorm(), headOnlyStatistics, "model.batchnorm", "the backbone has no live batch norm")
+	found.add(t.Steps > 0, "train.epochs", "train.steps", "train.steps is %d; set that to 0 to count in epochs", t.Steps)
+	found.add(t.EvalEveryEpochs == 0 && t.EvalEverySteps == 0, "train.patience", "train.eval_every_epochs", "the run is evaluated only at its end; set train.eval_every_epochs")
+	return found
+}
+
+func (s *resolution) disabledInMemoryAndTerms() (found disabledList) {
+	found.add(s.Memory.Size == 0, "memory.start_step memory.start", "memory.size", "memory.size is 0")
+	found.add(s.Memory.StartStep == 0, "memory.start", "memory.start_step", "memory.start_step is 0")
+	for _, path := range termPaths() {
+		term := s.Loss.termAt(path)
+		found.add(!term.isOn(), path+".", path+".form", "%s.form is none", path)
+		found.add(s.Memory.Size == 0 && term.Memory == "wait", path+".", "memory.size", "%s.memory is wait, and memory.size is 0", path)
+		found.add(s.Memory.Size == 0, path+".memory", "memory.size", "memory.size is 0")
+	}
+	return found
+}
+
+func (s *resolution) disabledInModelAndData() (found disabledList) {
+	found.add(s.Model.Norm != "batch" && s.statedBy(fromOverride, "model.batchnorm"), "model.batchnorm", "model.norm", "the backbone has %s norm", s.Model.Norm)
+	found.add(s.Batch.Shards == 1, "batch.spread", "batch.shards", "batch.shards is 1")
+	found.add(s.Data.Augment.RandAugment == 0, "data.augment.magnitude", "data.augment.randaugment", "data.augment.randaugment is 0")
+	found.add(s.Data.Augment.Crop == "fixed", "data.augment.scale data.augment.ratio", "data.augment.crop", "data.augment.crop is fixed")
+	found.add(s.Data.Augment.Crop != "fixed", "data.augment.padding", "data.augment.crop", "data.augment.crop is not fixed")
+	found.add(s.KeepsFeatures(), "data.augment. model.drop_path model.frozen optimizer.trunk_lr_scale optimizer.layer_decay schedule.head_only_epochs",
+		"model.features", "model.features is cached, so the backbone sees each image once and is not trained")
+	found.add(!engine.MayHave(s.Engine.Name, engine.KernelChoice), "engine.layout engine.kernels", "engine.name", "engine.name is %s, not onednn", s.Engine.Name)
+	found.add(!engine.MayHave(s.Engine.Name, engine.FusedAttention), "engine.attention", "engine.name", "engine.name is %s, not xla", s.Engine.Name)
+	found.add(s.Engine.Precision != "bf16", "engine.attention engine.kernels", "engine.precision", "engine.precision is %s, not bf16", s.Engine.Precision)
+	return found
+}
+
+func (s *resolution) disabledInSemi() (found disabledList) {
+	found.add(s.Semi.Unlabelled == 0, "semi.weight semi.neighbors semi.damping semi.form semi.margin semi.angle semi.signed", "semi.unlabelled", "semi.unlabelled is 0")
+	found.add(s.Semi.Labelled == 1, "semi.least", "semi.labelled", "semi.labelled is 1")
+	found.add(s.Semi.Form == "angular", "semi.margin", "semi.form", "semi.form is angular")
+	found.add(s.Semi.Form != "angular", "semi.angle", "semi.form", "semi.form is %s", s.Semi.Form)
+	return found
+}
+
+func (s *resolution) disabledInMixup() (found disabledList) {
+	if s.Searches() && s.Mix.Level == metrix.LevelNone { // the search tries mixup itself
+		return nil
+	}
+	m := &s.Mix
+	onlyEmbeddings := m.Level == metrix.LevelEmbed
+	found.add(m.Level == metrix.LevelNone, "mix.", "mix.level", "mix.level is none")
+	found.add(!m.mixesAt(metrix.LevelFeature), "mix.wire", "mix.level", "no feature maps are mixed")
+	found.add(!m.mixesAt(metrix.LevelInput), "mix.images", "mix.level", "no images are mixed")
+	found.add(!m.mixesAt(metrix.LevelEmbed), "mix.memory", "mix.level", "no embeddings are mixed")
+	found.add(s.form().Virtual, "mix.partners mix.hardest mix.embed.hardest", "loss.form", "the loss %s mixes images of one class", s.Loss.Form)
+	found.add(onlyEmbeddings && s.form().Candidates == metrix.Proxy, "mix.partners", "loss.form", "embedding mixup with the loss %s mixes proxies, which belong to no shard", s.Loss.Form)
+	for level := range m.levels() {
+		found.add(!m.mixesAt(level), "mix."+level+".", "mix.level", "mix.level is %s", m.Level)
+	}
+	for _, f := range m.MixLevel.fields() {
+		levelKey := "mix." + m.Level + "." + f.key
+		if s.stated(levelKey) {
+			found.add(s.value(levelKey) != s.value("mix."+f.key), "mix."+f.key, levelKey, "%s is %s, and takes its place", levelKey, s.value(levelKey))
+		}
+	}
+	return found
+}
+
+// Ignores reports whether a key has no effect because of the value of another key. It is for metrix's own commands, like Resolve.
+func (r *Recipe) Ignores(key string) bool {
+	s := resolution{Recipe: r}
+	return slices.ContainsFunc(s.disabledKeys(), func(d disabled) bool { return d.has(key) })
+}
+
+// has reports whether a key belongs to the group.
+func (d disabled) has(key string) bool {
+	return key != d.cause && slices.ContainsFunc(strings.Fields(d.keys), func(listed string) bool {
+		return key == listed || strings.HasSuffix(listed, ".") && strings.HasPrefix(key, listed)
+	})
+}
+
+// withoutEffect returns why keys that the user has set have no effect, by their paths. It leaves out what is no surprise: a
+// file's key that has its default, a key that a later file or an override has turned off, and the keys of a file that is written
+// out in full.
+func (s *resolution) withoutEffect() map[string]string {
+	groups, reasons := s.disabledKeys(), map[string]string{}
+	defaults := Default()
+	for key, statement := range s.statements {
+		at := slices.IndexFunc(groups, func(d disabled) bool { return d.has(key) })
+		if at < 0 || statement.source == fromPin || key == headOnlyStatistics && s.inBase(key) {
+			continue
+		}
+		cause := s.statements[groups[at].cause]
+		turnedOff := cause.layer > statement.layer && cause.source != fromPin
+		if statement.source == fromFile && (s.baseIsResolved() || turnedOff || s.value(key) == defaults.value(key)) {
+			continue
+		}
+		reasons[key] = groups[at].reason
+	}
+	return reasons
+}
