@@ -54,122 +54,181 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 	if !j.Resume {
 		j.Recipe.Engine.Used = devices.Expected(j.Recipe)
 	}
-	// Prepare has only chosen a free folder. Take reserves it, or the next free one, and GiveBack removes it if it stays empty.
 	if j.Unnamed {
-		if j.Out, err = rundir.Take(j.Out, j.Recipe.Name); err != nil {
+		// Prepare has only chosen a free folder. Take reserves it, or the next free one, and GiveBack removes it if it stays empty.
+		j.Out, err = rundir.Take(j.Out, j.Recipe.Name)
+		if err != nil {
 			return nil, err
 		}
 		defer rundir.GiveBack(j.Out)
-		if o.Named != nil {
-			if err := o.Named(j.Out); err != nil {
-				show.Send(event.Advice(fmt.Sprintf("if this job is requeued, it begins a new run (%v); give --out to prevent that.", err)))
-			}
-		}
-		show.Send(event.Event{Topic: "output", Prefix: "output      ", Text: j.Out})
+		o.announceFolder(j.Out, show)
 	}
 	cli.Announce("out", j.Out)
-	// A cluster is the job's coordinator with its NATS server. Guard ends ctx if another process takes the claim on the output folder.
+	e := &execution{Runner: o, job: &j, stop: stop, show: show, noEngine: noEngine}
 	if o.Cluster == nil {
-		where := launch.Options{NATS: o.NATS, NATSOptions: o.NATSOptions(), Out: j.Out, Stored: j.Stored, Volatile: o.Volatile || o.InProcess}
-		if o.Cluster, err = launch.Start(ctx, where); err != nil {
-			return nil, err
-		}
-		defer func(ctx context.Context) { err = o.Cluster.End(ctx, err) }(ctx)
-		var release func()
-		ctx, release = o.Cluster.Guard(ctx)
-		defer release()
-		defer func() {
-			if err != nil && errors.As(context.Cause(ctx), new(*claim.Taken)) { // report the lost claim, and not the operation that it has interrupted
-				err = cli.Usage(context.Cause(ctx))
-			}
-		}()
+		return e.inOwnCluster(ctx)
 	}
-	// With several tasks, Assemble waits until they have arrived. workers counts those of all tasks.
-	waiting, release := cli.Until(ctx, stop)
-	defer release()
-	workers, err := o.Cluster.Assemble(waiting, j.Recipe, stageOf(&j), func(text string) { show.Send(event.About("job", text)) })
+	return e.inCluster(ctx)
+}
+
+// announceFolder tells the launcher and the user which output folder an unnamed run has taken.
+func (o Runner) announceFolder(out string, show Screen) {
+	if o.Named != nil {
+		if err := o.Named(out); err != nil {
+			show.Send(event.Advice(fmt.Sprintf("if this job is requeued, it begins a new run (%v); give --out to prevent that.", err)))
+		}
+	}
+	show.Send(event.Event{Topic: "output", Prefix: "output      ", Text: out})
+}
+
+// execution is the state of one call of Runner.Execute.
+type execution struct {
+	Runner
+	job  *job.Job
+	stop <-chan struct{}
+	show Screen
+
+	noEngine   error // why this machine cannot train the job; nil if it can
+	workers    int   // the number of workers of all tasks
+	onlyAmends bool  // the job can only give its finished run a threshold or a prediction rule, for which no worker has to start
+}
+
+// inOwnCluster starts a cluster, which is a coordinator with its NATS server, executes the job in it, and ends it.
+func (e *execution) inOwnCluster(ctx context.Context) (_ []job.Run, err error) {
+	where := launch.Options{NATS: e.NATS, NATSOptions: e.NATSOptions(), Out: e.job.Out, Stored: e.job.Stored, Volatile: e.Volatile || e.InProcess}
+	e.Cluster, err = launch.Start(ctx, where)
 	if err != nil {
 		return nil, err
 	}
-	if o.Assembled != nil {
-		o.Assembled(o.Cluster.GPUs(ctx))
+	defer func() { err = e.Cluster.End(ctx, err) }()
+	// whileClaimed ends if another process takes the claim on the output folder.
+	whileClaimed, release := e.Cluster.Guard(ctx)
+	defer release()
+	runs, err := e.inCluster(whileClaimed)
+	// A lost claim is reported, and not the operation that it has interrupted.
+	if cause := context.Cause(whileClaimed); err != nil && errors.As(cause, new(*claim.Taken)) {
+		err = cli.Usage(cause)
 	}
-	if spares := j.Spares(workers); spares != "" {
-		show.Send(event.Advice(spares))
+	return runs, err
+}
+
+// inCluster executes the job in e.Cluster.
+func (e *execution) inCluster(ctx context.Context) (_ []job.Run, err error) {
+	j := e.job
+	// With several tasks, Assemble waits until they have arrived.
+	untilStop, release := cli.Until(ctx, e.stop)
+	defer release()
+	e.workers, err = e.Cluster.Assemble(untilStop, j.Recipe, stageOf(j), func(text string) { e.show.Send(event.About("job", text)) })
+	if err != nil {
+		return nil, err
 	}
-	if old, err := rundir.Begun(j.Out); old == nil && err == nil { // store the recipe now, since the twin may train first
-		if err := rundir.WriteRecipe(j.Out, j.Recipe); err != nil {
-			return nil, err
-		}
+	if e.Assembled != nil {
+		e.Assembled(e.Cluster.GPUs(ctx))
 	}
-	o.Notes.KeepIn(j.Out)
-	if o.Recorded != nil {
-		o.Recorded(j.Stored.Address(j.Out))
+	if spares := j.Spares(e.workers); spares != "" {
+		e.show.Send(event.Advice(spares))
 	}
-	unfollow, err := o.Board.Follow(o.Cluster.Client)
+	if err := e.recordJob(); err != nil {
+		return nil, err
+	}
+	unfollow, err := e.Board.Follow(e.Cluster.Client)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, unfollow()) }()
-	// onlyAmends says that the job can only give its finished run a threshold or a prediction rule, for which no worker has to start.
-	onlyAmends := j.OnlyAmends(ctx)
-	runs, err := job.Execute(ctx, &j, func(ctx context.Context, r job.Run) (result *scoring.Result, err error) {
-		t := &launch.Run{Settings: o.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
-		if noEngine != nil || onlyAmends {
-			result, err := withoutWorkers(ctx, t)
-			if result != nil || err != nil {
-				return result, err
-			}
-		}
-		if noEngine != nil {
-			return nil, noEngine
-		}
-		begins := event.Event{Code: r.Begins, Prefix: "\n", Text: fmt.Sprintf("%s: %s", r.ID, r.Title)}
-		if r.Begins == event.TwinBegins { // or the live line would seem to start over
-			begins.Topic = "first run"
-		}
-		show.Send(begins)
-		heading(t, j.ImageSize(), workers, show)
-		// This process has taken over from a lost leader, whose workers still train the run.
-		if o.Cluster.Inherits(r.ID) {
-			show.Send(resumeEvent("the remaining workers go on from the step that they have reached"))
-		} else if err := sayStart(ctx, t, show); err != nil {
-			return nil, err
-		}
-		if o.InProcess {
-			result, err = trainHere(ctx, stop, t, j.Out)
-		} else {
-			bar, end := show.Progress()
-			defer end()
-			result, err = t.Train(ctx, stop, o.Cluster, bar)
-		}
-		// The job has more to write after its twin or its refit, and after a run whose refit is pending.
-		if err == nil && (r.Out != j.Out || result.Pending != "") {
-			err = o.awaitFolder(ctx, stop, j.Out, show)
-		}
-		if err != nil {
-			return nil, err
-		}
-		return result, recordEngine(ctx, t, result)
-	})
+	e.onlyAmends = j.OnlyAmends(ctx)
+	runs, err := job.Execute(ctx, j, e.train)
 	if err == nil && j.Recipe.KeepsFeatures() {
-		if err := featurecache.Trim(featurecache.Folder(), featurecache.Most); err != nil {
-			show.Send(event.Event{Kind: event.Warning, Text: fmt.Sprint("Old cached features cannot be deleted: ", err), Remedy: "Delete them by hand."})
+		e.trimFeatureCache()
+	}
+	return runs, e.sayHowToContinue(err)
+}
+
+// recordJob makes the output folder hold the run. The recipe is stored now, since the twin without mixup may train first.
+func (e *execution) recordJob() error {
+	j := e.job
+	if stored, err := rundir.Begun(j.Out); stored == nil && err == nil {
+		if err := rundir.WriteRecipe(j.Out, j.Recipe); err != nil {
+			return err
 		}
 	}
+	e.Notes.KeepIn(j.Out)
+	if e.Recorded != nil {
+		e.Recorded(j.Stored.Address(j.Out))
+	}
+	return nil
+}
+
+// train trains one run of the job: the main run, its twin or its refit.
+func (e *execution) train(ctx context.Context, r job.Run) (result *scoring.Result, err error) {
+	j := e.job
+	t := &launch.Run{Settings: e.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
+	if e.noEngine != nil || e.onlyAmends {
+		result, err = withoutWorkers(ctx, t)
+		if result != nil || err != nil {
+			return result, err
+		}
+	}
+	if e.noEngine != nil {
+		return nil, e.noEngine
+	}
+	if err := e.announceRun(ctx, r, t); err != nil {
+		return nil, err
+	}
+	if e.InProcess {
+		result, err = trainHere(ctx, e.stop, t, j.Out)
+	} else {
+		bar, end := e.show.Progress()
+		defer end()
+		result, err = t.Train(ctx, e.stop, e.Cluster, bar)
+	}
+	// The job has more to write after its twin or its refit, and after a run whose refit is pending.
+	if err == nil && (r.Out != j.Out || result.Pending != "") {
+		err = e.awaitFolder(ctx, e.stop, j.Out, e.show)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return result, recordEngine(ctx, t, result)
+}
+
+// announceRun says which run begins, and from where.
+func (e *execution) announceRun(ctx context.Context, r job.Run, t *launch.Run) error {
+	begins := event.Event{Code: r.Begins, Prefix: "\n", Text: fmt.Sprintf("%s: %s", r.ID, r.Title)}
+	if r.Begins == event.TwinBegins { // or the live line would seem to start over
+		begins.Topic = "first run"
+	}
+	e.show.Send(begins)
+	heading(t, e.job.ImageSize(), e.workers, e.show)
+	// This process has taken over from a lost leader, whose workers still train the run.
+	if e.Cluster.Inherits(r.ID) {
+		e.show.Send(resumeEvent("the remaining workers go on from the step that they have reached"))
+		return nil
+	}
+	return sayStart(ctx, t, e.show)
+}
+
+func (e *execution) trimFeatureCache() {
+	if err := featurecache.Trim(featurecache.Folder(), featurecache.Most); err != nil {
+		e.show.Send(event.Event{Kind: event.Warning, Text: fmt.Sprint("Old cached features cannot be deleted: ", err), Remedy: "Delete them by hand."})
+	}
+}
+
+// sayHowToContinue tells the user how to go on after the job's error, if that is possible. It returns the error of the command.
+func (e *execution) sayHowToContinue(err error) error {
 	repeat := "repeat the command"
-	if !j.Repeated {
+	if !e.job.Repeated {
 		repeat += " with --resume"
 	}
 	switch {
 	// ErrStopped follows the user's request to stop. The other two errors have a cause that the user can fix.
 	case errors.Is(err, launch.ErrStopped):
-		show.Send(event.About("next", "Stopped. To continue, "+repeat+"."))
-		err = cli.ErrInterrupted
+		e.show.Send(event.About("next", "Stopped. To continue, "+repeat+"."))
+		return cli.ErrInterrupted
 	case errors.Is(err, launch.ErrNoRestarts), errors.Is(err, errUnwritable):
-		show.Send(event.About("next", "To continue once the cause is fixed, "+repeat+"."))
+		e.show.Send(event.About("next", "To continue once the cause is fixed, "+repeat+"."))
 	}
-	return runs, err
+	return err
 }
 
 func stageOf(j *job.Job) launch.Stage {
@@ -252,9 +311,11 @@ func trainHere(ctx context.Context, stop <-chan struct{}, t *launch.Run, out str
 	if err := errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx)); err != nil {
 		return nil, err
 	}
+	const gibibyte = 1 << 30
 	p := workerprocess.Process{
 		NATS: cluster.NATS, Group: cluster.Group, WaitForGroup: time.Minute, Timeout: t.Timeout, CheckpointEvery: t.CheckpointEvery,
-		Run: string(t.ID), Recipe: t.Recipe, MinWorkers: 1, Data: t.Data, Out: t.Stored.Address(t.Out), Cache: bucket.CacheBytes >> 30, Device: devices.RankDevice, Weight: 1,
+		Run: string(t.ID), Recipe: t.Recipe, MinWorkers: 1, Data: t.Data, Out: t.Stored.Address(t.Out),
+		Cache: bucket.CacheBytes / gibibyte, Device: devices.RankDevice, Weight: 1,
 	}
 	if err := errors.Join(p.WorkInside(ctx, stop, cli.NewLogger(log)), t.Stored.Pull(ctx)); err != nil {
 		return nil, err

@@ -43,10 +43,10 @@ func (o Grid) storedRecipe(ctx context.Context, folder string, stored *rundir.Mi
 // seedRun is a run of a row while its recipe is decided.
 type seedRun struct {
 	job.Resolved
-	seed    uint64
-	folder  string
-	stored  *recipe.Recipe // nil if the run has not begun
-	refusal error          // why the command cannot continue the stored run
+	seed         uint64
+	folder       string
+	storedRecipe *recipe.Recipe // nil if the run has not begun
+	refusal      error          // why the command cannot continue the stored run
 }
 
 // folderOf returns where this process looks for a run.
@@ -63,11 +63,11 @@ func (o Grid) resolveSeeds(ctx context.Context, path string, point []report.Sett
 		r := &runs[i]
 		r.seed = uint64(i + 1)
 		r.folder = folderName(name, settingsOf(point), r.seed)
-		r.stored, err = o.storedRecipe(ctx, r.folder, stored)
+		r.storedRecipe, err = o.storedRecipe(ctx, r.folder, stored)
 		if err != nil {
 			return nil, err
 		}
-		if r.stored == nil {
+		if r.storedRecipe == nil {
 			continue
 		}
 		r.Resolved, r.refusal = o.resolveSeed(ctx, path, point, r, stored)
@@ -81,10 +81,10 @@ func (o Grid) resolveSeeds(ctx context.Context, path string, point []report.Sett
 		r := &runs[i]
 		// A run that has begun keeps its own recipe if the command can continue it. Any other run copies the reference, if there is one.
 		switch {
-		case r.stored != nil && r.refusal == nil:
+		case r.storedRecipe != nil && r.refusal == nil: // The first loop has resolved it.
 		case reference != nil:
-			err = r.copy(reference)
-		case r.stored != nil:
+			err = r.copyRecipeOf(reference)
+		case r.storedRecipe != nil:
 			err = r.refusal
 		default:
 			r.Resolved, err = o.resolveSeed(ctx, path, point, r, stored)
@@ -108,10 +108,10 @@ func (o Grid) resolveSeed(ctx context.Context, path string, point []report.Setti
 	if err != nil {
 		return job.Resolved{}, err
 	}
-	if o.keepsF32 && r.stored == nil && q.Chosen(ctx)[precisionKey] == "" {
+	if o.keepsF32 && r.storedRecipe == nil && q.Chosen(ctx)[precisionKey] == "" {
 		defaults = append(slices.Clone(defaults), precisionKey+"=f32")
 	}
-	resolved, err := job.ResolveStored(ctx, q, defaults, r.stored, o.folderOf(r))
+	resolved, err := job.ResolveStored(ctx, q, defaults, r.storedRecipe, o.folderOf(r))
 	if err != nil {
 		return resolved, err
 	}
@@ -119,10 +119,10 @@ func (o Grid) resolveSeed(ctx context.Context, path string, point []report.Setti
 	return resolved, job.CheckOmitted(ctx, q, defaults, resolved, o.folderOf(r), stored)
 }
 
-// copy gives a run the recipe of another seed. A run that has begun must have that recipe already.
-func (r *seedRun) copy(reference *seedRun) error {
+// copyRecipeOf gives a run the recipe of another seed. A run that has begun must have that recipe already.
+func (r *seedRun) copyRecipeOf(reference *seedRun) error {
 	repeated := reference.Recipe.WithSeed(r.seed)
-	if r.stored != nil && len(repeated.Changes(r.stored)) > 0 {
+	if r.storedRecipe != nil && len(repeated.Changes(r.storedRecipe)) > 0 {
 		return r.refusal
 	}
 	r.Resolved = reference.Resolved

@@ -59,27 +59,27 @@ func (o Grid) prepareNew(ctx context.Context, row *report.Row) (*job.Job, error)
 // prepareRow is prepareNew, but falls back to the row's first run that has begun. That run keeps its own reading and split, even of a
 // dataset on which new runs are refused; the new runs then fail one by one. Its stored split also saves the search for near-duplicates.
 func (o Grid) prepareRow(ctx context.Context, row *report.Row) (*job.Job, error) {
-	at := slices.IndexFunc(row.Runs, func(r *report.Run) bool { return job.HasBegun(r.Out) })
-	o.OnlyChecks = at >= 0
+	firstBegun := slices.IndexFunc(row.Runs, func(r *report.Run) bool { return job.HasBegun(r.Out) })
+	o.OnlyChecks = firstBegun >= 0
 	j, refusal := o.prepareNew(ctx, row)
 	// The new job serves if no run has begun, or if its split is exact. BeforeGrouping marks one that was made without near-duplicates.
-	if at < 0 || refusal == nil && (j.Split == nil || !j.Split.BeforeGrouping) {
+	if firstBegun < 0 || refusal == nil && (j.Split == nil || !j.Split.BeforeGrouping) {
 		return j, refusal
 	}
 	o.Resume = true
-	begun, err := o.Prepare(ctx, row, row.Runs[at])
+	resumed, err := o.Prepare(ctx, row, row.Runs[firstBegun])
 	if err != nil {
 		return j, refusal
 	}
-	return begun, begun.Close(ctx)
+	return resumed, resumed.Close(ctx)
 }
 
 // warnOfReading says if a run that has begun has other images or labels than a new run finds in the same files.
 func warnOfReading(ctx context.Context, j *job.Job, row *report.Row, r *report.Run) {
 	inventory, _ := split.ReadInventory(ctx, r.Out) // Recall has already read the inventory.
-	own, ownErr := j.Datasets.AsRun(ctx, inventory, j.Data, j.Recipe)
-	today, err := j.Datasets.Whole(ctx, j.Data, j.Recipe)
-	if ownErr == nil && err == nil && own != today && own.Digest() != today.Digest() {
+	ofRun, runErr := j.Datasets.AsRun(ctx, inventory, j.Data, j.Recipe)
+	ofNewRun, err := j.Datasets.Whole(ctx, j.Data, j.Recipe)
+	if runErr == nil && err == nil && ofRun != ofNewRun && ofRun.Digest() != ofNewRun.Digest() {
 		row.Warn(fmt.Sprintf("seed %d began with another reading of the dataset, so it has other images or labels than a new run", r.Seed))
 	}
 }

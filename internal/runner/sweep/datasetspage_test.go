@@ -25,7 +25,7 @@ var backboneNames = strings.NewReplacer("resnet", "ResNet-", "vit_s", "ViT-S/", 
 
 // methodsTable has a row for each recipe of the comparison, from its keys and its header.
 func methodsTable(t *testing.T) string {
-	rows, err := grid(t).Rows(t.Context(), []string{comparison}, nil)
+	rows, err := grid(t).Rows(t.Context(), []string{publishedTable}, nil)
 	require.NoError(t, err)
 	table := "| method | recipe in `sop/` | backbone | dimensions | image size, pixels | published R@1 | settings |\n|---|---|---|---|---|---|---|\n"
 	for _, row := range rows {

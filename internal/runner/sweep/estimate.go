@@ -29,6 +29,8 @@ type Needs struct {
 
 	// Widened is the same run on the GPUs that the sweep gives it, if these are more than one for each worker.
 	Widened *Needs `json:"widened,omitempty"`
+
+	givenCores bool // as in Estimate
 }
 
 // planned returns what a run needs in its sweep.
@@ -53,74 +55,102 @@ type Estimate struct {
 
 // Estimate simulates how Train would schedule the remaining runs on the GPUs. jobs has what Check has returned for each row.
 func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job) *Estimate {
-	// slots is the number of runs that train at the same time, in all tasks. GPUFit, below, is nil if the plan is for CPUs.
+	// slots is the number of runs that train at the same time, in all tasks.
 	slots := max(1, min(o.Parallel*max(1, o.Tasks.Size), o.Left(rows)))
-	sharing := max(1, min(o.Parallel, o.Left(rows))) // number of runs that share a task's cores
+	runsPerTask := max(1, min(o.Parallel, o.Left(rows)))
+	e := newEstimate(rows, jobs, slots)
+	forGPUs := e.GPUFit != nil
+	gpuModels, rowWidths := o.plannedWidths(rows, slots, forGPUs)
+	for i, j := range jobs {
+		needs := o.needsOfRun(ctx, rows[i].Name, j, 1, runsPerTask)
+		if width := rowWidths.of(rows[i]); width > 1 {
+			needs.Widened = new(o.needsOfRun(ctx, rows[i].Name, j, width, runsPerTask))
+		}
+		e.Rows = append(e.Rows, needs)
+		e.givenCores = e.givenCores || needs.givenCores
+	}
+	runs := o.leftOnGPUs(rows, forGPUs)
+	needsOf := func(row *report.Row) *Needs { return e.Rows[slices.Index(rows, row)].planned() }
+	e.addUpRuns(runs, slots, needsOf)
+	onH100s := simulateSchedule(runs, gpuModels, rowWidths, func(row *report.Row) float64 { return needsOf(row).H100 })
+	onT4s := simulateSchedule(runs, gpuModels, rowWidths, func(row *report.Row) float64 { return needsOf(row).T4 })
+	e.Total.H100 = onH100s.end()
+	e.Total.T4 = onT4s.end()
+	// Runs on cached features have no hours, and so nothing to summarise.
+	if e.Total.H100 == 0 {
+		return e
+	}
+	e.addUtilisation(onH100s, needsOf)
+	e.Summary = e.summary()
+	if text := rowWidths.sentence(rows); text != "" {
+		e.wide = fmt.Sprintf("if %d GPUs are free, %s", e.Total.GPUs, text)
+		e.Summary = append(e.Summary, e.wide)
+	}
+	if !forGPUs {
+		e.GPUFit = []string{"this plan is for CPUs; add --set engine.name=xla to see which cards it fits"}
+	}
+	return e
+}
+
+// newEstimate returns an estimate with what the plans of the rows say: their data, their advice, and which GPUs they fit.
+func newEstimate(rows []*report.Row, jobs []*job.Job, slots int) *Estimate {
 	e := &Estimate{Data: jobs[0].Needs.Data, GPUFit: gpuFit(rows, jobs), Total: Needs{Name: fmt.Sprintf("all, %d at a time", slots)}}
 	e.caveats = forRows(rows, jobs, (*dryrun.Plan).FitCaveats)
 	var plans []*dryrun.Plan
 	for _, j := range jobs {
 		plans = append(plans, j.Needs)
+		e.Advice = append(e.Advice, j.Needs.Advice...)
 	}
+	slices.Sort(e.Advice)
+	e.Advice = slices.Compact(e.Advice)
 	e.fit = dryrun.FitOnGPUs(plans...)
-	// models has the GPU model of each slot. A row's width is the number of slots that each of its runs takes.
-	models, wide := o.plannedWidths(rows, slots, e.GPUFit != nil)
-	for i, j := range jobs {
-		needsOn := func(width int) Needs {
-			n := Needs{Name: rows[i].Name, GPUs: width * j.Recipe.Workers, Memory: j.Needs.MemoryBytes * int64(j.Recipe.Workers), Disk: j.Needs.Disk}
-			at := dryrun.Layout{Nodes: 1, Workers: j.Recipe.Workers, GPUs: width, Cores: float64(width*o.Tasks.CPUs) / float64(sharing)}
-			if run := j.Estimate(at, j.TimedLoading(ctx)); run != nil {
-				n.H100, n.T4, n.Busy, n.Cores = run.H100, run.T4, run.Busy, run.AdvisedCores
-				e.givenCores = e.givenCores || run.GivenCores > 0
-			}
-			return n
-		}
-		one := needsOn(1)
-		if width := wide.of(rows[i]); width > 1 {
-			one.Widened = new(needsOn(width))
-		}
-		e.Rows = append(e.Rows, one)
-		e.Advice = slices.Compact(slices.Sorted(slices.Values(append(e.Advice, j.Needs.Advice...))))
+	return e
+}
+
+// needsOfRun estimates one run of a row's job, with width GPUs for each worker. A task's cores are shared by runsPerTask runs.
+func (o Grid) needsOfRun(ctx context.Context, name string, j *job.Job, width, runsPerTask int) Needs {
+	workers := j.Recipe.Workers
+	n := Needs{Name: name, GPUs: width * workers, Memory: j.Needs.MemoryBytes * int64(workers), Disk: j.Needs.Disk}
+	at := dryrun.Layout{Nodes: 1, Workers: workers, GPUs: width, Cores: float64(width*o.Tasks.CPUs) / float64(runsPerTask)}
+	if run := j.Estimate(at, j.TimedLoading(ctx)); run != nil {
+		n.H100, n.T4 = run.H100, run.T4
+		n.Busy = run.Busy
+		n.Cores = run.AdvisedCores
+		n.givenCores = run.GivenCores > 0
 	}
-	of := func(row *report.Row) *Needs { return e.Rows[slices.Index(rows, row)].planned() }
-	runs := o.leftOnGPUs(rows, e.GPUFit != nil)
+	return n
+}
+
+// addUpRuns counts the runs that are left in each row, and sets the GPUs, the memory and the disk space of the whole sweep.
+func (e *Estimate) addUpRuns(runs []pending, slots int, needsOf func(*report.Row) *Needs) {
+	e.Total.Runs = len(runs)
 	e.Total.GPUs = slots * mostWorkers(runs)
-	gpus := float64(e.Total.GPUs)
-	var taken, busy float64 // GPU hours that the runs take; busy has the same, weighted by the percentage in which the GPUs compute
 	for _, r := range runs {
-		one := of(r.row)
-		one.Runs++
-		hours := one.H100 * float64(one.GPUs)
-		taken += hours
-		busy += hours * float64(one.Busy)
-		e.Total.Memory, e.Total.Disk = max(e.Total.Memory, int64(slots)*one.Memory), e.Total.Disk+one.Disk
+		needs := needsOf(r.row)
+		needs.Runs++
+		e.Total.Memory = max(e.Total.Memory, int64(slots)*needs.Memory)
+		e.Total.Disk += needs.Disk
 	}
 	for i := range e.Rows {
 		e.Rows[i].Runs = e.Rows[i].planned().Runs
 	}
-	// dealt is the timetable of all runs on H100s.
-	dealt := simulateSchedule(runs, models, wide, func(row *report.Row) float64 { return of(row).H100 })
-	e.Total.Runs = len(runs)
-	e.Total.H100 = dealt.end()
-	e.Total.T4 = simulateSchedule(runs, models, wide, func(row *report.Row) float64 { return of(row).T4 }).end()
-	// Runs on cached features have no hours, and so nothing to summarise.
-	if e.Total.H100 == 0 {
-		return e
+}
+
+// addUtilisation sets the cores that a timetable on H100s needs, and how busy and how idle its GPUs are.
+func (e *Estimate) addUtilisation(t timetable, needsOf func(*report.Row) *Needs) {
+	for _, row := range t.peak(func(row *report.Row) float64 { return float64(needsOf(row).Cores) }) {
+		e.Total.Cores += needsOf(row).Cores
 	}
-	for _, row := range dealt.peak(func(row *report.Row) float64 { return float64(of(row).Cores) }) {
-		e.Total.Cores += of(row).Cores
+	var gpuHours, percentHours float64 // percentHours weights each run's GPU hours by the percentage in which its GPUs compute
+	for _, run := range t {
+		needs := needsOf(run.row)
+		hours := needs.H100 * float64(needs.GPUs)
+		gpuHours += hours
+		percentHours += hours * float64(needs.Busy)
 	}
-	e.Total.Busy = int(math.Round(busy / gpus / e.Total.H100))
-	e.Idle = max(0, gpus*e.Total.H100-taken)
-	e.Summary = e.summary(gpus)
-	if text := wide.sentence(rows); text != "" {
-		e.wide = fmt.Sprintf("if %d GPUs are free, %s", e.Total.GPUs, text)
-		e.Summary = append(e.Summary, e.wide)
-	}
-	if e.GPUFit == nil {
-		e.GPUFit = []string{"this plan is for CPUs; add --set engine.name=xla to see which cards it fits"}
-	}
-	return e
+	gpus := float64(e.Total.GPUs)
+	e.Total.Busy = int(math.Round(percentHours / gpus / e.Total.H100))
+	e.Idle = max(0, gpus*e.Total.H100-gpuHours)
 }
 
 // leftOnGPUs is left in the order that GPUs would have, even if the plan is for CPUs. On CPUs, other rows may be the longest.
@@ -153,7 +183,8 @@ func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]stri
 }
 
 // summary says how many cores the hours assume, and how long the GPUs are idle.
-func (e *Estimate) summary(gpus float64) []string {
+func (e *Estimate) summary() []string {
+	gpus := float64(e.Total.GPUs)
 	cores := "the hours assume that each run has its advised cores"
 	if e.givenCores {
 		cores = "the hours are for the cores that the launcher or engine.threads gives a run"
@@ -174,21 +205,21 @@ func gpuFit(rows []*report.Row, jobs []*job.Job) []string {
 func forRows(rows []*report.Row, jobs []*job.Job, sentences func(*dryrun.Plan) []string) []string {
 	names := map[string][]string{}
 	for i, j := range jobs {
-		for _, fit := range sentences(j.Needs) {
-			names[fit] = append(names[fit], rows[i].Name)
+		for _, text := range sentences(j.Needs) {
+			names[text] = append(names[text], rows[i].Name)
 		}
 	}
-	fits := slices.Sorted(maps.Keys(names))
-	for i, fit := range fits {
-		switch own := names[fit]; len(own) {
-		case len(jobs):
+	texts := slices.Sorted(maps.Keys(names))
+	for i, text := range texts {
+		switch rowNames := names[text]; len(rowNames) {
+		case len(jobs): // The sentence holds for all rows.
 		case 1:
-			fits[i] += fmt.Sprintf(" (%s)", own[0])
+			texts[i] += fmt.Sprintf(" (%s)", rowNames[0])
 		default:
-			fits[i] += fmt.Sprintf(" (%s and %d more)", own[0], len(own)-1)
+			texts[i] += fmt.Sprintf(" (%s and %d more)", rowNames[0], len(rowNames)-1)
 		}
 	}
-	return fits
+	return texts
 }
 
 // Cells is the table of the estimate, its header first.

@@ -111,10 +111,10 @@ func (o Grid) rowsOfFiles(ctx context.Context, paths []string, points [][]report
 // rowsOf returns the rows of a recipe file. ofTable says that a built-in table has named the file. The grid then adds the defaults that
 // fit the recipe to the user's model, and that prepare and batch the images as the recipe's authors did.
 func (o Grid) rowsOf(ctx context.Context, path string, points [][]report.Setting, ofTable bool, stored *rundir.Mirror) (rows []*report.Row, err error) {
-	var ofModel, ofPixels string // warnings about the model and about the pixels
+	var modelWarning, pixelWarning string
 	if ofTable {
-		o, ofModel = o.withFittingModel(path)
-		o, ofPixels = o.withAuthorsPixels(ctx, path)
+		o, modelWarning = o.withFittingModel(path)
+		o, pixelWarning = o.withAuthorsPixels(ctx, path)
 		o = o.withOneShard(path)
 	}
 	for _, point := range points {
@@ -122,7 +122,7 @@ func (o Grid) rowsOf(ctx context.Context, path string, points [][]report.Setting
 		if err != nil {
 			return nil, err
 		}
-		row.Warn(ofModel, ofPixels)
+		row.Warn(modelWarning, pixelWarning)
 		row.OfTable = ofTable
 		row.Chosen = o.requestAt(path, point).Chosen(ctx)
 		rows = append(rows, row)
@@ -149,8 +149,8 @@ func checkFolders(rows []*report.Row) error {
 func (o Grid) refuseIgnored(point []report.Setting) error {
 	for _, setting := range o.Set {
 		key, value, _ := strings.Cut(setting, "=")
-		holds := o.Seeds == 1 && strings.TrimSpace(value) == "1"
-		if strings.TrimSpace(key) == "seed" && !holds {
+		isTheOnlySeed := o.Seeds == 1 && strings.TrimSpace(value) == "1"
+		if strings.TrimSpace(key) == "seed" && !isTheOnlySeed {
 			return fmt.Errorf("--set %s: set the seeds of a sweep with --seeds N, which stands for 1 to N", setting)
 		}
 	}
@@ -265,7 +265,8 @@ func gridPoints(grid []string) ([][]report.Setting, error) {
 	for _, arg := range grid {
 		key, text, ok := strings.Cut(arg, "=")
 		values := splitValues(text)
-		switch key = strings.TrimSpace(key); {
+		key = strings.TrimSpace(key)
+		switch {
 		case !ok || key == "" || len(values) == 0:
 			return nil, fmt.Errorf("--grid %s: write a key and its values as key=a,b,c, such as mix.weight=0.2,0.4", arg)
 		case key == "seed":
@@ -277,7 +278,7 @@ func gridPoints(grid []string) ([][]report.Setting, error) {
 		var next [][]report.Setting
 		for _, p := range points {
 			for _, v := range values {
-				next = append(next, append(p[:len(p):len(p)], report.Setting{Key: key, Value: v}))
+				next = append(next, append(slices.Clip(p), report.Setting{Key: key, Value: v}))
 			}
 		}
 		points = next

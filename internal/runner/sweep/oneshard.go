@@ -22,8 +22,8 @@ func (o Grid) withOneShard(file string) Grid {
 	decidesShards := func(key string) bool {
 		return slices.Contains([]string{"batch", "batch.shards", "batch.micro", "batch.gpus"}, key)
 	}
-	stated := slices.ContainsFunc(overridden(slices.Concat(o.Set, o.Values)), decidesShards)
-	o.mayTakeOneShard = !stated && slices.Contains(paperRows(path.Dir(file)), file)
+	userSetsShards := slices.ContainsFunc(overridden(slices.Concat(o.Set, o.Values)), decidesShards)
+	o.mayTakeOneShard = !userSetsShards && slices.Contains(paperRows(path.Dir(file)), file)
 	return o
 }
 
@@ -85,11 +85,12 @@ func (o Grid) hasSeveralDevices() bool {
 	for _, point := range points {
 		settings = append(settings, settingsOf(point)...)
 	}
-	several := slices.ContainsFunc(settings, func(setting string) bool {
+	setsSeveralWorkers := slices.ContainsFunc(settings, func(setting string) bool {
 		key, value, _ := strings.Cut(setting, "=")
 		return strings.TrimSpace(key) == "workers" && strings.TrimSpace(value) != "1"
 	})
-	return several && o.Workers == 0 || o.Workers > 1 || o.Devices > 1
+	// --workers, if it is given, overrides the key workers.
+	return setsSeveralWorkers && o.Workers == 0 || o.Workers > 1 || o.Devices > 1
 }
 
 // begunWithLiveNorm returns the recipe of a begun run whose shards the table has decided, or nil. It looks at the row's own runs first,

@@ -69,7 +69,7 @@ func TestASweepWaitsForAnOutageOnce(t *testing.T) {
 						return nil
 					})
 				}
-				require.ErrorIs(t, s.all(t.Context(), waiting, []launch.Settings{{}}), c.want)
+				require.ErrorIs(t, s.trainAll(t.Context(), waiting, []launch.Settings{{}}), c.want)
 				require.InDelta(t, c.took, time.Since(began), float64(lastPause))
 				require.Equal(t, c.failed, report.Tabulate(s.queue.rows).Failed())
 				require.Len(t, s.Grid.left(s.queue.rows), 3-c.finished)

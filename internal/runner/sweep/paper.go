@@ -16,11 +16,11 @@ import (
 	"github.com/metrixml/metrix/recipes"
 )
 
-// comparison is the table of published methods on Stanford Online Products.
-const comparison = "published/sop"
+// publishedTable is the table of published methods on Stanford Online Products.
+const publishedTable = "published/sop"
 
-// comparisonRows returns the recipes of the table comparison.
-func comparisonRows() []string {
+// publishedRows returns the recipes of publishedTable.
+func publishedRows() []string {
 	return []string{
 		"sop/proxy_anchor_metrix_feature", "sop/oml_vit_s16", "sop/hyp_vit_s16", "sop/recall_at_k", "sop/recall_at_k_vit_b16",
 		"sop/normsoftmax", "sop/roadmap", "sop/contrastive_xbm", "sop/proxy_nca_pp", "sop/smooth_ap",
@@ -63,13 +63,13 @@ func (o Grid) expand(args []string) (paths []string, ofTable map[string]bool, er
 			paths = append(paths, arg)
 			continue
 		}
-		names := comparisonRows()
-		if arg != comparison {
+		names := publishedRows()
+		if arg != publishedTable {
 			names = paperRows(strings.TrimPrefix(arg, "paper/"))
 		}
 		for _, name := range names {
 			if _, _, ok := recipes.Find(name); !ok {
-				return nil, nil, fmt.Errorf("there is no table %s; the tables are paper/sop, paper/cub, paper/cars, paper/inshop and %s", arg, comparison)
+				return nil, nil, fmt.Errorf("there is no table %s; the tables are paper/sop, paper/cub, paper/cars, paper/inshop and %s", arg, publishedTable)
 			}
 			if !ofTable[name] {
 				paths = append(paths, name)
@@ -100,8 +100,8 @@ func warnOfSampler(rows []*report.Row) {
 	const warning = "metrix's sampler made the baseline 2 points stronger than the authors' in a small run, which is as much as Metrix gains; " +
 		"--set batch.independent=yes, with another --out, draws as they do"
 	for _, row := range rows {
-		drewAnew := strings.HasPrefix(row.File, "sop/") || strings.HasPrefix(row.File, "inshop/")
-		if row.Baseline != nil && drewAnew && row.Runs[0].Recipe.Batch.Independent != "yes" {
+		authorsDrewWithReplacement := strings.HasPrefix(row.File, "sop/") || strings.HasPrefix(row.File, "inshop/")
+		if row.Baseline != nil && authorsDrewWithReplacement && row.Runs[0].Recipe.Batch.Independent != "yes" {
 			row.Warn(warning)
 			row.Baseline.Warn(warning)
 		}
@@ -132,56 +132,56 @@ func (o Grid) Verify(ctx context.Context, row *report.Row) error {
 // different models, so one --set cannot always suit all: a frozen layer may be missing, and a head without a linear layer has a fixed
 // size. The settings are added only if the recipe is refused without them, and a warning names them.
 func (o Grid) withFittingModel(path string) (_ Grid, warning string) {
-	stated, err := recipe.Load(path)
-	if _, refused := recipe.Load(path, o.Set...); err != nil || refused == nil {
+	original, err := recipe.Load(path)
+	if _, refusal := recipe.Load(path, o.Set...); err != nil || refusal == nil {
 		return o, ""
 	}
 	keys := overridden(o.Set)
-	var needed []string
-	if slices.Contains(keys, "model.arch") && !slices.Contains(keys, "model.frozen") && stated.Model.Frozen != "" {
-		needed = append(needed, "model.frozen=")
+	var addedSettings []string
+	if slices.Contains(keys, "model.arch") && !slices.Contains(keys, "model.frozen") && original.Model.Frozen != "" {
+		addedSettings = append(addedSettings, "model.frozen=")
 	}
-	// projecting is the same head with a linear layer, whose size model.dim can set.
-	projecting := map[string]string{"none": "linear", "plain_norm": "plain_norm_linear"}[stated.Model.Head]
-	if slices.Contains(keys, "model.dim") && !slices.Contains(keys, "model.head") && projecting != "" {
-		needed = append(needed, "model.head="+projecting)
+	// linearHead is the same head with a linear layer, whose size model.dim can set.
+	linearHead := map[string]string{"none": "linear", "plain_norm": "plain_norm_linear"}[original.Model.Head]
+	if slices.Contains(keys, "model.dim") && !slices.Contains(keys, "model.head") && linearHead != "" {
+		addedSettings = append(addedSettings, "model.head="+linearHead)
 	}
-	set := slices.Concat(needed, o.Set)
+	set := slices.Concat(addedSettings, o.Set)
 	if _, err := recipe.Load(path, set...); err != nil { // resolving the row reports the error
 		return o, ""
 	}
-	o.defaults = slices.Concat(needed, o.defaults)
-	return o, "the overrides of the model also need --set " + strings.Join(needed, " --set ")
+	o.defaults = slices.Concat(addedSettings, o.defaults)
+	return o, "the overrides of the model also need --set " + strings.Join(addedSettings, " --set ")
 }
 
 // withAuthorsPixels returns the grid with the settings that prepare images as the authors' code does, for a recipe of a table.
 // A raw pack has already been decoded with its own decoder; the warning says if its pixels differ from the authors'.
 func (o Grid) withAuthorsPixels(ctx context.Context, path string) (_ Grid, warning string) {
-	made, raw := o.rawPack(ctx, path)
+	packing, isRawPack := o.rawPack(ctx, path)
 	// The authors' code reads images with Pillow. The filter exact gives the pixels of its bilinear filter, as the other filters do
 	// already, and the decoder turbo those of its JPEG decoder.
-	if stated, err := recipe.Load(path); err == nil && stated.Data.Filter == "bilinear" {
+	if original, err := recipe.Load(path); err == nil && original.Data.Filter == "bilinear" {
 		o.defaults = append([]string{"data.filter=exact"}, o.defaults...)
 	}
-	if !raw {
+	if !isRawPack {
 		o.defaults = append([]string{"data.decoder=turbo"}, o.defaults...)
 		return o, ""
 	}
-	if made.Store > 0 || made.Decoder != dataset.DecoderTurbo {
-		warning = fmt.Sprintf("the images are a raw pack (--side %d --decoder %s), whose pixels differ from those of the authors' code", made.Store, made.Decoder)
+	if packing.Store > 0 || packing.Decoder != dataset.DecoderTurbo {
+		warning = fmt.Sprintf("the images are a raw pack (--side %d --decoder %s), whose pixels differ from those of the authors' code", packing.Store, packing.Decoder)
 	}
 	return o, warning
 }
 
 // rawPack returns how the images of a recipe were packed, if they are a raw pack. What cannot be read here fails when the row is resolved.
-func (o Grid) rawPack(ctx context.Context, path string) (made dataset.Delivery, raw bool) {
+func (o Grid) rawPack(ctx context.Context, path string) (packing dataset.Delivery, isRawPack bool) {
 	r, err := recipe.Load(path, slices.Concat(o.defaults, o.Set)...)
 	if err != nil || o.Datasets == nil || cmp.Or(o.Data, r.Data.Path) == "" {
-		return made, false
+		return packing, false
 	}
 	set, err := o.Datasets.Whole(ctx, cmp.Or(o.Data, r.Data.Path), r)
 	if err != nil {
-		return made, false
+		return packing, false
 	}
 	return set.Packed()
 }

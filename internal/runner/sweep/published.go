@@ -38,23 +38,31 @@ func overridden(set []string) (keys []string) {
 	return slices.Compact(keys)
 }
 
-// MatchPublished removes a row's published scores unless its job tests on their benchmark. A row of a built-in table also keeps them on a
-// copy of the benchmark with other counts, about which the row warns, and if the dataset is not available here.
+// MatchPublished removes a row's published scores unless its job tests on their benchmark.
 func MatchPublished(row *report.Row, j *job.Job) {
-	benchmark, err := dataset.PublishedCounts(row.Benchmark)
-	switch {
-	case row.Published == nil:
-	case err == nil && j.Split == nil && row.OfTable:
+	if row.Published == nil {
 		return
-	case err == nil && j.Split != nil && j.Split.Given:
-		set, _ := j.Split.Source()
-		isCopy := set.Layout == benchmark.Layout || set.Layout == dataset.LayoutPack && set.IsBenchmark()
-		if len(benchmark.Differences(set)) == 0 || row.OfTable && isCopy {
-			return
-		}
 	}
-	if row.OfTable && row.Published != nil {
+	benchmark, err := dataset.PublishedCounts(row.Benchmark)
+	if err == nil && testsOnBenchmark(row, j, benchmark) {
+		return
+	}
+	if row.OfTable {
 		row.Warn(fmt.Sprintf("the published scores are left out, since the runs are not tested on the split of %s", benchmark.Name))
 	}
 	row.Published = nil
+}
+
+// testsOnBenchmark reports whether a row's scores can stand beside those of a benchmark. A row of a built-in table gets the benefit of
+// the doubt: if its dataset is not available here, and on a copy of the benchmark with other counts, about which the row warns.
+func testsOnBenchmark(row *report.Row, j *job.Job, benchmark dataset.Published) bool {
+	if j.Split == nil {
+		return row.OfTable
+	}
+	if !j.Split.Given { // metrix has drawn the split, and not the dataset's authors.
+		return false
+	}
+	set, _ := j.Split.Source()
+	isCopy := set.Layout == benchmark.Layout || set.Layout == dataset.LayoutPack && set.IsBenchmark()
+	return len(benchmark.Differences(set)) == 0 || row.OfTable && isCopy
 }

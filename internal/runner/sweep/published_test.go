@@ -103,16 +103,16 @@ func TestPublishedScoresAreShownOnlyOnTheirDataset(t *testing.T) {
 
 func TestAFolderOfImagesIsNoTable(t *testing.T) {
 	t.Chdir(t.TempDir())
-	require.True(t, IsTable(comparison, ""))
-	require.NoError(t, os.MkdirAll(comparison, 0o777))
-	require.False(t, IsTable(comparison, ""))
-	require.True(t, IsTable(comparison, "sop"), "it may be the sweep's own folder")
+	require.True(t, IsTable(publishedTable, ""))
+	require.NoError(t, os.MkdirAll(publishedTable, 0o777))
+	require.False(t, IsTable(publishedTable, ""))
+	require.True(t, IsTable(publishedTable, "sop"), "it may be the sweep's own folder")
 	_, _, err := Grid{}.expand([]string{"published/cub"})
 	require.ErrorContains(t, err, "there is no table published/cub")
 }
 
 func TestTheComparisonHasTenMarkedRows(t *testing.T) {
-	rows, err := grid(t).Rows(t.Context(), []string{comparison}, nil)
+	rows, err := grid(t).Rows(t.Context(), []string{publishedTable}, nil)
 	require.NoError(t, err)
 	var marks []string
 	for _, row := range rows {
@@ -131,7 +131,7 @@ func TestTheComparisonHasTenMarkedRows(t *testing.T) {
 
 func TestTheTutorialsTinyModelFitsEveryRow(t *testing.T) {
 	o := grid(t, "train.steps=10", "model.arch=conv4", "model.width=8", "model.dim=16", "data.size=16", "data.resize=18")
-	rows, err := o.Rows(t.Context(), []string{comparison}, nil)
+	rows, err := o.Rows(t.Context(), []string{publishedTable}, nil)
 	require.NoError(t, err)
 	warnings := map[string][]string{}
 	for _, row := range rows {

@@ -27,20 +27,20 @@ type queue struct {
 	rows   []*report.Row
 	stored *rundir.Mirror
 
-	mu      sync.Mutex // guards the other fields, and the states of the runs
-	waiting []pending
-	taken   map[string]*claim.Observer // observers of the run folders in which another process was found, by folder
+	mu               sync.Mutex // guards the other fields, and the states of the runs
+	waiting          []pending
+	trainedElsewhere map[string]*claim.Observer // observers of the run folders in which another process was found, by folder
 	// memo keeps what the table has computed for earlier versions of it.
 	memo  report.Memo
 	stale bool // the stored table lacks a run that has ended
 
-	leases   *claim.Folder // nil if this process trains alone
-	observer *claim.Observer
-	owner    string
-	first    int            // the index in waiting at which this task begins, so that not all tasks ask for the same run
-	kept     []*claim.Claim // leases of failed runs
-	tasks    int
-	acquired map[string]*claim.Claim // all leases that this task has had, by their names
+	leases       *claim.Folder // nil if this process trains alone
+	observer     *claim.Observer
+	owner        string                  // identifies this task in its leases
+	firstIndex   int                     // the index in waiting at which this task begins, so that not all tasks ask for the same run
+	failedLeases []*claim.Claim          // leases of failed runs
+	tasks        int                     // the number of tasks of the launcher
+	ownLeases    map[string]*claim.Claim // all leases that this task has had, by their names
 }
 
 // assignedRun is a run that this process may train.
@@ -50,14 +50,14 @@ type assignedRun struct {
 }
 
 func (o Grid) newQueue(rows []*report.Row, stored *rundir.Mirror) *queue {
-	q := &queue{out: o.Out, rows: rows, stored: stored, waiting: o.left(rows), taken: map[string]*claim.Observer{}}
+	q := &queue{out: o.Out, rows: rows, stored: stored, waiting: o.left(rows), trainedElsewhere: map[string]*claim.Observer{}}
 	if o.Tasks.Size > 1 {
 		q.leases = stored.Claims(o.Out)
 		q.observer = claim.NewObserver(q.leases)
 		q.owner = rand.Text()
-		q.first = o.Tasks.Rank
+		q.firstIndex = o.Tasks.Rank
 		q.tasks = o.Tasks.Size
-		q.acquired = map[string]*claim.Claim{}
+		q.ownLeases = map[string]*claim.Claim{}
 	}
 	return q
 }
@@ -86,11 +86,11 @@ func (q *queue) next(ctx context.Context) (*assignedRun, error) {
 func (q *queue) take(ctx context.Context) (_ *assignedRun, left int, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	held := q.observe(ctx)
-	first := min(q.first, len(q.waiting))
-	q.first = 0
+	leased := q.observe(ctx)
+	first := min(q.firstIndex, len(q.waiting))
+	q.firstIndex = 0
 	for _, r := range slices.Concat(q.waiting[first:], q.waiting[:first]) {
-		if held[filepath.Base(r.Out)] || q.isActive(ctx, r) {
+		if leased[filepath.Base(r.Out)] || q.isActive(ctx, r) {
 			continue
 		}
 		t := &assignedRun{pending: r}
@@ -123,7 +123,7 @@ func (q *queue) acquire(ctx context.Context, r pending) (*claim.Claim, error) {
 	if err != nil {
 		return nil, err
 	}
-	q.acquired[lease.Name()] = lease
+	q.ownLeases[lease.Name()] = lease
 	if err := q.readResult(ctx, r.Run); err != nil {
 		lease.Release()
 		return nil, err
@@ -136,16 +136,16 @@ func (q *queue) observe(ctx context.Context) map[string]bool {
 	if q.leases == nil {
 		return nil
 	}
-	held := map[string]bool{}
+	leased := map[string]bool{}
 	all, _ := q.observer.All(ctx) // acquire reports the error
 	for _, lease := range all {
-		own := q.acquired[lease.Name]
+		own := q.ownLeases[lease.Name]
 		// This task has given up the lease, or has failed to get it, but the file is left.
 		if lease.Owner == q.owner && (own == nil || own.Ended()) {
 			_ = q.leases.Remove(ctx, lease.Holder) // on an error, the next call tries again
 			continue
 		}
-		held[lease.Worker] = true
+		leased[lease.Worker] = true
 		i := slices.IndexFunc(q.waiting, func(r pending) bool { return filepath.Base(r.Out) == lease.Worker })
 		// A live lease with a Fault belongs to a task in which the run has failed.
 		if i >= 0 && lease.Fault != "" && lease.Alive {
@@ -153,7 +153,7 @@ func (q *queue) observe(ctx context.Context) map[string]bool {
 			q.drop(q.waiting[i])
 		}
 	}
-	return held
+	return leased
 }
 
 func (q *queue) drop(r pending) {
@@ -184,7 +184,7 @@ func (q *queue) result(ctx context.Context, t *assignedRun) (*scoring.Result, er
 func (q *queue) end(ctx context.Context, t *assignedRun, result *scoring.Result, failure string) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	held := q.observe(ctx) // other tasks may leave once this lease is gone
+	leased := q.observe(ctx) // other tasks may leave once this lease is gone
 	if failure == "" {
 		t.State, t.Result = report.Finished, result
 	} else {
@@ -192,11 +192,11 @@ func (q *queue) end(ctx context.Context, t *assignedRun, result *scoring.Result,
 	}
 	if failure != "" && t.lease != nil {
 		t.lease.Update(func(h *claim.Holder) { h.Fault = failure })
-		q.kept = append(q.kept, t.lease)
+		q.failedLeases = append(q.failedLeases, t.lease)
 	} else {
 		t.release()
 	}
-	q.readOthers(ctx, held, q.tasks)
+	q.readOthers(ctx, leased, q.tasks)
 	_, err := q.storeTable(ctx)
 	return err
 }
@@ -213,14 +213,14 @@ func (q *queue) giveBack(t *assignedRun) {
 // handed out again once its folder is free.
 func (q *queue) leaveToOther(t *assignedRun) {
 	q.mu.Lock()
-	q.taken[t.Out] = claim.NewObserver(q.stored.Claims(t.Out))
+	q.trainedElsewhere[t.Out] = claim.NewObserver(q.stored.Claims(t.Out))
 	q.mu.Unlock()
 	q.giveBack(t)
 }
 
 // isActive reports whether a run that was left to another process still has a claim on its folder.
 func (q *queue) isActive(ctx context.Context, r pending) bool {
-	observer := q.taken[r.Out]
+	observer := q.trainedElsewhere[r.Out]
 	if observer == nil {
 		return false
 	}
@@ -234,9 +234,9 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 	const maxIdleRenewals = 8 // renewal periods to wait while no task holds a lease, as between two runs
 	for idle := 0; ; idle++ {
 		q.mu.Lock()
-		held := q.observe(ctx)
-		q.readOthers(ctx, held, q.tasks)
-		if slices.ContainsFunc(q.waiting, func(r pending) bool { return held[filepath.Base(r.Out)] || q.isActive(ctx, r) }) {
+		leased := q.observe(ctx)
+		q.readOthers(ctx, leased, q.tasks)
+		if slices.ContainsFunc(q.waiting, func(r pending) bool { return leased[filepath.Base(r.Out)] || q.isActive(ctx, r) }) {
 			idle = 0
 		}
 		left = len(q.waiting)
@@ -251,17 +251,21 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 }
 
 // readOthers reads the results that other tasks have written, and drops those runs. Each task begins at its rank, and then takes the runs in
-// their order. So the search can end early: untouched is the number of runs, neither finished nor held, after which it stops.
-func (q *queue) readOthers(ctx context.Context, held map[string]bool, untouched int) {
+// their order. So the search can end early: it stops once it has passed mostUnstarted runs that are neither finished nor leased.
+func (q *queue) readOthers(ctx context.Context, leased map[string]bool, mostUnstarted int) {
 	if q.leases == nil {
 		return
 	}
+	unstarted := 0
 	for _, r := range q.waiting {
-		if untouched == 0 || q.readResult(ctx, r.Run) != nil { // a later call finds the result
+		if unstarted == mostUnstarted {
 			break
 		}
-		if r.State != report.Finished && !held[filepath.Base(r.Out)] {
-			untouched--
+		if err := q.readResult(ctx, r.Run); err != nil { // a later call finds the result
+			break
+		}
+		if r.State != report.Finished && !leased[filepath.Base(r.Out)] {
+			unstarted++
 		}
 	}
 	q.waiting = slices.DeleteFunc(q.waiting, func(r pending) bool { return r.State == report.Finished })
@@ -275,13 +279,14 @@ func (t *assignedRun) release() {
 
 // close gives up the leases of failed runs, once the tasks that wait have had time to read them.
 func (q *queue) close(ctx context.Context) {
-	if len(q.kept) > 0 {
+	const renewalsToRead = 4
+	if len(q.failedLeases) > 0 {
 		select {
 		case <-ctx.Done():
-		case <-time.After(4 * q.leases.Renewal):
+		case <-time.After(renewalsToRead * q.leases.Renewal):
 		}
 	}
-	for _, lease := range q.kept {
+	for _, lease := range q.failedLeases {
 		lease.Release()
 	}
 }

@@ -50,7 +50,7 @@ func TestTasksShareTheRuns(t *testing.T) {
 	require.Equal(t, 2, left)
 
 	require.NoError(t, b.end(t.Context(), second, nil, "it has diverged"))
-	defer b.kept[0].Release()
+	defer b.failedLeases[0].Release()
 	third.release()
 	third = next(a, 3)
 	for _, r := range []*assignedRun{first, third} {
@@ -117,7 +117,7 @@ func TestATakenRunHasNotFailed(t *testing.T) {
 			}
 			return &scoring.Result{Finished: true}, err
 		}
-		require.NoError(t, s.all(t.Context(), t.Context(), []launch.Settings{{}}))
+		require.NoError(t, s.trainAll(t.Context(), t.Context(), []launch.Settings{{}}))
 		require.Equal(t, []int{1, 2, 3}, tried)
 		require.Equal(t, report.Finished, q.rows[0].Runs[0].State)
 	})

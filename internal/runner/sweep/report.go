@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/message/output"
@@ -128,5 +129,5 @@ func (e *Estimate) Verdict() string {
 	if t.GPUs > 1 {
 		gpus = fmt.Sprintf("%d H100s", t.GPUs)
 	}
-	return fmt.Sprintf("%s By estimate, it takes %s on %s, %s.", needs, (&dryrun.Duration{Seconds: 3600 * t.H100}).Total(), gpus, cores)
+	return fmt.Sprintf("%s By estimate, it takes %s on %s, %s.", needs, (&dryrun.Duration{Seconds: t.H100 * time.Hour.Seconds()}).Total(), gpus, cores)
 }

@@ -55,8 +55,8 @@ func (d *dispatch) await() {
 	d.err = cmp.Or(d.err, e.err)
 }
 
-// all trains until no run or no slot is left.
-func (s *schedule) all(ctx, waiting context.Context, slots []launch.Settings) error {
+// trainAll trains until no run or no slot is left.
+func (s *schedule) trainAll(ctx, waiting context.Context, slots []launch.Settings) error {
 	s.slots = slots
 	s.crashes = make([]int, len(slots))
 	s.working.Store(int64(len(slots)))
@@ -106,9 +106,9 @@ func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
 		d.await()
 		return true
 	}
-	taken := s.take(d, r)
+	slots := s.take(d, r)
 	d.running++
-	go func() { d.endings <- s.one(ctx, waiting, r, taken) }()
+	go func() { d.endings <- s.trainInSlots(ctx, waiting, r, slots) }()
 	return true
 }
 
@@ -119,11 +119,11 @@ func (s *schedule) take(d *dispatch, r *assignedRun) []int {
 		if s.narrowed.Load() {
 			width = 1
 		}
-		taken := pick(d.free, models, width)
+		slots := pick(d.free, models, width)
 		switch {
-		case taken != nil:
-			d.free = slices.DeleteFunc(d.free, func(slot int) bool { return slices.Contains(taken, slot) })
-			return taken
+		case slots != nil:
+			d.free = slices.DeleteFunc(d.free, func(slot int) bool { return slices.Contains(slots, slot) })
+			return slots
 		case d.running > 0:
 			d.await()
 		default:
@@ -132,64 +132,77 @@ func (s *schedule) take(d *dispatch, r *assignedRun) []int {
 	}
 }
 
-// one trains one run in the given slots, and decides whether a failure is the run's or its GPUs' fault.
-func (s *schedule) one(ctx, waiting context.Context, r *assignedRun, slots []int) runOutcome {
-	share := s.slots[slots[0]]
-	if len(slots) > 1 {
-		var cards []int
-		for _, slot := range slots {
-			cards = append(cards, s.slots[slot].Cards...)
-		}
-		share = share.JoiningGPUs(cards)
-	}
+// trainInSlots trains one run in the given slots, and decides what becomes of the run and of the slots.
+func (s *schedule) trainInSlots(ctx, waiting context.Context, r *assignedRun, slots []int) runOutcome {
+	share := s.shareOf(slots)
 	result, err := s.train(r, share)
-	var taken *claim.Taken
 	// The run has not failed if another process has claimed its folder, or if an outage has outlasted the timeout. It returns to the queue.
+	var claimed *claim.Taken
 	switch {
-	case errors.As(err, &taken):
-		s.Events.Infof("Run %d is left to %s, which trains it.", r.number, taken.By)
+	case errors.As(err, &claimed):
+		s.Events.Infof("Run %d is left to %s, which trains it.", r.number, claimed.By)
 		s.queue.leaveToOther(r)
 		return runOutcome{free: slots}
 	case errors.Is(err, errOutage):
 		s.queue.giveBack(r)
 		return runOutcome{err: err}
 	}
-	// failure is why the run has failed, and fault is what is wrong with its GPUs. Without a fault, the run is to blame.
-	failure, fault := "", ""
-	if err != nil && !errors.Is(err, cli.ErrInterrupted) && waiting.Err() == nil {
-		failure = usererror.Sentence(err)
-	}
 	if len(slots) == 1 {
 		s.countCrash(slots[0], err)
 	}
-	if failure != "" && len(slots) == 1 {
-		fault = s.faultOfGPUs(waiting, r, share.Cards, s.crashes[slots[0]])
+	if err == nil {
+		s.record(ctx, r, result, "")
+		return runOutcome{free: slots}
 	}
-	// An interrupted run is not recorded. A run that has failed on several slots, or through its GPUs, returns to the queue; in the second
-	// case its slot is retired. Only a success or the run's own failure gets into the table.
+
+	failure := usererror.Sentence(err)
+	isInterrupted := func() bool { return errors.Is(err, cli.ErrInterrupted) || waiting.Err() != nil }
+	gpuFault := ""
+	if len(slots) == 1 && !isInterrupted() {
+		gpuFault = s.faultOfGPUs(waiting, r, share.Cards, s.crashes[slots[0]])
+	}
 	switch {
-	case err == nil:
-	case errors.Is(err, cli.ErrInterrupted) || waiting.Err() != nil:
+	// An interrupted run is not recorded. The interruption may also have come while the GPUs were tried.
+	case isInterrupted():
 		r.release()
 		return runOutcome{err: cli.ErrInterrupted}
-	case len(slots) > 1: // only a failure on one GPU says whether the run or the GPU is to blame
+	// Only a failure in one slot says whether the run or the GPU is to blame, so the run is repeated there.
+	case len(slots) > 1:
 		s.narrowed.Store(true)
 		s.Events.Infof("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, devices.GPUsText(share.Cards), failure)
 		s.queue.giveBack(r)
 		return runOutcome{free: slots}
-	case fault != "":
+	// The GPUs are to blame, so their slot is retired.
+	case gpuFault != "":
 		s.working.Add(-1)
 		s.Events.Infof("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
-		s.Events.Noticef("the sweep goes on without %s: %s", devices.GPUsText(share.Cards), fault)
+		s.Events.Noticef("the sweep goes on without %s: %s", devices.GPUsText(share.Cards), gpuFault)
 		s.queue.giveBack(r)
 		return runOutcome{}
-	default:
-		s.Events.Infof("Run %d failed: %s", r.number, failure)
 	}
+	s.Events.Infof("Run %d failed: %s", r.number, failure)
+	s.record(ctx, r, result, failure)
+	return runOutcome{free: slots}
+}
+
+// shareOf returns the settings of a run that has the GPUs of all the given slots.
+func (s *schedule) shareOf(slots []int) launch.Settings {
+	first := s.slots[slots[0]]
+	if len(slots) == 1 {
+		return first
+	}
+	var cards []int
+	for _, slot := range slots {
+		cards = append(cards, s.slots[slot].Cards...)
+	}
+	return first.JoiningGPUs(cards)
+}
+
+// record puts the result or the failure of a run into the table.
+func (s *schedule) record(ctx context.Context, r *assignedRun, result *scoring.Result, failure string) {
 	if err := s.queue.end(ctx, r, result, failure); err != nil {
 		s.Events.Noticef("the table could not be stored, which the sweep tries again: %s", usererror.Sentence(err))
 	}
-	return runOutcome{free: slots}
 }
 
 // countCrash notes how the run of a slot has ended. A crash is any error but a user's error or a run that has failed by itself.
@@ -209,9 +222,9 @@ func (s *schedule) faultOfGPUs(ctx context.Context, r *assignedRun, cards []int,
 			return usererror.Sentence(err)
 		}
 	}
-	last := s.working.Load() == 1 && s.Tasks.Size <= 1
+	isLastSlot := s.working.Load() == 1 && s.Tasks.Size <= 1
 	switch {
-	case last || len(cards) == 0:
+	case isLastSlot || len(cards) == 0:
 	case slices.ContainsFunc(cards, s.gpus.busy):
 		return "another process has taken too much GPU memory there"
 	case crashes >= 2:

@@ -53,35 +53,37 @@ func mostWorkers(runs []pending) int {
 
 // slots divides this task's part of the machine among the runs that train at the same time: each gets its own GPUs, and a share of the
 // cores.
-func (o Grid) slots(all launch.Settings, runs []pending, machine gpus) []launch.Settings {
-	count, workers := min(o.Parallel, len(runs)), mostWorkers(runs)
-	all.Cores = o.taskCores(all)
+func (o Grid) slots(task launch.Settings, runs []pending, machine gpus) []launch.Settings {
+	slotCount, workers := min(o.Parallel, len(runs)), mostWorkers(runs)
+	task.Cores = o.taskCores(task)
 	// cards lists the GPUs to divide. Beside tells a run that others have workers on this machine, and FirstRank is the local rank of its
 	// first worker, which keeps their ports apart.
 	var cards []int
 	switch {
 	case o.Tasks.Size > 1: // the launcher has divided the GPUs
-		own := o.Tasks.Devices(machine.count)
-		all.Beside, all.FirstRank = true, o.Tasks.LocalRank*own
-		for i := range min(machine.count, own) {
-			cards = append(cards, (all.FirstRank+i)%machine.count)
+		taskGPUs := o.Tasks.Devices(machine.count)
+		task.Beside = true
+		task.FirstRank = o.Tasks.LocalRank * taskGPUs
+		for i := range min(machine.count, taskGPUs) {
+			cards = append(cards, (task.FirstRank+i)%machine.count)
 		}
-	case count*workers > 1: // a single worker finds a free GPU by itself
-		cards = o.freeGPUs(machine, count*workers, workers)
+	case slotCount*workers > 1: // a single worker finds a free GPU by itself
+		cards = o.freeGPUs(machine, slotCount*workers, workers)
 	}
-	if len(cards) > 0 && count > 1 && count*workers > len(cards) {
-		count = max(1, len(cards)/workers)
-		o.Events.Noticef("the sweep has %d GPU(s) and a run takes %d, so --parallel is lowered to %d.", len(cards), workers, count)
+	if len(cards) > 0 && slotCount > 1 && slotCount*workers > len(cards) {
+		slotCount = max(1, len(cards)/workers)
+		o.Events.Noticef("the sweep has %d GPU(s) and a run takes %d, so --parallel is lowered to %d.", len(cards), workers, slotCount)
 	}
-	slots := slices.Repeat([]launch.Settings{all}, count)
+	slots := slices.Repeat([]launch.Settings{task}, slotCount)
 	for i := range slots {
 		if len(cards) > 0 {
 			slots[i].Cards = cards[i*workers : min(len(cards), (i+1)*workers)]
 		}
-		if count > 1 {
-			slots[i].Beside, slots[i].FirstRank = true, all.FirstRank+i*workers
+		if slotCount > 1 {
+			slots[i].Beside = true
+			slots[i].FirstRank = task.FirstRank + i*workers
 			// Adding i spreads the remainder of the division over the slots.
-			slots[i].Cores = max(1, (cmp.Or(all.Cores, runtime.GOMAXPROCS(0))+i)/count)
+			slots[i].Cores = max(1, (cmp.Or(task.Cores, runtime.GOMAXPROCS(0))+i)/slotCount)
 		}
 	}
 	return slots
@@ -133,34 +135,39 @@ func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (
 	if len(runs) == 0 {
 		return nil
 	}
-	count, workers, machine := min(o.Parallel, len(runs)), mostWorkers(runs), gpusFor(runs)
+	concurrentRuns, workers, machine := min(o.Parallel, len(runs)), mostWorkers(runs), gpusFor(runs)
 	if machine.count > 0 {
-		count = min(count, max(1, machine.count/workers))
+		concurrentRuns = min(concurrentRuns, max(1, machine.count/workers))
 	}
-	if fit := min(len(runs), machine.count/workers); fit > count && o.Tasks.Size <= 1 {
-		all = append(all, fmt.Sprintf("%d of the %d GPUs of this machine are idle; --parallel %d trains more runs at once", machine.count-count*workers, machine.count, fit))
+	if possibleRuns := min(len(runs), machine.count/workers); possibleRuns > concurrentRuns && o.Tasks.Size <= 1 {
+		all = append(all, fmt.Sprintf("%d of the %d GPUs of this machine are idle; --parallel %d trains more runs at once", machine.count-concurrentRuns*workers, machine.count, possibleRuns))
 	}
 	example := jobs[slices.Index(rows, runs[0].row)]
 	if machine.count == 0 { // on CPUs, memory is the limit
 		example = slices.MaxFunc(jobs, func(a, b *job.Job) int { return cmp.Compare(a.Needs.MemoryBytes, b.Needs.MemoryBytes) })
 	}
-	all = append(all, example.SweepAdvice(count)...)
+	all = append(all, example.SweepAdvice(concurrentRuns)...)
 	if machine.count == 0 {
 		return all
 	}
-	// The data loader is judged at the moment when the runs that train together need the most cores. Later adds each row without any
-	// demand, so that a remedy is named only if it suits all rows.
+	return append(all, o.loaderAdvice(ctx, rows, jobs, concurrentRuns)...)
+}
+
+// loaderAdvice judges the data loader at the moment when the runs that train together need the most cores.
+func (o Grid) loaderAdvice(ctx context.Context, rows []*report.Row, jobs []*job.Job, concurrentRuns int) []string {
 	demands := map[*report.Row]dryrun.Demand{}
 	var together []dryrun.Demand
 	for i, j := range jobs {
 		if devices.OnGPU(j.Recipe) {
 			demands[rows[i]] = j.TimedLoading(ctx).Demand(j.Recipe, j.Recipe.Workers, j.Recipe.Workers)
+			// Later adds the row without any demand, so that a remedy is named only if it suits all rows.
 			together = append(together, demands[rows[i]].Later())
 		}
 	}
-	for _, row := range simulateSchedule(runs, equalSlots(count), nil, lengthOf).peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
+	times := simulateSchedule(o.left(rows), equalSlots(concurrentRuns), nil, lengthOf)
+	for _, row := range times.peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
 		together = append(together, demands[row])
 	}
 	cores := cmp.Or(o.taskCores(launch.Settings{}), runtime.GOMAXPROCS(0))
-	return append(all, dryrun.LoaderAdvice(cores, together...)...)
+	return dryrun.LoaderAdvice(cores, together...)
 }

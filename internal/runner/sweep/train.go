@@ -25,37 +25,14 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 	// ctx ends the work at once, and waiting ends when the user asks to stop.
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	q, quiet := o.newQueue(rows, stored), o
-	quiet.Events = nil // Check has sent them.
+	q := o.newQueue(rows, stored)
 	s := &schedule{Grid: o, queue: q, gpus: gpusFor(q.waiting)}
-	s.outageWaiter = quiet.newOutageWaiter(waiting, q.waiting, stored, machine.Timeout)
+	// The probes prepare the rows again, whose events Check has sent already.
+	s.outageWaiter = o.silent().newOutageWaiter(waiting, q.waiting, stored, machine.Timeout)
 	s.outageWaiter.events = o.Events
-	quiet.Events = o.RunEvents
-	once := func(r *assignedRun, share launch.Settings) error {
-		j, err := quiet.Prepare(waiting, r.row, r.Run)
-		if err != nil {
-			return err
-		}
-		return errors.Join(execute(j, fmt.Sprint("run ", r.number), share), j.Close(ctx))
-	}
-	s.train = func(r *assignedRun, share launch.Settings) (result *scoring.Result, err error) {
-		o.Events.Infof("\nRun %d of %d: %s, seed %d, in %s", r.number, len(rows)*o.Seeds, r.row.Name, r.Seed, r.Place)
+	s.train = func(r *assignedRun, share launch.Settings) (*scoring.Result, error) {
 		share.Cores = coresOf(r.Recipe, share, o.taskCores(machine))
-		// do retries its function across outages of the output folder, the data or the servers. An earlier attempt may have left its claim.
-		err = s.outageWaiter.do(waiting, r.row, func() error {
-			if err := removeOwnClaims(waiting, stored.Claims(r.Out)); err != nil {
-				return err
-			}
-			return once(r, share)
-		})
-		if err != nil {
-			return nil, err
-		}
-		err = s.outageWaiter.do(waiting, nil, func() (err error) {
-			result, err = q.result(ctx, r)
-			return err
-		})
-		return result, err
+		return s.trainAcrossOutages(ctx, waiting, r, share, execute)
 	}
 	// A long run may get several slots (its width), but only if all runs train on GPUs.
 	slots := o.slots(machine, q.waiting, s.gpus)
@@ -67,20 +44,49 @@ func (o Grid) Train(ctx context.Context, stop <-chan struct{}, rows []*report.Ro
 	}
 	// While the runs train, a table that could not be stored is tried again in the background.
 	stopRetrying := q.retryTable(ctx)
-	err := s.all(ctx, waiting, slots)
+	err := s.trainAll(ctx, waiting, slots)
 	stopRetrying()
 	q.close(waiting)
 	var table *report.Table
-	unsaved := s.outageWaiter.do(waiting, nil, func() (err error) {
+	tableErr := s.outageWaiter.do(waiting, nil, func() (err error) {
 		table, err = q.lastTable(context.WithoutCancel(ctx))
 		return err
 	})
-	// err is the error of the runs, and unsaved that of storing the last table. An outage of either is reported with its remedy.
+	// An outage of the runs or of the last table is reported with its remedy.
 	switch {
-	case errors.Is(err, errOutage) || err == nil && errors.Is(unsaved, errOutage):
-		return nil, fmt.Errorf("%v %w; repeat the command to resume", errOutage, cmp.Or(err, unsaved))
-	case errors.Is(unsaved, cli.ErrInterrupted) && err != nil:
+	case errors.Is(err, errOutage) || err == nil && errors.Is(tableErr, errOutage):
+		return nil, fmt.Errorf("%v %w; repeat the command to resume", errOutage, cmp.Or(err, tableErr))
+	case errors.Is(tableErr, cli.ErrInterrupted) && err != nil:
 		return nil, err
 	}
-	return table, errors.Join(err, unsaved)
+	return table, errors.Join(err, tableErr)
+}
+
+// trainAcrossOutages trains a run and reads its result. It retries both across outages of the output folder, the data or the servers.
+func (s *schedule) trainAcrossOutages(ctx, waiting context.Context, r *assignedRun, share launch.Settings, execute Execute) (result *scoring.Result, err error) {
+	s.Events.Infof("\nRun %d of %d: %s, seed %d, in %s", r.number, len(s.queue.rows)*s.Seeds, r.row.Name, r.Seed, r.Place)
+	err = s.outageWaiter.do(waiting, r.row, func() error { return s.attempt(ctx, waiting, r, share, execute) })
+	if err != nil {
+		return nil, err
+	}
+	err = s.outageWaiter.do(waiting, nil, func() (err error) {
+		result, err = s.queue.result(ctx, r)
+		return err
+	})
+	return result, err
+}
+
+// attempt prepares and executes a run once.
+func (s *schedule) attempt(ctx, waiting context.Context, r *assignedRun, share launch.Settings, execute Execute) error {
+	// An earlier attempt may have left its claim on the run's folder.
+	if err := removeOwnClaims(waiting, s.queue.stored.Claims(r.Out)); err != nil {
+		return err
+	}
+	grid := s.Grid
+	grid.Events = s.RunEvents
+	j, err := grid.Prepare(waiting, r.row, r.Run)
+	if err != nil {
+		return err
+	}
+	return errors.Join(execute(j, fmt.Sprint("run ", r.number), share), j.Close(ctx))
 }

@@ -110,7 +110,7 @@ func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 					<-time.After(time.Hour)
 					return &scoring.Result{Finished: true}, nil
 				}
-				require.NoError(t, s.all(t.Context(), t.Context(), []launch.Settings{{Cards: []int{0}}, {Cards: []int{1}}}))
+				require.NoError(t, s.trainAll(t.Context(), t.Context(), []launch.Settings{{Cards: []int{0}}, {Cards: []int{1}}}))
 				require.Equal(t, c.failed < 2, s.working.Load() == 1)
 				require.Equal(t, c.failed, report.Tabulate(s.queue.rows).Failed())
 				require.Empty(t, s.queue.waiting)
@@ -122,7 +122,7 @@ func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 func TestRunsKeepWaitingIfAllGPUsFail(t *testing.T) {
 	s := scheduleOf(t, machineWith(2), errors.New("no device"))
 	s.train = func(*assignedRun, launch.Settings) (*scoring.Result, error) { return nil, errors.New("no device") }
-	err := s.all(t.Context(), t.Context(), []launch.Settings{{Cards: []int{0}}, {Cards: []int{1}}})
+	err := s.trainAll(t.Context(), t.Context(), []launch.Settings{{Cards: []int{0}}, {Cards: []int{1}}})
 	require.ErrorContains(t, err, "3 run(s) are left")
 	require.Zero(t, report.Tabulate(s.queue.rows).Failed())
 }

@@ -32,25 +32,25 @@ func (o Grid) widen(runs []pending, models []string) widths {
 	if len(models) < 2 || !o.mayWiden(runs) {
 		return nil
 	}
-	slotsOf := map[string]int{}
+	slotsOfModel := map[string]int{}
 	for _, model := range models {
-		slotsOf[model]++
+		slotsOfModel[model]++
 	}
-	most := slices.Max(slices.Collect(maps.Values(slotsOf)))
-	tried := widths{}
+	mostWidth := slices.Max(slices.Collect(maps.Values(slotsOfModel)))
+	trial := widths{}
 	var best widths
-	toBeat := (1 - leastGain) * simulateSchedule(runs, models, tried, tried.length).end()
+	toBeat := (1 - leastGain) * simulateSchedule(runs, models, trial, trial.length).end()
 	// No timetable ends before its work, spread evenly over all slots. The widths only grow, and with them the work, so the search can
 	// stop once that bound reaches toBeat.
-	for tried.work(runs)/float64(len(models)) < toBeat {
-		longest := slices.MaxFunc(runs, func(a, b pending) int { return cmp.Compare(tried.length(a.row), tried.length(b.row)) }).row
-		width := nextWidth(longest, tried.of(longest), most)
+	for trial.work(runs)/float64(len(models)) < toBeat {
+		longest := slices.MaxFunc(runs, func(a, b pending) int { return cmp.Compare(trial.length(a.row), trial.length(b.row)) }).row
+		width := nextWidth(longest, trial.of(longest), mostWidth)
 		if width == 0 {
 			break
 		}
-		tried[longest] = width
-		if end := simulateSchedule(runs, models, tried, tried.length).end(); end < toBeat {
-			best = maps.Clone(tried)
+		trial[longest] = width
+		if end := simulateSchedule(runs, models, trial, trial.length).end(); end < toBeat {
+			best = maps.Clone(trial)
 			toBeat = end
 		}
 	}
@@ -60,11 +60,11 @@ func (o Grid) widen(runs []pending, models []string) widths {
 // mayWiden reports whether the sweep may choose the runs' GPUs, and knows the runs' times. That is not so with several tasks: they divide
 // the runs as they go, so no task knows its runs in advance.
 func (o Grid) mayWiden(runs []pending) bool {
-	stated := o.Workers != 0 || os.Getenv("METRIX_DEVICES") != "" || os.Getenv("METRIX_DEVICE") != ""
-	unfit := func(r pending) bool {
+	userChoosesGPUs := o.Workers != 0 || os.Getenv("METRIX_DEVICES") != "" || os.Getenv("METRIX_DEVICE") != ""
+	cannotWiden := func(r pending) bool {
 		return r.Recipe.Workers > 1 || r.row.LengthOn == nil || !engine.MayHave(r.Recipe.Engine.Name, engine.SeveralDevices)
 	}
-	return !stated && o.Tasks.Size <= 1 && !slices.ContainsFunc(runs, unfit)
+	return !userChoosesGPUs && o.Tasks.Size <= 1 && !slices.ContainsFunc(runs, cannotWiden)
 }
 
 // nextWidth returns the smallest number of GPUs above width, up to most, on which a row is clearly faster. It is 0 if there is none.

@@ -123,7 +123,7 @@ func TestAScheduleKeepsItsTimetableAndSharesNoGPU(t *testing.T) {
 				return &scoring.Result{Finished: true}, nil
 			}
 			began := time.Now()
-			require.NoError(t, s.all(t.Context(), t.Context(), slots))
+			require.NoError(t, s.trainAll(t.Context(), t.Context(), slots))
 			require.Equal(t, planned, time.Since(began).Seconds())
 		})
 	}
@@ -143,7 +143,7 @@ func TestARunThatFailsOnSeveralGPUsGoesOnWithOne(t *testing.T) {
 		}
 		return &scoring.Result{Finished: true}, nil
 	}
-	require.NoError(t, s.all(t.Context(), t.Context(), slots))
+	require.NoError(t, s.trainAll(t.Context(), t.Context(), slots))
 	require.Equal(t, []int{2, 1, 1}, tried)
 	require.Zero(t, report.Tabulate(s.queue.rows).Failed())
 }
@@ -162,7 +162,7 @@ func TestARunTakesFewerGPUsIfTheOthersAreRetired(t *testing.T) {
 		}
 		return &scoring.Result{Finished: true}, nil
 	}
-	require.NoError(t, s.all(t.Context(), t.Context(), slots))
+	require.NoError(t, s.trainAll(t.Context(), t.Context(), slots))
 	require.Equal(t, []int{1, 2}, onSeveral)
 }
 
