@@ -10,28 +10,30 @@ import (
 
 // apply makes the Jobs, or changes the number of their workers.
 func (f *Follower) apply(ctx context.Context, manifests string, jobs []*Job) error {
-	made, err := f.kubectl(ctx, manifests, "apply", "-f", "-")
-	fmt.Fprint(f.Out, made)
-	var said refusal
-	if !errors.As(err, &said) {
+	output, err := f.kubectl(ctx, manifests, "apply", "-f", "-")
+	fmt.Fprint(f.Out, output)
+	var refused refusal
+	if !errors.As(err, &refused) {
 		return err
 	}
 	// Kubernetes refuses to change the pods of an existing Job. immutable finds the names of the Jobs that it has refused for that reason.
 	// Those may differ only by what Kueue has added, so they are scaled instead. Any other error is final.
-	found := immutable.FindAllStringSubmatch(string(said), -1)
-	if len(found) == 0 || strings.Count(string(said), "Error from server") > len(found) {
+	matches := immutable.FindAllStringSubmatch(string(refused), -1)
+	if len(matches) == 0 || strings.Count(string(refused), "Error from server") > len(matches) {
 		return fmt.Errorf("the Jobs could not be made: %w", withAutopilotRemedy(err))
 	}
-	var others []string
-	for _, name := range found {
-		if i := slices.IndexFunc(jobs, func(j *Job) bool { return j.Name == name[1] }); i < 0 || !f.scale(ctx, jobs[i]) {
-			others = append(others, name[1])
+	var unscaledJobs []string
+	for _, match := range matches {
+		name := match[1]
+		i := slices.IndexFunc(jobs, func(j *Job) bool { return j.Name == name })
+		if i < 0 || !f.scale(ctx, jobs[i]) {
+			unscaledJobs = append(unscaledJobs, name)
 		}
 	}
-	if len(others) == 0 {
+	if len(unscaledJobs) == 0 {
 		return nil
 	}
-	return otherSettings(ctx, f.Namespace, others)
+	return otherSettings(ctx, f.Namespace, unscaledJobs)
 }
 
 // scale changes only the number of workers of a Job that was made with the same settings. Kueue adds tolerations to its pods, which

@@ -14,14 +14,14 @@ var machineLabel = regexp.MustCompile(`(cloud\.google|nvidia)\.com/`)
 
 // leaveGPUNodes removes from a pod's spec the tolerations, selectors and affinities that would put it on a node with GPUs.
 func leaveGPUNodes(spec fields) {
-	names := func(value any) bool { return machineLabel.MatchString(fmt.Sprint(value)) }
+	namesMachine := func(value any) bool { return machineLabel.MatchString(fmt.Sprint(value)) }
 	if tolerations, ok := spec["tolerations"].([]any); ok {
-		spec["tolerations"] = slices.DeleteFunc(tolerations, names)
+		spec["tolerations"] = slices.DeleteFunc(tolerations, namesMachine)
 	}
 	selector, _ := spec["nodeSelector"].(fields)
-	maps.DeleteFunc(selector, func(label string, _ any) bool { return names(label) })
+	maps.DeleteFunc(selector, func(label string, _ any) bool { return namesMachine(label) })
 	affinity, _ := spec["affinity"].(fields)
-	if names(affinity["nodeAffinity"]) {
+	if namesMachine(affinity["nodeAffinity"]) {
 		delete(affinity, "nodeAffinity")
 	}
 }

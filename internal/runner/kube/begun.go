@@ -169,10 +169,10 @@ func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 		s.Order.learn(s.Order.FindRecipes(ctx, folders))
 		return nil
 	}
-	// The pod mounts only the claim. Unused allows it an fsGroup, since the claim has no files of other users.
+	// The pod mounts only the claim, which has no files of other users.
 	pods := s.Pods
 	pods.Volumes = []Volume{{Claim: name, Path: ownMount, OneNode: !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")}}
-	pods.Unused = true
+	pods.AllowsFSGroup = true
 	return pods.visit(ctx, keyOf(name), Visit{Writes: ownMount}, func(pod *Temporary) error {
 		return s.askForRecipes(ctx, pod, ownRuns, folders)
 	})

@@ -47,7 +47,7 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	if err := o.grid(job.Request{Data: o.Data}).CheckSize(o.Paths); err != nil {
 		return ctx, cli.Usage(err)
 	}
-	s.named = s.Namespace != ""
+	s.userNamespace = s.Namespace != ""
 	// Identify sets Caller, a hash that the repeated command computes again. It names the bookmark.
 	s.Identify(o.Paths, o.Set, o.Grid, o.Seeds, o.Data, o.From, o.Out, s.More, s.Namespace)
 	if s.DryRun && (s.isLocal(o.Out) || s.namesLocalInput()) { // only a command with --wait can use local files, so plan that one
@@ -58,7 +58,7 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	} else {
 		ctx = Pin(ctx)
 	}
-	if !s.named {
+	if !s.userNamespace {
 		s.Namespace = FindNamespace(ctx)
 	}
 	// A dry run goes on without a cluster that does not answer. Only a command with --wait makes objects, and so has a bookmark.
@@ -69,12 +69,12 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	if !s.Wait || s.DryRun && !Configured(ctx) {
 		return ctx, nil
 	}
-	begun, err := s.followBookmark(ctx)
+	atBookmark, err := s.followBookmark(ctx)
 	if err != nil {
 		return ctx, fmt.Errorf("the cluster in which this command began cannot be asked (%w); repeat the command when it can, or delete %s to begin anew in the current one", err, s.bookmarkFile())
 	}
-	s.sayCluster(begun)
-	return begun, nil
+	s.sayCluster(atBookmark)
+	return atBookmark, nil
 }
 
 // followBookmark moves the command to the cluster and the namespace of its bookmark, if any of the objects are still there.
@@ -90,8 +90,8 @@ func (s *Submission) followBookmark(ctx context.Context) (context.Context, error
 	if err != nil || b.Context == pinned(ctx) && b.Namespace == s.Namespace {
 		return ctx, err
 	}
-	begun := context.WithValue(ctx, contextKey{}, b.Context)
-	found, err := query(begun, b.Namespace, slices.Concat([]string{"get"}, b.Objects, []string{"--ignore-not-found", "-o", "name"})...)
+	atBookmark := context.WithValue(ctx, contextKey{}, b.Context)
+	found, err := query(atBookmark, b.Namespace, slices.Concat([]string{"get"}, b.Objects, []string{"--ignore-not-found", "-o", "name"})...)
 	if err != nil {
 		return nil, fmt.Errorf("context %s: %w", b.Context, err)
 	}
@@ -99,14 +99,13 @@ func (s *Submission) followBookmark(ctx context.Context) (context.Context, error
 		return ctx, nil
 	}
 	s.Namespace = b.Namespace
-	s.Events.Noticef("this command continues where it began, not in kubectl's current context. To begin anew there instead, first run: %s", deletion(begun, b.Namespace, b.Objects))
-	return begun, nil
+	s.Events.Noticef("this command continues where it began, not in kubectl's current context. To begin anew there instead, first run: %s", deletion(atBookmark, b.Namespace, b.Objects))
+	return atBookmark, nil
 }
 
 // saveBookmark records the objects that the command is about to make.
 func (s *Submission) saveBookmark(ctx context.Context) {
-	// The bookmark also has the objects that do not exist yet.
-	b := bookmark{pinned(ctx), s.Namespace, s.objects(true)}
+	b := bookmark{pinned(ctx), s.Namespace, s.objects(madeOrPlanned)}
 	if b.Context == "" || len(b.Objects) == 0 {
 		return
 	}
@@ -120,8 +119,7 @@ func (s *Submission) saveBookmark(ctx context.Context) {
 // A bookmark that cannot be deleted does no harm.
 func (s *Submission) dropBookmark(ctx context.Context) {
 	_ = os.Remove(s.bookmarkFile())
-	// claim is the name of the command's own claim, and claimed says that it is still in the cluster.
-	if s.claim == "" || s.claimed {
+	if s.claim == "" || s.claimExists {
 		return
 	}
 	names, _ := fs.Glob(os.DirFS(bucket.Cache()), "job-*.json") // the pattern is valid

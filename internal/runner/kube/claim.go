@@ -36,7 +36,7 @@ func claimName(output string) string {
 // addClaim mounts the command's own claim.
 func (s *Submission) addClaim(ctx context.Context) error {
 	var folders []string
-	for _, r := range s.own() {
+	for _, r := range s.mainRuns() {
 		folders = append(folders, r.Folder)
 	}
 	s.output = s.claimedOutput(folders)
@@ -47,9 +47,9 @@ func (s *Submission) addClaim(ctx context.Context) error {
 	// OneNode stands for ReadWriteOnce. An existing claim overrides it in adopt.
 	s.volumeOf(ownMount).OneNode = s.StorageClass == ""
 	// The claim has no files of other users, so Kubernetes may give it to the pods' group.
-	s.Unused = true
+	s.AllowsFSGroup = true
 	// Without a cluster to ask, there is no existing claim to adopt.
-	if !s.configured {
+	if !s.hasCluster {
 		return nil
 	}
 	found, err := getClaim(ctx, s.Namespace, s.claim)
@@ -64,17 +64,17 @@ func (s *Submission) inUse(claim *object) bool {
 	if claim == nil || claim.Metadata.DeletionTimestamp != "" {
 		return false
 	}
-	return claim.bound() || slices.ContainsFunc(s.existing, func(o object) bool { return o.mounts(s.claim) })
+	return claim.bound() || slices.ContainsFunc(s.existingJobs, func(o object) bool { return o.mounts(s.claim) })
 }
 
 // adopt continues with the claim of an earlier command, whose class and access mode cannot change.
 func (s *Submission) adopt(ctx context.Context, claim *object) error {
-	s.claimed = true
+	s.claimExists = true
 	s.sayBound(claim)
 	s.volumeOf(ownMount).OneNode = !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
 	if class := claim.Spec.StorageClassName; s.StorageClass != "" && s.StorageClass != class {
 		return cli.Usage(fmt.Errorf("the claim %s has the storage class %q, which cannot be changed; leave out --storage-class to continue on it, "+
-			"or discard it with the runs that have not been fetched: %s", s.claim, class, deletion(ctx, s.Namespace, s.objects(false))))
+			"or discard it with the runs that have not been fetched: %s", s.claim, class, deletion(ctx, s.Namespace, s.objects(madeSoFar))))
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (s *Submission) removeClaim(ctx context.Context) error {
 		return fmt.Errorf("the claim %s cannot be deleted (%w); delete the Jobs and pods that '%s' lists under Used By",
 			s.claim, err, kubectlHint(ctx, s.Namespace, "describe", "pvc", s.claim))
 	}
-	s.claimed = false
+	s.claimExists = false
 	s.capacity = ""
 	return nil
 }
@@ -136,8 +136,8 @@ func (s *Submission) sizeFor(bytes int64) string {
 			bytes += 2 * r.Needs.Disk
 		}
 	}
-	// The claim gets a quarter more, and a further GiB.
-	return fmt.Sprint(gib(bytes*5/4)+1, "Gi")
+	const spareGiB = 1
+	return fmt.Sprint(gib(plusAQuarter(bytes))+spareGiB, "Gi")
 }
 
 // accessMode returns the access mode of the command's own claim.
@@ -169,7 +169,7 @@ func (s *Submission) createClaim(ctx context.Context) error {
 		"spec": spec,
 	})
 	_, err = kubectl(ctx, s.Namespace, string(manifest), "create", "-f", "-")
-	s.claimed = err == nil || ctx.Err() != nil // an interrupted request may have arrived
+	s.claimExists = err == nil || ctx.Err() != nil // an interrupted request may have arrived
 	if err != nil {
 		return fmt.Errorf("a claim of %s cannot be made in the namespace %s; choose another --storage-class or --namespace, or put --out on a --volume: %w", size, s.Namespace, err)
 	}

@@ -55,39 +55,55 @@ func (f *Follower) progress(ctx context.Context, job *Job, started time.Time) jo
 	return s
 }
 
-// stateOfRun finds the state of a run, or of its refit, in the coordinators' list. name is the name of the run's Job.
-func stateOfRun(runs []api.RunStatus, name, run string, started time.Time) jobState {
-	// A refit is the second run that trains the model again with the held-out images. Its name begins with at most 48 characters of its
-	// run's name. Once the run has finished, the state is that of the refit.
-	stage, refit, of := "training", fmt.Sprintf("%.48s-refit-", run), run
-	ours := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, name+"-") }
-	ended := slices.ContainsFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == of && r.Phase == api.Finished })
-	for _, r := range runs { // a refit has only the beginning of a long name, so its workers identify it
-		// Under a short name, the first refit with the prefix is this run's. ours recognises a worker by the name of its Job.
-		if ended && strings.HasPrefix(string(r.Run), refit) && (len(of) < 48 && run == of || slices.ContainsFunc(r.Members, ours)) {
-			run, stage = string(r.Run), "refitting"
-		}
+// refitPrefixLength is how many characters of a run's name begin the name of its refit.
+const refitPrefixLength = 48
+
+// findRefit returns the name of a finished run's refit, or "". The refit trains the model again, with the held-out images.
+func findRefit(runs []api.RunStatus, jobName, run string) (refit string) {
+	if !slices.ContainsFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == run && r.Phase == api.Finished }) {
+		return ""
 	}
+	prefix := fmt.Sprintf("%.*s-refit-", refitPrefixLength, run)
+	ofThisJob := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, jobName+"-") }
 	for _, r := range runs {
-		if string(r.Run) != run {
+		if !strings.HasPrefix(string(r.Run), prefix) {
 			continue
 		}
-		if r.Phase == api.Finished && r.Since.After(started) { // these workers have finished the run
-			return jobState{text: trainingOver}
+		// A refit with this Job's workers is the run's. Failing that, the first one is, unless the prefix lacks a part of the run's name.
+		if slices.ContainsFunc(r.Members, ofThisJob) || refit == "" && len(run) < refitPrefixLength {
+			refit = string(r.Run)
 		}
-		for _, m := range r.Members {
-			if m.Progress.Fault != "" {
-				return jobState{faulty: true, text: "FAULT: " + m.Worker + ": " + m.Progress.Fault}
-			}
-		}
-		// The run does counted work other than training steps, such as an evaluation.
-		if now := runstage.Of(&r); now.Stage != progress.Starting && now.Total > 0 && now.What != progress.Steps {
-			return jobState{text: fmt.Sprintf("%s on %d worker(s)", stage, len(r.Members)), figures: fmt.Sprintf(", %s: %v", now.Stage, now)}
-		}
-		if r.Phase != api.Running || r.Step == 0 { // there are no figures yet
-			break
-		}
-		return jobState{text: fmt.Sprintf("%s on %d worker(s)", stage, len(r.Members)), figures: fmt.Sprintf(", step %d, loss %.4f, %.0f images/s", r.Step, float64(r.Loss), r.ImagesPerSecond)}
 	}
-	return jobState{text: "workers are getting ready"}
+	return refit
+}
+
+// stateOfRun finds the state of a run, or of its refit, in the coordinators' list. started is when the Job's workers were started.
+func stateOfRun(runs []api.RunStatus, jobName, run string, started time.Time) jobState {
+	stage := "training"
+	if refit := findRefit(runs, jobName, run); refit != "" {
+		run, stage = refit, "refitting"
+	}
+	gettingReady := jobState{text: "workers are getting ready"}
+	at := slices.IndexFunc(runs, func(r api.RunStatus) bool { return string(r.Run) == run })
+	if at < 0 {
+		return gettingReady
+	}
+	r := &runs[at]
+	if r.Phase == api.Finished && r.Since.After(started) { // these workers have finished the run
+		return jobState{text: trainingOver}
+	}
+	for _, m := range r.Members {
+		if m.Progress.Fault != "" {
+			return jobState{faulty: true, text: "FAULT: " + m.Worker + ": " + m.Progress.Fault}
+		}
+	}
+	text := fmt.Sprintf("%s on %d worker(s)", stage, len(r.Members))
+	// The run does counted work other than training steps, such as an evaluation.
+	if now := runstage.Of(r); now.Stage != progress.Starting && now.Total > 0 && now.What != progress.Steps {
+		return jobState{text: text, figures: fmt.Sprintf(", %s: %v", now.Stage, now)}
+	}
+	if r.Phase != api.Running || r.Step == 0 { // there are no figures yet
+		return gettingReady
+	}
+	return jobState{text: text, figures: fmt.Sprintf(", step %d, loss %.4f, %.0f images/s", r.Step, float64(r.Loss), r.ImagesPerSecond)}
 }

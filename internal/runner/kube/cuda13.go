@@ -27,7 +27,7 @@ func (s *Submission) adviseOnCUDA(ctx context.Context) {
 		selector = append(selector, label+"="+s.Pool[label])
 	}
 	gpu := needsCUDA13.FindString(fmt.Sprint(selector, s.Patch.Spec["nodeSelector"]))
-	if gpu == "" && s.configured {
+	if gpu == "" && s.hasCluster {
 		labels, _ := query(ctx, s.Namespace, "get", "nodes", "--selector="+strings.Join(selector, ","), "-o", gpuLabels)
 		gpu = needsCUDA13.FindString(labels)
 	}

@@ -28,7 +28,7 @@ func TestAJobSaysHowToGetCUDA13(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "kubectl"), []byte("#!/bin/sh\necho "+c.nodes), 0o755))
 		t.Setenv("PATH", dir)
 		var said strings.Builder
-		s := &Submission{configured: true}
+		s := &Submission{hasCluster: true}
 		s.GPUs, s.Image, s.Pool = 8, c.image, map[string]string{"gpu": c.pool}
 		s.Events = func(e event.Event) { fmt.Fprint(&said, e.Line()) }
 		s.adviseOnCUDA(t.Context())

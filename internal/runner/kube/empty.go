@@ -33,12 +33,12 @@ func (s *Submission) emptyClaim(ctx context.Context) error {
 			return err
 		}
 	}
-	a, err := s.fetcher.Ask(ctx, Question{List: ownMount, Empty: true, Fetched: slices.Sorted(maps.Keys(s.stored))})
+	a, err := s.fetcher.Ask(ctx, Question{List: ownMount, Empty: true, Fetched: slices.Sorted(maps.Keys(s.runsOnClaim))})
 	if err != nil {
 		return fmt.Errorf("the files on the claim %s cannot be deleted: %w", s.claim, err)
 	}
 	// An older container image ignores the request, and leaves the files. The command's last lines then say so.
-	s.retained = !a.Emptied
+	s.claimKeptFiles = !a.Emptied
 	return nil
 }
 

@@ -20,6 +20,8 @@ const (
 	silenceTimeout = time.Minute
 	// linkTries limits the consecutive attempts of an exchange without progress. With the pauses, they outlast an outage of two minutes.
 	linkTries = 9
+	// mostPauseIntervals limits the pause between two attempts, which doubles from one Pods.interval.
+	mostPauseIntervals = 30
 	// podTries is the limit instead if the pod was reached and has failed, or if the user may not exec into it.
 	podTries = 3
 )
@@ -70,7 +72,8 @@ func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, 
 			return fmt.Errorf("the connection to the cluster has failed %d times in a row (%w); repeat the command to continue", tries, err)
 		default:
 			t.job.Events.Infof("The temporary pod does not answer; trying again.")
-			if err := clock.Sleep(ctx, t.job.interval()*time.Duration(min(1<<(tries-1), 30))); err != nil {
+			pause := t.job.interval() * time.Duration(min(1<<(tries-1), mostPauseIntervals))
+			if err := clock.Sleep(ctx, pause); err != nil {
 				return err
 			}
 		}
@@ -99,31 +102,34 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 	if err != nil {
 		return permanentError{explain(err)}
 	}
-	defer context.AfterFunc(ctx, func() { _ = out.Close() })() // a child of kubectl may keep the pipe open
+	stopClosing := context.AfterFunc(ctx, func() { _ = out.Close() }) // a child of kubectl may keep the pipe open
+	defer stopClosing()
+	alive := func() { watchdog.Reset(silenceTimeout) }
 
 	var writer sync.WaitGroup
+	// An error of the connection is worth a retry. Any other error, in writing here or in reading below, is permanent.
 	writer.Go(func() {
-		sent := &watched{pipe: in, alive: func() { watchdog.Reset(silenceTimeout) }}
-		err := json.NewEncoder(sent).Encode(q)
+		request := &watched{pipe: in, alive: alive}
+		err := json.NewEncoder(request).Encode(q)
 		if err == nil && body != nil {
-			err = body(sent)
+			err = body(request)
 		}
-		if err != nil && !sent.broken {
+		if err != nil && !request.broken {
 			cancel(permanentError{err})
 		}
 	})
-	reply := &watched{source: out, alive: func() { watchdog.Reset(silenceTimeout) }}
+	reply := &watched{source: out, alive: alive}
 	err = read(reply)
 	if err != nil && !reply.broken {
 		cancel(permanentError{unreadable(err)})
 	}
 	_ = in.Close() // this also ends the writer goroutine
 	writer.Wait()
-	exit := explain(cmd.Wait())
+	exitErr := explain(cmd.Wait())
 	if err == nil { // the reply is complete, however kubectl has ended
 		return nil
 	}
-	return cmp.Or(context.Cause(ctx), exit, errors.New("the reply has ended early"))
+	return cmp.Or(context.Cause(ctx), exitErr, errors.New("the reply has ended early"))
 }
 
 // unreadable explains an error in reading a reply, unless the error comes from this machine's disk.

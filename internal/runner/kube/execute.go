@@ -61,7 +61,8 @@ func (s *Submission) train(ctx context.Context, out io.Writer) error {
 	}
 	if attached {
 		// The claim and the copies of the inputs exist already, and are recorded for the clean-up.
-		s.claimed, s.copied = s.claim != "", len(s.inputs) > 0
+		s.claimExists = s.claim != ""
+		s.inputsExist = len(s.inputs) > 0
 	} else if err := s.copyIn(ctx); err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (s *Submission) train(ctx context.Context, out io.Writer) error {
 	}
 	f := Follower{Namespace: s.Namespace, Every: 3 * time.Second, Timeout: s.Timeout, Out: out, Shown: s.Shown, Live: s.Live, PodNotes: s.PodNotes}
 	err = f.apply(ctx, manifests, s.Jobs)
-	s.applied = err == nil || ctx.Err() != nil // an interrupted request may have arrived
+	s.jobsExist = err == nil || ctx.Err() != nil // an interrupted request may have arrived
 	if err != nil {
 		return err
 	}

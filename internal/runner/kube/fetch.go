@@ -33,26 +33,26 @@ func (s *Submission) collect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.claimed = found != nil
+	s.claimExists = found != nil
 	s.sayBound(found)
 	// A claim that holds only inputs has nothing to fetch.
 	if !s.fetches {
 		return nil
 	}
-	for _, j := range s.all {
+	for _, j := range s.allJobs {
 		if to := filepath.Join(s.Order.Out, j.Folder); finishedHash(to) != "" {
 			_ = os.RemoveAll(stagingOf(to)) // a command was killed just after the run had arrived
 		}
 	}
 	allFailed := len(s.Jobs) > 0 && !slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure == "" })
 	// No pod is needed. fetch then only recognises the runs that another command has fetched already.
-	if !s.claimed || allFailed {
+	if !s.claimExists || allFailed {
 		return s.fetch(ctx, nil)
 	}
 	pod := s.temporary(ctx, s.key(), Visit{Writes: ownMount})
 	err = pod.start(ctx)
 	if err == nil {
-		s.stored, err = pod.entries(ctx, ownRuns)
+		s.runsOnClaim, err = pod.entries(ctx, ownRuns)
 	}
 	if err == nil {
 		err = s.fetch(ctx, pod)
@@ -68,14 +68,14 @@ func (s *Submission) collect(ctx context.Context) error {
 // fetch copies the stored run of each Job that has not failed to its local folder. pod is nil if no run is stored.
 func (s *Submission) fetch(ctx context.Context, pod *Temporary) (err error) {
 	for _, j := range s.Jobs {
-		// run describes the run's folder on the claim. Its Hash, like here for the local folder, is the parameter hash of a finished run, and
-		// otherwise empty. A failed Job has nothing to fetch.
-		run, to := s.stored[j.Folder], filepath.Join(s.Order.Out, j.Folder)
-		switch here := finishedHash(to); {
-		case here != "" && (here == run.Hash || !s.claimed): // the same command in another terminal was quicker
+		to := filepath.Join(s.Order.Out, j.Folder)
+		// Each hash is that of a finished run's parameters, and otherwise empty.
+		localHash, hashOnClaim := finishedHash(to), s.runsOnClaim[j.Folder].Hash
+		switch {
+		case localHash != "" && (localHash == hashOnClaim || !s.claimExists): // the same command in another terminal was quicker
 			j.Failure = ""
-		case j.Failure != "":
-		case run.Hash == "":
+		case j.Failure != "": // A failed Job has nothing to fetch.
+		case hashOnClaim == "":
 			err = fmt.Errorf("the Job %s is complete, but the claim %s lacks its result; run '%s', and repeat the command", j.Name, s.claim, kubectlHint(ctx, s.Namespace, "delete", "job", j.Name))
 		case !rundir.Vacant(to):
 			err = fmt.Errorf("%s was filled while the Job %s ran; move that folder, and repeat the command to fetch the run", to, j.Name)

@@ -27,10 +27,10 @@ type Follower struct {
 	// PodNotes, if not nil, receives the pods' notes and warnings instead of Out, so that a terminal can label them.
 	PodNotes event.Sink
 
-	last    map[string]string // the last reported state of each Job, by its name
-	figures map[string]string // the last written training figures of each Job
-	saidAt  map[string]time.Time
-	noted   map[string]bool // the lines that once has already written
+	lastStates   map[string]string    // the last reported state of each Job, by its name
+	lastFigures  map[string]string    // the last written training figures of each Job
+	writtenAt    map[string]time.Time // when the last line about each Job was written
+	writtenNotes map[string]bool      // the lines that once has already written
 	// For each self-contained Job, logStates has what its logs have shown, and rolls has which of its pods have joined the run.
 	logStates map[*Job]logState
 	rolls     map[*Job]*roll
@@ -48,17 +48,17 @@ func (f *Follower) Follow(ctx context.Context, jobs []*Job) error {
 	defer f.showLive(nil)
 	tick := time.NewTicker(f.Every)
 	defer tick.Stop()
-	// active is when a worker was last seen to run, or a Job to end. Timeout counts from then.
-	for active := time.Now(); ; {
+	// lastActivity is when a worker was last seen to run, or a Job to end. Timeout counts from then.
+	for lastActivity := time.Now(); ; {
 		left, running := f.look(ctx, jobs)
 		if running || len(left) < len(jobs) {
-			active = time.Now()
+			lastActivity = time.Now()
 		}
 		jobs = left
 		if len(jobs) == 0 {
 			return nil
 		}
-		if f.Timeout > 0 && time.Since(active) >= f.Timeout {
+		if f.Timeout > 0 && time.Since(lastActivity) >= f.Timeout {
 			return f.giveUp(jobs[0])
 		}
 		select {
@@ -76,14 +76,16 @@ func (f *Follower) giveUp(job *Job) error {
 		return fmt.Errorf("the cluster cannot be asked (%w), and no worker was seen for %v (--timeout). The Jobs may still train; "+
 			"sign in again or restore the connection, and repeat the command to attach to them", f.unreachable, f.Timeout)
 	}
-	return fmt.Errorf("nothing has trained for %v (--timeout); %s: %s. The Jobs remain, and the same command attaches to them", f.Timeout, job.Name, f.last[job.Name])
+	return fmt.Errorf("nothing has trained for %v (--timeout); %s: %s. The Jobs remain, and the same command attaches to them", f.Timeout, job.Name, f.lastStates[job.Name])
 }
 
 // reset forgets what was said.
 func (f *Follower) reset() {
-	f.last, f.saidAt = map[string]string{}, map[string]time.Time{}
-	f.figures = map[string]string{}
-	f.noted, f.logStates = map[string]bool{}, map[*Job]logState{}
+	f.lastStates = map[string]string{}
+	f.lastFigures = map[string]string{}
+	f.writtenAt = map[string]time.Time{}
+	f.writtenNotes = map[string]bool{}
+	f.logStates = map[*Job]logState{}
 	f.rolls = map[*Job]*roll{}
 }
 
@@ -148,22 +150,24 @@ func (s jobState) isRoutine() bool {
 // tell writes a line when the state is new, and new figures now and then.
 func (f *Follower) tell(name string, s jobState) {
 	if f.Live != nil && s.isRoutine() {
-		f.last[name] = s.text
+		f.lastStates[name] = s.text
 		return
 	}
-	newFigures := s.figures != "" && s.figures != f.figures[name]
+	newFigures := s.figures != "" && s.figures != f.lastFigures[name]
 	// New figures are written at most at every second look.
-	if s.text == f.last[name] && (!newFigures || time.Since(f.saidAt[name]) < 3*f.Every/2) {
+	if s.text == f.lastStates[name] && (!newFigures || time.Since(f.writtenAt[name]) < 3*f.Every/2) {
 		return
 	}
-	f.last[name], f.figures[name], f.saidAt[name] = s.text, s.figures, time.Now()
+	f.lastStates[name] = s.text
+	f.lastFigures[name] = s.figures
+	f.writtenAt[name] = time.Now()
 	fmt.Fprintf(f.Out, "%s: %s%s\n", name, s.text, s.figures)
 }
 
 // once writes a line, unless it has already been written.
 func (f *Follower) once(prefix, text string) {
-	if !f.noted[prefix+text] {
-		f.noted[prefix+text] = true
+	if !f.writtenNotes[prefix+text] {
+		f.writtenNotes[prefix+text] = true
 		fmt.Fprintln(f.Out, prefix+text)
 	}
 }
@@ -222,7 +226,7 @@ func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobSta
 
 // stateOfPods returns the state of an active Job, with the reason if it does not train.
 func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) jobState {
-	waits, phases := "", map[string]int{}
+	pendingReason, phases := "", map[string]int{}
 	var started time.Time // start time of the earliest running worker
 	for _, o := range pods {
 		if !o.wasStopped() {
@@ -231,21 +235,21 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 		if o.Status.Phase == "Running" && (started.IsZero() || o.Status.StartTime.Before(started)) {
 			started = o.Status.StartTime
 		}
-		if why, placed := whyPending(&o, job.Volumes, f.obstacles); why != "" && (placed || waits == "") { // a scheduled pod's reason is more informative
-			waits = why
+		if why, hasNode := whyPending(&o, job.Volumes, f.obstacles); why != "" && (hasNode || pendingReason == "") { // a scheduled pod's reason is more informative
+			pendingReason = why
 		}
 	}
 	// The best news comes first, since a Job goes on despite pending or failed pods. The progress of a self-contained Job is read from
 	// its logs, and that of any other Job from the coordinators.
 	switch {
 	case phases["Running"] > 0 && job.SelfContained:
-		return f.logged(ctx, job, slices.DeleteFunc(pods, func(o object) bool { return o.Status.Phase != "Running" }))
+		return f.stateFromLogs(ctx, job, slices.DeleteFunc(pods, func(o object) bool { return o.Status.Phase != "Running" }))
 	case phases["Running"] > 0:
 		return f.progress(ctx, job, started)
 	case phases["Succeeded"] > 0:
 		return jobState{text: trainingOver}
-	case waits != "":
-		return jobState{text: waits}
+	case pendingReason != "":
+		return jobState{text: pendingReason}
 	case phases["Failed"] > 0:
 		return jobState{text: "a worker has failed: " + event.Parse(f.failureMessage(ctx, job.Name, pods, "it left no message")).Text}
 	case len(pods) > 0:

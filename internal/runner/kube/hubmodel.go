@@ -129,10 +129,10 @@ func (s *Submission) askForPlan(ctx context.Context, pod *Temporary, order Order
 			return a, err
 		}
 		// A model is lent only with --wait, and only once, so that the loop ends if the copy does not help.
-		if !s.Wait || slices.Contains(s.lent, name) || len(s.lent) >= mostModels {
+		if !s.Wait || slices.Contains(s.lentModels, name) || len(s.lentModels) >= mostModels {
 			return a, fmt.Errorf("in the cluster, %w; %s", err, hubRemedy)
 		}
-		s.lent = append(s.lent, name)
+		s.lentModels = append(s.lentModels, name)
 		if failed := s.lend(ctx, pod, name); failed != nil {
 			return a, fmt.Errorf("the pods cannot download %s, and it cannot be copied from this machine: %w", name, failed)
 		}

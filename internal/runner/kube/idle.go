@@ -21,13 +21,13 @@ const idlePatch = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {kue
 // LimitRange that admits workers admits this pod too.
 func (v Visit) resources(cpu, memory string) (string, string) {
 	if v.Computes {
-		return least(cmp.Or(cpu, "1"), "2"), cmp.Or(memory, fmt.Sprint(leastMemoryGiB, "Gi"))
+		return smallestQuantity(cmp.Or(cpu, "1"), "2"), cmp.Or(memory, fmt.Sprint(leastMemoryGiB, "Gi"))
 	}
-	return least("500m", cpu), least("1Gi", memory)
+	return smallestQuantity("500m", cpu), smallestQuantity("1Gi", memory)
 }
 
-// least returns the smallest of some Kubernetes quantities. It ignores invalid values in others.
-func least(first string, others ...string) string {
+// smallestQuantity returns the smallest of some Kubernetes quantities. It ignores invalid values in others.
+func smallestQuantity(first string, others ...string) string {
 	for _, text := range others {
 		if n := amount(text); n > 0 && n < amount(first) {
 			first = text
@@ -69,15 +69,15 @@ func (t *Temporary) idle(container fields) {
 	resources, _ := container["resources"].(fields)
 	requests, _ := resources["requests"].(fields)
 	limits, _ := resources["limits"].(fields)
-	own := fields{}
+	ownResources := fields{}
 	for name, text := range map[string]string{"cpu": t.job.CPU, "memory": t.job.Memory} {
-		own[name] = least(text, fmt.Sprint(requests[name]), fmt.Sprint(limits[name]))
+		ownResources[name] = smallestQuantity(text, fmt.Sprint(requests[name]), fmt.Sprint(limits[name]))
 	}
 	// The pod takes no GPU. The names of GPUs and other extended resources have a slash, as in nvidia.com/gpu.
 	if t.job.Idle {
-		device := func(name string, _ any) bool { return strings.Contains(name, "/") }
-		maps.DeleteFunc(requests, device)
-		maps.DeleteFunc(limits, device)
+		isDevice := func(name string, _ any) bool { return strings.Contains(name, "/") }
+		maps.DeleteFunc(requests, isDevice)
+		maps.DeleteFunc(limits, isDevice)
 	}
-	container["resources"] = fields{"requests": merge(requests, own), "limits": merge(limits, own)}
+	container["resources"] = fields{"requests": merge(requests, ownResources), "limits": merge(limits, ownResources)}
 }

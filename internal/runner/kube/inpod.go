@@ -90,6 +90,9 @@ func Serve(input io.Reader, out io.Writer, other func(Question) (Answer, error))
 	return err
 }
 
+// heartbeatInterval is far below silenceTimeout, so that a few delayed beats do no harm.
+const heartbeatInterval = silenceTimeout / 12
+
 // heartbeat writes white space until stop is called, so that the client can distinguish long work from a dead connection.
 func heartbeat(out io.Writer) (stop func()) {
 	quit := make(chan struct{})
@@ -100,7 +103,7 @@ func heartbeat(out io.Writer) (stop func()) {
 			select {
 			case <-quit:
 				return
-			case <-time.After(silenceTimeout / 12):
+			case <-time.After(heartbeatInterval):
 				_, _ = io.WriteString(out, "\n") // writing the answer reports the error
 			}
 		}
@@ -154,7 +157,8 @@ func finishedHash(out string) string {
 
 // describe lists the files below a folder. It starts over if a file vanishes, since an active run deletes old checkpoints.
 func describe(folder string) (files []File, err error) {
-	for range 3 {
+	const attempts = 3
+	for range attempts {
 		files, err = tree{root: folder, names: []string{"."}}.list()
 		if !errors.Is(err, fs.ErrNotExist) {
 			break

@@ -75,7 +75,7 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 	}
 	// A model of huggingface.co is copied too, unless a pod has planned the runs without being lent any model. The pods have then
 	// shown that they can download it.
-	if name, named := hubName(r); named && (!s.plannedInPod || len(s.lent) > 0) {
+	if name, named := hubName(r); named && (!s.plannedInPod || len(s.lentModels) > 0) {
 		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findHubModel(ctx, name, full.Model.Parent) })
 		if err != nil {
 			return r, err

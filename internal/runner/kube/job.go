@@ -46,7 +46,7 @@ type Pods struct {
 	SelfContained      bool          // the pods run metrix train, and need no control plane
 	Timeout            time.Duration // how long a command waits while no pod runs; 0 for no limit
 	Owner              *User         // the user that pods run as, if the default user cannot write to the output volume
-	Unused             bool          // the output volume has no files of other users, so Kubernetes may give it to the pods' group
+	AllowsFSGroup      bool          // the output volume has no files of other users, so Kubernetes may give it to the pods' group
 	Caller             string        // identifies the command: equal for a repeated command, and different for any other; see Identify
 
 	Events event.Sink `json:"-"` // takes notes for people
@@ -131,8 +131,7 @@ func (p Pods) Job(ctx context.Context, r Planned) (*Job, error) {
 		p.Events.Warnf("the recipe and the resources are not fitted to the data, so the result can differ from that of metrix train: %s", r.Unreadable)
 	}
 	j.warnOfEngine()
-	// size chooses the pods' cores, memory and disk, and oneStore refuses a Job that would need two object stores.
-	return j, cmp.Or(checkUnicode(j.Data, j.Out, j.Pretrained), j.oneStore(ctx), j.size())
+	return j, cmp.Or(checkUnicode(j.Data, j.Out, j.Pretrained), j.checkOneStore(ctx), j.chooseResources())
 }
 
 // warnOfEngine says if pods with GPUs train with xla although their recipe names another engine.
@@ -208,7 +207,8 @@ func jobName(name string) string {
 		return job
 	}
 	hash := sha256.Sum256([]byte(name))
-	return fmt.Sprintf("%s-%x", strings.TrimRight(job[:MaxJobName-11], "-"), hash[:5])
+	suffix := fmt.Sprintf("-%.5x", hash)
+	return strings.TrimRight(job[:MaxJobName-len(suffix)], "-") + suffix
 }
 
 // indent puts n spaces before each line.

@@ -36,14 +36,14 @@ func (c *PlaneChoice) Parse(text string) error {
 // planeGuide is the page that says how to install the control plane.
 const planeGuide = "metrix help docs/guides/control-plane.md"
 
-// chooseKind decides whether the Jobs are self-contained, or their workers use the control plane. local says that files of this machine
+// chooseKind decides whether the Jobs are self-contained, or their workers use the control plane. hasLocalFiles says that files of this machine
 // are involved.
-func (s *Submission) chooseKind(ctx context.Context, local bool) error {
-	// plane says whether the namespace has the control plane: installed, absent or unknown. The flag decides first. Without it, the Jobs
-	// use the control plane if there is a reason to and no file is local, and are otherwise self-contained if they can be.
+func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 	obstacle := s.obstacleToSelfContained(ctx)
+	// The flag decides first. Without it, the Jobs use the control plane if there is a reason to and no file is local, and are otherwise
+	// self-contained if they can be.
 	switch {
-	case s.ControlPlane == WithPlane && local:
+	case s.ControlPlane == WithPlane && hasLocalFiles:
 		return errors.New("a Job on the control plane cannot use files of this machine; keep the dataset, the model and --out in a bucket or on a --volume, or leave out --control-plane=yes")
 	case s.ControlPlane == WithPlane && s.Wait && s.plane == absent && !s.hasOwnNATS():
 		return fmt.Errorf("the namespace %s has no control plane; install it (%s), give its --namespace, or leave out --control-plane=yes", s.Namespace, planeGuide)
@@ -51,15 +51,15 @@ func (s *Submission) chooseKind(ctx context.Context, local bool) error {
 		s.usePlane("--control-plane=yes asks for it")
 	case s.ControlPlane == WithoutPlane && s.hasOwnNATS():
 		return errors.New("the patch sets METRIX_NATS, but a Job without the control plane starts its own NATS server; leave out that variable, or --control-plane=no")
-	case s.ControlPlane == "" && !local && s.reasonForPlane() != "":
+	case s.ControlPlane == "" && !hasLocalFiles && s.reasonForPlane() != "":
 		s.usePlane(s.reasonForPlane())
 	case obstacle == nil:
 		s.useOwnCoordinator()
 	// The Jobs cannot be self-contained, and the control plane is refused, is missing, or cannot use the files of this machine.
-	case s.ControlPlane == WithoutPlane || local || s.Wait && s.plane == absent:
+	case s.ControlPlane == WithoutPlane || hasLocalFiles || s.Wait && s.plane == absent:
 		return obstacle
 	default: // the manifests may be for a control plane that is installed later
-		if !s.named && len(s.Volumes) == 0 {
+		if !s.userNamespace && len(s.Volumes) == 0 {
 			s.Namespace = DefaultNamespace
 		}
 		s.usePlane(s.needOfRuns())
@@ -138,7 +138,7 @@ func (s *Submission) usePlane(reason string) {
 // object store has chosen, since no other is known to exist.
 func (s *Submission) useOwnCoordinator() {
 	s.SelfContained = true
-	if s.configured || s.named || s.usesSmallStore() {
+	if s.hasCluster || s.userNamespace || s.usesSmallStore() {
 		s.Events.Fieldf("namespace", "%s; each Job brings its own coordinator", s.Namespace)
 		return
 	}

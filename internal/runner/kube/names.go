@@ -31,9 +31,9 @@ func (o *object) recipe() string { return o.Spec.Template.Metadata.Annotations["
 // name chooses the names of the Job and of its run, given the Jobs of the namespace.
 func (j *Job) name(existing []object) {
 	j.Run = jobName(j.ID)
-	own := slices.IndexFunc(existing, func(o object) bool { return o.writes(j) })
-	if own >= 0 {
-		j.Run = existing[own].run()
+	sameOutput := slices.IndexFunc(existing, func(o object) bool { return o.writes(j) })
+	if sameOutput >= 0 {
+		j.Run = existing[sameOutput].run()
 	} else if slices.ContainsFunc(existing, func(o object) bool { return o.Metadata.Name == j.Run || o.run() == j.Run }) {
 		j.Run = runspec.OtherName(j.Run, j.Output)
 	}
@@ -61,17 +61,17 @@ func (s *Submission) renew(ctx context.Context) (attached bool, err error) {
 
 // existingJob returns the Job of the namespace that j would be applied to, or nil.
 func (s *Submission) existingJob(j *Job) *object {
-	i := slices.IndexFunc(s.existing, func(o object) bool { return o.Metadata.Name == j.Name && o.writes(j) })
+	i := slices.IndexFunc(s.existingJobs, func(o object) bool { return o.Metadata.Name == j.Name && o.writes(j) })
 	if i < 0 {
 		return nil
 	}
-	return &s.existing[i]
+	return &s.existingJobs[i]
 }
 
 // compareJobs reports whether all Jobs exist already, and names the Jobs that renew must delete. It refuses running Jobs with
 // other settings.
 func (s *Submission) compareJobs(ctx context.Context) (attached bool, stale []string, err error) {
-	var others []string
+	var conflicting []string
 	attached = true
 	for _, j := range s.Jobs {
 		old := s.existingJob(j)
@@ -80,24 +80,24 @@ func (s *Submission) compareJobs(ctx context.Context) (attached bool, stale []st
 			continue
 		}
 		ended, failure := old.outcome()
-		same := old.Metadata.Annotations["metrix.dev/settings"] == j.Settings()
+		sameSettings := old.Metadata.Annotations["metrix.dev/settings"] == j.Settings()
 		// A Job's pods cannot change. So an ended Job is replaced if it has failed or has other settings, and a running one with other
 		// settings is refused.
 		switch {
-		case ended && (failure != "" || !same):
+		case ended && (failure != "" || !sameSettings):
 			stale = append(stale, j.Name)
 		case ended:
 			// A complete Job keeps its number of workers, so that applying it again changes nothing.
 			j.Workers = old.Spec.Completions
-		case !same:
+		case !sameSettings:
 			if why := s.hindrance(old, j); why != "" {
 				return false, nil, cli.Usage(fmt.Errorf("the Job %s trains a run that this command cannot continue: %s; %s", j.Name, why, s.anotherRun(ctx)))
 			}
-			others = append(others, j.Name)
+			conflicting = append(conflicting, j.Name)
 		}
 	}
-	if len(others) > 0 {
-		return false, nil, otherSettings(ctx, s.Namespace, others)
+	if len(conflicting) > 0 {
+		return false, nil, otherSettings(ctx, s.Namespace, conflicting)
 	}
 	return attached, stale, nil
 }
@@ -108,7 +108,7 @@ func (s *Submission) hindrance(old *object, j *Job) string {
 	if strings.HasPrefix(j.Data, s.inputFolder()) && old.variable("METRIX_DATA") != literal(j.Data) {
 		return "the images have changed"
 	}
-	begun, err := recipe.Parse(j.ID, []byte(old.recipe()), nil)
+	oldRecipe, err := recipe.Parse(j.ID, []byte(old.recipe()), nil)
 	if err != nil {
 		return ""
 	}
@@ -117,7 +117,7 @@ func (s *Submission) hindrance(old *object, j *Job) string {
 		return ""
 	}
 	// Hindrances are the changes of a recipe with which its run cannot resume.
-	changes := r.Hindrances(begun)
+	changes := r.Hindrances(oldRecipe)
 	return strings.Join(changes[:min(3, len(changes))], ", ")
 }
 
@@ -127,7 +127,7 @@ func (s *Submission) anotherRun(ctx context.Context) string {
 	if !s.fetches {
 		return remedy
 	}
-	return remedy + ", or discard the claim with the runs that have not been fetched: " + deletion(ctx, s.Namespace, s.objects(false))
+	return remedy + ", or discard the claim with the runs that have not been fetched: " + deletion(ctx, s.Namespace, s.objects(madeSoFar))
 }
 
 func otherSettings(ctx context.Context, namespace string, jobs []string) error {

@@ -37,22 +37,29 @@ func (o *Order) ReadFiles() (err error) {
 	o.Files = map[string][]byte{}
 	o.Dir, err = os.Getwd()
 	for _, path := range o.Paths {
-		// The loop follows the chain of "extends", whose paths are relative to the file that has them. It ends at a file that was read
-		// already, and at anything that is no recipe file, such as a built-in recipe or images.
-		for dir := o.Dir; path != ""; {
-			if !filepath.IsAbs(path) {
-				path = filepath.Join(dir, path)
-			}
-			if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxFile || o.Files[path] != nil || job.IsImages(path) {
-				break
-			}
-			var keys struct{ Extends string }
-			o.Files[path], _ = os.ReadFile(path)
-			_ = yaml.Unmarshal(o.Files[path], &keys)
-			dir, path = filepath.Dir(path), keys.Extends
-		}
+		o.readChain(path)
 	}
 	return err
+}
+
+// readChain reads a recipe file, then the one that it extends, and so on. It ends at a file that was read already, and at anything
+// that is no recipe file, such as a built-in recipe or images.
+func (o *Order) readChain(path string) {
+	dir := o.Dir // An extended file's path is relative to the file that names it.
+	for path != "" {
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(dir, path)
+		}
+		info, err := os.Stat(path)
+		if err != nil || !info.Mode().IsRegular() || info.Size() > maxFile || o.Files[path] != nil || job.IsImages(path) {
+			return
+		}
+		var keys struct{ Extends string }
+		o.Files[path], _ = os.ReadFile(path)
+		_ = yaml.Unmarshal(o.Files[path], &keys)
+		dir = filepath.Dir(path)
+		path = keys.Extends
+	}
 }
 
 // Sweeps reports whether the runs are those of metrix sweep.
@@ -108,7 +115,8 @@ func (o *Order) addRecords(runs []Planned) (added bool) {
 			path := filepath.Join(o.Dir, r.Out, name)
 			text, err := os.ReadFile(path)
 			if err == nil {
-				o.Files[path], added = text, true
+				o.Files[path] = text
+				added = true
 			}
 		}
 	}

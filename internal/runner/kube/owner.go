@@ -34,8 +34,8 @@ func (v Volume) Permissions(folder string) (p Permissions, err error) {
 	if err != nil {
 		return p, err
 	}
-	const given = fs.ModeSetgid | 0o770 // what the kubelet compares for OnRootMismatch
-	p.Given = ownerOf(root).GID == imageUser && root.Mode()&given == given
+	const fsGroupBits = fs.ModeSetgid | 0o770 // what the kubelet compares for OnRootMismatch
+	p.Given = ownerOf(root).GID == imageUser && root.Mode()&fsGroupBits == fsGroupBits
 	entries, err := os.ReadDir(v.Path)
 	p.Empty = err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" })
 	for p.Folder = filepath.Clean(folder); v.Holds(p.Folder); p.Folder = filepath.Dir(p.Folder) {
@@ -66,20 +66,21 @@ func (p Permissions) allows(u User) bool {
 	case u.GID == p.Owner.GID:
 		bits >>= 3
 	}
-	// Creating a file needs the permissions to write to the folder and to enter it.
-	return bits&0o3 == 0o3
+	const writeAndEnter = 0o3
+	return bits&writeAndEnter == writeAndEnter
 }
 
 // writeTo decides how pods get to write to the output folder.
 func (p *Pods) writeTo(out Permissions) error {
-	// Unused lets the pods have an fsGroup: it has been applied before, or the volume is empty and root's, and they could not write otherwise.
-	p.Unused = out.Given || out.Empty && out.Owner.UID == 0 && !out.allows(p.User())
+	// An fsGroup is allowed if it has been applied before, or if the volume is empty and root's, and pods could not write otherwise.
+	p.AllowsFSGroup = out.Given || out.Empty && out.Owner.UID == 0 && !out.allows(p.User())
 	// Nothing changes if the user has chosen the pods' identity, if they may write already, or if an fsGroup gives them the empty volume.
 	// Otherwise they become the folder's owner, unless that is root.
 	switch {
-	case !p.choosesUser(), out.allows(p.User()), out.Empty && p.Unused:
+	case !p.choosesUser(), out.allows(p.User()), out.Empty && p.AllowsFSGroup:
 	case out.Owner.UID != 0 && out.allows(out.Owner):
-		p.Owner, p.Unused = &out.Owner, false
+		p.Owner = &out.Owner
+		p.AllowsFSGroup = false
 		p.Events.Noticef("the pods run as user %d and group %d, who own %s.", out.Owner.UID, out.Owner.GID, out.Folder)
 	default:
 		return fmt.Errorf("pods cannot write to %s, which has the owner %d:%d and the mode %v, and metrix does not change that; choose a folder that "+
@@ -92,7 +93,9 @@ func (p *Pods) writeTo(out Permissions) error {
 // readFrom decides as which user a pod reads a folder.
 func (p *Pods) readFrom(folder Permissions) error {
 	// The pod takes the owner's identity only if others may not read and enter the folder.
-	if p.choosesUser() && folder.Owner.UID != 0 && folder.Owner.UID != imageUser && folder.Mode&0o005 != 0o005 {
+	const readAndEnter = 0o005
+	isPublic := folder.Mode&readAndEnter == readAndEnter
+	if p.choosesUser() && folder.Owner.UID != 0 && folder.Owner.UID != imageUser && !isPublic {
 		p.Owner = &folder.Owner
 		p.Events.Noticef("the pod runs as user %d and group %d, who own %s.", folder.Owner.UID, folder.Owner.GID, folder.Folder)
 	}
@@ -116,7 +119,7 @@ func (p *Pods) User() User {
 
 // HasFSGroup reports whether the pods get an fsGroup.
 func (j *Job) HasFSGroup() bool {
-	return !j.AnyUser && (len(j.Volumes) == 0 || j.Unused && j.Mounted(j.Out))
+	return !j.AnyUser && (len(j.Volumes) == 0 || j.AllowsFSGroup && j.Mounted(j.Out))
 }
 
 // SecretMode is the mode of the mounted files of Secrets. They belong to root and, without an fsGroup, also to root's group.

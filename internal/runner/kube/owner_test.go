@@ -48,7 +48,7 @@ func TestFilesOfOthersKeepTheirOwner(t *testing.T) {
 func TestTheTemporaryPodOnlyReads(t *testing.T) {
 	made := filepath.Join(t.TempDir(), "pod.json")
 	scripted(t, `[ $1 != create ] || cat >`+made)
-	p := Pods{Volumes: []Volume{{Claim: "runs", Path: "/runs"}}, Unused: true, GPUs: 2}
+	p := Pods{Volumes: []Volume{{Claim: "runs", Path: "/runs"}}, AllowsFSGroup: true, GPUs: 2}
 	require.NoError(t, p.temporary(t.Context(), "key", Visit{}).start(t.Context()))
 	pod, err := os.ReadFile(made)
 	require.NoError(t, err)

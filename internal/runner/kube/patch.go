@@ -1,7 +1,6 @@
 package kube
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -29,8 +28,11 @@ func (p *Patch) Read(path string) error {
 		return err
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if err = errors.Join(err, f.Close()); err != nil || len(text) > maxFile || p.Metadata != nil || p.Spec != nil {
-		return cmp.Or(err, errors.New("there can be one patch, of at most 1 MiB"))
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	if len(text) > maxFile || p.Metadata != nil || p.Spec != nil {
+		return errors.New("there can be one patch, of at most 1 MiB")
 	}
 	if err := yaml.UnmarshalStrict(text, p); err != nil {
 		return fmt.Errorf("%w; %s", err, form)

@@ -45,7 +45,7 @@ func claimEvents(ctx context.Context, namespace string, claims ...object) []obje
 func byTime(a, b object) int { return cmp.Compare(a.LastTimestamp, b.LastTimestamp) }
 
 // whyPending says what keeps a pod with some volumes from starting, and whether it has a node. The reason is empty if none is known.
-func whyPending(pod *object, volumes []Volume, obstacles func() []object) (why string, placed bool) {
+func whyPending(pod *object, volumes []Volume, obstacles func() []object) (why string, hasNode bool) {
 	if pod.Status.Phase != "Pending" {
 		return "", false
 	}
@@ -56,19 +56,19 @@ func whyPending(pod *object, volumes []Volume, obstacles func() []object) (why s
 			return w.Reason + ": " + w.Message, true
 		}
 	}
-	_, placed = pod.condition("PodScheduled", "True")
+	_, hasNode = pod.condition("PodScheduled", "True")
 	for _, e := range slices.Backward(obstacles()) {
 		about := e.InvolvedObject
 		ofPod := about.Kind == "Pod" && about.Name == pod.Metadata.Name && e.Reason != "FailedScheduling"
-		ofClaim := about.Kind == claimKind && !placed && slices.ContainsFunc(volumes, func(v Volume) bool { return v.Claim == about.Name })
+		ofClaim := about.Kind == claimKind && !hasNode && slices.ContainsFunc(volumes, func(v Volume) bool { return v.Claim == about.Name })
 		if ofPod || ofClaim {
-			return e.Reason + ": " + e.Message, placed
+			return e.Reason + ": " + e.Message, hasNode
 		}
 	}
 	why, unscheduled := pod.condition("PodScheduled", "False")
 	switch {
 	case !unscheduled:
-		return "", placed
+		return "", hasNode
 	case waitsForClaim(why):
 		return "its claim has no volume yet; a cluster without a default storage class needs --storage-class, or for a --volume a claim that names one: " + why, false
 	}

@@ -42,8 +42,8 @@ func (s *logState) read(log string) {
 	}
 }
 
-// logged returns the state of a self-contained Job with running pods. It reads the logs, since the coordinator answers only inside the Job.
-func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState {
+// stateFromLogs returns the state of a self-contained Job with running pods. It reads the logs, since the coordinator answers only inside the Job.
+func (f *Follower) stateFromLogs(ctx context.Context, job *Job, pods []object) jobState {
 	log, _ := query(ctx, f.Namespace, "logs", "-l", "batch.kubernetes.io/job-name="+job.Name, "-c", "worker", "--tail=50", "--timestamps", "--ignore-errors") // on an error, the next look may succeed
 	s := f.logStates[job]
 	s.read(log)
@@ -58,8 +58,7 @@ func (f *Follower) logged(ctx context.Context, job *Job, pods []object) jobState
 		}
 	}
 	text := s.stage
-	// joined counts the pods that take part in the run, and is 0 if that is not known.
-	joined := f.joined(ctx, job, pods)
+	joined := f.countJoined(ctx, job, pods)
 	switch {
 	case s.stage == "":
 		return jobState{text: "workers are getting ready", running: true}
@@ -76,8 +75,8 @@ func (f *Follower) showSetupNote(e event.Event) {
 	switch {
 	case f.PodNotes == nil:
 		f.once("", e.Text)
-	case !f.noted[e.Text]:
-		f.noted[e.Text] = true
+	case !f.writtenNotes[e.Text]:
+		f.writtenNotes[e.Text] = true
 		f.PodNotes.Send(e.FromPod())
 	}
 }

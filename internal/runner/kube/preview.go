@@ -59,7 +59,8 @@ func (s *Submission) Preview(ctx context.Context, q job.Request) (p Preview, err
 			return p, err
 		}
 	}
-	if p.Steps, err = s.steps(ctx); err != nil {
+	p.Steps, err = s.steps(ctx)
+	if err != nil {
 		return p, err
 	}
 	p.Runs, err = s.plans(ctx, s.Request(q))
@@ -74,9 +75,9 @@ func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, e
 		if r.Out == rundir.Twin(j.Out) || row != nil && row.Seed > 1 { // A run's plan includes its twin, and all seeds have the same plan.
 			return nil
 		}
-		pods := s.all[slices.IndexFunc(s.all, func(own *Job) bool { return own.Folder == r.Out })]
-		// The last argument asks to time a pod without GPUs on this machine. The rows of a sweep are not timed.
-		plan, err := j.PlanForPods(ctx, pods.Workers, amount(pods.CPU), row == nil)
+		pods := s.allJobs[slices.IndexFunc(s.allJobs, func(own *Job) bool { return own.Folder == r.Out })]
+		timeHere := row == nil // A pod without GPUs is timed on this machine, unless it is for a row of a sweep.
+		plan, err := j.PlanForPods(ctx, pods.Workers, amount(pods.CPU), timeHere)
 		name := r.Recipe.Name
 		if row != nil {
 			name = row.Name
@@ -145,7 +146,7 @@ func (s *Submission) copySteps(ctx context.Context) (steps [][2]string, err erro
 		steps = append(steps, [2]string{"copies", fmt.Sprintf("%s, about %s, to %s through a temporary pod, unless it is there", in.source, usertext.Bytes(bytes), s.inputFolder())})
 	}
 	switch {
-	case s.claimed:
+	case s.claimExists:
 		steps = slices.Insert(steps, 0, [2]string{"uses", fmt.Sprintf("the claim %s of an earlier command; its runs continue with their own recipes", s.claim)})
 	case s.claim != "":
 		class := cmp.Or(s.StorageClass, "default")

@@ -23,10 +23,10 @@ const classlessLooks = 5
 // errNoClass says that a claim can never get a volume.
 var errNoClass = errors.New("name a storage class with --storage-class; 'kubectl get storageclass' lists them, or the cluster's administrator knows them")
 
-// unshared is an error that says why a storage class gives no ReadWriteMany volume.
-type unshared string
+// notSharedError is an error that says why a storage class gives no ReadWriteMany volume.
+type notSharedError string
 
-func (u unshared) Error() string { return string(u) }
+func (u notSharedError) Error() string { return string(u) }
 
 // provideClaim makes the command's own claim, or adopts an existing one that is in use. It reports whether it has made the claim.
 func (s *Submission) provideClaim(ctx context.Context) (created bool, err error) {
@@ -37,15 +37,16 @@ func (s *Submission) provideClaim(ctx context.Context) (created bool, err error)
 	if s.inUse(found) {
 		return false, s.adopt(ctx, found)
 	}
-	err = s.provision(ctx, found != nil)
-	var why unshared
+	hasEmptyClaim := found != nil
+	err = s.provision(ctx, hasEmptyClaim)
+	var why notSharedError
 	if errors.As(err, &why) {
 		s.Events.Noticef("the storage class %s gives no ReadWriteMany volume: %s", s.StorageClass, why)
 		own := s.volumeOf(ownMount)
 		own.OneNode = true // this also changes the Jobs, which share the slice of volumes
 		s.sayOneNode(*own)
-		// The empty claim is replaced by one with ReadWriteOnce.
-		err = s.provision(ctx, true)
+		const replace = true // The empty claim is replaced by one with ReadWriteOnce.
+		err = s.provision(ctx, replace)
 	}
 	if errors.Is(err, errNoClass) {
 		err = s.discardClaim(ctx, err)
@@ -137,7 +138,7 @@ func (s *Submission) bind(ctx context.Context) error {
 	return fmt.Errorf("the claim %s has had no volume for %v (--timeout): %s", s.claim, s.Timeout, why)
 }
 
-// refusalOf returns errNoClass or an unshared error if a claim's events, or its first pod, show that waiting is useless. pod may be nil.
+// refusalOf returns errNoClass or a notSharedError if a claim's events, or its first pod, show that waiting is useless. pod may be nil.
 func refusalOf(claim, pod *object, events []object) error {
 	shared := slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
 	for _, e := range events {
@@ -147,14 +148,14 @@ func refusalOf(claim, pod *object, events []object) error {
 			return fmt.Errorf("the cluster has no storage class %s; %w", claim.Spec.StorageClassName, errNoClass)
 		// The class's name is removed from the message first, so that only the provisioner's own words are matched.
 		case shared && refusedMode.MatchString(strings.ReplaceAll(e.Message, strconv.Quote(claim.Spec.StorageClassName), "")):
-			return unshared(e.Message)
+			return notSharedError(e.Message)
 		}
 	}
 	if pod == nil || !shared {
 		return nil
 	}
 	if why, _ := pod.condition("PodScheduled", "False"); findsNoVolume(why) {
-		return unshared("it has no free one")
+		return notSharedError("it has no free one")
 	}
 	return nil
 }

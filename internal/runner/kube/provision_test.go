@@ -54,7 +54,7 @@ func TestTheClaimIsSharedIfItsClassAllowsThat(t *testing.T) {
 			t.Setenv("REFUSAL", strings.TrimPrefix(fmt.Sprintf("%q", test.refusal), `""`))
 			t.Setenv("NEVER", map[bool]string{true: "yes"}[test.never])
 			var notes string
-			s := Submission{StorageClass: test.class, Order: Order{Out: "runs"}, pods: 2}
+			s := Submission{StorageClass: test.class, Order: Order{Out: "runs"}, podCount: 2}
 			s.GPUs, s.Timeout, s.testInterval = 1, time.Minute, time.Millisecond
 			s.Events = func(e event.Event) { notes += e.Line() + "\n" }
 			require.NoError(t, s.addClaim(t.Context()))
@@ -111,9 +111,9 @@ func contents(t *testing.T, file string) string {
 
 func TestTheClassOfAClaimInUseCannotChange(t *testing.T) {
 	scripted(t, `echo '{"spec": {"storageClassName": "nfs", "accessModes": ["ReadWriteMany"]}, "status": {"phase": "Bound"}}'`)
-	same := Submission{configured: true}
+	same := Submission{hasCluster: true}
 	require.NoError(t, same.addClaim(t.Context()))
 	require.Empty(t, same.Pinned(), "the repeated command needs no flag")
-	other := Submission{configured: true, StorageClass: "gp3"}
+	other := Submission{hasCluster: true, StorageClass: "gp3"}
 	require.ErrorContains(t, other.addClaim(t.Context()), "leave out --storage-class to continue on it")
 }

@@ -44,34 +44,34 @@ func (s *Submission) releaseClaim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// done has this command's ended Jobs on the claim. others has all further Jobs that mount it.
-	var done []string
-	var others []object
+	var endedJobs []string // of this command
+	var otherJobs []object // all further Jobs that mount the claim
 	for _, o := range jobs {
 		ended, _ := o.outcome()
 		switch {
 		case !o.mounts(s.claim):
-		case ended && slices.ContainsFunc(s.all, o.writes):
-			done = append(done, o.Metadata.Name)
+		case ended && slices.ContainsFunc(s.allJobs, o.writes):
+			endedJobs = append(endedJobs, o.Metadata.Name)
 		default:
-			others = append(others, o)
+			otherJobs = append(otherJobs, o)
 		}
 	}
-	if len(done) > 0 {
-		if err := remove(ctx, s.Namespace, "job", done...); err != nil {
+	if len(endedJobs) > 0 {
+		if err := remove(ctx, s.Namespace, "job", endedJobs...); err != nil {
 			return err
 		}
 	}
-	s.applied, s.existing = false, others
-	if !s.claimed {
+	s.jobsExist = false
+	s.existingJobs = otherJobs
+	if !s.claimExists {
 		return nil
 	}
 	// A stored run needs the claim if it is unfinished, or if this machine has no copy with the same parameter hash.
-	needed := len(others) > 0
-	for name, run := range s.stored {
-		needed = needed || run.Hash == "" || run.Hash != finishedHash(path.Join(s.Order.Out, name))
+	claimIsNeeded := len(otherJobs) > 0
+	for name, run := range s.runsOnClaim {
+		claimIsNeeded = claimIsNeeded || run.Hash == "" || run.Hash != finishedHash(path.Join(s.Order.Out, name))
 	}
-	if needed {
+	if claimIsNeeded {
 		s.Events.Noticef("the claim %s stays, because it has runs that this command has not fetched.", s.claim)
 		return nil
 	}
@@ -90,16 +90,24 @@ func (s *Submission) dismissFetcher(ctx context.Context) {
 	}
 }
 
-// jobsLeft names the Jobs that the command has made or, if planned, will make, and all others that keep its claim from being deleted.
-func (s *Submission) jobsLeft(planned bool) (names []string) {
+// objectScope says which of a command's objects are meant.
+type objectScope int
+
+const (
+	madeSoFar objectScope = iota
+	madeOrPlanned
+)
+
+// jobsLeft names the command's Jobs, and all others that keep its claim from being deleted.
+func (s *Submission) jobsLeft(scope objectScope) (names []string) {
 	for _, j := range s.Jobs {
-		if planned || s.applied {
+		if scope == madeOrPlanned || s.jobsExist {
 			names = append(names, "job/"+j.Name)
 		}
 	}
-	for _, o := range s.existing {
+	for _, o := range s.existingJobs {
 		name := "job/" + o.Metadata.Name
-		if s.claimed && o.mounts(s.claim) && !slices.Contains(names, name) {
+		if s.claimExists && o.mounts(s.claim) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -107,11 +115,11 @@ func (s *Submission) jobsLeft(planned bool) (names []string) {
 }
 
 // objects is jobsLeft with the command's own claim and its temporary pod.
-func (s *Submission) objects(planned bool) []string {
-	if s.claimed || planned && s.claim != "" {
-		return append(s.jobsLeft(planned), "pvc/"+s.claim, "pod/"+temporaryName(s.key()))
+func (s *Submission) objects(scope objectScope) []string {
+	if s.claimExists || scope == madeOrPlanned && s.claim != "" {
+		return append(s.jobsLeft(scope), "pvc/"+s.claim, "pod/"+temporaryName(s.key()))
 	}
-	return s.jobsLeft(planned)
+	return s.jobsLeft(scope)
 }
 
 // deletion returns the kubectl command line that deletes the given objects, ignoring missing ones.
@@ -122,30 +130,28 @@ func deletion(ctx context.Context, namespace string, objects []string) string {
 // Left names what the command has left in the cluster, and how to delete it. It is empty if there is nothing.
 func (s *Submission) Left(ctx context.Context) []event.Event {
 	var sentences []string
-	switch jobs := len(s.jobsLeft(false)); {
+	switch jobs := len(s.jobsLeft(madeSoFar)); {
 	case jobs > 0 && s.fetches:
 		sentences = append(sentences, fmt.Sprintf("%d Job(s)", jobs))
 	case jobs > 0:
 		sentences = append(sentences, fmt.Sprintf("%d Job(s), which Kubernetes deletes a day after their end", jobs))
 	}
-	// claimed says that the command's own claim still exists. retained says that it was deleted without being emptied, and copied that
-	// inputs were copied.
-	if s.claimed {
+	if s.claimExists {
 		sentences = append(sentences, "the claim "+strings.TrimSuffix(s.claim+" of "+s.capacity, " of ")+", from which a repeated command continues")
-	} else if s.retained {
+	} else if s.claimKeptFiles {
 		sentences = append(sentences, "the files of the deleted claim "+s.claim+" if its storage class keeps them, since the image is too old to delete them")
 	}
-	if s.copied && s.claim == "" {
+	if s.inputsExist && s.claim == "" {
 		sentences = append(sentences, "the copies of local files in "+s.inputFolder())
 	}
 	if len(sentences) == 0 {
 		return nil
 	}
 	left := []event.Event{event.Field("left", fmt.Sprintf("in the namespace %s: %s", s.Namespace, strings.Join(sentences, "; ")))}
-	if objects := s.objects(false); len(objects) > 0 {
+	if objects := s.objects(madeSoFar); len(objects) > 0 {
 		left = append(left, event.Field("to delete", deletion(ctx, s.Namespace, objects)))
 	}
-	if s.claimed && s.capacity != "" {
+	if s.claimExists && s.capacity != "" {
 		left = append(left, event.Notice("EFS, and a class with the reclaim policy Retain, keep the files of a claim that is deleted in this way."))
 	}
 	return left

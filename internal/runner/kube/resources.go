@@ -16,6 +16,7 @@ const gpuRuntimeGiB = 4
 // leastMemoryGiB is the smallest default of a worker's memory.
 const leastMemoryGiB = 2
 
+// gib converts bytes to GiB, and rounds up.
 func gib(bytes int64) int { return int((bytes + 1<<30 - 1) >> 30) }
 
 // amount returns the value of a Kubernetes quantity, or 0 if the text is not one.
@@ -28,28 +29,54 @@ func amount(text string) float64 {
 	return n * map[string]float64{"": 1, "m": 1e-3, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40}[m[2]]
 }
 
-// withMargin is the memory of a pod whose worker needs an estimated number of bytes: a quarter and 512 MiB more, and the GPUs' allowance.
+// plusAQuarter adds a safety margin to an estimate.
+func plusAQuarter(bytes int64) int64 { return bytes * 5 / 4 }
+
+// withMargin is the memory of a pod whose worker needs an estimated number of bytes, with a margin and the GPUs' allowance.
 func (j *Job) withMargin(bytes int64) string {
-	return fmt.Sprint(max(leastMemoryGiB, gib(bytes*5/4+1<<29))+gpuRuntimeGiB*j.GPUs, "Gi")
+	const spareBytes = 512 << 20
+	return fmt.Sprint(max(leastMemoryGiB, gib(plusAQuarter(bytes)+spareBytes))+gpuRuntimeGiB*j.GPUs, "Gi")
 }
 
-// size decides the resources that no flag gives. They do not depend on the number of workers, since the pods of a Job cannot change.
-func (j *Job) size() error {
+// chooseResources decides the resources that no flag gives, and tells the user. They do not depend on the number of workers, since the
+// pods of a Job cannot change.
+func (j *Job) chooseResources() error {
+	if err := j.chooseMemory(); err != nil {
+		return err
+	}
+	j.chooseCores()
+	j.sayPrecision()
+	j.chooseDisk()
+	j.sayResources()
+	return nil
+}
+
+// chooseMemory sets the request and the limit of a pod's memory. It refuses a --memory that is too small even with all workers.
+func (j *Job) chooseMemory() error {
 	// The memory of a worker is Alone while it has the whole batch, Share once all workers have joined, and Sized with as many GPUs as
 	// the batch was sized for.
 	needs := j.Needs
-	enough := j.withMargin(needs.Alone)
-	if j.Memory == "" && needs.Sized > 0 && j.withMargin(needs.Sized) != enough { // a worker has the whole batch only until others join
-		j.Memory, j.MemoryLimit = j.withMargin(needs.Sized), enough
+	safeMemory := j.withMargin(needs.Alone)
+	if j.Memory == "" && needs.Sized > 0 && j.withMargin(needs.Sized) != safeMemory { // a worker has the whole batch only until others join
+		j.Memory = j.withMargin(needs.Sized)
+		j.MemoryLimit = safeMemory
 	}
-	j.CPULimit = cmp.Or(j.CPU, fmt.Sprint(max(needs.Cores, needs.MostCores)))
-	j.CPU, j.Memory = cmp.Or(j.CPU, fmt.Sprint(needs.Cores)), cmp.Or(j.Memory, enough)
+	j.Memory = cmp.Or(j.Memory, safeMemory)
+	const leastShareOfEstimate = 0.75 // the estimate is up to 15 % too high
 	switch memory := amount(cmp.Or(j.MemoryLimit, j.Memory)); {
-	case memory < 0.75*float64(needs.Share): // the estimate is up to 15 % too high
-		return fmt.Errorf("--memory is %s, but a worker of %s needs about %s; give --memory %s", j.Memory, j.Run, usertext.Bytes(needs.Share), enough)
+	case memory < leastShareOfEstimate*float64(needs.Share):
+		return fmt.Errorf("--memory is %s, but a worker of %s needs about %s; give --memory %s", j.Memory, j.Run, usertext.Bytes(needs.Share), safeMemory)
 	case memory < float64(needs.Alone):
-		j.Events.Noticef("a worker that trains alone, as the first one does, needs about %s; --memory %s is safe", usertext.Bytes(needs.Alone), enough)
+		j.Events.Noticef("a worker that trains alone, as the first one does, needs about %s; --memory %s is safe", usertext.Bytes(needs.Alone), safeMemory)
 	}
+	return nil
+}
+
+// chooseCores sets the request and the limit of a pod's cores, and says if GPUs may wait for them.
+func (j *Job) chooseCores() {
+	needs := j.Needs
+	j.CPULimit = cmp.Or(j.CPU, fmt.Sprint(max(needs.Cores, needs.MostCores)))
+	j.CPU = cmp.Or(j.CPU, fmt.Sprint(needs.Cores))
 	switch cores := amount(j.CPU); {
 	case j.Nodes != nil && cores < float64(j.Nodes.Cores):
 		j.Events.Noticef("fast GPUs may wait for the data loader and the all-reduce; a worker requests %s cores and may use %s. Give --cpu %d, or as many as a node has",
@@ -58,28 +85,47 @@ func (j *Job) size() error {
 		j.Events.Noticef("fast GPUs may wait for the data loader, which needs an estimated %d cores for %d H100; a worker requests %s and may use %s. Raise --cpu%s",
 			needs.BusyCores, j.GPUs, j.CPU, j.CPULimit, needs.FasterLoader)
 	}
+}
+
+// sayPrecision says how the first pod will choose the precision, if the recipe leaves that to it.
+func (j *Job) sayPrecision() {
 	switch {
 	case j.AnyPrecision && j.GPUs > 0:
 		j.Events.Fieldf("precision", "bf16 if the GPUs have it, and otherwise f32")
 	case j.AnyPrecision:
 		j.Events.Fieldf("precision", "bf16 if the first pod's processor has avx512_bf16 and no AMX, and otherwise f32")
 	}
+}
 
-	// The disk holds the images that are cached from an object store (pack), and what the run writes (rest).
-	pack, rest := gib(j.Pack), gib(needs.Disk)
-	j.DiskGiB = 2
-	if bucket.Is(j.Data) {
-		j.DiskGiB = 10 // the most that GKE Autopilot gives an ordinary pod
-	}
-	// The cache gets at least half of the disk. Without --disk, the disk grows to hold the pack, up to bucket.CacheBytes, and the rest.
-	j.CacheGiB = max(j.DiskGiB/2, min(pack, gib(bucket.CacheBytes)))
-	j.DiskGiB = max(j.DiskGiB, j.CacheGiB+rest)
+// The default size of a pod's disk, before it grows to hold a run's files.
+const (
+	leastDiskGiB          = 2
+	leastDiskWithCacheGiB = 10 // the most that GKE Autopilot gives an ordinary pod
+)
+
+// chooseDisk sets the size of a pod's disk, which holds the images that are cached from an object store, and what the run writes.
+// The cache gets at least half of the default size or of --disk.
+func (j *Job) chooseDisk() {
+	imagesGiB, outputGiB := gib(j.Pack), gib(j.Needs.Disk)
 	if j.Disk > 0 {
-		j.DiskGiB, j.CacheGiB = j.Disk, max(1, j.Disk/2, min(pack, j.Disk-rest))
+		j.DiskGiB = j.Disk
+		j.CacheGiB = max(1, j.Disk/2, min(imagesGiB, j.Disk-outputGiB))
+	} else {
+		defaultGiB := leastDiskGiB
+		if bucket.Is(j.Data) {
+			defaultGiB = leastDiskWithCacheGiB
+		}
+		j.CacheGiB = max(defaultGiB/2, min(imagesGiB, gib(bucket.CacheBytes)))
+		j.DiskGiB = max(defaultGiB, j.CacheGiB+outputGiB)
 	}
-	if j.DiskGiB < pack+rest {
-		j.Events.Noticef("a worker's disk of %d GiB holds only a part of its images and checkpoints; --disk %d holds all", j.DiskGiB, pack+rest)
+	if j.DiskGiB < imagesGiB+outputGiB {
+		j.Events.Noticef("a worker's disk of %d GiB holds only a part of its images and checkpoints; --disk %d holds all", j.DiskGiB, imagesGiB+outputGiB)
 	}
+}
+
+// sayResources shows what a worker gets, and the estimates for its GPUs.
+func (j *Job) sayResources() {
+	needs := j.Needs
 	j.Events.Fieldf("worker", "--cpu %s --memory %s, %d GiB of disk, %d GPU(s), %s", j.CPU, j.Memory, j.DiskGiB, j.GPUs, j.Image)
 	if j.MemoryLimit != "" {
 		j.Events.Fieldf("", "it may use %s while it trains without the others", j.MemoryLimit)
@@ -96,5 +142,4 @@ func (j *Job) size() error {
 	if j.Time != nil {
 		j.Events.Fieldf("time", "%v", j.Time)
 	}
-	return nil
 }

@@ -15,7 +15,7 @@ import (
 
 // A pod of a self-contained Job can run without having joined the leader, and its log says nothing of that for ten minutes. So the
 // Follower makes roll calls: it runs metrix status in one pod, which either lists who has joined or says that it cannot reach the leader.
-// A look is one of the Follower's polls of the cluster.
+// A probe is a roll call in a pod that has been missing for long. A look is one of the Follower's polls of the cluster.
 const (
 	looksPerCall     = 1 // looks between two roll calls while a pod is missing
 	looksPerFullCall = 5 // looks between two roll calls while no pod is missing
@@ -25,37 +25,37 @@ const (
 
 // roll has the results of the roll calls among the pods of a self-contained Job.
 type roll struct {
-	joined int // number of workers in the last answer; 0 before the first
-	called time.Time
-	pods   map[string]*attendance // state of each pod, by its name
-	probed bool                   // the last call went to a pod that is overdue
-	cutOff string                 // the first pod that cannot reach the leader
+	joinedWorkers int // number of workers in the last answer; 0 before the first
+	lastCall      time.Time
+	pods          map[string]*attendance // state of each pod, by its name
+	lastWasProbe  bool                   // the last call went to a pod that is overdue
+	cutOffPod     string                 // the first pod that cannot reach the leader
 }
 
 // attendance is the state of one pod's contact with the leader.
 type attendance struct {
-	missing  time.Time // since when the pod is not known to be in contact; zero if it is in contact
-	probes   int       // failed probes since the pod became overdue
-	failures int       // failed calls of any kind since the pod's last answer
+	missingSince time.Time // since when the pod is not known to be in contact; zero if it is in contact
+	failedProbes int       // failed probes since the pod became overdue
+	failures     int       // failed calls of any kind since the pod's last answer
 }
 
-func (a *attendance) miss() { a.missing = cmp.Or(a.missing, time.Now()) }
+func (a *attendance) miss() { a.missingSince = cmp.Or(a.missingSince, time.Now()) }
 
 // fail notes that a pod could not reach the leader.
 func (r *roll) fail(name string) {
 	a := r.pods[name]
 	a.miss()
 	a.failures++
-	if r.probed {
-		a.probes++
+	if r.lastWasProbe {
+		a.failedProbes++
 	}
-	if a.probes >= probesToReport {
-		r.cutOff = name
+	if a.failedProbes >= probesToReport {
+		r.cutOffPod = name
 	}
 }
 
-// joined returns how many workers take part in the run of a Job with some running pods, or 0 if that is not known.
-func (f *Follower) joined(ctx context.Context, job *Job, pods []object) int {
+// countJoined returns how many workers take part in the run of a Job with some running pods, or 0 if that is not known.
+func (f *Follower) countJoined(ctx context.Context, job *Job, pods []object) int {
 	if len(pods) == 1 && job.More == "" { // a single pod is the leader
 		return 1
 	}
@@ -63,32 +63,32 @@ func (f *Follower) joined(ctx context.Context, job *Job, pods []object) int {
 	f.rolls[job] = r
 	interval := looksPerFullCall * f.Every
 	for _, o := range pods {
-		a := cmp.Or(r.pods[o.Metadata.Name], &attendance{missing: time.Now()})
+		a := cmp.Or(r.pods[o.Metadata.Name], &attendance{missingSince: time.Now()})
 		r.pods[o.Metadata.Name] = a
-		if !a.missing.IsZero() || r.joined != len(pods) {
+		if !a.missingSince.IsZero() || r.joinedWorkers != len(pods) {
 			interval = looksPerCall * f.Every
 		}
 	}
-	if time.Since(r.called) >= interval {
+	if time.Since(r.lastCall) >= interval {
 		f.callRoll(ctx, job, r, pods)
-		r.called = time.Now()
+		r.lastCall = time.Now()
 	}
-	if r.cutOff != "" {
+	if r.cutOffPod != "" {
 		f.once(job.Name+": ", fmt.Sprintf("the pod %s cannot reach the leader, so it does not train. Network policies must allow TCP between "+
-			"the Job's pods on the ports 32768 to 60999. Or repeat the command with --workers 1.", r.cutOff))
+			"the Job's pods on the ports 32768 to 60999. Or repeat the command with --workers 1.", r.cutOffPod))
 	}
-	return r.joined
+	return r.joinedWorkers
 }
 
 // choose returns the pod to ask. It alternates between the pod that is most likely to answer, and one that has been missing for longer
 // than grace. A worker that trains over an old connection may be unable to open a new one; the answer in between then clears that pod.
 func (r *roll) choose(pods []object, grace time.Duration) string {
 	overdue := slices.IndexFunc(pods, func(o object) bool {
-		since := r.pods[o.Metadata.Name].missing
+		since := r.pods[o.Metadata.Name].missingSince
 		return !since.IsZero() && time.Since(since) >= grace
 	})
-	r.probed = overdue >= 0 && !r.probed && r.cutOff == ""
-	if r.probed {
+	r.lastWasProbe = overdue >= 0 && !r.lastWasProbe && r.cutOffPod == ""
+	if r.lastWasProbe {
 		return pods[overdue].Metadata.Name
 	}
 	fewerFailures := func(a, b object) int { return r.pods[a.Metadata.Name].failures - r.pods[b.Metadata.Name].failures }
@@ -107,16 +107,16 @@ func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []objec
 		return
 	}
 	members := trainers(status)
-	r.joined = cmp.Or(len(members), r.joined) // between two stages there are no members
+	r.joinedWorkers = cmp.Or(len(members), r.joinedWorkers) // between two stages there are no members
 	for _, o := range pods {
-		own := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, o.Spec.Hostname+"-") }
+		isOfPod := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, o.Spec.Hostname+"-") }
 		a := r.pods[o.Metadata.Name]
 		// The pod that has answered is in contact, and so is each pod whose worker is a member. The latter keeps its failures, so that
 		// choose still prefers other pods.
 		switch {
 		case o.Metadata.Name == name:
 			*a = attendance{}
-		case slices.ContainsFunc(members, own):
+		case slices.ContainsFunc(members, isOfPod):
 			*a = attendance{failures: a.failures}
 		default:
 			a.miss()

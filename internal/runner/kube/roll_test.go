@@ -37,7 +37,7 @@ esac`)
 		job := &Job{Pods: &Pods{}, Name: "demo"}
 		var state jobState
 		for range 6 {
-			state = f.logged(t.Context(), job, pods)
+			state = f.stateFromLogs(t.Context(), job, pods)
 		}
 		require.Equal(t, test.text, state.text, name)
 		require.Equal(t, test.reported, strings.Count(out.String(), "demo: the pod demo-0-x cannot reach the leader"), name)

@@ -29,7 +29,8 @@ func Secrets(dir, namespace string, key bool) (any, error) {
 		}
 		data := map[string][]byte{}
 		for _, file := range files {
-			if data[filepath.Base(file)], err = os.ReadFile(file); err != nil {
+			data[filepath.Base(file)], err = os.ReadFile(file)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -15,12 +15,12 @@ func (s *Submission) share(runs []Planned) error {
 			s.Events.Noticef("a run has one pod instead of %d, because pods without a control plane cannot share a bucket; the result is the same.", r.Workers)
 			runs[i].Workers = 1
 		}
-		s.pods += runs[i].Workers
+		s.podCount += runs[i].Workers
 	}
 	for _, v := range s.Volumes {
 		// OneNode says that only one node can mount a volume at a time, and OnePod that only one pod can.
 		switch {
-		case s.pods == 1 || !v.OneNode:
+		case s.podCount == 1 || !v.OneNode:
 		case v.OnePod && slices.ContainsFunc(runs, func(r Planned) bool { return r.Workers > 1 }):
 			return fmt.Errorf("the claim %s is ReadWriteOncePod, so the pods of a run cannot share it; give --workers 1, or a claim with ReadWriteMany", v.Claim)
 		case v.OnePod:
@@ -38,8 +38,8 @@ func (s *Submission) sayOneNode(v Volume) {
 	if v.Claim == s.claim {
 		remedy = "give --storage-class a class that offers ReadWriteMany, such as one of NFS, EFS, Filestore or NFS shares of Azure Files"
 	}
-	if s.pods > 1 {
-		s.Events.Noticef("the claim %s is ReadWriteOnce, so all %d pods run on one node, as far as it has room. For several nodes, %s.", v.Claim, s.pods, remedy)
+	if s.podCount > 1 {
+		s.Events.Noticef("the claim %s is ReadWriteOnce, so all %d pods run on one node, as far as it has room. For several nodes, %s.", v.Claim, s.podCount, remedy)
 	}
 }
 

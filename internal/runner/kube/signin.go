@@ -50,11 +50,11 @@ type stderr struct {
 	prompts *prompts    // nil if nobody reads prompts
 	limit   *time.Timer // ends the call; nil for none
 
-	mu      sync.Mutex
-	text    strings.Builder
-	shown   int         // bytes of text that have been shown
-	pending *time.Timer // shows the rest of text
-	ended   bool
+	mu         sync.Mutex
+	text       strings.Builder
+	shownBytes int         // bytes of text that have been shown
+	showTimer  *time.Timer // shows the rest of text
+	ended      bool
 }
 
 func newStderr(ctx context.Context, limit *time.Timer) *stderr {
@@ -65,8 +65,8 @@ func newStderr(ctx context.Context, limit *time.Timer) *stderr {
 func (s *stderr) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.prompts != nil && s.pending == nil && !s.ended {
-		s.pending = time.AfterFunc(promptDelay, s.show)
+	if s.prompts != nil && s.showTimer == nil && !s.ended {
+		s.showTimer = time.AfterFunc(promptDelay, s.show)
 	}
 	return s.text.Write(p)
 }
@@ -75,17 +75,17 @@ func (s *stderr) Write(p []byte) (int, error) {
 func (s *stderr) show() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.pending = nil
-	text := logLine.ReplaceAllString(s.text.String()[s.shown:], "")
+	s.showTimer = nil
+	text := logLine.ReplaceAllString(s.text.String()[s.shownBytes:], "")
 	text = strings.TrimSpace(ownLine.ReplaceAllString(text, ""))
-	first := s.shown == 0
+	first := s.shownBytes == 0
 	if s.ended || text == "" || first && !promptWords.MatchString(text) {
 		return
 	}
 	if first && s.limit != nil && !s.prompts.unanswered.Load() {
 		s.limit.Reset(signInTimeout)
 	}
-	s.shown = s.text.Len()
+	s.shownBytes = s.text.Len()
 	fmt.Fprintln(s.prompts.out, text)
 }
 
@@ -95,10 +95,10 @@ func (s *stderr) end(signedIn bool) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
-	if s.pending != nil {
-		s.pending.Stop()
+	if s.showTimer != nil {
+		s.showTimer.Stop()
 	}
-	if s.prompts != nil && (signedIn || s.shown > 0) {
+	if s.prompts != nil && (signedIn || s.shownBytes > 0) {
 		s.prompts.unanswered.Store(!signedIn)
 	}
 	if text := strings.TrimSpace(logLine.ReplaceAllString(s.text.String(), "")); text != "" {

@@ -26,22 +26,23 @@ func (r Planned) usesSmallStore() bool {
 	return slices.ContainsFunc([]string{r.Data, r.Pretrained, r.Out}, InSmallStore)
 }
 
-// useSmallStore gives the pods the small store, if they need it. The Secret storage is where the user keeps the pods' settings for object
-// stores. Its credentials file and its region are then assumed to be for another store, and the pods get the small store's key instead
-// (SmallKey). The exceptions are that this Secret or this machine also names an endpoint, or that the Secret has the key with which the
-// small store starts.
+// useSmallStore gives the pods the small store, if they need it, and decides whether they also get its key (SmallKey).
+//
+// The user keeps the pods' settings for object stores in the Secret storage. These are usually for another store, so the small store's
+// key replaces them. They stay if the Secret or this machine names an endpoint. They also stay if the Secret has an access key, since
+// the small store then starts with that key.
 func (j *Job) useSmallStore(ctx context.Context, needed bool) {
 	j.Small = needed
 	j.SmallKey = needed && !bucket.HasEndpoint(ctx)
 	if j.SmallKey && Configured(ctx) {
-		own, _ := query(ctx, j.Namespace, "get", "secret", "storage", "-o", "jsonpath={.data.AWS_ENDPOINT_URL}{.data.AWS_ACCESS_KEY_ID}") // the Secret may not exist
-		j.SmallKey = own == ""
+		usersSettings, _ := query(ctx, j.Namespace, "get", "secret", "storage", "-o", "jsonpath={.data.AWS_ENDPOINT_URL}{.data.AWS_ACCESS_KEY_ID}") // the Secret may not exist
+		j.SmallKey = usersSettings == ""
 	}
 }
 
-// oneStore refuses a Job that needs both the small store and another, since a pod has one endpoint. A store that the user or the Secret
+// checkOneStore refuses a Job that needs both the small store and another, since a pod has one endpoint. A store that the user or the Secret
 // storage names may have a bucket metrix among others.
-func (j *Job) oneStore(ctx context.Context) error {
+func (j *Job) checkOneStore(ctx context.Context) error {
 	for _, url := range []string{j.Data, j.Pretrained, j.Out} {
 		if !j.Small || !strings.HasPrefix(url, "s3://") || InSmallStore(url) || bucket.HasEndpoint(ctx) {
 			continue
@@ -69,14 +70,15 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 		return nil, nil, ErrNoStore
 	}
 	secrets, err := query(ctx, namespace, "get", "secret", "s3", "storage", "--ignore-not-found", "-o", "json")
-	if variables = storeKeys(secrets); err != nil || variables == nil {
+	variables = storeKeys(secrets)
+	if err != nil || variables == nil {
 		return nil, nil, ErrNoStore
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	late := time.AfterFunc(forwardTimeout, cancel)
-	defer late.Stop()
-	cmd, _ := command(ctx, late, namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
-	said := cmd.Stderr.(*stderr)
+	deadline := time.AfterFunc(forwardTimeout, cancel)
+	defer deadline.Stop()
+	cmd, _ := command(ctx, deadline, namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
+	errorOutput := cmd.Stderr.(*stderr)
 	cmd.WaitDelay = time.Second
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -94,16 +96,19 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 		_ = cmd.Wait()                  // stop kills kubectl, so an error is expected
 	}()
 	address := forwarded.FindStringSubmatch(line)
-	if address == nil && line == "" {
+	if line == "" { // kubectl is ending by itself, and its error is still to come.
 		<-ended
 	}
-	stop = func() { cancel(); <-ended }
+	stop = func() {
+		cancel()
+		<-ended
+	}
 	if address == nil {
 		stop()
 		return nil, nil, fmt.Errorf("kubectl cannot forward a port to the object store in the namespace %s (%w); see whether its pod s3-0 runs",
-			namespace, refusal(strings.TrimSpace(line+said.end(false))))
+			namespace, refusal(strings.TrimSpace(line+errorOutput.end(false))))
 	}
-	said.end(true)
+	errorOutput.end(true)
 	variables["AWS_ENDPOINT_URL"] = "http://" + address[1]
 	return variables, stop, nil
 }

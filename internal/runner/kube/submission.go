@@ -35,28 +35,29 @@ type Submission struct {
 	Jobs  []*Job    // the Jobs that are to run
 	Shown []string  // the lines of the notes on the runs so far, which their pods may repeat
 
-	fetches    bool // the output is a folder of this machine
-	configured bool // kubectl knows a cluster
-	named      bool // the user has chosen the namespace
+	fetches       bool // the output is a folder of this machine
+	hasCluster    bool // kubectl knows a cluster
+	userNamespace bool // the user has chosen the namespace
 	// plane says whether the namespace has the control plane.
-	plane    presence
-	existing []object // the Jobs of the namespace
-	all      []*Job   // Jobs, plus the Jobs of runs that have already finished
-	pods     int      // number of pods of all runs together
+	plane        presence
+	existingJobs []object // the Jobs of the namespace
+	allJobs      []*Job   // Jobs, plus the Jobs of runs that have already finished
+	podCount     int      // number of pods of all runs together
 
 	readsVolumes bool // a temporary pod reads the volumes before the Jobs are made
 	// plannedInPod says that a temporary pod completes the recipes, since it can read the volumes.
 	plannedInPod bool
-	lent         []hub.Name // the models that the pod could not download
+	lentModels   []hub.Name // the models that the pod could not download
 	// inputs are the datasets and models of this machine that must be copied to the cluster.
-	inputs        []*input
-	stored        map[string]Entry // the runs on the command's own claim, after the Jobs have ended
-	fetcher       *Temporary       // the pod that has fetched the runs; Release empties the claim with it, after the summary
-	claim, output string           // the command's own claim, if it needs one, and the output that it is named after
-	capacity      string           // size of that claim's volume, once it is known
-	retained      bool             // the claim was not emptied before its deletion
+	inputs         []*input
+	runsOnClaim    map[string]Entry // the runs on the command's own claim, after the Jobs have ended
+	fetcher        *Temporary       // the pod that has fetched the runs; Release empties the claim with it, after the summary
+	claim, output  string           // the command's own claim, if it needs one, and the output that it is named after
+	capacity       string           // size of that claim's volume, once it is known
+	claimKeptFiles bool             // the claim was not emptied before its deletion
 
-	applied, claimed, copied bool // what is in the cluster: the Jobs, the own claim, inputs
+	// These fields say what the command has in the cluster.
+	jobsExist, claimExists, inputsExist bool
 }
 
 // Fetches reports whether the output is a folder of this machine. It is known after Locate.
@@ -81,10 +82,10 @@ func (s *Submission) Locate(ctx context.Context) error {
 		return err
 	}
 	s.Order.Transport = s.transport()
-	s.configured = Configured(ctx)
+	s.hasCluster = Configured(ctx)
 	s.FindImage(ctx)
 	s.adviseOnCUDA(ctx)
-	if !s.configured {
+	if !s.hasCluster {
 		if s.Mounted(s.Order.Out) && s.choosesUser() {
 			s.Events.Noticef("no cluster is asked, so it is not checked whether user %d may write to %s. An empty volume of root needs a --patch with {spec: {securityContext: {fsGroup: %[1]d}}}.", imageUser, s.Order.Out)
 		}
@@ -97,9 +98,9 @@ func (s *Submission) Locate(ctx context.Context) error {
 // Plan completes the recipes where their inputs can be read: in a temporary pod, or else by calling here.
 func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (err error) {
 	// With volumes, a pod plans the runs, unless an input is on this machine. A pod is also needed to check an output folder on a volume.
-	s.plannedInPod = len(s.Volumes) > 0 && s.configured && !s.namesLocalInput()
+	s.plannedInPod = len(s.Volumes) > 0 && s.hasCluster && !s.namesLocalInput()
 	s.Order.ReachesBucket = s.plannedInPod || s.Wait && s.namesLocalInput() && !InSmallStore(s.Order.Out)
-	s.readsVolumes = s.plannedInPod || s.configured && s.Mounted(s.Order.Out)
+	s.readsVolumes = s.plannedInPod || s.hasCluster && s.Mounted(s.Order.Out)
 	if s.DryRun {
 		s.plannedInPod = false
 		s.sayUnread()
@@ -114,7 +115,7 @@ func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (
 			}
 			return s.planIn(ctx, pod)
 		})
-	} else if s.configured {
+	} else if s.hasCluster {
 		err = s.findBegun(ctx, nil)
 	}
 	if err != nil || s.plannedInPod {
@@ -157,8 +158,8 @@ func (s *Submission) planIn(ctx context.Context, pod *Temporary) error {
 	return err
 }
 
-// own returns the runs without their twins. A twin is the same run without mixup, which a recipe can ask for as a comparison.
-func (s *Submission) own() []Planned {
+// mainRuns returns the runs without their twins. A twin is the same run without mixup, which a recipe can ask for as a comparison.
+func (s *Submission) mainRuns() []Planned {
 	return slices.DeleteFunc(slices.Clone(s.Runs), func(r Planned) bool { return r.Twin })
 }
 
@@ -170,12 +171,12 @@ func (s *Submission) runOf(j *Job) *Planned {
 // Prepare makes the Jobs of the runs.
 func (s *Submission) Prepare(ctx context.Context) error {
 	// local says that files of this machine are involved: the output, a dataset or a model.
-	local := s.fetches || len(s.lent) > 0 || s.Wait && slices.ContainsFunc(s.Runs, func(r Planned) bool { return s.localData(r) || s.localModel(r) })
+	local := s.fetches || len(s.lentModels) > 0 || s.Wait && slices.ContainsFunc(s.Runs, func(r Planned) bool { return s.localData(r) || s.localModel(r) })
 	if err := s.chooseKind(ctx, local); err != nil {
 		return err
 	}
-	if s.configured {
-		s.existing, _ = list(ctx, s.Namespace, "jobs") // applying the Jobs reports any error
+	if s.hasCluster {
+		s.existingJobs, _ = list(ctx, s.Namespace, "jobs") // applying the Jobs reports any error
 	}
 	if local && !s.Mounted(s.Order.Out) {
 		if err := s.addClaim(ctx); err != nil {
@@ -195,7 +196,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 	}
 	runs := s.Runs
 	if s.SelfContained { // metrix train trains the twin, too
-		runs = s.own()
+		runs = s.mainRuns()
 	}
 	// share limits the pods of each run to what can share its storage.
 	if err := s.share(runs); err != nil {
@@ -206,13 +207,13 @@ func (s *Submission) Prepare(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.all = append(s.all, j)
+		s.allJobs = append(s.allJobs, j)
 		// A finished run gets no self-contained Job with --wait. Its result is only reported.
 		if !s.Wait || !s.SelfContained || !r.Finished {
 			s.Jobs = append(s.Jobs, j)
 		}
 	}
-	_, err := Manifests(s.all)
+	_, err := Manifests(s.allJobs)
 	return err
 }
 
@@ -248,7 +249,7 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 	}
 	j.Output = output
 	j.Kept = s.fetches
-	j.name(s.existing)
+	j.name(s.existingJobs)
 	if old := s.existingJob(j); old != nil { // The template of a Job's pods cannot change.
 		j.NearDuplicates = split.NearDuplicatesIn(old.recipe())
 	} else if r.TooMuchDecoding != "" {

@@ -36,8 +36,8 @@ func TestThePodsNotesKeepTheirKind(t *testing.T) {
 	for _, f := range []*Follower{{Out: &piped}, {Out: &piped, PodNotes: toTerminal}} {
 		f.reset()
 		job := &Job{Pods: &Pods{}, Name: "demo"}
-		f.logged(t.Context(), job, make([]object, 1))
-		f.logged(t.Context(), job, make([]object, 1))
+		f.stateFromLogs(t.Context(), job, make([]object, 1))
+		f.stateFromLogs(t.Context(), job, make([]object, 1))
 	}
 	require.Equal(t, "Warning: few steps\nNote: small classes\nNote: a new split\n", piped.String())
 	require.Equal(t, []string{"warning|Few steps", "warning|Small classes", "note|A new split"}, labelled)

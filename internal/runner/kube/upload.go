@@ -64,7 +64,7 @@ func (s *Submission) upload(ctx context.Context, pod *Temporary) error {
 	if err != nil {
 		return err
 	}
-	s.copied = true
+	s.inputsExist = true
 	for _, in := range s.inputs {
 		if _, copied := there[in.name]; copied {
 			continue
