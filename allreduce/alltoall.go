@@ -16,10 +16,10 @@ import (
 func useAllToAll(cfg Config) bool { return cfg.Apart && cfg.World <= smallWorld }
 
 // allToAllReduceScatter sends every segment to the rank that owns it, and sums the other ranks' summands of this rank's segment.
-// Segment i belongs to rank i. The summands are the integers of c.sum (see Integers).
+// Segment i belongs to rank i. The summands are the integers of c.summands (see Integers).
 func allToAllReduceScatter(ctx context.Context, l *peerLinks, c *call) error {
-	// All ranks send to each rank at once, so each pair gets only a share of the flow-control window: l.share chunks.
-	c.window = l.share
+	// All ranks send to each rank at once, so each pair gets only a share of the flow-control window: l.pairWindow chunks.
+	c.window = l.pairWindow
 	tasks := newTasks(ctx)
 	tasks.start(func(ctx context.Context) error { return sendSummands(ctx, l, c, nil) })
 	tasks.start(func(ctx context.Context) error {
@@ -46,12 +46,11 @@ func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, s
 	chunks := c.chunks(int(l.cfg.Rank))
 	cores := runtime.GOMAXPROCS(0) / chunks // cores for each chunk, since the chunks are summed concurrently
 	for k := range chunks {
-		x, _ := c.nth(int(l.cfg.Rank), k)
+		x, _ := c.chunkAt(int(l.cfg.Rank), k)
 		messages := make([]message, l.cfg.World-1)
 		err := parallel(ctx, len(messages), func(ctx context.Context, i int) (err error) {
-			// l.at(k) is the peer k ranks after this one, so i covers all other ranks.
-			from := l.at(i + 1)
-			messages[i], err = receiveNth(ctx, l, from, c, x, k)
+			from := l.peerAt(i + 1)
+			messages[i], err = receiveChunkAt(ctx, l, from, c, x, k)
 			if err != nil {
 				return err
 			}
@@ -65,7 +64,7 @@ func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, s
 				return err
 			}
 			for i, m := range messages {
-				l.recycle(l.at(i+1), m.frame)
+				l.recycle(l.peerAt(i+1), m.frame)
 			}
 			summed(k, x)
 			return nil
@@ -79,10 +78,10 @@ func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, s
 
 // allToAllGather sends this rank's segment to all others and receives theirs.
 func allToAllGather(ctx context.Context, l *peerLinks, c *call) error {
-	c.window = l.share
+	c.window = l.pairWindow
 	own := c.segments[l.cfg.Rank]
-	c.wire.round(c.x[own.lo:own.hi])
-	c.round = false // The segment is rounded already. Rounding while sending would write to it while several goroutines read it.
+	c.wire.round(c.values[own.lo:own.hi])
+	c.roundsOwn = false // The segment is rounded already. Rounding while sending would write to it while several goroutines read it.
 	// Every peer gets the same chunks, so their checksums are cached.
 	c.checksums = new(sync.Map)
 	return both(ctx, func(ctx context.Context) error {
@@ -97,15 +96,15 @@ func allToAllGather(ctx context.Context, l *peerLinks, c *call) error {
 func receiveSegments(ctx context.Context, l *peerLinks, c *call, sent []chan struct{}) error {
 	return forEachPeer(ctx, l, func(ctx context.Context, from *peer) error {
 		for k := range c.chunks(int(from.rank)) {
-			x, _ := c.nth(int(from.rank), k)
-			m, err := receiveNth(ctx, l, from, c, x, k)
+			x, _ := c.chunkAt(int(from.rank), k)
+			m, err := receiveChunkAt(ctx, l, from, c, x, k)
 			if err == nil && sent != nil {
 				err = await(ctx, sent[from.rank])
 			}
 			if err != nil {
 				return err
 			}
-			c.wire.unpack(c.x[x.lo:x.hi], m.frame[headerBytes:])
+			c.wire.unpack(c.values[x.lo:x.hi], m.frame[headerBytes:])
 			if err := l.release(ctx, from, c, m); err != nil {
 				return err
 			}
@@ -116,7 +115,7 @@ func receiveSegments(ctx context.Context, l *peerLinks, c *call, sent []chan str
 
 // forEachPeer calls do for all other ranks concurrently.
 func forEachPeer(ctx context.Context, l *peerLinks, do func(context.Context, *peer) error) error {
-	return parallel(ctx, l.cfg.World-1, func(ctx context.Context, i int) error { return do(ctx, l.at(i+1)) })
+	return parallel(ctx, l.cfg.World-1, func(ctx context.Context, i int) error { return do(ctx, l.peerAt(i+1)) })
 }
 
 // sendSegment sends a segment to a rank, and calls sent after each chunk.
@@ -126,11 +125,11 @@ func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	}
 	// floats is not nil if the elements can be sent as they are stored. Otherwise integers for a TCP link have to be packed.
 	floats, _ := c.inPlace(c.segments[segment])
-	if c.sum != nil && floats == nil && l.shared.linked(to.rank) {
+	if c.summands != nil && floats == nil && l.direct.linked(to.rank) {
 		return packAndSend(ctx, l, to, c, segment, sent)
 	}
 	for k := range c.chunks(segment) {
-		x, _ := c.nth(segment, k)
+		x, _ := c.chunkAt(segment, k)
 		if err := l.sendOwn(ctx, to, c, x); err != nil {
 			return err
 		}
@@ -139,18 +138,17 @@ func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	return nil
 }
 
-// mostPackers is how many chunks for one peer are packed at a time.
-const mostPackers = 8
+// maxPackers is how many chunks for one peer are packed at a time.
+const maxPackers = 8
 
 // packAndSend sends a segment of integers through a link, the TCP connections to a rank on another machine. Later chunks are packed
 // (packed.go) on other cores meanwhile, because one core packs less than a fast network carries.
 func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment int, sent func()) error {
-	packers := max(1, min(mostPackers, runtime.GOMAXPROCS(0)/(l.cfg.World-1)))
+	packers := max(1, min(maxPackers, runtime.GOMAXPROCS(0)/(l.cfg.World-1)))
 	pack := func(k int) ([]byte, error) {
-		x, _ := c.nth(segment, k)
+		x, _ := c.chunkAt(segment, k)
 		frame := l.pool.take(headerBytes + c.payloadBytes(x.len()))
-		// false asks for packed integers, not plain int64.
-		n, _, err := c.load(frame[headerBytes:], x, false)
+		n, _, err := c.load(frame[headerBytes:], x, asPacked)
 		return frame[:headerBytes+n], err
 	}
 	return inOrder(c.chunks(segment), packers, pack, func(frame []byte) error {
@@ -162,13 +160,14 @@ func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	})
 }
 
-// receiveNth receives chunk k of a segment, which holds the elements x, from a rank.
-func receiveNth(ctx context.Context, l *peerLinks, from *peer, c *call, x span, k int) (message, error) {
+// receiveChunkAt receives chunk k of a segment, which holds the elements x, from a rank.
+func receiveChunkAt(ctx context.Context, l *peerLinks, from *peer, c *call, x span, k int) (message, error) {
 	err := l.handshake(ctx, from)
 	var m message
 	if err == nil {
-		// The last argument counts the wait in Stats.Late. Only the wait for the predecessor's first chunk is counted.
-		m, err = l.receiveChunk(ctx, from, c, x.len(), c.prompt && k == 0 && from == l.prev)
+		// Only the wait for the predecessor's first chunk counts in Stats.Late.
+		timesWait := c.timesFirstWait && k == 0 && from == l.prev
+		m, err = l.receiveChunk(ctx, from, c, x.len(), timesWait)
 	}
 	if err != nil {
 		return m, fmt.Errorf("receive from rank %d: %w", from.rank, err)
@@ -176,19 +175,19 @@ func receiveNth(ctx context.Context, l *peerLinks, from *peer, c *call, x span, 
 	return m, nil
 }
 
-// leastPart is the fewest summands that are worth a goroutine, which has to wake up and fetch them from another core's cache.
-const leastPart = 96 * scratchInts
+// minSummandsPerCore is the fewest summands that are worth a goroutine, which has to wake up and fetch them from another core's cache.
+const minSummandsPerCore = 96 * scratchInts
 
-// finish sums the elements x over all messages and passes the sums to c.sum.Finish. It uses at most max(1, cores) goroutines.
+// finish sums the elements x over all messages and passes the sums to c.summands.Finish. It uses at most max(1, cores) goroutines.
 func (c *call) finish(x span, messages []message, cores int) error {
-	n := max(1, min(cores, x.len()*len(messages)/leastPart))
+	n := max(1, min(cores, x.len()*len(messages)/minSummandsPerCore))
 	// The parts begin at multiples of scratchInts, since packed integers can only be skipped in whole blocks.
-	cut := func(i int) int { return x.lo + x.len()*i/n/scratchInts*scratchInts }
+	partStart := func(i int) int { return x.lo + x.len()*i/n/scratchInts*scratchInts }
 	return parallel(context.Background(), n, func(_ context.Context, i int) error {
-		part := span{cut(i), cut(i + 1)}
+		part := span{partStart(i), partStart(i + 1)}
 		if i == n-1 {
 			part.hi = x.hi
 		}
-		return c.sums(part, x, c.sum.Finish, messages)
+		return c.sumRange(part, x, c.summands.Finish, messages)
 	})
 }

@@ -57,17 +57,17 @@ func TestWhoIsAwaitedAmongRanksApart(t *testing.T) {
 
 // A chunk that several cores sum, each from the middle of the packed messages, has the sums that one core finds.
 func TestAChunkIsSummedAlikeOnSeveralCores(t *testing.T) {
-	const n = 2*leastPart + 300
+	const n = 2*minSummandsPerCore + 300
 	theirs := make([]int64, n)
 	for i := range theirs {
 		theirs[i] = int64(i%97-48) << (i / blockInts % 30)
 	}
-	c := &call{sum: vector(theirs)}
+	c := &call{summands: vector(theirs)}
 	frame := make([]byte, headerBytes+c.payloadBytes(n))
 	m := message{frame: frame[:headerBytes+packIntegers(frame[headerBytes:], theirs)]}
 	for _, cores := range []int{0, 1, 3} {
 		sums := make(vector, n)
-		c.sum = sums
+		c.summands = sums
 		require.NoError(t, c.finish(span{0, n}, []message{m, m}, cores))
 		require.True(t, slices.EqualFunc(sums, theirs, func(sum, x int64) bool { return sum == 2*x }), "%d cores", cores)
 	}

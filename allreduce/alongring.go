@@ -42,16 +42,16 @@ func both(ctx context.Context, send, receive func(ctx context.Context) error) er
 		}
 		sent <- err
 	}()
-	received := receive(inner)
-	if received != nil {
-		cancel(received)
+	receiveErr := receive(inner)
+	if receiveErr != nil {
+		cancel(receiveErr)
 	}
 	sendErr := <-sent
 	switch {
-	case received == nil && sendErr == nil:
+	case receiveErr == nil && sendErr == nil:
 		return nil
-	case ctx.Err() != nil && received != nil:
-		return received // says what the rank was waiting for
+	case ctx.Err() != nil && receiveErr != nil:
+		return receiveErr // says what the rank was waiting for
 	case ctx.Err() != nil:
 		return sendErr
 	default:
@@ -60,14 +60,14 @@ func both(ctx context.Context, send, receive func(ctx context.Context) error) er
 }
 
 // sendHops sends p all of this rank's chunks of the collective c, in order: its own, and the forwarded ones from queue.
-// Its own chunks are those of the segment c.first, which is negative if this rank only receives or forwards.
+// Its own chunks are those of the segment c.ownSegment, which is noSegment if this rank only receives or forwards.
 func sendHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue <-chan []byte) error {
 	if err := l.handshake(ctx, p); err != nil {
 		return err
 	}
 	for g := range c.groups() {
-		if c.first >= 0 {
-			for _, x := range c.group(c.first, g) {
+		if c.ownSegment != noSegment {
+			for _, x := range c.group(c.ownSegment, g) {
 				if err := l.sendOwn(ctx, p, c, x); err != nil {
 					return err
 				}
@@ -103,16 +103,16 @@ func receiveHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue chan
 	if err := l.handshake(ctx, p); err != nil {
 		return err
 	}
-	// With c.prompt, the wait for the first chunk counts in Stats.Late. The waits for later chunks never do.
-	prompt := c.prompt
+	// With c.timesFirstWait, the wait for the first chunk counts in Stats.Late. The waits for later chunks never do.
+	timesWait := c.timesFirstWait
 	for g := range c.groups() {
 		for _, h := range c.hops {
 			for _, x := range c.group(h.segment, g) {
-				m, err := l.receiveChunk(ctx, p, c, x.len(), prompt)
+				m, err := l.receiveChunk(ctx, p, c, x.len(), timesWait)
 				if err != nil {
 					return fmt.Errorf("receive from rank %d: %w", p.rank, err)
 				}
-				prompt = false
+				timesWait = false
 				if err := consumeChunk(ctx, l, p, c, x, m, h.forward, queue); err != nil {
 					return err
 				}
@@ -124,16 +124,17 @@ func receiveHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue chan
 
 // consumeChunk stores or sums the elements x received from p and, with forward, queues the result for the successor.
 func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m message, forward bool, queue chan<- []byte) error {
-	frame, err := m.frame, error(nil)
-	// A collective without summands (c.sum) copies floats into c.x. One with summands adds this rank's integers if the segment
-	// travels on, and otherwise hands the sums to c.sum.Finish, because the segment ends at this rank.
+	frame := m.frame
+	var err error
+	// A collective without summands (c.summands) copies floats into c.values. One with summands adds this rank's integers if the segment
+	// travels on, and otherwise hands the sums to c.summands.Finish, because the segment ends at this rank.
 	switch {
-	case c.sum == nil:
-		c.wire.unpack(c.x[x.lo:x.hi], m.frame[headerBytes:])
+	case c.summands == nil:
+		c.wire.unpack(c.values[x.lo:x.hi], m.frame[headerBytes:])
 	case forward:
 		frame, err = addOwn(l, c, x, m)
 	default:
-		err = c.each(x, c.sum.Finish, m)
+		err = c.sumChunk(x, c.summands.Finish, m)
 	}
 	// Dispose of the received frame. It is freed if nothing is forwarded, sent on itself if it has floats, and recycled if
 	// addOwn has written the sums to a new frame.
@@ -142,7 +143,7 @@ func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m
 		return err
 	case !forward:
 		return l.release(ctx, p, c, m)
-	case c.sum == nil:
+	case c.summands == nil:
 		frame = forwardable(l, frame)
 	default:
 		l.recycle(p, m.frame)
@@ -161,17 +162,18 @@ func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m
 // addOwn adds this rank's integers x to those of a message and returns a frame of the sums for the successor.
 // The sums are plain int64 if the frame lies in memory shared with the successor, and packed (packed.go) otherwise.
 func addOwn(l *peerLinks, c *call, x span, m message) ([]byte, error) {
-	out, n := l.shared.lend(l.next.rank, headerBytes+8*x.len()), headerBytes
+	out := l.direct.lend(l.next.rank, headerBytes+integerBytes*x.len())
+	n := headerBytes // bytes of out that are filled
 	packed := out == nil
 	if packed {
 		out = l.pool.take(headerBytes + c.payloadBytes(x.len()))
 	}
-	err := c.each(x, func(part []int64, lo int) error {
-		err := c.sum.Add(part, lo)
+	err := c.sumChunk(x, func(part []int64, lo int) error {
+		err := c.summands.Add(part, lo)
 		if packed {
 			n += packIntegers(out[n:], part)
 		} else {
-			n += 8 * copy(integers(out[n:]), part)
+			n += integerBytes * copy(integers(out[n:]), part)
 		}
 		return err
 	}, m)
@@ -181,8 +183,8 @@ func addOwn(l *peerLinks, c *call, x span, m message) ([]byte, error) {
 // forwardable returns a received frame in a buffer that can be sent to the successor. It copies the frame if there is memory
 // shared with the successor, or if the frame lies in memory shared with the predecessor, which has to be returned.
 func forwardable(l *peerLinks, frame []byte) []byte {
-	out := l.shared.lend(l.next.rank, len(frame))
-	if out == nil && !l.shared.holds(l.prev.rank, frame) {
+	out := l.direct.lend(l.next.rank, len(frame))
+	if out == nil && !l.direct.holds(l.prev.rank, frame) {
 		return frame
 	}
 	if out == nil {

@@ -177,11 +177,11 @@ func BenchmarkPack(b *testing.B) {
 	for i := range x {
 		x[i] = int64(math.Ldexp(1e-3*r.Norm(), 44))
 	}
-	c := &call{sum: vector(x), chunk: packedInts(1 << 20)}
-	payload := make([]byte, c.payloadBytes(c.chunk))
+	c := &call{summands: vector(x), chunkLen: packedInts(1 << 20)}
+	payload := make([]byte, c.payloadBytes(c.chunkLen))
 	for b.Loop() {
-		for lo := 0; lo+c.chunk <= len(x); lo += c.chunk {
-			n, _, err := c.load(payload, span{lo, lo + c.chunk}, false)
+		for lo := 0; lo+c.chunkLen <= len(x); lo += c.chunkLen {
+			n, _, err := c.load(payload, span{lo, lo + c.chunkLen}, asPacked)
 			require.NoError(b, err)
 			checksum(payload[:n])
 		}
@@ -198,10 +198,10 @@ func BenchmarkChunk(b *testing.B) {
 	for i := range x {
 		x[i] = int64(math.Ldexp(1e-3*r.Norm(), 44))
 	}
-	own, sums := &call{sum: vector(slices.Repeat(x, chunks))}, vector(slices.Repeat(x, chunks))
+	own, sums := &call{summands: vector(slices.Repeat(x, chunks))}, vector(slices.Repeat(x, chunks))
 	frames := make([]message, 4*world)
 	pack := func(m *message, part span) {
-		n, _, err := own.load(m.frame[headerBytes:cap(m.frame)], part, false)
+		n, _, err := own.load(m.frame[headerBytes:cap(m.frame)], part, asPacked)
 		require.NoError(b, err)
 		m.frame = m.frame[:headerBytes+n]
 	}
@@ -214,7 +214,7 @@ func BenchmarkChunk(b *testing.B) {
 		part, four := span{k % chunks * chunk, (k%chunks + 1) * chunk}, frames[k%4*world:][:world]
 		start := time.Now()
 		pack(&four[0], part)
-		require.NoError(b, own.sums(part, part, sums.Finish, four[1:]))
+		require.NoError(b, own.sumRange(part, part, sums.Finish, four[1:]))
 		times = append(times, time.Since(start))
 	}
 	slices.Sort(times)

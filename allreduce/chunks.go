@@ -12,20 +12,21 @@ import (
 
 // sendOwn encodes this rank's elements x and sends them to p as one chunk. It takes the path with the fewest copies. Elements that
 // are stored in their wire format go out in place if there is a TCP link to p. Otherwise they are written into memory shared with
-// p, where integers stay plain int64 ("bare"), or else into a buffer of the pool, where integers are packed.
+// p, where integers stay plain int64, or else into a buffer of the pool, where integers are packed.
 func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error {
 	if err := l.awaitCredit(ctx, p, c); err != nil { // with credit, there is room in shared memory
 		return err
 	}
-	if body, form := c.inPlace(x); body != nil && l.shared.linked(p.rank) {
+	if body, form := c.inPlace(x); body != nil && l.direct.linked(p.rank) {
 		return l.sendBody(ctx, p, c, x, body, form)
 	}
-	frame := l.shared.lend(p.rank, headerBytes+c.size*x.len())
-	bare := frame != nil
-	if !bare {
+	frame := l.direct.lend(p.rank, headerBytes+c.elementBytes*x.len())
+	layout := asInt64
+	if frame == nil {
+		layout = asPacked
 		frame = l.pool.take(headerBytes + c.payloadBytes(x.len()))
 	}
-	n, form, err := c.load(frame[headerBytes:], x, bare)
+	n, form, err := c.load(frame[headerBytes:], x, layout)
 	if err != nil {
 		return err
 	}
@@ -35,7 +36,7 @@ func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error
 // sendBody sends body, the encoded elements x, through the TCP link to p. The caller must have credit, and keeps body.
 func (l *peerLinks) sendBody(ctx context.Context, p *peer, c *call, x span, body []byte, f form) error {
 	h := header{Form: f | formEncrypted}
-	if !l.shared.encrypted(p.rank) {
+	if !l.direct.encrypted(p.rank) {
 		h = header{Form: f, Sum: c.checksumOf(x, body)}
 	}
 	return l.sendData(ctx, p, c, make([]byte, headerBytes), body, h)
@@ -47,10 +48,10 @@ func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame []byt
 	if err := l.awaitCredit(ctx, p, c); err != nil {
 		return err
 	}
-	if l.shared.holds(p.rank, frame) {
-		return l.sendData(ctx, p, c, frame, nil, header{Form: f | formBare})
+	if l.direct.holds(p.rank, frame) {
+		return l.sendData(ctx, p, c, frame, nil, header{Form: f | formShared})
 	}
-	if l.shared.encrypted(p.rank) {
+	if l.direct.encrypted(p.rank) {
 		return l.sendData(ctx, p, c, frame, nil, header{Form: f | formEncrypted})
 	}
 	return l.sendData(ctx, p, c, frame, nil, header{Form: f, Sum: checksum(frame[headerBytes:])})
@@ -60,28 +61,29 @@ func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame []byt
 func (l *peerLinks) sendData(ctx context.Context, p *peer, c *call, frame, body []byte, h header) error {
 	s := p.stream(c.stream)
 	h.Form |= c.stream
-	h.Kind, h.Op, h.Step, h.Collective, h.Sequence = kindData, c.op, c.step, c.id, s.sent
+	h.Kind = kindData
+	h.Op, h.Step, h.Collective = c.op, c.step, c.id
+	h.Sequence = s.sent
 	if err := l.send(ctx, p, frame, body, h); err != nil {
 		return err
 	}
 	s.sent++
-	if !c.free {
-		s.charged++
+	if !c.creditFree {
+		s.sentInWindow++
 	}
 	return nil
 }
 
-// awaitCredit waits until the window has room for one more chunk to p. A free call is exempt from flow control and never waits.
-// s.charged counts the chunks sent under flow control, and s.acked those of them that p has reported as consumed.
+// awaitCredit waits until the window has room for one more chunk to p. A call that is exempt from flow control never waits.
 func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
 	s := p.stream(c.stream)
-	for !c.free && s.charged-s.acked >= uint64(c.window) {
+	for !c.creditFree && s.sentInWindow-s.acked >= uint64(c.window) {
 		m, err := l.receive(ctx, p, s.credits)
 		if err != nil {
 			return fmt.Errorf("wait for credit of rank %d: %w", p.rank, err)
 		}
-		if m.Sequence <= s.acked || m.Sequence > s.charged {
-			return fmt.Errorf("rank %d says it has consumed %d chunks after it said %d, of %d sent", p.rank, m.Sequence, s.acked, s.charged)
+		if m.Sequence <= s.acked || m.Sequence > s.sentInWindow {
+			return fmt.Errorf("rank %d says it has consumed %d chunks after it said %d, of %d sent", p.rank, m.Sequence, s.acked, s.sentInWindow)
 		}
 		s.acked = m.Sequence
 	}
@@ -89,40 +91,40 @@ func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
 }
 
 // receiveChunk waits for the next chunk from p and checks that it is the one that c expects, with n elements, so that no
-// other frame reaches the result. With prompt, p sends it as soon as it enters the collective, and the wait counts in
+// other frame reaches the result. With timesWait, p sends it as soon as it enters the collective, and the wait counts in
 // Stats.Late.
-func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, prompt bool) (message, error) {
+func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, timesWait bool) (message, error) {
 	s := p.stream(c.stream)
 	// While this is the first chunk of c on the stream, s.awaited tells Ring.Awaits which rank the collective is waiting for.
-	// In recursive doubling (c.free) only the peer of the first round is reported. The mark stays set if the wait fails.
-	start, first := time.Now(), s.lastCall != c && (prompt || !c.free)
-	if first {
+	// In recursive doubling (c.creditFree) only the peer of the first round is reported. The mark stays set if the wait fails.
+	marksPeer := s.lastCall != c && (timesWait || !c.creditFree)
+	start := time.Now()
+	if marksPeer {
 		s.awaited.Store(true)
 	}
 	m, err := l.receive(ctx, p, s.data)
-	if first && err == nil {
+	if marksPeer && err == nil {
 		s.lastCall = c
 		s.awaited.Store(false)
 	}
-	if prompt {
+	if timesWait {
 		l.recordWait(ctx, c, p.rank, start)
 	}
 	switch {
 	case err != nil:
 		return message{}, err
-	case m.Sequence != s.got:
-		return message{}, fmt.Errorf("got frame %d, expected frame %d: frames were lost, repeated or reordered", m.Sequence, s.got)
+	case m.Sequence != s.received:
+		return message{}, fmt.Errorf("got frame %d, expected frame %d: frames were lost, repeated or reordered", m.Sequence, s.received)
 	case m.Step != c.step || m.Op != c.op:
 		return message{}, fmt.Errorf("it is in %v of step %d: the workers do not run the same collectives", m.Op, m.Step)
 	case m.Collective != c.id:
 		return message{}, errors.New("it runs this collective with another phase, root, wire or lengths")
-	case !c.fits(m, n):
+	case !c.hasValidLength(m, n):
 		return message{}, fmt.Errorf("got a chunk of %d bytes, expected %d elements", len(m.frame)-headerBytes, n)
 	}
-	// s.got is the next sequence number. s.used counts only the chunks under flow control, and is what grantCredit reports.
-	s.got++
-	if !c.free {
-		s.used++
+	s.received++
+	if !c.creditFree {
+		s.consumed++
 	}
 	return m, nil
 }
@@ -131,19 +133,19 @@ func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, p
 // unreported, so p always gets credit eventually.
 func (l *peerLinks) grantCredit(ctx context.Context, p *peer, c *call) error {
 	s := p.stream(c.stream)
-	if s.used-s.granted < l.grantEvery {
+	if s.consumed-s.reported < l.grantEvery {
 		return nil
 	}
-	if err := l.send(ctx, p, make([]byte, headerBytes), nil, header{Kind: kindCredit, Form: c.stream, Sequence: s.used}); err != nil {
+	if err := l.send(ctx, p, make([]byte, headerBytes), nil, header{Kind: kindCredit, Form: c.stream, Sequence: s.consumed}); err != nil {
 		return fmt.Errorf("grant credit: %w", err)
 	}
-	s.granted = s.used
+	s.reported = s.consumed
 	return nil
 }
 
 // recycle returns the buffer of a frame from p to shared memory or to the pool.
 func (l *peerLinks) recycle(p *peer, b []byte) {
-	if !l.shared.giveBack(p.rank, b) {
+	if !l.direct.giveBack(p.rank, b) {
 		l.pool.keep(b)
 	}
 }

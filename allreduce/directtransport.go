@@ -37,11 +37,11 @@ import (
 // the sequence numbers whether frames were lost with the connection.
 type directTransport struct {
 	Transport
-	cfg   Config
-	links *Links
-	least int // frames of fewer bytes do not go through shared memory
-	peers []directPeer
-	pool  *pool
+	cfg            Config
+	links          *Links
+	minSharedBytes int // frames of fewer bytes do not go through shared memory
+	peers          []directPeer
+	pool           *pool
 
 	ctx     context.Context // context of the links, which Close cancels
 	end     context.CancelFunc
@@ -54,19 +54,19 @@ type directTransport struct {
 
 // directPeer is what this rank shares with another.
 type directPeer struct {
-	mu       sync.Mutex
-	out, in  *lane       // lanes: this rank writes out, and the peer writes in
-	token    token       // token of this rank's offer; zero before the first offer
-	accepted atomic.Bool // the peer has opened out
+	mu           sync.Mutex
+	out, in      *lane       // lanes: this rank writes out, and the peer writes in
+	token        token       // token of this rank's offer; zero before the first offer
+	laneAccepted atomic.Bool // the peer has opened out
 
-	link    atomic.Pointer[link]
-	sending sync.Mutex // held while a frame is sent
-	moved   bool       // this rank's frames go through the link; guarded by sending
-	follows bool       // the peer's frames come through the link; owned by the receiving goroutine
+	link           atomic.Pointer[link]
+	sending        sync.Mutex // held while a frame is sent
+	sendsOnLink    bool       // this rank's frames go through the link; guarded by sending
+	receivesOnLink bool       // the peer's frames come through the link; owned by the receiving goroutine
 }
 
-// leastShared is the size in bytes of the shortest frame for which shared memory is worth the extra note.
-const leastShared = 8 << 10
+// minSharedFrame is the size in bytes of the shortest frame for which shared memory is worth the extra note.
+const minSharedFrame = 8 << 10
 
 // Direct returns a transport that carries frames between ranks directly where it can: through shared memory
 // on one machine, and over TCP between machines unless links is nil. Everything else goes over t, which must have been made
@@ -74,15 +74,16 @@ const leastShared = 8 << 10
 // for each peer on the machine. Where memory cannot be shared (other systems than Linux, ranks in different containers),
 // ranks are treated as if they were on different machines. One goroutine at a time may receive from a peer.
 func Direct(t Transport, cfg Config, links *Links) Transport {
-	d := &directTransport{Transport: t, cfg: cfg, links: links, least: leastShared, peers: make([]directPeer, cfg.World)}
-	d.pool = &pool{most: 4 * cfg.Window, size: d.slotBytes()}
+	d := &directTransport{Transport: t, cfg: cfg, links: links, minSharedBytes: minSharedFrame, peers: make([]directPeer, cfg.World)}
+	d.pool = &pool{maxSpare: 4 * cfg.Window, size: d.slotBytes()}
 	d.ctx, d.end = context.WithCancel(context.Background())
 	return d
 }
 
 // slotBytes is the size of a lane's slot, which holds one frame.
 func (t *directTransport) slotBytes() int {
-	return (min(headerBytes+t.cfg.ChunkBytes, t.MaxFrame()) + 63) &^ 63
+	frameBytes := min(headerBytes+t.cfg.ChunkBytes, t.MaxFrame())
+	return (frameBytes + laneLine - 1) &^ (laneLine - 1) // rounded up to whole cache lines
 }
 
 // slots is the number of frames that a lane holds: a window of chunks that the peer has not consumed, and the chunks that this
@@ -103,13 +104,15 @@ func (t *directTransport) enter() error {
 	return nil
 }
 
+// leave undoes enter. The last call that leaves a closed transport releases the shared memory.
 func (t *directTransport) leave() {
 	if t == nil {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.users--; t.users == 0 && t.closed {
+	t.users--
+	if t.users == 0 && t.closed {
 		t.free()
 	}
 }
@@ -129,7 +132,7 @@ func (t *directTransport) lend(to run.Rank, n int) []byte {
 		return nil
 	}
 	p := &t.peers[to]
-	if n < t.least || !p.accepted.Load() {
+	if n < t.minSharedBytes || !p.laneAccepted.Load() {
 		return nil
 	}
 	slot, ok := p.out.claim(n)
@@ -204,7 +207,7 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 	defer p.sending.Unlock()
 	l := p.link.Load()
 	// A hello is a frame of the ring's handshake. It brings an offer along until there is a lane or a link to the peer.
-	if isHello(frame) && !p.accepted.Load() && l == nil {
+	if isHello(frame) && !p.laneAccepted.Load() && l == nil {
 		if err := t.offer(ctx, to); err != nil {
 			return err
 		}
@@ -215,7 +218,7 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 			return err
 		}
 	}
-	if p.accepted.Load() {
+	if p.laneAccepted.Load() {
 		if slot, ok := p.out.find(frame); ok {
 			frame = note{Kind: noteChunk, Slot: uint64(slot), Bytes: uint64(len(frame))}.encode()
 		}
@@ -231,11 +234,11 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 // sendLink sends a frame through the link, unless that has broken.
 func (t *directTransport) sendLink(ctx context.Context, to run.Rank, l *link, frame, body []byte) (sent bool, err error) {
 	// Before the first frame on the link, a note below tells the peer to read from the link from now on.
-	if p := &t.peers[to]; !p.moved {
+	if p := &t.peers[to]; !p.sendsOnLink {
 		if err := t.Transport.Send(ctx, to, note{Kind: noteFollow}.encode()); err != nil {
 			return false, err
 		}
-		p.moved = true
+		p.sendsOnLink = true
 	}
 	if l.write(ctx, frame, body) != nil { // the link has broken, so the frame goes below
 		return false, nil
@@ -255,12 +258,12 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 	defer t.leave()
 	p := &t.peers[from]
 	for {
-		if p.follows {
+		if p.receivesOnLink {
 			frame, err := p.link.Load().next(ctx)
 			if frame != nil || err != nil {
 				return frame, err
 			}
-			p.follows = false // the link has broken
+			p.receivesOnLink = false // the link has broken
 		}
 		frame, err := t.Transport.Receive(ctx, from)
 		if err != nil {
@@ -278,9 +281,10 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 		case noteListening:
 			t.connect(p, from, n)
 		case noteFollow:
-			p.follows = p.link.Load() != nil
+			p.receivesOnLink = p.link.Load() != nil
 		case noteChunk:
-			if frame, err = t.fetch(p, n); err != nil {
+			frame, err = t.fetch(p, n)
+			if err != nil {
 				err = fmt.Errorf("rank %d: %w", from, err)
 			}
 			return frame, err
@@ -298,7 +302,8 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	p.mu.Lock()
 	if p.token == (token{}) {
 		// A lane that cannot be made is no error: the chunks then take another path.
-		if p.out, _ = newLane(t.slots(), t.slotBytes()); p.out != nil {
+		p.out, _ = newLane(t.slots(), t.slotBytes())
+		if p.out != nil {
 			p.token = p.out.token
 		} else {
 			_, _ = rand.Read(p.token[:]) // never fails
@@ -335,7 +340,7 @@ func (t *directTransport) answered(p *directPeer, n note) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.out != nil && p.out.token == n.Token {
-		p.accepted.Store(true)
+		p.laneAccepted.Store(true)
 	}
 }
 

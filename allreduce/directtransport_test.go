@@ -20,7 +20,7 @@ func local(open opener) opener {
 		all := open(t, cfgs)
 		for i, tr := range all {
 			l := Direct(tr, cfgs[i], nil).(*directTransport)
-			l.least = headerBytes + 1
+			l.minSharedBytes = headerBytes + 1
 			t.Cleanup(func() { assert.NoError(t, l.Close()) })
 			all[i] = l
 		}
@@ -243,7 +243,7 @@ func TestAFrameGoesBelowWholeIfItsLinkFailsToTakeIt(t *testing.T) {
 	broken := &link{conns: []net.Conn{near}}
 	broken.up.Store(true)
 	d.peers[1].link.Store(broken)
-	d.peers[1].moved = true
+	d.peers[1].sendsOnLink = true
 
 	require.NoError(t, d.sendParts(t.Context(), 1, []byte("head, "), []byte("body")))
 	require.NoError(t, below[0].Send(t.Context(), 1, []byte("the next frame")))

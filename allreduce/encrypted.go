@@ -17,10 +17,10 @@ type encrypted struct {
 	below *batched
 }
 
-// encrypt wraps conn in TLS: as the client if calls is set, which means that this end has dialled, and as the server otherwise.
-func encrypt(conn net.Conn, config *tls.Config, calls bool) *encrypted {
+// encrypt wraps conn in TLS: as the client if this end dials, and as the server otherwise.
+func encrypt(conn net.Conn, config *tls.Config, dials bool) *encrypted {
 	below := &batched{Conn: conn, in: bufio.NewReaderSize(conn, batchBytes), out: bufio.NewWriterSize(conn, batchBytes)}
-	if calls {
+	if dials {
 		return &encrypted{tls.Client(below, config), below}
 	}
 	return &encrypted{tls.Server(below, config), below}

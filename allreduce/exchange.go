@@ -43,27 +43,27 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 	own, world := int(r.cfg.Rank), r.cfg.World
 	leg := func(x []float32) *call { // leg returns the call that sends all of x to one rank, or receives it from one
 		c := r.call(opExchange, step, phase, wire.size(), wire, len(x))
-		c.x, c.wire, c.window = x, wire, r.links.share
-		c.whole(len(x))
+		c.values, c.wire, c.window = x, wire, r.links.pairWindow
+		c.setOneSegment(len(x))
 		return c
 	}
 	// This call carries no data. It only names the exchange in errors and reports wrong arguments.
 	c := r.call(opExchange, step, phase, wire.size())
 	if len(send) != world || len(recv) != world || len(send[own]) != len(recv[own]) {
-		c.invalid = fmt.Errorf("%d vectors to send and %d to receive do not fit %d ranks, or those of rank %d differ", len(send), len(recv), world, own)
+		c.argsErr = fmt.Errorf("%d vectors to send and %d to receive do not fit %d ranks, or those of rank %d differ", len(send), len(recv), world, own)
 	}
 	for o := 1; o < world; o++ {
-		r.links.at(o) // registers the peer, so that it is notified if this ring dies
+		r.links.peerAt(o) // registers the peer, so that it is notified if this ring dies
 	}
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		copy(recv[own], send[own])
 		wire.round(recv[own])
 		return both(ctx, func(ctx context.Context) error {
 			for o := 1; o < world; o++ {
-				to := l.at(o)
+				to := l.peerAt(o)
 				out := leg(send[to.rank])
 				// A leg has one segment, number 0. It is sent or stored but never forwarded, so the queue of forwarded frames is nil.
-				out.first = 0
+				out.ownSegment = 0
 				if err := sendHops(ctx, l, to, out, nil); err != nil {
 					return err
 				}
@@ -71,10 +71,11 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 			return nil
 		}, func(ctx context.Context) error {
 			for o := 1; o < world; o++ {
-				from := l.at(-o)
+				from := l.peerAt(-o)
 				in := leg(recv[from.rank])
-				// Only the peer of the first round sends as soon as it enters the exchange, so only that wait counts in Stats.Late (prompt).
-				in.hops, in.prompt = []hop{{segment: 0}}, o == 1
+				in.hops = []hop{{segment: 0}}
+				// Only the peer of the first round sends as soon as it enters the exchange, so only that wait counts in Stats.Late.
+				in.timesFirstWait = o == 1
 				if err := receiveHops(ctx, l, from, in, nil); err != nil {
 					return err
 				}

@@ -112,7 +112,7 @@ func TestExchangeWindows(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("world %d window %d", tc.world, tc.window), func(t *testing.T) {
 			all := rings(t, tc.world, openMemory, func(c *Config) { c.Window = tc.window })
-			assert.Equal(t, tc.share, all[0].links.share)
+			assert.Equal(t, tc.share, all[0].links.pairWindow)
 			for seed := range 3 {
 				checkAllGather(t, all, evenParts(64*tc.world*(2+seed), tc.world))
 				checkExchange(t, all, Wire(seed%2), sizesOf(seed))

@@ -98,7 +98,7 @@ func badFrames() []badFrame {
 		{"later step", forged(func(h *header) { h.Step++ }), "in all-gather of step 13"},
 		{"other operation", forged(func(h *header) { h.Op = opBroadcast }), "in broadcast of step 12"},
 		{"other collective", forged(func(h *header) { h.Collective++ }), "another phase, root, wire or lengths"},
-		{"without checksum", forged(func(h *header) { h.Form = formBare }), "no checksum of its payload, and does not lie in shared memory"},
+		{"without checksum", forged(func(h *header) { h.Form = formShared }), "no checksum of its payload, and does not lie in shared memory"},
 		{"unknown kind", forged(func(h *header) { h.Kind = 9 }), "unknown kind 9"},
 		{"wrong sequence", forged(func(h *header) { h.Sequence += 3 }), "got frame 8, expected frame 5"},
 		{"lost", func([]byte) [][]byte { return nil }, "got frame 6, expected frame 5"},

@@ -10,7 +10,7 @@ func unpackFloat8AVX2(dst *float32, packed *byte, n int)
 
 // packFloat8 writes the FP8 code of each x to dst. AVX2 takes the whole groups of 8, if the processor has it, and Go the rest.
 func packFloat8(dst []byte, x []float32) {
-	n := whole(len(x), 8)
+	n := avx2Count(len(x), 8)
 	if n > 0 {
 		packFloat8AVX2(&dst[:n][0], &x[0], n)
 	}
@@ -19,7 +19,7 @@ func packFloat8(dst []byte, x []float32) {
 
 // unpackFloat8 is the inverse of packFloat8.
 func unpackFloat8(dst []float32, packed []byte) {
-	n := whole(len(dst), 8)
+	n := avx2Count(len(dst), 8)
 	if n > 0 {
 		unpackFloat8AVX2(&dst[0], &packed[:n][0], n)
 	}

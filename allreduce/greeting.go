@@ -12,26 +12,33 @@ import (
 // greetingBytes is the size of a greeting. It exceeds any packet, so a network that drops large packets fails already here.
 const greetingBytes = 16 << 10
 
-// greet authenticates a new connection: both ends prove that they know the token and that they hear each other. calls says that
-// this end has dialled, and so speaks first. greet returns conn, encrypted if there are certificates, unless both ends have set
+// These name the values of the argument dials, which says which end of a connection this is.
+const (
+	asDialer   = true
+	asListener = false
+)
+
+// greet authenticates a new connection: both ends prove that they know the token and that they hear each other. The end that
+// dials speaks first. greet returns conn, encrypted if there are certificates, unless both ends have set
 // Plaintext. After an error it closes conn.
 // The token is the random secret that the two ranks have already shared through their other transport (see directTransport).
-func (l *Links) greet(ctx context.Context, conn net.Conn, token token, calls bool) (net.Conn, error) {
+func (l *Links) greet(ctx context.Context, conn net.Conn, token token, dials bool) (net.Conn, error) {
 	ctx, cancel := l.withConnectTimeout(ctx) // a silent client must not block the port
 	defer cancel()
-	bare := conn
-	stop := context.AfterFunc(ctx, func() { _ = bare.Close() })
-	if tcp, ok := bare.(*net.TCPConn); ok {
+	raw := conn
+	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
+	if tcp, ok := raw.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive) // without keep-alives, the workers only notice a lost machine later
 	}
 	if l.TLS != nil {
-		conn = encrypt(bare, l.TLS, calls)
+		conn = encrypt(raw, l.TLS, dials)
 	}
-	g := greeter{token: token, calls: calls, plaintext: l.TLS != nil && l.Plaintext}
+	g := greeter{token: token, speaksFirst: dials, plaintext: l.TLS != nil && l.Plaintext}
 	err := g.converse(conn, "calls", "answers", "has heard the answer")
 	if err == nil && g.plaintext {
-		// TLS reads ahead. So the caller, who has spoken last, must not write unencrypted bytes before the other end has left TLS.
-		conn, g.calls = bare, !calls
+		// TLS reads ahead. So the end that dials, which has spoken last, must not write unencrypted bytes before the other end has left TLS.
+		conn = raw
+		g.speaksFirst = !dials
 		err = g.converse(conn, "has left TLS")
 	}
 	if !stop() {
@@ -45,9 +52,9 @@ func (l *Links) greet(ctx context.Context, conn net.Conn, token token, calls boo
 
 // greeter is one end of a connection during the greetings.
 type greeter struct {
-	token     token
-	calls     bool // this end speaks first
-	plaintext bool // this end asks for no encryption, and so did every greeting of the other end
+	token       token
+	speaksFirst bool
+	plaintext   bool // this end asks for no encryption, and so did every greeting of the other end
 }
 
 // converse exchanges a greeting for each turn. A greeting is a proof of the token that does not give it away, a byte that asks
@@ -58,7 +65,7 @@ func (g *greeter) converse(conn net.Conn, turns ...string) error {
 	for turn, words := range turns {
 		proof := g.token.proof(words)
 		greeting := make([]byte, greetingBytes)
-		if (turn%2 == 0) == g.calls {
+		if (turn%2 == 0) == g.speaksFirst {
 			copy(greeting, proof)
 			if g.plaintext {
 				greeting[len(proof)] = 1

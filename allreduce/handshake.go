@@ -53,9 +53,9 @@ var errRetry = errors.New("repeat the hello")
 //
 // Hellos that arrive later are repetitions and ignored.
 func (l *peerLinks) exchangeHellos(ctx context.Context, p *peer) error {
-	mine := hello{World: uint32(l.cfg.World), ChunkFloats: uint32(l.chunk), Window: uint32(l.cfg.Window), Apart: l.cfg.Apart}
+	mine := hello{World: uint32(l.cfg.World), ChunkFloats: uint32(l.chunkFloats), Window: uint32(l.cfg.Window), Apart: l.cfg.Apart}
 	wait := 10 * time.Millisecond
-	for known := false; !known; {
+	for peerHasHeard := false; !peerHasHeard; {
 		if err := l.sendHello(ctx, p, mine); err != nil {
 			return err
 		}
@@ -76,7 +76,8 @@ func (l *peerLinks) exchangeHellos(ctx context.Context, p *peer) error {
 		if err := agree(mine, theirs); err != nil {
 			return err
 		}
-		mine.Heard, known = true, theirs.Heard
+		mine.Heard = true
+		peerHasHeard = theirs.Heard
 	}
 	return l.sendHello(ctx, p, mine)
 }

@@ -16,6 +16,12 @@ type note struct {
 	Port  uint32   // noteListening: TCP port; noteOffer: number of connections that the sender would open
 }
 
+// offeredConnections is the number of connections that the sender of a noteOffer would open.
+func (n note) offeredConnections() uint64 { return uint64(n.Port) }
+
+// expectedConnections is the number of connections that the sender of a noteListening waits for.
+func (n note) expectedConnections() uint64 { return n.Slot }
+
 type noteKind uint32
 
 const (
@@ -47,5 +53,6 @@ func decodeNote(b []byte) (n note, ok bool) {
 }
 
 // isHello reports whether a ring's frame is of kindHello.
-// Byte 5 of a frame is header.Kind.
-func isHello(frame []byte) bool { return len(frame) > 5 && kind(frame[5]) == kindHello }
+func isHello(frame []byte) bool {
+	return len(frame) > kindOffset && kind(frame[kindOffset]) == kindHello
+}

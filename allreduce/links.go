@@ -16,14 +16,14 @@ import (
 // checks messages (here and in peer.go), does the handshake (handshake.go) and controls the flow of chunks (chunks.go).
 // It works over any Transport, whether or not that has TCP connections of its own (Links).
 type peerLinks struct {
-	cfg        Config
-	transport  Transport        // may be nil if World == 1
-	shared     *directTransport // transport, if it is a directTransport; otherwise nil
-	pool       *pool
-	run        uint64 // hash of the run id
-	chunk      int    // floats of a full chunk
-	share      int    // chunks that may be in flight to one peer if all ranks send to it
-	grantEvery uint64 // consumed chunks for one credit frame, at most share
+	cfg         Config
+	transport   Transport        // may be nil if World == 1
+	direct      *directTransport // transport, if it is a directTransport; otherwise nil
+	pool        *pool
+	run         uint64 // hash of the run id
+	chunkFloats int    // floats of a full chunk
+	pairWindow  int    // chunks that may be in flight to one peer if all ranks send to it
+	grantEvery  uint64 // consumed chunks for one credit frame, at most pairWindow
 
 	prev, next *peer // the same one if World == 2; nil if World == 1
 
@@ -37,7 +37,7 @@ type peerLinks struct {
 
 // newPeerLinks derives the chunk size and the windows from a valid cfg and the transport. It sends nothing.
 func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
-	l := &peerLinks{cfg: cfg, transport: t, run: hash(cfg.Run), chunk: cfg.ChunkBytes / 4}
+	l := &peerLinks{cfg: cfg, transport: t, run: hash(cfg.Run), chunkFloats: cfg.ChunkBytes / floatBytes}
 	l.stats.Late = make([]time.Duration, cfg.World)
 	if cfg.World == 1 {
 		return l, nil
@@ -45,30 +45,30 @@ func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
 	if t == nil {
 		return nil, fmt.Errorf("ring: a world of %d ranks needs a transport", cfg.World)
 	}
-	l.shared, _ = t.(*directTransport)
-	l.chunk = min(cfg.ChunkBytes, t.MaxFrame()-headerBytes) / 4
-	if l.chunk < 4 {
+	l.direct, _ = t.(*directTransport)
+	l.chunkFloats = min(cfg.ChunkBytes, t.MaxFrame()-headerBytes) / floatBytes
+	if l.chunkFloats < 4 {
 		return nil, fmt.Errorf("ring: the transport takes frames of %d bytes, but a header and 16 bytes need %d: raise max_payload of the NATS server", t.MaxFrame(), headerBytes+16)
 	}
 	// When all ranks send to one, they divide exchangeWindows full windows among them.
-	l.share = max(1, min(cfg.Window, exchangeWindows*cfg.Window/(cfg.World-1)))
-	l.grantEvery = uint64(max(1, min(cfg.Window/4, l.share/2)))
-	l.pool = &pool{most: 2 * cfg.Window, size: headerBytes + 4*l.chunk}
-	if l.shared != nil {
-		l.pool = l.shared.pool
-		t = l.shared.Transport
+	l.pairWindow = max(1, min(cfg.Window, exchangeWindows*cfg.Window/(cfg.World-1)))
+	l.grantEvery = uint64(max(1, min(cfg.Window/4, l.pairWindow/2)))
+	l.pool = &pool{maxSpare: 2 * cfg.Window, size: headerBytes + floatBytes*l.chunkFloats}
+	if l.direct != nil {
+		l.pool = l.direct.pool
+		t = l.direct.Transport
 	}
 	// The NATS transport copies each frame that it sends, so it can return the buffer to the pool.
 	if below, ok := t.(*natsTransport); ok {
 		below.pool = l.pool
 	}
 	l.peers = map[run.Rank]*peer{}
-	l.prev, l.next = l.at(-1), l.at(1)
+	l.prev, l.next = l.peerAt(-1), l.peerAt(1)
 	return l, nil
 }
 
-// at returns the peer offset ranks after this one, around the ring. From the first call on, abort notifies that peer.
-func (l *peerLinks) at(offset int) *peer {
+// peerAt returns the peer offset ranks after this one, around the ring. From the first call on, abort notifies that peer.
+func (l *peerLinks) peerAt(offset int) *peer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	rank := run.Rank(mod(int(l.cfg.Rank)+offset, l.cfg.World))
@@ -101,7 +101,7 @@ func (l *peerLinks) send(ctx context.Context, to *peer, frame, body []byte, h he
 	if body == nil {
 		err = l.transport.Send(ctx, to.rank, frame)
 	} else {
-		err = l.shared.sendParts(ctx, to.rank, frame, body)
+		err = l.direct.sendParts(ctx, to.rank, frame, body)
 	}
 	if err != nil {
 		return fmt.Errorf("send to rank %d: %w", to.rank, err)
@@ -132,7 +132,7 @@ func (l *peerLinks) abort(ctx context.Context, err error) {
 	errors.As(err, &cause)
 	// Register the first ranks after this one as peers, so that they are notified too.
 	for o := 1; o < min(l.cfg.World, smallWorld); o++ {
-		l.at(o)
+		l.peerAt(o)
 	}
 	l.mu.Lock()
 	peers := slices.Collect(maps.Values(l.peers))

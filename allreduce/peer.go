@@ -33,18 +33,18 @@ type stream struct {
 	// awaited says that a collective waits for its first chunk on this stream, or was waiting for it when the ring died.
 	awaited atomic.Bool
 
-	// Flow control: the sender waits while charged - acked fills its window. The receiver opens the window again with a credit frame,
-	// which carries used, and becomes the sender's acked. The frames of a call that is marked free are outside of the window.
+	// Flow control: the sender waits while sentInWindow - acked fills its window. The receiver opens the window again with a credit
+	// frame. That carries the receiver's consumed, which becomes the sender's acked. The frames of a creditFree call do not count.
 
 	// Only the goroutine that sends to the peer uses these fields.
-	sent    uint64 // data frames sent
-	charged uint64 // sent frames that count against the window
-	acked   uint64 // charged frames that the peer has reported as consumed
+	sent         uint64 // data frames sent, which is the next sequence number
+	sentInWindow uint64 // sent frames that count against the window
+	acked        uint64 // those of them that the peer has reported as consumed
 
 	// Only the goroutine that receives from the peer uses these fields.
-	got      uint64 // data frames consumed
-	used     uint64 // consumed frames that count against the peer's window
-	granted  uint64 // the value of used in the last credit frame
+	received uint64 // data frames received, which is the next sequence number
+	consumed uint64 // received frames that count against the peer's window
+	reported uint64 // the value of consumed in the last credit frame
 	lastCall *call  // the last collective in which a data frame came
 }
 
@@ -163,7 +163,7 @@ func (l *peerLinks) validate(p *peer, frame []byte) (m message, stale bool, err 
 		return message{}, true, nil
 	case h.Generation > l.cfg.Generation:
 		return message{}, false, fmt.Errorf("frame is of generation %d, this ring of generation %d is over", h.Generation, l.cfg.Generation)
-	case h.bare() && !l.shared.holds(p.rank, frame):
+	case h.inSharedMemory() && !l.direct.holds(p.rank, frame):
 		return message{}, false, errors.New("frame has no checksum of its payload, and does not lie in shared memory")
 	case h.Sender != uint32(p.rank):
 		return message{}, false, fmt.Errorf("frame says that rank %d sent it", h.Sender)

@@ -47,8 +47,8 @@ func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string
 			return err
 		})
 	}
-	// This call only wraps the buckets, each of which has calls of its own. 8 is the size of an integer.
-	c := r.call(opAllReduce, step, phase, 8)
+	// This call only wraps the buckets, each of which has calls of its own.
+	c := r.call(opAllReduce, step, phase, integerBytes)
 	c.pipelined = true
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		p := &pipeline{tasks: newTasks(ctx)}
@@ -86,48 +86,35 @@ const (
 // pipeline is the buckets that AllReduceBuckets has started.
 type pipeline struct {
 	*tasks
-	last    [stages]chan struct{} // closed when the latest bucket is through a stage
-	landing []chan struct{}       // a channel for each bucket, closed when the bucket is through all stages
+	stageDone  [stages]chan struct{} // closed when the latest bucket is through a stage
+	bucketDone []chan struct{}       // a channel for each bucket, closed when the bucket is through all stages
 }
 
 // add starts the stages of a bucket, each of which first waits for that of the bucket before. It calls summed after the last
 // stage, on another goroutine. It blocks while mostFlights buckets are in the pipeline.
 func (p *pipeline) add(f *flight, summed func()) error {
-	if f.summands.invalid != nil {
-		return f.summands.invalid
+	if f.summands.argsErr != nil {
+		return f.summands.argsErr
 	}
-	if len(p.landing) >= mostFlights {
-		if err := await(p.ctx, p.landing[len(p.landing)-mostFlights]); err != nil {
+	if len(p.bucketDone) >= mostFlights {
+		if err := await(p.ctx, p.bucketDone[len(p.bucketDone)-mostFlights]); err != nil {
 			return err
 		}
 	}
 	// begin counts the bucket as in progress and reports whether it is the only one. Only then does the wait for its first chunk
-	// count in Stats.Late (prompt): behind another bucket, a wait says nothing about the peer.
-	f.summands.prompt = f.begin()
-	before := p.last
-	for i := range p.last {
-		p.last[i] = make(chan struct{})
-	}
-	done, landed := p.last, make(chan struct{})
-	p.landing = append(p.landing, landed)
+	// count in Stats.Late: behind another bucket, a wait says nothing about the peer.
+	f.summands.timesFirstWait = f.begin()
+	previous := p.stageDone
 	for i, stage := range f.stages(p.tasks) {
-		p.start(func(ctx context.Context) (err error) {
-			if before[i] != nil {
-				err = await(ctx, before[i])
-			}
-			if err == nil {
-				err = stage(ctx)
-			}
-			if err == nil {
-				close(done[i])
-			}
-			return err
-		})
+		p.stageDone[i] = p.startStage(stage, previous[i])
 	}
+	stageDone := p.stageDone
+	bucketDone := make(chan struct{})
+	p.bucketDone = append(p.bucketDone, bucketDone)
 	p.start(func(ctx context.Context) error {
 		defer f.end()
-		for _, stage := range done {
-			if err := await(ctx, stage); err != nil {
+		for _, done := range stageDone {
+			if err := await(ctx, done); err != nil {
 				return err
 			}
 		}
@@ -135,10 +122,28 @@ func (p *pipeline) add(f *flight, summed func()) error {
 			f.pool.keep(chunk.packed)
 		}
 		summed()
-		close(landed)
+		close(bucketDone)
 		return nil
 	})
 	return nil
+}
+
+// startStage runs a stage of a bucket once previous is closed, or at once if that is nil. The result is closed when the stage has succeeded.
+func (p *pipeline) startStage(stage func(context.Context) error, previous chan struct{}) chan struct{} {
+	done := make(chan struct{})
+	p.start(func(ctx context.Context) error {
+		if previous != nil {
+			if err := await(ctx, previous); err != nil {
+				return err
+			}
+		}
+		if err := stage(ctx); err != nil {
+			return err
+		}
+		close(done)
+		return nil
+	})
+	return done
 }
 
 // flight is a bucket in a pipeline.
@@ -155,18 +160,19 @@ type summedChunk struct {
 	packed []byte        // nil if the wire is Float32
 }
 
-// newFlight prepares the two calls of a bucket. If the bucket's arguments are wrong, summands.invalid says why.
+// newFlight prepares the two calls of a bucket. If the bucket's arguments are wrong, summands.argsErr says why.
 func (r *Ring) newFlight(step run.Step, phase string, b Bucket) *flight {
-	c := r.call(opAllReduce, step, phase, 8, b.Wire, b.Parts, r.cfg.Apart)
-	c.window = r.links.share
-	c.cut(b.Parts, r.cfg.World, len(b.Sums))
+	c := r.call(opAllReduce, step, phase, integerBytes, b.Wire, b.Parts, r.cfg.Apart)
+	c.window = r.links.pairWindow
+	c.setSegments(b.Parts, r.cfg.World, len(b.Sums))
 	// The call for the returning sums is a copy, taken before the summands are set, so it has the same chunks but carries floats.
 	back := *c
-	back.x, back.wire, back.size = b.Sums, b.Wire, b.Wire.size()
-	back.stream, back.checksums = formReturned, new(sync.Map)
-	c.summing(b.Summands)
+	back.values, back.wire, back.elementBytes = b.Sums, b.Wire, b.Wire.size()
+	back.stream = formReturned
+	back.checksums = new(sync.Map)
+	c.setSummands(b.Summands)
 	f := &flight{peerLinks: r.links, summands: c, sums: &back}
-	if c.invalid != nil {
+	if c.argsErr != nil {
 		return f
 	}
 	f.own = make([]summedChunk, c.chunks(int(r.cfg.Rank)))
@@ -193,8 +199,8 @@ func (f *flight) stages(t *tasks) [stages]func(context.Context) error {
 func (f *flight) pack(k int, x span) {
 	c, chunk := f.sums, &f.own[k]
 	if c.wire != Float32 {
-		chunk.packed = f.pool.take(f.pool.size)[:c.size*x.len()]
-		c.wire.packAndRound(chunk.packed, c.x[x.lo:x.hi])
+		chunk.packed = f.pool.take(f.pool.size)[:c.elementBytes*x.len()]
+		c.wire.packAndRound(chunk.packed, c.values[x.lo:x.hi])
 	}
 	close(chunk.ready)
 }
@@ -206,7 +212,7 @@ func (f *flight) sendSums(ctx context.Context, to *peer) error {
 		if err := await(ctx, f.own[k].ready); err != nil {
 			return err
 		}
-		x, _ := c.nth(int(f.cfg.Rank), k)
+		x, _ := c.chunkAt(int(f.cfg.Rank), k)
 		if err := f.sendPacked(ctx, to, x, f.own[k].packed); err != nil {
 			return err
 		}
@@ -217,7 +223,7 @@ func (f *flight) sendSums(ctx context.Context, to *peer) error {
 // sendPacked sends the sums x to a peer. packed has their encoding, or is nil if they are sent as float32.
 func (f *flight) sendPacked(ctx context.Context, to *peer, x span, packed []byte) error {
 	// Only a TCP link can send the shared encoding without a copy. On other paths sendOwn encodes the sums itself.
-	if packed == nil || !f.shared.linked(to.rank) {
+	if packed == nil || !f.direct.linked(to.rank) {
 		return f.sendOwn(ctx, to, f.sums, x)
 	}
 	if err := f.awaitCredit(ctx, to, f.sums); err != nil {

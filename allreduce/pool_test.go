@@ -8,7 +8,7 @@ import (
 
 func TestThePoolReusesBuffersOnlyForFullChunks(t *testing.T) {
 	const size = 1024
-	p := &pool{most: 1, size: size}
+	p := &pool{maxSpare: 1, size: size}
 	kept := p.take(size)
 	p.keep(kept)
 	p.keep(make([]byte, size))

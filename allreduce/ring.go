@@ -74,13 +74,13 @@ func (r *Ring) attempt(ctx context.Context, c *call, work algorithm) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if c.invalid != nil {
-		return c.invalid
+	if c.argsErr != nil {
+		return c.argsErr
 	}
-	if err := r.links.shared.enter(); err != nil {
+	if err := r.links.direct.enter(); err != nil {
 		return err
 	}
-	defer r.links.shared.leave()
+	defer r.links.direct.leave()
 	if !c.pipelined {
 		r.links.begin()
 		defer r.links.end()

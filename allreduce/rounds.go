@@ -28,6 +28,12 @@ import (
 // are the numbers of ranks whose data it has before and after the round, including itself.
 type round struct{ distance, known, after int }
 
+// segmentCount is the number of segments that a rank sends in the round, and that it receives.
+func (r round) segmentCount() int { return r.after - r.known }
+
+// ownLeftOut is 1 if the sender leaves out its own data in the round, and otherwise 0.
+func (r round) ownLeftOut() int { return r.known - r.distance }
+
 // roundsOf returns the rounds of an all-gather in a world, the same for all ranks.
 func roundsOf(world int) []round {
 	var rounds []round
@@ -44,7 +50,9 @@ const wholeInts = 1 << 15
 
 // fitsOneFrame reports whether all n elements of a collective fit into one frame, in two pieces if necessary. Such a
 // collective uses recursive doubling.
-func fitsOneFrame(l *peerLinks, c *call, n int) bool { return c.payloadBytes(n)+blockHead <= 4*l.chunk }
+func fitsOneFrame(l *peerLinks, c *call, n int) bool {
+	return c.payloadBytes(n)+blockHead <= floatBytes*l.chunkFloats
+}
 
 // doubling runs collectives by recursive doubling.
 type doubling struct {
@@ -57,7 +65,7 @@ type doubling struct {
 func newDoubling(l *peerLinks) doubling {
 	d := doubling{rounds: roundsOf(l.cfg.World)}
 	for _, s := range d.rounds {
-		d.peers = append(d.peers, l.at(s.distance), l.at(-s.distance))
+		d.peers = append(d.peers, l.peerAt(s.distance), l.peerAt(-s.distance))
 	}
 	return d
 }
@@ -65,7 +73,7 @@ func newDoubling(l *peerLinks) doubling {
 // begin exempts c from flow control and does the handshakes with the peers of all rounds. They run concurrently, because
 // in sequence they could deadlock.
 func (d *doubling) begin(ctx context.Context, l *peerLinks, c *call) error {
-	c.free = true
+	c.creditFree = true
 	if d.connected {
 		return nil
 	}
@@ -77,8 +85,8 @@ func (d *doubling) begin(ctx context.Context, l *peerLinks, c *call) error {
 // sendRound sends a payload of n elements to the rank at an offset. write fills the payload and returns its length in bytes.
 // The frame has room for one more block head, because integers in two pieces may be packed into one more block.
 func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write func(payload []byte) int) error {
-	p, size := l.at(offset), headerBytes+c.payloadBytes(n)+blockHead
-	frame := l.shared.lend(p.rank, size)
+	p, size := l.peerAt(offset), headerBytes+c.payloadBytes(n)+blockHead
+	frame := l.direct.lend(p.rank, size)
 	if frame == nil {
 		frame = l.pool.take(size)
 	}
@@ -86,10 +94,10 @@ func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write 
 }
 
 // receiveRound receives a payload of n elements from the rank at an offset and passes it to read.
-// With prompt, the wait counts in Stats.Late. It is set for the first round, in which the peer sends without waiting for others.
-func receiveRound(ctx context.Context, l *peerLinks, c *call, offset, n int, prompt bool, read func(payload []byte) error) error {
-	p := l.at(offset)
-	m, err := l.receiveChunk(ctx, p, c, n, prompt)
+// With timesWait, the wait counts in Stats.Late. It is set for the first round, in which the peer sends without waiting for others.
+func receiveRound(ctx context.Context, l *peerLinks, c *call, offset, n int, timesWait bool, read func(payload []byte) error) error {
+	p := l.peerAt(offset)
+	m, err := l.receiveChunk(ctx, p, c, n, timesWait)
 	if err == nil {
 		err = read(m.frame[headerBytes:])
 		l.recycle(p, m.frame)
@@ -124,26 +132,24 @@ func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
 		return err
 	}
 	own := c.segments[l.cfg.Rank]
-	c.wire.round(c.x[own.lo:own.hi])
+	c.wire.round(c.values[own.lo:own.hi])
 	for i, s := range d.rounds {
-		// more is the number of segments that travel in this round. skip is 1 if the sender leaves out its own, and otherwise 0.
-		more, skip := s.after-s.known, s.known-s.distance
-		send, n := segmentsUpTo(l.cfg, c, -skip, more)
+		send, n := segmentsUpTo(l.cfg, c, -s.ownLeftOut(), s.segmentCount())
 		err := sendRound(ctx, l, c, s.distance, n, func(payload []byte) (at int) {
 			for _, x := range send {
-				c.wire.pack(payload[at:], c.x[x.lo:x.hi])
-				at += c.size * x.len()
+				c.wire.pack(payload[at:], c.values[x.lo:x.hi])
+				at += c.elementBytes * x.len()
 			}
 			return at
 		})
 		if err != nil {
 			return err
 		}
-		receive, n := segmentsUpTo(l.cfg, c, -s.known, more)
+		receive, n := segmentsUpTo(l.cfg, c, -s.known, s.segmentCount())
 		err = receiveRound(ctx, l, c, -s.distance, n, i == 0, func(payload []byte) error {
 			for _, x := range receive {
-				c.wire.unpack(c.x[x.lo:x.hi], payload)
-				payload = payload[c.size*x.len():]
+				c.wire.unpack(c.values[x.lo:x.hi], payload)
+				payload = payload[c.elementBytes*x.len():]
 			}
 			return nil
 		})
@@ -165,15 +171,14 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 	clear(sums[own.lo:own.hi])
 	for _, others := range []span{{0, own.lo}, {own.hi, len(sums)}} {
 		if others.len() > 0 {
-			if err := c.sum.Load(sums[others.lo:others.hi], others.lo); err != nil {
+			if err := c.summands.Load(sums[others.lo:others.hi], others.lo); err != nil {
 				return err
 			}
 		}
 	}
 	for i, s := range slices.Backward(d.rounds) {
-		// more and skip are as in allGather, with the segments sent and received swapped.
-		more, skip := s.after-s.known, s.known-s.distance
-		send, n := segmentsUpTo(l.cfg, c, -s.known, more)
+		// The segments that allGather receives in this round are sent, and the other way round.
+		send, n := segmentsUpTo(l.cfg, c, -s.known, s.segmentCount())
 		err := sendRound(ctx, l, c, -s.distance, n, func(payload []byte) (at int) {
 			for _, x := range send {
 				at += packIntegers(payload[at:], sums[x.lo:x.hi])
@@ -183,7 +188,7 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 		if err != nil {
 			return err
 		}
-		receive, n := segmentsUpTo(l.cfg, c, -skip, more)
+		receive, n := segmentsUpTo(l.cfg, c, -s.ownLeftOut(), s.segmentCount())
 		err = receiveRound(ctx, l, c, s.distance, n, i == len(d.rounds)-1, func(payload []byte) error {
 			return addAll(payload, sums, receive)
 		})
@@ -191,7 +196,7 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 			return err
 		}
 	}
-	return c.sum.Finish(sums[own.lo:own.hi], own.lo)
+	return c.summands.Finish(sums[own.lo:own.hi], own.lo)
 }
 
 // allReduce gives every rank all sums.
@@ -202,7 +207,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 	all := span{0, c.segments[l.cfg.World-1].hi}
 	vectors := d.vectors(c)
 	own, sums, others := vectors[0], vectors[1], vectors[2]
-	if err := c.sum.Load(own, 0); err != nil {
+	if err := c.summands.Load(own, 0); err != nil {
 		return err
 	}
 	copy(sums, own)
@@ -224,7 +229,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 	}
 	// Finish expects the sums over the other ranks only.
 	subtract(others, sums, own)
-	return c.sum.Finish(others, 0)
+	return c.summands.Finish(others, 0)
 }
 
 // vectors returns three uninitialized vectors as long as the summands of c. The next call returns the same memory.
@@ -247,7 +252,8 @@ func subtract(dst, a, b []int64) {
 // addAll adds the packed integers of a payload to the ranges of sums that are listed in to.
 func addAll(payload []byte, sums []int64, to []span) (err error) {
 	for _, x := range to {
-		if payload, err = addPacked(sums[x.lo:x.hi], payload); err != nil {
+		payload, err = addPacked(sums[x.lo:x.hi], payload)
+		if err != nil {
 			return err
 		}
 	}

@@ -24,11 +24,15 @@ type lane struct {
 // laneLine is the size of a cache line in bytes.
 const laneLine = 64
 
-// laneHead is the number of bytes before the slots of a lane.
-func laneHead(slots int) int { return (laneLine*(slots+1) + 4095) &^ 4095 }
+// laneHead is the number of bytes before the slots of a lane, which begin at a page.
+func laneHead(slots int) int {
+	const page = 4096
+	return (laneLine*(slots+1) + page - 1) &^ (page - 1)
+}
 
 func laneBytes(slots, slotBytes int) int { return laneHead(slots) + slots*slotBytes }
 
+// taken returns the shared word that is 1 while a slot holds a frame.
 func (l *lane) taken(slot int) *atomic.Uint32 {
 	return (*atomic.Uint32)(unsafe.Pointer(&l.memory[laneLine*(slot+1)]))
 }
@@ -60,7 +64,8 @@ func (l *lane) find(b []byte) (slot int, ok bool) {
 		return 0, false
 	}
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(b))) - uintptr(unsafe.Pointer(unsafe.SliceData(l.memory)))
-	if at -= uintptr(laneHead(l.slots)); at >= uintptr(l.slots*l.slotBytes) { // an address below the slots wraps around to a large offset
+	at -= uintptr(laneHead(l.slots))
+	if at >= uintptr(l.slots*l.slotBytes) { // an address below the slots wraps around to a large offset
 		return 0, false
 	}
 	return int(at) / l.slotBytes, true

@@ -16,8 +16,8 @@ type tasks struct {
 	running sync.WaitGroup
 	cores   chan struct{} // semaphore with a value for each running task of compute
 
-	first sync.Once
-	err   error
+	failOnce sync.Once
+	err      error
 }
 
 func newTasks(ctx context.Context) *tasks {
@@ -50,7 +50,7 @@ func (t *tasks) fail(err error) {
 	if err == nil {
 		return
 	}
-	t.first.Do(func() {
+	t.failOnce.Do(func() {
 		t.err = err
 		t.cancel(err)
 	})

@@ -47,7 +47,7 @@ func linkUp(t testing.TB, all []*Ring) {
 		up = true
 		for _, r := range all {
 			for _, p := range r.links.peers {
-				l := r.links.shared.peers[p.rank].link.Load()
+				l := r.links.direct.peers[p.rank].link.Load()
 				up = up && l != nil && l.up.Load()
 			}
 		}
@@ -64,11 +64,11 @@ func TestLinksCarryEverything(t *testing.T) {
 		checkAllGather(t, all, evenParts(world, world)) // which sends the other way
 		before := make([]uint64, world)
 		for i, r := range all {
-			before[i] = r.links.shared.links.NATS.Stats().OutMsgs
+			before[i] = r.links.direct.links.NATS.Stats().OutMsgs
 		}
 		checkAllGather(t, all, evenParts(3<<20, world))
 		for i, r := range all {
-			require.Equal(t, before[i], r.links.shared.links.NATS.Stats().OutMsgs, "rank %d", i)
+			require.Equal(t, before[i], r.links.direct.links.NATS.Stats().OutMsgs, "rank %d", i)
 		}
 	}
 }
@@ -232,7 +232,7 @@ func TestLinkThatBreaks(t *testing.T) {
 	}
 	cut.mu.Unlock()
 	for _, r := range all { // else what is sent before a rank notices is lost, and the generation with it
-		for l := r.links.shared.peers[r.links.next.rank].link.Load(); l.up.Load(); {
+		for l := r.links.direct.peers[r.links.next.rank].link.Load(); l.up.Load(); {
 			runtime.Gosched()
 		}
 	}

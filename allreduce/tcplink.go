@@ -14,14 +14,14 @@ import (
 // link is the TCP connections between two ranks on different machines. The first connection carries headers and short frames. A long
 // payload is cut into a stripe for each connection, because one TCP stream, and the core that serves it, cannot fill a fast network.
 type link struct {
-	conns  []net.Conn  // valid once up is set
-	up     atomic.Bool // frames may be written
-	frames chan []byte // frames from the peer; closed when no more will come
-	silent error       // the error if the link has timed out; valid once frames is closed
+	conns      []net.Conn  // valid once up is set
+	up         atomic.Bool // frames may be written
+	frames     chan []byte // frames from the peer; closed when no more will come
+	timeoutErr error       // the error if the link has timed out; valid once frames is closed
 }
 
-// leastStriped is the shortest payload that is cut into stripes, in bytes.
-const leastStriped = 96 << 10
+// minStripedPayload is the shortest payload that is cut into stripes, in bytes.
+const minStripedPayload = 96 << 10
 
 // connections is the number of connections that a rank opens to each peer.
 func (l *Links) connections(world int) int {
@@ -37,18 +37,18 @@ func (l *Links) connections(world int) int {
 // eachStripe calls do for the stripes of a payload, at the same time. An error breaks the link, which ends the other calls.
 func (l *link) eachStripe(payload []byte, do func(i int, stripe []byte) error) error {
 	n := len(l.conns)
-	if len(payload) < leastStriped {
+	if len(payload) < minStripedPayload {
 		n = 1
 	}
-	var first atomic.Pointer[error]
+	var firstErr atomic.Pointer[error]
 	_ = parallel(context.Background(), n, func(_ context.Context, i int) error {
 		err := do(i, payload[len(payload)*i/n:len(payload)*(i+1)/n])
-		if err != nil && first.CompareAndSwap(nil, &err) {
+		if err != nil && firstErr.CompareAndSwap(nil, &err) {
 			l.close()
 		}
 		return nil
 	})
-	if err := first.Load(); err != nil {
+	if err := firstErr.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -69,7 +69,7 @@ func closeAll(conns []net.Conn) {
 // write writes frame followed by body, and breaks the link if that fails. If there is a body, frame is only the header.
 func (l *link) write(ctx context.Context, frame, body []byte) error {
 	defer context.AfterFunc(ctx, l.close)() // cancellation interrupts the write; the ring is then dead anyway
-	if len(body) == 0 && len(frame) >= headerBytes+leastStriped {
+	if len(body) == 0 && len(frame) >= headerBytes+minStripedPayload {
 		frame, body = frame[:headerBytes], frame[headerBytes:]
 	}
 	return l.eachStripe(body, func(i int, stripe []byte) error {
@@ -93,7 +93,7 @@ func (l *link) next(ctx context.Context) ([]byte, error) {
 	select {
 	case frame, open := <-l.frames:
 		if !open {
-			return nil, l.silent
+			return nil, l.timeoutErr
 		}
 		return frame, nil
 	case <-ctx.Done():
@@ -104,7 +104,7 @@ func (l *link) next(ctx context.Context) ([]byte, error) {
 // read takes in frames until the link breaks. Credits bound how many wait in l.frames.
 func (l *link) read(p *pool) error {
 	var header [headerBytes]byte
-	in := []io.Reader{bufio.NewReaderSize(l.conns[0], leastShared)} // a short frame needs only one system call
+	in := []io.Reader{bufio.NewReaderSize(l.conns[0], minSharedFrame)} // a short frame needs only one system call
 	for _, conn := range l.conns[1:] {
 		in = append(in, conn)
 	}
@@ -112,8 +112,7 @@ func (l *link) read(p *pool) error {
 		if _, err := io.ReadFull(in[0], header[:]); err != nil {
 			return err
 		}
-		// This reads header.Size, which is followed by two checksums of 4 bytes.
-		n := headerBytes + int(binary.LittleEndian.Uint32(header[headerBytes-12:]))
+		n := headerBytes + int(binary.LittleEndian.Uint32(header[sizeOffset:]))
 		if n > p.size {
 			return fmt.Errorf("a frame of %d bytes exceeds the negotiated limit of %d", n, p.size)
 		}
