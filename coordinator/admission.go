@@ -17,23 +17,23 @@ import (
 // they are not part of State.Apply, their state is not replicated, and they result in commands that coordinators of every
 // version apply alike.
 //
-// A backoff is the time for which the workers of a host may not join a run again. paces counts the generations of each run that
-// broke before their first step, and which workers waited for which.
+// A backoff is the time for which the workers of a host may not join a run again.
 type admission struct {
 	log      hclog.Logger
 	fsm      *fsm
 	proposer *proposer
 	discover func() ([]api.Hello, error) // asks all coordinators for their versions
 
-	leases   *leases
-	paces    paces
-	backoffs backoffs
+	leases *leases
+	// breakdowns counts the generations of each run that broke before their first step, and which workers waited for which.
+	breakdowns breakdowns
+	backoffs   backoffs
 }
 
 // recordBeat renews the lease of a member and records its progress.
 func (a *admission) recordBeat(lease api.Lease, b api.Beat, now time.Time) {
 	if a.leases.beat(lease, b.Progress, now) {
-		a.paces.step(b.Run)
+		a.breakdowns.recordStep(b.Run)
 	}
 }
 
@@ -61,7 +61,7 @@ func (a *admission) review(cmd Command) (reply api.Reply, final bool) {
 // evictIdleRun makes room for the run id if the group is at its limit of runs and none is over: it fails the run that has been
 // idle longest, which the state then drops. Workers that return to the evicted run create it again.
 func (a *admission) evictIdleRun(id run.ID) {
-	idle := a.fsm.idle(id)
+	idle := a.fsm.runToEvict(id)
 	if idle == "" {
 		return
 	}
@@ -74,39 +74,45 @@ func (a *admission) evictIdleRun(id run.ID) {
 // checkCommandVersion rejects a command that is too new for one of the coordinators, which would stop on reading it.
 func (a *admission) checkCommandVersion(cmd Command) error {
 	answers, err := a.discover()
-	// A coordinator that sends no version in its answer knows version 1.
+	if err != nil {
+		return err
+	}
 	for _, hello := range answers {
-		if err == nil && max(1, hello.Version) < cmd.Op.Version() {
-			err = fmt.Errorf("coordinator %s is of an earlier version, which cannot %s runs: replace it first", hello.ID, cmd.Op)
+		// A coordinator that sends no version in its answer knows version 1.
+		if max(1, hello.Version) < cmd.Op.Version() {
+			return fmt.Errorf("coordinator %s is of an earlier version, which cannot %s runs: replace it first", hello.ID, cmd.Op)
 		}
 	}
-	return err
+	return nil
 }
 
 // reviewJoin rejects a worker that is incompatible with the run, and delays one whose host is in backoff. There is no delay
 // if the run is not running.
 func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
-	a.fsm.look(cmd.Run, func(r *record) {
-		// The basis is what determines a worker's results besides the recipe. Old releases send none, so they cannot be compared with the run's.
-		if cmd.Member.Basis == nil && r.Basis != nil {
-			reply, final = refuse(api.Errorf(api.CodeUnfit,
-				"worker %s cannot take part: it is of an earlier version, which does not say what it computes with; run one version of the program everywhere", cmd.Member.Worker)), true
-			return
-		}
-		// Frames are the messages that the members of a ring exchange. All members must use the same version of them.
-		if err := a.checkFrameVersion(r, cmd.Member); err != nil {
-			reply, final = refuse(err), true
-			return
-		}
-		wait := a.backoffs.wait(runHostOf(cmd.Run, *cmd.Member), time.Now())
-		// A worker that is already a member only repeats its join, and is not delayed.
-		if wait > 0 && r.Phase == api.Running && r.index(cmd.Member.Worker) < 0 {
-			// CodeNotLeader makes the client retry. With Wait, it asks this same node again, at a slower pace.
-			reply = refuse(api.Errorf(api.CodeNotLeader, "worker %s may join run %s in %v; 'metrix status' says why", cmd.Member.Worker, cmd.Run, wait.Round(time.Second)))
-			reply.Wait, final = true, true
-		}
-	})
-	return reply, final
+	a.fsm.look(cmd.Run, func(r *record) { reply = a.refusalOfJoin(r, cmd.Member) })
+	return reply, reply.Error != nil
+}
+
+// refusalOfJoin returns the reply that keeps a worker out of a run, for now or for good. It has no Error if the worker may join.
+func (a *admission) refusalOfJoin(r *record, joiner *api.Member) api.Reply {
+	// The basis is what determines a worker's results besides the recipe. Old releases send none, so they cannot be compared with the run's.
+	if joiner.Basis == nil && r.Basis != nil {
+		return refuse(api.Errorf(api.CodeUnfit,
+			"worker %s cannot take part: it is of an earlier version, which does not say what it computes with; run one version of the program everywhere", joiner.Worker))
+	}
+	// Frames are the messages that the members of a ring exchange. All members must use the same version of them.
+	if err := a.checkFrameVersion(r, joiner); err != nil {
+		return refuse(err)
+	}
+	wait := a.backoffs.wait(runHostOf(r.Spec.Run, *joiner), time.Now())
+	isMember := r.index(joiner.Worker) >= 0 // A member only repeats its join, and is not delayed.
+	if wait == 0 || r.Phase != api.Running || isMember {
+		return api.Reply{}
+	}
+	// CodeNotLeader makes the client retry. With Wait, it asks this same node again, at a slower pace.
+	reply := refuse(api.Errorf(api.CodeNotLeader, "worker %s may join run %s in %v; 'metrix status' says why", joiner.Worker, r.Spec.Run, wait.Round(time.Second)))
+	reply.Wait = true
+	return reply
 }
 
 // reviewRegroup excludes a member if consecutive generations fail before their first step. It picks the member that the others
@@ -114,12 +120,37 @@ func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
 // is excluded at the first failure.
 func (a *admission) reviewRegroup(cmd Command) {
 	now := time.Now()
-	var ring []api.Member
-	// waits maps each waiting worker to the worker that it waits for, from which paces computes the blame. The worker that asks
-	// for the regroup counts as waiting for itself, unless it is rank 0.
-	waits := map[string]string{}
+	ring, waitsFor := a.brokenRing(cmd, now)
+	if len(ring) < 2 { // A ring of one has no other worker to train on.
+		return
+	}
+	// brokenInRow is 0 if another member has already reported this generation.
+	brokenInRow, timeToExclude := a.breakdowns.recordBreak(cmd.Run, cmd.Generation, waitsFor, now)
+	// A host is on trial from its exclusion until its backoff is forgiven.
+	var workers, workersOnTrial []string
+	for _, m := range ring {
+		workers = append(workers, m.Worker)
+		if a.backoffs.onTrial(runHostOf(cmd.Run, m), now) {
+			workersOnTrial = append(workersOnTrial, m.Worker)
+		}
+	}
+	switch {
+	// One failure is enough to exclude a worker on trial, unless all are on trial, which singles out none.
+	case brokenInRow > 0 && len(workersOnTrial) > 0 && len(workersOnTrial) < len(ring):
+		a.exclude(cmd.Run, a.breakdowns.mostBlamed(cmd.Run, workersOnTrial), ring, "the ring broke again with it", now)
+	// Generations have failed often and long enough, so the most blamed of all workers is excluded.
+	case timeToExclude:
+		why := fmt.Sprintf("%d generations in a row broke before a step, and others waited for it most, or it for them", brokenInRow)
+		a.exclude(cmd.Run, a.breakdowns.mostBlamed(cmd.Run, workers), ring, why, now)
+	}
+}
+
+// brokenRing returns the members of the ring that a regroup command reports as broken. waitsFor maps each waiting worker to the
+// worker that it waits for. Both are empty if the command is stale, or not from a member.
+func (a *admission) brokenRing(cmd Command, now time.Time) (ring []api.Member, waitsFor map[string]string) {
+	waitsFor = map[string]string{}
 	a.fsm.look(cmd.Run, func(r *record) {
-		if i := r.index(cmd.Worker); i < 0 || r.Phase != api.Running || r.Generation != cmd.Generation {
+		if r.index(cmd.Worker) < 0 || r.Phase != api.Running || r.Generation != cmd.Generation {
 			return
 		}
 		for i, m := range r.Members {
@@ -127,36 +158,17 @@ func (a *admission) reviewRegroup(cmd Command) {
 				continue
 			}
 			ring = append(ring, m.Member)
-			if m.Worker == cmd.Worker && m.Rank != 0 { // rank 0 also asks on behalf of all (worker/watchdog.go)
-				waits[m.Worker] = m.Worker
-			}
-			if progress, _ := a.leases.pulse(r.lease(i), now); progress.Awaits != "" && waits[m.Worker] == "" {
-				waits[m.Worker] = progress.Awaits
+			progress, _ := a.leases.pulse(r.lease(i), now)
+			switch {
+			// The worker that asks counts as waiting for itself. Rank 0 does not, since it also asks on behalf of all (worker/watchdog.go).
+			case m.Worker == cmd.Worker && m.Rank != 0:
+				waitsFor[m.Worker] = m.Worker
+			case progress.Awaits != "":
+				waitsFor[m.Worker] = progress.Awaits
 			}
 		}
 	})
-	// The ring is empty if the request is stale or not from a member. A ring of one has no other worker to train on.
-	if len(ring) < 2 {
-		return
-	}
-	// A host is on trial from its exclusion until its backoff is forgiven. trials lists the workers of such hosts.
-	// failed counts the consecutive broken generations, and is 0 if another member has already reported this one.
-	failed, enough := a.paces.breaks(cmd.Run, cmd.Generation, waits, now)
-	var all, trials []string
-	for _, m := range ring {
-		all = append(all, m.Worker)
-		if a.backoffs.onTrial(runHostOf(cmd.Run, m), now) {
-			trials = append(trials, m.Worker)
-		}
-	}
-	switch {
-	// One failure is enough to exclude a worker on trial, unless all are on trial, which singles out none.
-	case failed > 0 && len(trials) > 0 && len(trials) < len(ring):
-		a.exclude(cmd.Run, a.paces.worst(cmd.Run, trials), ring, "the ring broke again with it", now)
-	// Generations have failed often and long enough, so the most blamed of all workers is excluded.
-	case enough:
-		a.exclude(cmd.Run, a.paces.worst(cmd.Run, all), ring, fmt.Sprintf("%d generations in a row broke before a step, and others waited for it most, or it for them", failed), now)
-	}
+	return ring, waitsFor
 }
 
 // exclude removes a worker from a run and starts the backoff of its host.
@@ -182,17 +194,17 @@ func (a *admission) prepareBackoff(leases []api.Lease, now time.Time) (startBack
 		runHost
 		worker string
 	}
-	var early []exit
+	var earlyExits []exit
 	for _, l := range leases {
 		a.fsm.look(l.Run, func(r *record) {
 			i := r.index(l.Worker)
 			if i >= 0 && r.Phase == api.Running && len(r.Members) > 1 && a.leases.age(r.lease(i), now) < grace {
-				early = append(early, exit{runHostOf(l.Run, r.Members[i].Member), l.Worker})
+				earlyExits = append(earlyExits, exit{runHostOf(l.Run, r.Members[i].Member), l.Worker})
 			}
 		})
 	}
 	return func() {
-		for _, p := range early {
+		for _, p := range earlyExits {
 			a.backoffs.died(p.runHost, p.worker, now)
 		}
 	}

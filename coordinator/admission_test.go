@@ -36,9 +36,9 @@ func TestLeftOut(t *testing.T) {
 			regroup()
 		}
 		c.agree(members("demo", 3)) // a network may recover within seconds
-		node.service.admission.paces.mu.Lock()
-		node.service.admission.paces.runs["demo"].since = time.Now().Add(-enoughTime)
-		node.service.admission.paces.mu.Unlock()
+		node.service.admission.breakdowns.mu.Lock()
+		node.service.admission.breakdowns.runs["demo"].since = time.Now().Add(-enoughTime)
+		node.service.admission.breakdowns.mu.Unlock()
 		regroup()
 		c.agree(members("demo", 2))
 		plan, _ := node.consensus.fsm.plan("demo")
@@ -78,21 +78,21 @@ func TestPaces(t *testing.T) {
 	at := func(seconds float64) time.Time {
 		return time.Unix(1000, 0).Add(time.Duration(seconds * float64(time.Second)))
 	}
-	var p paces
+	var p breakdowns
 	for gen, second := range []float64{20, 21, 22} {
-		failed, enough := p.breaks("r", run.Generation(gen+1), map[string]string{"a": "b"}, at(second))
+		failed, enough := p.recordBreak("r", run.Generation(gen+1), map[string]string{"a": "b"}, at(second))
 		require.Equal(t, gen+1, failed)
 		require.False(t, enough)
 	}
-	failed, enough := p.breaks("r", 3, nil, at(40))
+	failed, enough := p.recordBreak("r", 3, nil, at(40))
 	require.Zero(t, failed, "that one is known")
 	require.False(t, enough)
-	_, enough = p.breaks("r", 4, map[string]string{"c": "b"}, at(40))
+	_, enough = p.recordBreak("r", 4, map[string]string{"c": "b"}, at(40))
 	require.True(t, enough)
-	require.Equal(t, "b", p.worst("r", []string{"a", "b", "c"}))
-	require.Equal(t, "c", p.worst("r", []string{"c", "d"}))
-	p.step("r")
-	failed, _ = p.breaks("r", 5, nil, at(50))
+	require.Equal(t, "b", p.mostBlamed("r", []string{"a", "b", "c"}))
+	require.Equal(t, "c", p.mostBlamed("r", []string{"c", "d"}))
+	p.recordStep("r")
+	failed, _ = p.recordBreak("r", 5, nil, at(50))
 	require.Equal(t, 1, failed, "a step proves the ring")
 }
 
@@ -180,9 +180,9 @@ func TestWorkersOfAHostShareOneBackoff(t *testing.T) {
 
 func TestThreeBrokenGenerationsAreEnoughIfTheyTakeLong(t *testing.T) {
 	t.Parallel()
-	var p paces
+	var p breakdowns
 	for i, want := range []bool{false, false, true} {
-		_, enough := p.breaks("r", run.Generation(i+1), nil, time.Unix(1000, 0).Add(time.Duration(i)*enoughTime))
+		_, enough := p.recordBreak("r", run.Generation(i+1), nil, time.Unix(1000, 0).Add(time.Duration(i)*enoughTime))
 		require.Equal(t, want, enough, "generation %d", i+1)
 	}
 }
@@ -244,7 +244,7 @@ func TestAHostOnTrialIsLeftOutWithTheNextBrokenGeneration(t *testing.T) {
 			node := onTrialAfter(c, leftOutFor)
 			plan, _ := node.consensus.fsm.plan("demo")
 			if counted { // before the host was on trial
-				node.service.admission.paces.breaks("demo", plan.Generation, nil, time.Now())
+				node.service.admission.breakdowns.recordBreak("demo", plan.Generation, nil, time.Now())
 			}
 			require.NoError(t, c.client().Regroup(c.ctx(), "demo", "a", plan.Generation, "stalled"))
 			plan, _ = node.consensus.fsm.plan("demo")

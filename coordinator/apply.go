@@ -9,12 +9,11 @@ import (
 
 // The methods in this file apply the commands that concern one run. Each leaves the record unchanged if it rejects the command,
 // and raises the revision if it makes a new plan. Commit and score make no plan, since workers need not hear of them.
-// The argument count is the command's sequence number (State.count). They make a plan with settle, whose second argument
-// forces a new generation even if the ranks and shards stay the same.
+// The argument seq is the command's sequence number (State.count). The method settle makes the plan.
 
 // recreate applies a create command to a run that exists. With Spec.Resume it may replace the recipe, lower MinWorkers, or
 // reopen a run that is over.
-func (r *record) recreate(cmd Command, count uint64) *api.Error {
+func (r *record) recreate(cmd Command, seq uint64) *api.Error {
 	spec := cmd.Spec
 	// The recipe is replaced only if the command names the present one (Replaces), and no worker is training it.
 	if spec.Resume && spec.Replaces == r.Spec.Hash && spec.Shards == r.Spec.Shards && (len(r.Members) == 0 || r.Phase.Over()) {
@@ -30,31 +29,31 @@ func (r *record) recreate(cmd Command, count uint64) *api.Error {
 			r.Spec.Run, r.Spec.Shards, spec.Shards)
 	case r.Phase == api.Waiting && spec.Resume && max(1, spec.MinWorkers) < r.Spec.MinWorkers:
 		r.Spec.MinWorkers = max(1, spec.MinWorkers)
-		r.settle("the run was resumed with fewer workers", false, cmd, count)
+		r.settle("the run was resumed with fewer workers", ifRingChanges, cmd, seq)
 		return nil
 	case !r.Phase.Over():
 		return nil
 	case !spec.Resume:
-		return r.over("give another run id, or resume it")
+		return r.errOver("give another run id, or resume it")
 	}
 	r.Spec.MinWorkers = max(1, spec.MinWorkers)
 	r.Members = nil
 	r.Step = 0
-	r.enter(api.Waiting, cmd, count)
-	r.settle("the run was resumed", true, cmd, count)
+	r.enter(api.Waiting, cmd, seq)
+	r.settle("the run was resumed", always, cmd, seq)
 	return nil
 }
 
 // join adds a worker as the last member. If the worker is a member already, join only updates its host and weight.
-func (r *record) join(cmd Command, count uint64) *api.Error {
+func (r *record) join(cmd Command, seq uint64) *api.Error {
 	if r.Phase.Over() {
-		return r.over("create it again with resume before joining")
+		return r.errOver("create it again with resume before joining")
 	}
 	// The basis is all that determines a worker's results besides the recipe. It is stored once for the run, not with each member.
 	if err := cmd.Member.Basis.Admit(cmd.Member.Worker, r.Basis); err != nil {
 		return err
 	}
-	m := member{Member: *cmd.Member, Joined: count}
+	m := member{Member: *cmd.Member, Joined: seq}
 	m.Basis = nil
 	if m.Weight == 0 {
 		m.Weight = 1
@@ -67,7 +66,7 @@ func (r *record) join(cmd Command, count uint64) *api.Error {
 			return nil
 		}
 		old.Host, old.Weight = m.Host, m.Weight
-		r.settle(reason+" again with another host or weight", false, cmd, count)
+		r.settle(reason+" again with another host or weight", ifRingChanges, cmd, seq)
 		return nil
 	}
 	if len(r.Members) >= maxMembers {
@@ -81,27 +80,29 @@ func (r *record) join(cmd Command, count uint64) *api.Error {
 	if len(r.Members) > r.Spec.Shards {
 		reason += " as a spare"
 	}
-	r.settle(reason, false, cmd, count)
+	r.settle(reason, ifRingChanges, cmd, seq)
 	return nil
 }
 
-func (r *record) leave(cmd Command, count uint64) {
+// leave removes a worker, if it is a member.
+func (r *record) leave(cmd Command, seq uint64) {
 	why := "left"
 	if cmd.Reason != "" {
 		why += ": " + cmd.Reason
 	}
-	r.drop(cmd, count, why, func(m member) bool { return m.Worker == cmd.Worker })
+	r.drop(cmd, seq, why, func(m member) bool { return m.Worker == cmd.Worker })
 }
 
-func (r *record) expire(cmd Command, count uint64) bool {
-	return r.drop(cmd, count, "sent no beat within the lease", func(m member) bool {
+// expire removes the members whose leases the command names, and reports whether there were any.
+func (r *record) expire(cmd Command, seq uint64) bool {
+	return r.drop(cmd, seq, "sent no beat within the lease", func(m member) bool {
 		return slices.Contains(cmd.Leases, api.Lease{Run: r.Spec.Run, Worker: m.Worker, Joined: m.Joined})
 	})
 }
 
 // drop removes the members for which gone is true, and reports whether there were any. A run that is over keeps the rest of its
 // plan, because the plan's reason says why the run ended.
-func (r *record) drop(cmd Command, count uint64, why string, gone func(member) bool) bool {
+func (r *record) drop(cmd Command, seq uint64, why string, gone func(member) bool) bool {
 	var workers []string
 	for _, m := range r.Members {
 		if gone(m) {
@@ -116,23 +117,23 @@ func (r *record) drop(cmd Command, count uint64, why string, gone func(member) b
 		r.Revision++
 		return true
 	}
-	r.settle(names(workers)+" "+why, false, cmd, count)
+	r.settle(names(workers)+" "+why, ifRingChanges, cmd, seq)
 	return true
 }
 
 // regroup starts a new generation. It ignores a request about an earlier one, because every member of a broken ring sends a request.
-func (r *record) regroup(cmd Command, count uint64) *api.Error {
+func (r *record) regroup(cmd Command, seq uint64) *api.Error {
 	i := r.index(cmd.Worker)
 	switch {
 	case r.Phase.Over():
-		return r.over("there is nothing to regroup")
+		return r.errOver("there is nothing to regroup")
 	case i < 0:
 		return api.Errorf(api.CodeNotMember, "worker %s is not a member of run %s: its lease has expired or it has left, so join again",
 			cmd.Worker, r.Spec.Run)
 	case r.Members[i].Rank == api.NoRank || cmd.Generation != r.Generation:
 		return nil
 	}
-	r.settle(fmt.Sprintf("worker %s asked for a new generation: %s", cmd.Worker, cmd.Reason), true, cmd, count)
+	r.settle(fmt.Sprintf("worker %s asked for a new generation: %s", cmd.Worker, cmd.Reason), always, cmd, seq)
 	return nil
 }
 
@@ -155,41 +156,41 @@ func (r *record) score(cmd Command) {
 	}
 }
 
-func (r *record) finish(cmd Command, count uint64) *api.Error {
+func (r *record) finish(cmd Command, seq uint64) *api.Error {
 	switch r.Phase {
 	case api.Finished:
 		return nil
 	case api.Failed:
-		return r.over("resume it before finishing it")
+		return r.errOver("resume it before finishing it")
 	}
-	r.end(api.Finished, fmt.Sprintf("finished at step %d", cmd.Step), cmd, count)
+	r.end(api.Finished, fmt.Sprintf("finished at step %d", cmd.Step), cmd, seq)
 	r.Step = cmd.Step
 	return nil
 }
 
-func (r *record) fail(cmd Command, count uint64) *api.Error {
+func (r *record) fail(cmd Command, seq uint64) *api.Error {
 	switch r.Phase {
 	case api.Failed:
 		return nil
 	case api.Finished:
-		return r.over("it cannot fail any more")
+		return r.errOver("it cannot fail any more")
 	}
 	reason := cmd.Reason
 	if reason == "" {
 		reason = "failed without a reason given"
 	}
-	r.end(api.Failed, reason, cmd, count)
+	r.end(api.Failed, reason, cmd, seq)
 	return nil
 }
 
 // end closes the run. Members and ranks stay in the plan until they leave.
-func (r *record) end(phase api.Phase, reason string, cmd Command, count uint64) {
-	r.enter(phase, cmd, count)
+func (r *record) end(phase api.Phase, reason string, cmd Command, seq uint64) {
+	r.enter(phase, cmd, seq)
 	r.Revision++
 	r.Reason = reason
 }
 
-// over returns the error for a command that is rejected because the run is over.
-func (r *record) over(remedy string) *api.Error {
+// errOver returns the error for a command that is rejected because the run is over.
+func (r *record) errOver(remedy string) *api.Error {
 	return api.Errorf(api.CodeRunOver, "run %s is %s (%s): %s", r.Spec.Run, r.Phase, r.Reason, remedy)
 }

@@ -14,7 +14,7 @@ import (
 // excluded or died soon after joining. The wait doubles each time that happens again. The zero value is ready.
 type backoffs struct {
 	mu    sync.Mutex
-	hosts map[runHost]*absence
+	hosts map[runHost]*backoff
 }
 
 // runHost is the key of a backoff: one host in one run. A restarted worker has another name, but the same host.
@@ -25,12 +25,12 @@ type runHost struct {
 
 func runHostOf(id run.ID, m api.Member) runHost { return runHost{id, cmp.Or(m.Host, m.Worker)} }
 
-// absence is the backoff of one host. The latest wait began at last and ends at until, and times counts the waits so far.
-type absence struct {
-	worker, reason string
-	silent         bool // the host was excluded for breaking the ring
-	times          int
-	last, until    time.Time
+// backoff is the record of one host.
+type backoff struct {
+	worker, reason string    // whose fault the latest wait is, and why
+	excluded       bool      // the host was excluded for breaking the ring
+	waitCount      int       // waits so far
+	began, until   time.Time // the latest wait
 }
 
 const (
@@ -41,79 +41,81 @@ const (
 )
 
 // leaveOut starts the backoff of a host that broke the ring, and returns its length. Several workers of the host count as one.
-func (b *backoffs) leaveOut(at runHost, worker, reason string, now time.Time) time.Duration {
+func (b *backoffs) leaveOut(host runHost, worker, reason string, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	h := b.at(at, now)
-	if h.silent && h.until.After(now) {
+	h := b.recordOf(host, now)
+	if h.excluded && h.until.After(now) {
 		return h.until.Sub(now).Round(time.Second)
 	}
-	h.silent = true
+	h.excluded = true
 	return h.begin(worker, reason, leftOutFor, now)
 }
 
 // died starts the backoff of a host whose worker died soon after joining. Workers that die together count as one.
-func (b *backoffs) died(at runHost, worker string, now time.Time) {
+func (b *backoffs) died(host runHost, worker string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if h := b.at(at, now); !h.until.After(now) {
+	if h := b.recordOf(host, now); !h.until.After(now) {
 		h.begin(worker, "its workers end soon after they have joined; see their logs", diedFor, now)
 	}
 }
 
-// at returns the backoff of a host, creating it if needed, and deletes all backoffs that are forgiven. The caller holds mu.
-func (b *backoffs) at(at runHost, now time.Time) *absence {
-	for p, h := range b.hosts {
+// recordOf returns the backoff of a host, creating it if needed, and deletes all backoffs that are forgiven. The caller holds mu.
+func (b *backoffs) recordOf(host runHost, now time.Time) *backoff {
+	for host, h := range b.hosts {
 		if h.forgiven(now) {
-			delete(b.hosts, p)
+			delete(b.hosts, host)
 		}
 	}
 	if b.hosts == nil {
-		b.hosts = map[runHost]*absence{}
+		b.hosts = map[runHost]*backoff{}
 	}
-	if b.hosts[at] == nil {
-		b.hosts[at] = &absence{}
+	if b.hosts[host] == nil {
+		b.hosts[host] = &backoff{}
 	}
-	return b.hosts[at]
+	return b.hosts[host]
 }
 
 // begin starts the next wait, which is base doubled for each earlier wait, and returns its length.
-func (h *absence) begin(worker, reason string, base time.Duration, now time.Time) time.Duration {
-	wait := min(base<<min(h.times, 20), longestWait)
-	h.times++
-	h.worker, h.reason, h.last, h.until = worker, reason, now, now.Add(wait)
+func (h *backoff) begin(worker, reason string, base time.Duration, now time.Time) time.Duration {
+	const maxDoublings = 20 // More could overflow, and longestWait is reached before.
+	wait := min(base<<min(h.waitCount, maxDoublings), longestWait)
+	h.waitCount++
+	h.worker, h.reason = worker, reason
+	h.began, h.until = now, now.Add(wait)
 	return wait
 }
 
 // forgiven reports whether a host's last wait ended longer ago than that wait's length plus grace. Its record is then
 // deleted, so that its next wait is the shortest again.
-func (h *absence) forgiven(now time.Time) bool { return now.Sub(h.until) > h.until.Sub(h.last)+grace }
+func (h *backoff) forgiven(now time.Time) bool { return now.Sub(h.until) > h.until.Sub(h.began)+grace }
 
 // wait returns how long a host still has to wait.
-func (b *backoffs) wait(at runHost, now time.Time) time.Duration {
+func (b *backoffs) wait(host runHost, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if h := b.hosts[at]; h != nil {
+	if h := b.hosts[host]; h != nil {
 		return max(0, h.until.Sub(now))
 	}
 	return 0
 }
 
 // onTrial reports whether a host was excluded and is not forgiven yet.
-func (b *backoffs) onTrial(at runHost, now time.Time) bool {
+func (b *backoffs) onTrial(host runHost, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	h := b.hosts[at]
-	return h != nil && h.silent && !h.forgiven(now)
+	h := b.hosts[host]
+	return h != nil && h.excluded && !h.forgiven(now)
 }
 
 // of lists the hosts that still have to wait before they join a run, for its status.
 func (b *backoffs) of(id run.ID, now time.Time) (all []api.Absence) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for p, h := range b.hosts {
-		if p.run == id && h.until.After(now) {
-			all = append(all, api.Absence{Worker: h.worker, Host: p.host, Reason: h.reason, Seconds: h.until.Sub(now).Seconds()})
+	for host, h := range b.hosts {
+		if host.run == id && h.until.After(now) {
+			all = append(all, api.Absence{Worker: h.worker, Host: host.host, Reason: h.reason, Seconds: h.until.Sub(now).Seconds()})
 		}
 	}
 	slices.SortFunc(all, func(x, y api.Absence) int { return cmp.Compare(x.Host, y.Host) })

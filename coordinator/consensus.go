@@ -35,7 +35,9 @@ type consensus struct {
 // After an error the caller still has to call shutdown and close.
 func (c *consensus) start(admitted *atomic.Bool) error {
 	var err error
-	if c.store, err = openStore(c.cfg.DataDir, len(c.cfg.Peers) > 1, c.writes, c.log); err != nil {
+	hasOtherNodes := len(c.cfg.Peers) > 1
+	c.store, err = openStore(c.cfg.DataDir, hasOtherNodes, c.writes, c.log)
+	if err != nil {
 		return err
 	}
 	transport, err := c.openTransport(admitted)
@@ -50,13 +52,14 @@ func (c *consensus) start(admitted *atomic.Bool) error {
 			return err
 		}
 	}
-	if c.raft, err = raft.NewRaft(config, c.fsm, c.store.logs, c.store.stable, c.store.snapshots, transport); err != nil {
+	c.raft, err = raft.NewRaft(config, c.fsm, c.store.logs, c.store.stable, c.store.snapshots, transport)
+	if err != nil {
 		return fmt.Errorf("coordinator %s: start raft: %w", c.cfg.ID, err)
 	}
 	// Raft needed the transport in order to start, so the transport learns of raft only now.
 	if c.stream != nil {
 		c.stream.raft.Store(c.raft)
-		c.transport.own.Store(c)
+		c.transport.consensus.Store(c)
 	}
 	return nil
 }

@@ -2,10 +2,10 @@ package coordinator
 
 import "github.com/metrixml/metrix/coordinator/api"
 
-// seen remembers the answers to the last maxRemember commands by id, so that a retried command is applied only once. It is part
+// answerLog remembers the answers to the last maxRemember commands by id, so that a retried command is applied only once. It is part
 // of the replicated state, so it survives a change of leader, a restart and a snapshot. A client retries a command for seconds,
 // and a group takes far fewer than maxRemember commands in that time.
-type seen struct {
+type answerLog struct {
 	order   []answer // oldest first
 	answers map[string]*api.Error
 }
@@ -16,12 +16,12 @@ type answer struct {
 	Err *api.Error `json:"err,omitempty"`
 }
 
-func (s *seen) answer(id string) (*api.Error, bool) {
+func (s *answerLog) answer(id string) (*api.Error, bool) {
 	err, ok := s.answers[id]
 	return err, ok
 }
 
-func (s *seen) remember(id string, err *api.Error) {
+func (s *answerLog) remember(id string, err *api.Error) {
 	if s.answers == nil {
 		s.answers = make(map[string]*api.Error)
 	}

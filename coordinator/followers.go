@@ -15,11 +15,11 @@ import (
 // A killed node refuses the next call. A frozen or disconnected one shows after the transport's timeout.
 type followers struct {
 	*raft.NetworkTransport
-	life      *lifecycle
-	heartbeat time.Duration
-	log       hclog.Logger
-	silent    sync.Map                  // a set of raft.ServerID
-	own       atomic.Pointer[consensus] // nil until raft has started
+	life        *lifecycle
+	heartbeat   time.Duration
+	log         hclog.Logger
+	silentNodes sync.Map                  // a set of raft.ServerID
+	consensus   atomic.Pointer[consensus] // nil until raft has started
 }
 
 var errStalled = errors.New("the disk of this coordinator has stalled")
@@ -27,19 +27,19 @@ var errStalled = errors.New("the disk of this coordinator has stalled")
 // AppendEntries implements raft.Transport, and logs when a node stops or resumes answering. A leader with a stalled disk
 // sends nothing, so that the others elect a new one.
 func (f *followers) AppendEntries(id raft.ServerID, target raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
-	own := f.own.Load()
-	if own != nil && own.stalled() {
+	c := f.consensus.Load()
+	if c != nil && c.stalled() {
 		return errStalled
 	}
 	err := f.NetworkTransport.AppendEntries(id, target, request, response)
 	if err == nil {
-		_, wasSilent := f.silent.LoadAndDelete(id)
+		_, wasSilent := f.silentNodes.LoadAndDelete(id)
 		if wasSilent {
 			f.log.Info("the coordinator answers again", "id", id)
 		}
 		return nil
 	}
-	_, wasSilent := f.silent.LoadOrStore(id, true)
+	_, wasSilent := f.silentNodes.LoadOrStore(id, true)
 	if !wasSilent && !f.IsShutdown() {
 		f.log.Warn("another coordinator does not answer", "id", id)
 	}
@@ -48,6 +48,6 @@ func (f *followers) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 
 // unreachable reports whether a node did not answer its last call.
 func (f *followers) unreachable(id raft.ServerID) bool {
-	_, silent := f.silent.Load(id)
+	_, silent := f.silentNodes.Load(id)
 	return silent
 }

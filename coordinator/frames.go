@@ -12,21 +12,22 @@ import (
 const releasedFrames = 7
 
 // checkFrameVersion rejects a worker whose frames the current members could not read. Former members do not count, so that a
-// run continues with newer workers once the older ones have left.
-func (a *admission) checkFrameVersion(r *record, joins *api.Member) *api.Error {
-	if joins.Basis == nil {
+// run continues with newer workers once the older ones have left. It clears the version in the basis of joiner.
+func (a *admission) checkFrameVersion(r *record, joiner *api.Member) *api.Error {
+	if joiner.Basis == nil {
 		return nil
 	}
-	own := cmp.Or(joins.Basis.Frames, releasedFrames)
-	joins.Basis.Frames = 0 // the basis is stored with the run, where coordinators of earlier versions lack this field
+	joinerVersion := cmp.Or(joiner.Basis.Frames, releasedFrames)
+	joiner.Basis.Frames = 0 // the basis is stored with the run, where coordinators of earlier versions lack this field
 	for i, m := range r.Members {
-		p, _ := a.leases.pulse(r.lease(i), time.Now())
-		if p.Frames == 0 && p.Step == 0 || m.Worker == joins.Worker {
-			continue // the member may not have sent a beat yet
+		progress, _ := a.leases.pulse(r.lease(i), time.Now())
+		noBeatYet := progress.Frames == 0 && progress.Step == 0
+		if noBeatYet || m.Worker == joiner.Worker {
+			continue
 		}
-		if theirs := cmp.Or(p.Frames, releasedFrames); theirs != own {
+		if memberVersion := cmp.Or(progress.Frames, releasedFrames); memberVersion != joinerVersion {
 			return api.Errorf(api.CodeUnfit, "worker %s cannot take part: it is of another release of metrix than worker %s (frames of version %d, not %d); "+
-				"run one version of the program everywhere", joins.Worker, m.Worker, own, theirs)
+				"run one version of the program everywhere", joiner.Worker, m.Worker, joinerVersion, memberVersion)
 		}
 	}
 	return nil

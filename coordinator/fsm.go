@@ -31,7 +31,9 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if err != nil {
 		return Result{Err: api.Errorf(api.CodeInvalid, "log entry %d: %v", entry.Index, err)}
 	}
-	if cmd.Version > api.Version && !f.stopped.Swap(true) { // skipping the entry would make this node differ from the others
+	// A command that is too new stops the state for good. Skipping the entry would make this node differ from the others.
+	if cmd.Version > api.Version && !f.stopped.Load() {
+		f.stopped.Store(true)
 		f.refused(fmt.Errorf("coordinator: log entry %d is a command of version %d, and this program knows versions up to %d: start a newer one", entry.Index, cmd.Version, api.Version))
 	}
 	if f.stopped.Load() {
@@ -94,9 +96,9 @@ func (f *fsm) look(id run.ID, see func(*record)) {
 	}
 }
 
-// idle returns the run that has had no members for longest, if there is no room for newcomer and no run is over. Otherwise it
-// returns "".
-func (f *fsm) idle(newcomer run.ID) (id run.ID) {
+// runToEvict returns the run that must make room for the run newcomer: the one that has had no members for longest. It returns ""
+// if there is room, if a run that is over can be dropped instead, or if all runs have members.
+func (f *fsm) runToEvict(newcomer run.ID) (id run.ID) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if len(f.state.runs) < maxRuns || f.state.find(newcomer) != nil {

@@ -27,22 +27,15 @@ const (
 	joinTimeout = 3 * time.Second        // of one request, unless the election timeout is longer
 )
 
-// join retries until this node is a member and has the log, and logs each new reason why it is not.
+// join retries until this node is a member and has the log.
 func (m *membership) join() {
-	var logged string
-	last, err := m.tryJoin()
-	for ; err != nil; last, err = m.tryJoin() {
-		if err.Error() != logged && m.life.ctx.Err() == nil {
-			logged = err.Error()
-			m.log.Info("this coordinator is not in the group yet", "reason", logged)
-		}
-		if clock.Sleep(m.life.ctx, joinPause) != nil {
-			return
-		}
+	leaderIndex, ok := m.joinUntilAccepted()
+	if !ok {
+		return
 	}
 	// The membership is committed. From now on, a leader that does not list this node has removed it (see monitor).
 	m.accepted.Store(true)
-	for !m.caughtUp(last) {
+	for !m.caughtUp(leaderIndex) {
 		if clock.Sleep(m.life.ctx, joinPause) != nil {
 			return
 		}
@@ -50,6 +43,24 @@ func (m *membership) join() {
 	m.log.Info("this coordinator is in the group", "group", m.cfg.Group)
 	if m.wasJoining() {
 		_ = m.consensus.store.stable.Set([]byte(joiningAs), []byte{}) // otherwise the next start repeats step 3
+	}
+}
+
+// joinUntilAccepted repeats tryJoin, and logs each new reason why it fails. ok is false if the node ends first.
+func (m *membership) joinUntilAccepted() (leaderIndex uint64, ok bool) {
+	var loggedReason string
+	for {
+		leaderIndex, err := m.tryJoin()
+		if err == nil {
+			return leaderIndex, true
+		}
+		if err.Error() != loggedReason && m.life.ctx.Err() == nil {
+			loggedReason = err.Error()
+			m.log.Info("this coordinator is not in the group yet", "reason", loggedReason)
+		}
+		if clock.Sleep(m.life.ctx, joinPause) != nil {
+			return 0, false
+		}
 	}
 }
 
@@ -67,7 +78,7 @@ func (m *membership) caughtUp(index uint64) bool {
 
 // tryJoin asks the leader for admission, or creates the group. It returns the index of the last entry that the leader had
 // applied before the request. This node has caught up once its log reaches that index.
-func (m *membership) tryJoin() (last uint64, err error) {
+func (m *membership) tryJoin() (leaderIndex uint64, err error) {
 	answers, err := m.discoverLeader()
 	if err != nil {
 		return 0, err
@@ -89,7 +100,7 @@ func (m *membership) tryJoin() (last uint64, err error) {
 // mayBootstrap says why this node must not create the group, or nil. Only the first peer by id creates it, and only once all peers
 // have answered that they have no log, so that no second group arises beside an existing one. answers is keyed by node id.
 func (m *membership) mayBootstrap(answers map[string]api.Hello) error {
-	var missing, holding []string
+	var missing, holding []string // the peers that have not answered, and those that hold a log
 	ids := slices.Sorted(maps.Keys(m.cfg.Peers))
 	for _, id := range ids {
 		switch hello, ok := answers[id]; {

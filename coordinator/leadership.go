@@ -75,7 +75,7 @@ func (l *leadership) tick(now time.Time) {
 			l.proposer.publish(id)
 		}
 	}
-	l.leaderLog.elections(l.consensus)
+	l.leaderLog.logChange(l.consensus)
 }
 
 // becomeLeader waits until all entries of earlier terms are applied here, restarts all leases, and starts serving.

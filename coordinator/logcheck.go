@@ -54,21 +54,21 @@ func checkContents(path string, snapshot uint64) error {
 		return err
 	}
 	defer bolt.Close() //nolint:errcheck // nothing was written
-	first, noFirst := bolt.FirstIndex()
-	last, noLast := bolt.LastIndex()
-	if err := cmp.Or(noFirst, noLast); err != nil {
+	first, firstErr := bolt.FirstIndex()
+	last, lastErr := bolt.LastIndex()
+	if err := cmp.Or(firstErr, lastErr); err != nil {
 		return err
 	}
 	_, _ = bolt.GetUint64([]byte(lastVoteTerm)) // A new node has not voted; a short number panics.
-	term, err := bolt.GetUint64([]byte(currentTerm))
-	joining, _ := bolt.Get([]byte(joiningAs)) // The key is missing unless the node has joined.
-	begun := last > 0 || snapshot > 0
-	// A log that has begun must have a term. Only a joining node has a term above 1 before its first entry; any other such log has
+	term, termErr := bolt.GetUint64([]byte(currentTerm))
+	joiningID, _ := bolt.Get([]byte(joiningAs)) // The key is missing unless the node has joined.
+	hasHistory := last > 0 || snapshot > 0
+	// A log with entries or a snapshot must have a term. Only a joining node has a term above 1 before its first entry; any other such log has
 	// lost its entries. The first entry must follow the snapshot without a gap.
 	switch {
-	case begun && err != nil:
-		return fmt.Errorf("%s: %w", currentTerm, err)
-	case !begun && term > 1 && len(joining) == 0:
+	case hasHistory && termErr != nil:
+		return fmt.Errorf("%s: %w", currentTerm, termErr)
+	case !hasHistory && term > 1 && len(joiningID) == 0:
 		return fmt.Errorf("it is of term %d, and has no entries", term)
 	case first > snapshot+1:
 		return fmt.Errorf("it begins with entry %d, and the last snapshot ends with %d", first, snapshot)

@@ -9,8 +9,8 @@ import (
 // leaderLog remembers the leader that a node logged last, so that each change is logged once.
 type leaderLog struct{ leader string }
 
-// elections logs the leader if it has changed.
-func (w *leaderLog) elections(c *consensus) {
+// logChange logs the leader if it has changed.
+func (w *leaderLog) logChange(c *consensus) {
 	_, id := c.raft.LeaderWithID()
 	leader := string(id)
 	switch {

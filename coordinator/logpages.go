@@ -33,6 +33,16 @@ const (
 	deepestTree = 32
 )
 
+// These are the offsets of fields, in bytes.
+const (
+	pageTypeAt     = 8
+	pageCountAt    = 10
+	pageOverflowAt = 12 // the number of further pages
+	metaRootAt     = 16 // after the header
+	metaFreeListAt = 32 // after the header
+	branchChildAt  = 8
+)
+
 // checkPages finds the damage on which bbolt would hang or panic, now or at a later write.
 func checkPages(path string) error {
 	db, err := bbolt.Open(path, 0, &bbolt.Options{Timeout: lockPatience, ReadOnly: true})
@@ -48,9 +58,10 @@ func checkPages(path string) error {
 		if tx.Size() > int64(len(file)) {
 			return fmt.Errorf("it has %d of its %d bytes", len(file), tx.Size())
 		}
-		p := pages{file: file[:tx.Size()], size: uint64(db.Info().PageSize), seen: map[uint64]bool{}}
+		p := pages{file: file[:tx.Size()], size: uint64(db.Info().PageSize), visited: map[uint64]bool{}}
+		// bbolt writes the two meta pages in turn.
 		meta := file[uint64(tx.ID()%metaPages)*p.size+headerSize:] // bbolt has verified its checksum
-		if err := cmp.Or(p.checkTree(uint64At(meta, 16), 0), p.checkFreeList(uint64At(meta, 32))); err != nil {
+		if err := cmp.Or(p.checkTree(uint64At(meta, metaRootAt), 0), p.checkFreeList(uint64At(meta, metaFreeListAt))); err != nil {
 			return err
 		}
 		for err := range tx.Check() {
@@ -62,9 +73,9 @@ func checkPages(path string) error {
 
 // pages is a bbolt file, of which each page may be visited once.
 type pages struct {
-	file []byte
-	size uint64 // bytes per page
-	seen map[uint64]bool
+	file    []byte
+	size    uint64 // bytes per page
+	visited map[uint64]bool
 }
 
 func uint16At(b []byte, at uint64) uint64 { return uint64(binary.NativeEndian.Uint16(b[at:])) }
@@ -73,18 +84,18 @@ func uint64At(b []byte, at uint64) uint64 { return binary.NativeEndian.Uint64(b[
 
 func (p pages) has(id uint64) bool { return id >= metaPages && id < uint64(len(p.file))/p.size }
 
-// visit marks a page as seen, and returns it together with its overflow pages.
+// visit marks a page as visited, and returns it together with its overflow pages.
 func (p pages) visit(id uint64) ([]byte, error) {
-	if !p.has(id) || p.seen[id] {
+	if !p.has(id) || p.visited[id] {
 		return nil, fmt.Errorf("a link to page %d is wrong", id)
 	}
-	p.seen[id] = true
+	p.visited[id] = true
 	page := p.file[id*p.size:]
-	further := uint32At(page, 12)
-	if uint64At(page, 0) != id || !p.has(id+further) {
+	overflowPages := uint32At(page, pageOverflowAt)
+	if uint64At(page, 0) != id || !p.has(id+overflowPages) {
 		return nil, fmt.Errorf("the header of page %d is wrong", id)
 	}
-	return page[:(1+further)*p.size], nil
+	return page[:(1+overflowPages)*p.size], nil
 }
 
 func (p pages) checkTree(id uint64, depth int) error {
@@ -99,7 +110,7 @@ var errPage = errors.New("a page has a wrong type or size")
 
 // checkNode checks a branch or a leaf, and all that is below it.
 func (p pages) checkNode(page []byte, depth int) error {
-	kind, count := uint16At(page, 8), uint16At(page, 10)
+	kind, count := uint16At(page, pageTypeAt), uint16At(page, pageCountAt)
 	check := p.checkLeafElement
 	if kind == branchPage && count > 0 {
 		check = p.checkBranchElement
@@ -123,7 +134,7 @@ func (p pages) checkBranchElement(element []byte, depth int) error {
 	if keySize == 0 || offset+keySize > uint64(len(element)) {
 		return errPage
 	}
-	return p.checkTree(uint64At(element, 8), depth)
+	return p.checkTree(uint64At(element, branchChildAt), depth)
 }
 
 func (p pages) checkLeafElement(element []byte, depth int) error {
@@ -144,7 +155,7 @@ func (p pages) checkLeafElement(element []byte, depth int) error {
 	case uint64At(value, 0) != 0:
 		return p.checkTree(uint64At(value, 0), depth)
 	// The root is 0, so the bucket is inline: its only page follows the header, and must be a leaf.
-	case len(value) < 2*headerSize || uint16At(value, headerSize+8) != leafPage:
+	case len(value) < 2*headerSize || uint16At(value, headerSize+pageTypeAt) != leafPage:
 		return errPage
 	}
 	return p.checkNode(value[headerSize:], max(depth, deepestTree)) // An inline bucket has nothing below it.
@@ -156,16 +167,16 @@ func (p pages) checkFreeList(id uint64) error {
 	if err != nil {
 		return err
 	}
-	count, list := uint16At(page, 10), page[headerSize:]
+	count, list := uint16At(page, pageCountAt), page[headerSize:]
 	if count == longFreeList {
 		count = uint64At(list, 0)
 		list = list[8:]
 	}
-	if uint16At(page, 8) != freeListPage || count > uint64(len(list))/8 {
+	if uint16At(page, pageTypeAt) != freeListPage || count > uint64(len(list))/8 {
 		return errPage
 	}
 	for i := range count {
-		if free := uint64At(list, 8*i); !p.has(free) || p.seen[free] {
+		if free := uint64At(list, 8*i); !p.has(free) || p.visited[free] {
 			return fmt.Errorf("page %d cannot be free", free)
 		}
 	}

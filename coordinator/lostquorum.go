@@ -27,20 +27,21 @@ func (m *membership) mustRescue(answers map[string]api.Hello) bool {
 	if err != nil || len(ids) < 2 {
 		return false
 	}
-	empty, own := 0, m.consensus.raft.LastIndex()
+	emptyNodes := 0
+	ownLast := m.consensus.raft.LastIndex()
 	for _, id := range ids {
-		hello, there := answers[id]
+		hello, answered := answers[id]
 		switch {
-		case !there, hello.Leading:
+		case !answered, hello.Leading:
 			return false
 		case hello.Empty:
-			empty++
+			emptyNodes++
 		// Of two logs of equal length, the lower id wins. A node of version 1 does not send Last, so its log may be longer.
-		case id != m.cfg.ID && (hello.Last > own || hello.Last == own && id < m.cfg.ID || hello.Version < 2):
+		case id != m.cfg.ID && (hello.Last > ownLast || hello.Last == ownLast && id < m.cfg.ID || hello.Version < 2):
 			return false
 		}
 	}
-	return 2*empty >= len(ids) && slices.Contains(ids, m.cfg.ID)
+	return 2*emptyNodes >= len(ids) && slices.Contains(ids, m.cfg.ID)
 }
 
 // recoverCluster rewrites the store so that its state belongs to a group of this node alone.
@@ -51,9 +52,10 @@ func (c *consensus) recoverCluster(config *raft.Config, transport raft.Transport
 	}
 	var refused error
 	scratch := &fsm{refused: func(err error) { refused = err }}
-	own := raft.Server{ID: raft.ServerID(c.cfg.ID), Address: c.address}
-	err = raft.RecoverCluster(config, scratch, c.store.logs, c.store.stable, c.store.snapshots, transport, raft.Configuration{Servers: []raft.Server{own}})
-	if err = errors.Join(refused, err); err != nil {
+	self := raft.Server{ID: raft.ServerID(c.cfg.ID), Address: c.address}
+	err = raft.RecoverCluster(config, scratch, c.store.logs, c.store.stable, c.store.snapshots, transport, raft.Configuration{Servers: []raft.Server{self}})
+	err = errors.Join(refused, err)
+	if err != nil {
 		return fmt.Errorf("coordinator %s: begin a group with what is left: %w", c.cfg.ID, err)
 	}
 	snapshots, err := c.store.snapshots.List()

@@ -42,37 +42,36 @@ type membership struct {
 // start checks the stored group against the configuration. It bootstraps a single node at once, and lets a node with peers
 // join in the background.
 func (m *membership) start() error {
-	stored, err := m.consensus.memberIDs()
+	storedIDs, err := m.consensus.memberIDs()
 	if err != nil {
 		return err
 	}
-	// stored lists the nodes of the group in this node's log. joining says that an earlier start was interrupted while the leader
-	// was adding this node, whose log then need not list it yet.
+	// An earlier start may have been interrupted while the leader was adding this node. Its log then need not list it yet.
 	joining := len(m.cfg.Peers) > 1 && m.wasJoining()
 	switch {
-	case len(stored) > 0 && !slices.Contains(stored, m.cfg.ID) && !joining:
+	case len(storedIDs) > 0 && !slices.Contains(storedIDs, m.cfg.ID) && !joining:
 		return fmt.Errorf("coordinator %s: it is not in the group of %s, to which the data directory %s belongs: if it was removed and shall return, empty the directory and run 'metrix coordinators add'",
-			m.cfg.ID, strings.Join(stored, ", "), m.cfg.DataDir)
-	case len(stored) > 1 && len(m.cfg.Peers) == 0:
+			m.cfg.ID, strings.Join(storedIDs, ", "), m.cfg.DataDir)
+	case len(storedIDs) > 1 && len(m.cfg.Peers) == 0:
 		return fmt.Errorf("coordinator %s: the data directory %s belongs to a group of %s: give --peers",
-			m.cfg.ID, m.cfg.DataDir, strings.Join(stored, ", "))
+			m.cfg.ID, m.cfg.DataDir, strings.Join(storedIDs, ", "))
 	}
 	// A node that runs alone makes sure that no other group on this NATS server has its group's name.
-	if len(m.cfg.Peers) < 2 && len(stored) < 2 {
+	if len(m.cfg.Peers) < 2 && len(storedIDs) < 2 {
 		if err := m.checkNameFree(); err != nil {
 			return err
 		}
 	}
-	m.admitted.Store(joining || len(stored) > 0)
+	m.admitted.Store(joining || len(storedIDs) > 0)
 	switch {
 	// The node has peers, and is new or has not finished joining.
-	case joining, len(stored) == 0 && len(m.cfg.Peers) > 1:
+	case joining, len(storedIDs) == 0 && len(m.cfg.Peers) > 1:
 		m.life.running.Go(m.join)
 	// The node is new and alone, so it creates the group.
-	case len(stored) == 0:
+	case len(storedIDs) == 0:
 		err = m.bootstrap()
 	// The node is the only one of its stored group, and need not wait for an election timeout.
-	case len(stored) == 1:
+	case len(storedIDs) == 1:
 		m.accepted.Store(true)
 		err = m.consensus.campaign()
 	default:
@@ -87,14 +86,13 @@ func (m *membership) start() error {
 
 // monitor checks, whenever there is no leader, whether this node has been removed or has to recover the group, and fails the node if so.
 func (m *membership) monitor() {
-	// quorumLost counts the consecutive probes in which at least half of the nodes said that they have no data, and this node had
-	// the longest log (mustRescue).
-	for quorumLost := 0; ; {
+	rescueProbes := 0 // consecutive probes for which mustRescue was true
+	for {
 		if clock.Sleep(m.life.ctx, probeInterval) != nil {
 			return
 		}
 		if _, leader := m.consensus.raft.LeaderWithID(); leader != "" {
-			quorumLost = 0
+			rescueProbes = 0
 			continue
 		}
 		accepted := m.accepted.Load() // read before the answers, which may be older than the admission
@@ -102,11 +100,11 @@ func (m *membership) monitor() {
 		if err != nil {
 			continue // NATS is unreachable
 		}
-		quorumLost++
+		rescueProbes++
 		if !m.mustRescue(answers) {
-			quorumLost = 0
+			rescueProbes = 0
 		}
-		if quorumLost == rescueAfter {
+		if rescueProbes == rescueAfter {
 			m.life.fail(ErrRescue)
 			return
 		}

@@ -25,9 +25,9 @@ type Node struct {
 	service    *service
 	leadership *leadership
 
-	registered metric.Registration
-	closeOnce  sync.Once
-	closeErr   error
+	metricsCallback metric.Registration
+	closeOnce       sync.Once
+	closeErr        error
 }
 
 // Start brings a node up and returns as soon as it serves, which needs neither its peers nor a
@@ -52,7 +52,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 
 // newNode connects the parts of a node, and starts none.
 func newNode(ctx context.Context, cfg Config, metrics instruments) *Node {
-	log, life := cfg.Logger.Named(cfg.ID), newLifecycle(ctx)
+	log := cfg.Logger.Named(cfg.ID)
+	life := newLifecycle(ctx)
 	c := &consensus{cfg: cfg, log: log, life: life, fsm: &fsm{applied: cfg.applied, refused: life.fail}, writes: diskwatch.New(ctx)}
 	m := &membership{cfg: cfg, log: log, life: life, consensus: c, instance: rand.Text(), invited: map[string]string{}}
 	p := &proposer{cfg: cfg, log: log, consensus: c, metrics: metrics}
@@ -83,7 +84,8 @@ func (n *Node) start() (err error) {
 	if err := n.membership.start(); err != nil {
 		return err
 	}
-	if n.registered, err = n.observe(); err != nil {
+	n.metricsCallback, err = n.observe()
+	if err != nil {
 		return err
 	}
 	return n.service.start()
@@ -141,8 +143,8 @@ func (n *Node) Close() error {
 // halt stops all parts of the node, without transferring leadership.
 func (n *Node) halt() error {
 	errs := []error{n.service.stop()}
-	if n.registered != nil {
-		errs = append(errs, n.registered.Unregister())
+	if n.metricsCallback != nil {
+		errs = append(errs, n.metricsCallback.Unregister())
 	}
 	n.life.cancel()
 	errs = append(errs, n.consensus.shutdown())

@@ -184,10 +184,10 @@ func TestBounds(t *testing.T) {
 	for range 2 * maxRemember {
 		apply(Command{Op: api.OpScore, Run: "more", Score: &api.Score{}})
 	}
-	require.Len(t, s.seen.order, maxRemember)
-	require.Len(t, s.seen.answers, maxRemember)
+	require.Len(t, s.answers.order, maxRemember)
+	require.Len(t, s.answers.answers, maxRemember)
 	again := throughSnapshot(t, &s)
-	require.Equal(t, s.seen.order, again.seen.order)
+	require.Equal(t, s.answers.order, again.answers.order)
 	require.True(t, again.Apply(Command{ID: fmt.Sprint(n), Op: api.OpScore, Run: "more", Score: &api.Score{}}).Repeated)
 }
 

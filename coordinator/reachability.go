@@ -16,14 +16,14 @@ import (
 // probe runs until the node ends. A leader that reaches only a minority through NATS transfers leadership, with exponential
 // backoff, because the others may be no better connected.
 func (m *membership) probe() {
-	// since is when this leader first found itself in a minority, or zero. patience is how long it may stay so before it hands over.
-	patience, since := m.cfg.Lease, time.Time{}
+	var inMinoritySince time.Time // zero unless this leader is in a minority
+	patience := m.cfg.Lease       // how long it may stay so before it hands over
 	for {
 		if clock.Sleep(m.life.ctx, probeInterval) != nil {
 			return
 		}
 		if !m.consensus.leading() {
-			since = time.Time{}
+			inMinoritySince = time.Time{}
 			m.heard.Store(nil)
 			continue
 		}
@@ -38,12 +38,14 @@ func (m *membership) probe() {
 		}
 		switch now := time.Now(); {
 		case !m.inMinority(answers, ids):
-			patience, since = m.cfg.Lease, time.Time{}
-		case since.IsZero():
-			since = now
-		case now.Sub(since) >= patience:
+			patience = m.cfg.Lease
+			inMinoritySince = time.Time{}
+		case inMinoritySince.IsZero():
+			inMinoritySince = now
+		case now.Sub(inMinoritySince) >= patience:
 			m.log.Warn("most coordinators of the group do not answer through NATS, though this one reaches them; handing leadership over")
-			patience, since = min(2*patience, longestWait), time.Time{}
+			patience = min(2*patience, longestWait)
+			inMinoritySince = time.Time{}
 			m.consensus.transferLeadership()
 		}
 	}
@@ -94,14 +96,13 @@ func (m *membership) inMinority(answers []api.Hello, ids []string) bool {
 // either. The group with the longer log stays, as it has more to lose.
 func (m *membership) checkNameConflict(answers []api.Hello) error {
 	for _, hello := range answers {
-		// other is a node of a group to which this node does not belong. twin is a second process with this node's id.
-		other := hello.ID != m.cfg.ID && !slices.Contains(hello.Nodes, m.cfg.ID)
-		twin := hello.ID == m.cfg.ID && hello.Instance != m.instance
-		if !hello.Leading || !other && !twin {
+		ofOtherGroup := hello.ID != m.cfg.ID && !slices.Contains(hello.Nodes, m.cfg.ID)
+		hasSameID := hello.ID == m.cfg.ID && hello.Instance != m.instance
+		if !hello.Leading || !ofOtherGroup && !hasSameID {
 			continue
 		}
 		// The random instance id breaks a tie, so that exactly one of the two leaders stops.
-		if own := m.consensus.raft.AppliedIndex(); hello.Index > own || hello.Index == own && hello.Instance > m.instance {
+		if ownIndex := m.consensus.raft.AppliedIndex(); hello.Index > ownIndex || hello.Index == ownIndex && hello.Instance > m.instance {
 			return nameConflict(m.cfg, hello)
 		}
 		m.log.Warn("another coordinator leads a group of the same name on this NATS server, and workers may go to it: stop it, or give it another --group", "id", hello.ID, "group", m.cfg.Group)
@@ -123,13 +124,14 @@ func (m *membership) checkNameFree() error {
 		return nil
 	}
 	// Each try lasts discoveryTimeout. Only a leader that still answers the last try counts.
+	const lastTry = 10
 	for tries := 0; ; tries++ {
 		answers, err := m.discoverAll()
 		i := slices.IndexFunc(answers, func(hello api.Hello) bool { return hello.Leading })
 		switch {
 		case err != nil || i < 0:
 			return nil
-		case tries == 10:
+		case tries == lastTry:
 			return nameConflict(m.cfg, answers[i])
 		}
 	}

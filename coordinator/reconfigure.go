@@ -24,39 +24,7 @@ func (m *membership) change(data []byte) api.Reply {
 	if err != nil {
 		return refuse(err)
 	}
-	ids, err := m.consensus.memberIDs()
-	id, member := raft.ServerID(a.Node), slices.Contains(ids, a.Node)
-	// The node's address is the one with which it was invited, or else the one in the peers or in raft's configuration.
-	address := m.invited[a.Node]
-	if known, unknown := m.consensus.stream.ServerAddr(id); address == "" && unknown == nil {
-		address = string(known)
-	}
-	// The requests of operators come first. From the case of the leader's own id on, the request is a node's own. A node's request
-	// that matches no case needs no change, and succeeds.
-	switch {
-	case err != nil:
-	case a.Address != "":
-		if err = validatePeer(a.Node, a.Address); err == nil {
-			m.invited[a.Node] = a.Address
-		}
-	case a.Remove && a.Node == m.cfg.ID && len(ids) > 1:
-		m.consensus.transferLeadership() // the next leader removes this node
-		return m.consensus.notLeader()
-	case a.Remove:
-		err = m.remove(a.Node, ids)
-	case a.Node == m.cfg.ID:
-		err = errors.New("it has the same id as the leader: give every coordinator an id of its own")
-	case address == "":
-		err = fmt.Errorf("%.80q is not among the leader's peers: run 'metrix coordinators add'", a.Node)
-	case member && !a.Open:
-		m.log.Warn("a coordinator has lost its data and joins the group again", "id", id)
-		// The removal drops the node's address from raft's configuration, so it is kept for the second request.
-		m.invited[a.Node] = address
-		err = m.consensus.raft.RemoveServer(id, 0, enqueuePatience).Error()
-	case !member && a.Open:
-		m.log.Info("a coordinator joins the group", "id", id, "address", address)
-		err = m.consensus.raft.AddVoter(id, raft.ServerAddress(address), 0, enqueuePatience).Error()
-	}
+	err = m.applyChange(a)
 	switch {
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return m.consensus.notLeader() // the client retries
@@ -64,6 +32,63 @@ func (m *membership) change(data []byte) api.Reply {
 		return refuse(err)
 	}
 	return api.Reply{}
+}
+
+// applyChange carries out a request of an operator or of a node.
+func (m *membership) applyChange(a api.Admission) error {
+	ids, err := m.consensus.memberIDs()
+	if err != nil {
+		return err
+	}
+	switch {
+	case a.Address != "":
+		return m.invite(a.Node, a.Address)
+	case a.Remove && a.Node == m.cfg.ID && len(ids) > 1:
+		m.consensus.transferLeadership() // the next leader removes this node
+		return raft.ErrNotLeader
+	case a.Remove:
+		return m.remove(a.Node, ids)
+	}
+	return m.admit(a, slices.Contains(ids, a.Node))
+}
+
+// invite lets a node join that is not among the peers.
+func (m *membership) invite(node, address string) error {
+	if err := validatePeer(node, address); err != nil {
+		return err
+	}
+	m.invited[node] = address
+	return nil
+}
+
+// admit answers the request of a node that wants to join. isMember says whether raft's configuration lists it.
+func (m *membership) admit(a api.Admission, isMember bool) error {
+	id := raft.ServerID(a.Node)
+	address := m.addressOf(a.Node)
+	switch {
+	case a.Node == m.cfg.ID:
+		return errors.New("it has the same id as the leader: give every coordinator an id of its own")
+	case address == "":
+		return fmt.Errorf("%.80q is not among the leader's peers: run 'metrix coordinators add'", a.Node)
+	case isMember && !a.Open:
+		m.log.Warn("a coordinator has lost its data and joins the group again", "id", id)
+		// The removal drops the node's address from raft's configuration, so it is kept for the second request.
+		m.invited[a.Node] = address
+		return m.consensus.raft.RemoveServer(id, 0, enqueuePatience).Error()
+	case !isMember && a.Open:
+		m.log.Info("a coordinator joins the group", "id", id, "address", address)
+		return m.consensus.raft.AddVoter(id, raft.ServerAddress(address), 0, enqueuePatience).Error()
+	}
+	return nil // The group is already as the request wants it.
+}
+
+// addressOf returns the address with which a node was invited, or else the one in the peers or in raft's configuration, or "".
+func (m *membership) addressOf(node string) string {
+	if address := m.invited[node]; address != "" {
+		return address
+	}
+	address, _ := m.consensus.stream.ServerAddr(raft.ServerID(node)) // It is empty for an unknown node.
+	return string(address)
 }
 
 // remove removes a node from the group if a majority of the others is running. It is idempotent.

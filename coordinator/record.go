@@ -35,12 +35,12 @@ type member struct {
 	Joined uint64 `json:"joined"`
 }
 
-func newRecord(cmd Command, count uint64) *record {
+func newRecord(cmd Command, seq uint64) *record {
 	spec := *cmd.Spec
 	spec.MinWorkers = max(1, spec.MinWorkers)
 	spec.Resume = false
 	return &record{
-		Spec: spec, Phase: api.Waiting, Revision: 1, Created: cmd.At, Since: cmd.At, Began: count,
+		Spec: spec, Phase: api.Waiting, Revision: 1, Created: cmd.At, Since: cmd.At, Began: seq,
 		Reason: waitingFor("the run was created", spec.MinWorkers),
 	}
 }
@@ -74,31 +74,39 @@ func (r *record) plan() api.Plan {
 }
 
 // enter begins a phase.
-func (r *record) enter(phase api.Phase, cmd Command, count uint64) {
+func (r *record) enter(phase api.Phase, cmd Command, seq uint64) {
 	if r.Phase != phase {
-		r.Phase, r.Since, r.Began = phase, cmd.At, count
+		r.Phase, r.Since, r.Began = phase, cmd.At, seq
 	}
 }
 
+// newGeneration says when a plan begins a new generation.
+type newGeneration bool
+
+const (
+	ifRingChanges newGeneration = false
+	always        newGeneration = true
+)
+
 // settle makes the plan that follows from the members: the phase, the ranks and the shards. The generation rises unless the ring
-// is the same as before, as when a spare comes or goes. If again is true or the run is waiting, the generation rises in any case.
-// count is the sequence number of cmd, the command that is being applied.
+// is the same as before, as when a spare comes or goes. With always, or if the run is waiting, the generation rises in any case.
+// seq is the sequence number of cmd, the command that is being applied.
 //
 //	members in order of joining   a  b  c  d  e        with 3 shards
 //	rank                          0  1  2  -  -        d and e are spares
 //	b leaves                      a     c  d  e
 //	rank                          0     1  2  -        d is taken in: generation + 1
-func (r *record) settle(reason string, again bool, cmd Command, count uint64) {
+func (r *record) settle(reason string, when newGeneration, cmd Command, seq uint64) {
 	before := r.ring()
 	if r.Phase == api.Waiting && len(r.Members) >= r.Spec.MinWorkers {
-		r.enter(api.Running, cmd, count)
+		r.enter(api.Running, cmd, seq)
 	}
 	if r.Phase == api.Running && len(r.Members) == 0 {
-		r.enter(api.Waiting, cmd, count)
+		r.enter(api.Waiting, cmd, seq)
 		r.Spec.MinWorkers = 1 // the run has begun, so the first worker to return continues it
 	}
 	if err := r.assign(); err != nil {
-		r.enter(api.Failed, cmd, count)
+		r.enter(api.Failed, cmd, seq)
 		reason = err.Error()
 	}
 	if r.Phase == api.Waiting {
@@ -106,34 +114,34 @@ func (r *record) settle(reason string, again bool, cmd Command, count uint64) {
 	}
 	r.Revision++
 	r.Reason = reason
-	if again || r.Phase == api.Waiting || !slices.Equal(before, r.ring()) {
+	if when == always || r.Phase == api.Waiting || !slices.Equal(before, r.ring()) {
 		r.Generation++
 	}
 }
 
 // assign gives ranks and shards to the members that train and takes them from the others.
 func (r *record) assign() error {
-	active := 0
+	world := 0
 	if r.Phase == api.Running {
-		active = min(len(r.Members), r.Spec.Shards)
+		world = min(len(r.Members), r.Spec.Shards)
 	}
-	groupByHost(r.Members[:active])
-	weights := make([]float64, active)
+	groupByHost(r.Members[:world])
+	weights := make([]float64, world)
 	for i := range r.Members {
 		m := &r.Members[i]
 		m.Rank, m.Shards = api.NoRank, run.Shards{}
-		if i < active {
+		if i < world {
 			m.Rank = run.Rank(i)
 			weights[i] = m.Weight
 		}
 	}
-	if active == 0 {
+	if world == 0 {
 		return nil
 	}
 	// Each member gets a number of shards in proportion to its weight, which is its relative speed.
 	shards, err := sampler.Assign(r.Spec.Shards, weights)
 	if err != nil {
-		return fmt.Errorf("run %s: assign %d shards to %d workers: %w", r.Spec.Run, r.Spec.Shards, active, err)
+		return fmt.Errorf("run %s: assign %d shards to %d workers: %w", r.Spec.Run, r.Spec.Shards, world, err)
 	}
 	for i, s := range shards {
 		r.Members[i].Shards = s

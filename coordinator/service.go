@@ -161,8 +161,11 @@ func (s *service) respond(m *nats.Msg, v any) {
 
 // sendEchoes sends this node messages through NATS until it ends. It waits for no commit, so a slow disk does not look like a broken connection.
 func (s *service) sendEchoes() {
-	for ok := true; ok; ok = clock.Sleep(s.life.ctx, leaseCheck) == nil {
+	for {
 		_ = s.cfg.NATS.Publish(api.Subject(s.cfg.Group, s.cfg.ID, "echo"), nil) // an error shows as a missing echo
+		if clock.Sleep(s.life.ctx, leaseCheck) != nil {
+			return
+		}
 	}
 }
 

@@ -18,7 +18,7 @@ type snapshot struct {
 
 // Snapshot writes the whole state. Equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{Format: snapshotFormat, Count: s.count, Runs: s.runs, Seen: s.seen.order})
+	b, err := json.Marshal(snapshot{Format: snapshotFormat, Count: s.count, Runs: s.runs, Seen: s.answers.order})
 	if err != nil {
 		return nil, fmt.Errorf("coordinator: write snapshot: %w", err)
 	}
@@ -37,7 +37,7 @@ func (s *State) Restore(b []byte) error {
 	}
 	*s = State{count: snap.Count, runs: snap.Runs}
 	for _, a := range snap.Seen {
-		s.seen.remember(a.ID, a.Err)
+		s.answers.remember(a.ID, a.Err)
 	}
 	return nil
 }

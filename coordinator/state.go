@@ -25,8 +25,8 @@ type Command = api.Command
 type State struct {
 	count uint64    // commands applied; numbers the memberships
 	runs  []*record // sorted by id
-	// seen has the answers to the latest commands by id, so that a repeated command is answered as the first time.
-	seen seen
+	// answers has the answers to the latest commands by id, so that a repeated command is answered as the first time.
+	answers answerLog
 }
 
 // Result is the outcome of a command.
@@ -42,15 +42,16 @@ func (s *State) Apply(cmd Command) Result {
 	if err := cmd.Validate(); err != nil {
 		return Result{Err: err}
 	}
-	if since := cmd.Op.Version(); since > 1 && cmd.Version < since { // a leader of an earlier version committed a command that it did not know
+	// A leader of an earlier version may have committed a command that it did not know, and so have refused it.
+	if introducedIn := cmd.Op.Version(); introducedIn > 1 && cmd.Version < introducedIn {
 		return Result{Err: api.Errorf(api.CodeInvalid, "%.40q is not a command", cmd.Op)}
 	}
-	if answer, ok := s.seen.answer(cmd.ID); ok {
+	if answer, ok := s.answers.answer(cmd.ID); ok {
 		return Result{Err: answer, Repeated: true}
 	}
 	s.count++
 	result := s.apply(cmd)
-	s.seen.remember(cmd.ID, result.Err)
+	s.answers.remember(cmd.ID, result.Err)
 	return result
 }
 

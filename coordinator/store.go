@@ -47,9 +47,9 @@ type store struct {
 // ErrInUse says that another process holds a data directory.
 var ErrInUse = errors.New("in use by another coordinator")
 
-// openStore opens the data directory, or makes a store in memory if dir is empty. Damaged files are set aside. others says that
-// the group has other nodes; this node then starts empty after damage.
-func openStore(dir string, others bool, writes *diskwatch.Watch, logger hclog.Logger) (*store, error) {
+// openStore opens the data directory, or makes a store in memory if dir is empty. Damaged files are set aside. A node whose
+// group has other nodes starts empty after damage.
+func openStore(dir string, hasOtherNodes bool, writes *diskwatch.Watch, logger hclog.Logger) (*store, error) {
 	if dir == "" {
 		memory := raft.NewInmemStore()
 		return &store{logs: memory, stable: memory, snapshots: raft.NewInmemSnapshotStore(), closer: io.NopCloser(nil)}, nil
@@ -61,7 +61,7 @@ func openStore(dir string, others bool, writes *diskwatch.Watch, logger hclog.Lo
 	if err := files.Unshare(filepath.Join(dir, logFile)); err != nil {
 		return nil, fmt.Errorf("coordinator: copy the linked log in %s: %w", dir, err)
 	}
-	lostLog, err := mend(dir, others, logger)
+	lostLog, err := mend(dir, hasOtherNodes, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func openStore(dir string, others bool, writes *diskwatch.Watch, logger hclog.Lo
 	if err != nil {
 		return nil, fmt.Errorf("coordinator: open the log in %s: %w", dir, err)
 	}
-	_ = os.Mkdir(filepath.Join(dir, "snapshots"), 0o777) // raft creates the folder too, and reports any failure
+	_ = os.Mkdir(filepath.Join(dir, snapshotsFolder), 0o777) // raft creates the folder too, and reports any failure
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, logger)
 	if err != nil {
 		return nil, fmt.Errorf("coordinator: open the snapshots in %s: %w", dir, errors.Join(err, bolt.Close()))

@@ -26,8 +26,11 @@ func (f *followers) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 		return err
 	}
 	err := f.redial(ask)
-	if err != nil || response.Granted || response.Term > request.Term || clock.Sleep(f.life.ctx, 2*f.heartbeat) != nil {
+	if err != nil || response.Granted || response.Term > request.Term {
 		return err
+	}
+	if clock.Sleep(f.life.ctx, 2*f.heartbeat) != nil {
+		return nil // This node is ending, so the refusal stands.
 	}
 	return f.redial(ask)
 }

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	findWindow  = 250 * time.Millisecond // how long the first node may take to say whether it leads
-	findSettle  = 30 * time.Millisecond  // how long the other nodes may take after the first answer
-	attempt     = 500 * time.Millisecond // how long a leader may take to answer before it is asked again
-	lateAnswer  = 30 * time.Second       // how long the answer to an earlier attempt still counts
-	backoffMin  = 10 * time.Millisecond
-	backoffMax  = 100 * time.Millisecond
-	patient     = time.Second // pause between the requests of a worker that has to wait before it may join
-	nodesToName = 9           // how many nodes an error lists
+	findWindow     = 250 * time.Millisecond // how long the first node may take to say whether it leads
+	findSettle     = 30 * time.Millisecond  // how long the other nodes may take after the first answer
+	attemptTimeout = 500 * time.Millisecond // how long a leader may take to answer before it is asked again
+	lateAnswer     = 30 * time.Second       // how long the answer to an earlier attempt still counts
+	backoffMin     = 10 * time.Millisecond
+	backoffMax     = 100 * time.Millisecond
+	joinWaitPause  = time.Second // pause between the requests of a worker that has to wait before it may join
+	nodesToName    = 9           // how many nodes an error lists
 )
 
 var errNoConnection = errors.New("coordinator: the NATS connection is nil; open one with nats.Connect")
@@ -44,25 +44,25 @@ func (c *Client) ask(ctx context.Context, what string, kind string, v any) (Repl
 	defer q.attempts.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var last error
+	var lastErr error
 	for pause := backoffMin; ; pause = min(2*pause, backoffMax) {
 		reply, err := q.try(ctx)
 		var refusal *Error
 		switch {
 		case err == nil:
 			return reply, nil
-		case errors.As(err, &refusal), final(err):
+		case errors.As(err, &refusal), isFinal(err):
 			return Reply{}, fmt.Errorf("coordinator: %s: %w", what, err)
 		}
-		if ctx.Err() == nil || last == nil { // an attempt cut short by ctx says less than the one before
-			last = err
+		if ctx.Err() == nil || lastErr == nil { // an attempt cut short by ctx says less than the one before
+			lastErr = err
 		}
 		wait := pause
 		if reply.Wait {
-			wait = patient
+			wait = joinWaitPause
 		}
 		if clock.Sleep(ctx, wait) != nil {
-			return Reply{}, fmt.Errorf("coordinator: %s: gave up: %w; the last attempt: %v", what, ctx.Err(), last)
+			return Reply{}, fmt.Errorf("coordinator: %s: gave up: %w; the last attempt: %v", what, ctx.Err(), lastErr)
 		}
 	}
 }
@@ -81,7 +81,7 @@ type outcome struct {
 	err   error
 }
 
-// try starts one attempt, and waits for it for the duration attempt. Unlike Client.try, it leaves a slow attempt running,
+// try starts one attempt, and waits for it for attemptTimeout. Unlike Client.try, it leaves a slow attempt running,
 // and returns the late answer to an earlier attempt if one has come.
 func (q *question) try(ctx context.Context) (Reply, error) {
 	if len(q.decided) > 0 {
@@ -109,16 +109,16 @@ func (q *question) try(ctx context.Context) (Reply, error) {
 	select {
 	case o = <-q.decided:
 	case o = <-failed:
-	case <-time.After(attempt):
+	case <-time.After(attemptTimeout):
 		// The node is slow or gone. Forgetting it as the leader makes the next attempt look for the leader again.
-		q.client.follow(node, "")
+		q.client.replaceLeader(node, "")
 		o.err = errRetry(node, context.DeadlineExceeded)
 	}
 	return o.reply, o.err
 }
 
-// final reports whether trying again over the same connection is useless.
-func final(err error) bool {
+// isFinal reports whether trying again over the same connection is useless.
+func isFinal(err error) bool {
 	return errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, nats.ErrInvalidConnection) ||
 		errors.Is(err, nats.ErrMaxPayload) || errors.Is(err, nats.ErrConnectionDraining)
 }
@@ -132,21 +132,21 @@ func (c *Client) try(ctx context.Context, kind string, payload []byte) (Reply, e
 	if err != nil {
 		return Reply{}, err
 	}
-	return c.request(ctx, node, kind, payload, attempt)
+	return c.request(ctx, node, kind, payload, attemptTimeout)
 }
 
 // request sends one request to a node. The node is no longer cached as the leader unless it answers as the leader within limit.
 func (c *Client) request(ctx context.Context, node, kind string, payload []byte, limit time.Duration) (Reply, error) {
-	once, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	msg, err := c.nc.RequestWithContext(once, Subject(c.group, node, kind), payload)
+	msg, err := c.nc.RequestWithContext(limited, Subject(c.group, node, kind), payload)
 	if err != nil {
-		c.follow(node, "")
+		c.replaceLeader(node, "")
 		return Reply{}, errRetry(node, err)
 	}
 	reply, err := Decode[Reply](msg.Data)
 	if err != nil {
-		c.follow(node, "")
+		c.replaceLeader(node, "")
 		// The error of Decode is an *Error, which would count as a final refusal. Only its text is kept, so that the caller retries.
 		return Reply{}, errRetry(node, errors.New(err.Error()))
 	}
@@ -156,15 +156,15 @@ func (c *Client) request(ctx context.Context, node, kind string, payload []byte,
 	// With Wait the node does lead, and only asks the worker to come again later, so it stays cached.
 	if reply.Error.Code == CodeNotLeader {
 		if !reply.Wait {
-			c.follow(node, reply.Leader)
+			c.replaceLeader(node, reply.Leader)
 		}
 		return reply, errRetry(node, errors.New(reply.Error.Message))
 	}
 	return reply, reply.Error
 }
 
-// follow changes the cached leader to the node to, unless another call has already replaced the node from.
-func (c *Client) follow(from, to string) {
+// replaceLeader changes the cached leader to the node to, unless another call has already replaced the node from.
+func (c *Client) replaceLeader(from, to string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leader != from {
@@ -186,16 +186,16 @@ func (c *Client) find(ctx context.Context) (string, error) {
 	}
 	window, cancel := context.WithTimeout(ctx, findWindow)
 	defer cancel()
-	var seen, faults []string
+	var responders, faults []string
 	err := Greet(window, c.nc, c.group, func(hello Hello) bool {
 		if hello.Leading {
 			node = hello.ID
 			return false
 		}
-		if len(seen) == 0 {
+		if len(responders) == 0 {
 			time.AfterFunc(findSettle, cancel)
 		}
-		seen = append(seen, hello.ID)
+		responders = append(responders, hello.ID)
 		if hello.Fault != "" {
 			faults = append(faults, hello.ID+" says that "+hello.Fault)
 		}
@@ -205,9 +205,9 @@ func (c *Client) find(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("look for the leader of group %s: %w", c.group, err)
 	}
 	if node == "" {
-		return "", c.leaderless(seen, faults)
+		return "", c.leaderless(responders, faults)
 	}
-	c.follow("", node)
+	c.replaceLeader("", node)
 	return node, nil
 }
 
@@ -242,15 +242,15 @@ func Greet(ctx context.Context, nc *nats.Conn, group string, heard func(Hello) b
 	}
 }
 
-// leaderless returns the error for a search that found no leader. seen has the nodes that answered, and faults what they reported.
-func (c *Client) leaderless(seen, faults []string) error {
-	if len(seen) == 0 {
+// leaderless returns the error for a search that found no leader. responders has the nodes that answered, and faults what they reported.
+func (c *Client) leaderless(responders, faults []string) error {
+	if len(responders) == 0 {
 		return fmt.Errorf("no coordinator of group %s answers on %s: check that one runs there with the same group", c.group, strings.Join(c.nc.Servers(), ", "))
 	}
 	if len(faults) > 0 {
 		return fmt.Errorf("no coordinator of group %s leads: %s; %d coordinator(s) answer, and a majority must run",
-			c.group, strings.Join(faults[:min(len(faults), nodesToName)], "; "), len(seen))
+			c.group, strings.Join(faults[:min(len(faults), nodesToName)], "; "), len(responders))
 	}
 	return fmt.Errorf("coordinators %s of group %s answer, but none leads: a majority must run and reach each other",
-		strings.Join(seen[:min(len(seen), nodesToName)], ", "), c.group)
+		strings.Join(responders[:min(len(responders), nodesToName)], ", "), c.group)
 }

@@ -73,9 +73,9 @@ func (c *Client) beat(ctx context.Context, box *mailbox, b Beat) {
 	if err != nil {
 		return
 	}
-	patient, cancel := context.WithTimeout(ctx, beatPatience)
+	limited, cancel := context.WithTimeout(ctx, beatPatience)
 	defer cancel()
-	reply, err := c.try(patient, "beat", payload)
+	reply, err := c.try(limited, "beat", payload)
 	switch {
 	// The coordinators have lost or removed the run. A plan without members makes the worker notice.
 	case errors.Is(err, ErrUnknownRun):
