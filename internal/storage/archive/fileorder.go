@@ -13,41 +13,47 @@ import (
 // after the other decodes each Parquet page once, however many readers share a batch. Files outside Parquet files keep their
 // order, in the first batch.
 func (t *Tree) FileOrder(n int, name func(i int) string) [][]int {
-	type stored struct {
-		number, row int
-		table       *Table
-	}
 	var others []int
-	var rows []stored
+	var images []tableImage
 	tables := map[string]*Table{}
 	for i := range n {
 		table, row := t.rowOf(name(i), tables)
 		if table == nil {
 			others = append(others, i)
 		} else {
-			rows = append(rows, stored{i, row, table})
+			images = append(images, tableImage{index: i, table: table, row: row})
 		}
 	}
-	slices.SortStableFunc(rows, func(a, b stored) int {
+	slices.SortStableFunc(images, func(a, b tableImage) int {
 		return cmp.Or(strings.Compare(a.table.mount.path, b.table.mount.path), a.row-b.row)
 	})
+	return append([][]int{others}, batchByPages(images)...)
+}
 
-	// A batch has one large page, or as many small ones as fit into half of the page cache, whose size is keptBytes.
-	batches := [][]int{others}
-	var last *page
-	var bytes int64
-	for _, r := range rows {
-		// p is the page with the bytes of the row's image, and p.memory() is what decoding that page takes.
-		p := r.table.chunkOf(r.row).holder(r.row)
-		if p != last {
-			if last == nil || bytes+p.memory() > keptBytes/2 {
+// tableImage is a file of a pass that lies in a row of a Parquet file.
+type tableImage struct {
+	index int // index of the file in the pass
+	table *Table
+	row   int
+}
+
+// batchByPages cuts images, which are in their stored order, into batches of indices. A batch has the images of one large page, or
+// of as many small pages as fit into half of the page cache.
+func batchByPages(images []tableImage) (batches [][]int) {
+	var lastPage *page
+	var batchBytes int64
+	for _, image := range images {
+		p := image.table.chunkOf(image.row).holder(image.row)
+		if p != lastPage {
+			if lastPage == nil || batchBytes+p.memory() > keptBytes/2 {
 				batches = append(batches, nil)
-				bytes = 0
+				batchBytes = 0
 			}
-			bytes += p.memory()
-			last = p
+			batchBytes += p.memory()
+			lastPage = p
 		}
-		batches[len(batches)-1] = append(batches[len(batches)-1], r.number)
+		last := len(batches) - 1
+		batches[last] = append(batches[last], image.index)
 	}
 	return batches
 }
@@ -92,7 +98,7 @@ func (t *Tree) SlowCodec() string {
 		for _, c := range table.chunks {
 			for _, p := range c.pages {
 				// The images of a dictionary-encoded page lie in the dictionary page, which is then the one that counts.
-				p = c.holder(p.first)
+				p = c.holder(p.firstRow)
 				// An image can be read alone from an uncompressed page or a Snappy page. Any other codec must decode the whole page.
 				if p.codec != format.Uncompressed && p.codec != format.Snappy && p.size > large && p.rows > 1 {
 					codecs = append(codecs, strings.ToLower(p.codec.String()))

@@ -18,7 +18,7 @@ type Listing struct {
 
 // listedTable holds the data from which a Table answers when it has only a Listing, and not its Parquet file.
 type listedTable struct {
-	about Table // Only its exported fields are set.
+	schema Table // Only its exported fields are set.
 	// cells has the text of each column, by the column's name.
 	cells  map[string][]string
 	faults map[string]string // faults says why a column cannot be read.
@@ -31,7 +31,7 @@ func (l *listedTable) column(name string) ([]string, error) {
 	if fault := l.faults[name]; fault != "" {
 		return nil, damage{errors.New(fault)}
 	}
-	cells := make([]string, l.about.Rows)
+	cells := make([]string, l.schema.Rows)
 	copy(cells, l.cells[name])
 	return cells, nil
 }
@@ -65,7 +65,7 @@ func (l *Listing) Table() *Table {
 	if l.table == nil {
 		return nil
 	}
-	table := l.table.about
+	table := l.table.schema
 	table.listed = l.table
 	return &table
 }
@@ -77,7 +77,7 @@ func (l *Listing) Encode(w *record.Writer) {
 	if l.table == nil {
 		return
 	}
-	t := l.table.about
+	t := l.table.schema
 	w.Int(t.Rows)
 	w.Text(t.Image)
 	w.Bool(t.Inferred)
@@ -107,7 +107,7 @@ func DecodeListing(r *record.Reader) *Listing {
 		return l
 	}
 	t := Table{Rows: r.UpTo(maxRows), Image: r.Text(), Inferred: r.Bool(), Columns: r.Texts(), OtherImages: r.Texts(), Classes: decodeLists(r)}
-	l.table = &listedTable{about: t, cells: decodeLists(r), faults: map[string]string{}, images: l.members}
+	l.table = &listedTable{schema: t, cells: decodeLists(r), faults: map[string]string{}, images: l.members}
 	for _, name := range append([]string{t.Image}, t.Columns...) {
 		l.table.faults[name] = r.Text()
 	}

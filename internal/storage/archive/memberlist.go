@@ -38,18 +38,18 @@ const (
 	faulty         // The text says why the member cannot be read.
 )
 
-// listed is the unpacked form of one member of a memberList.
-type listed struct {
+// memberInfo is the unpacked form of one member of a memberList.
+type memberInfo struct {
 	name     string
 	kind     kind
 	text     string
 	at, size int64
 }
 
-func faultyMember(why error) listed { return listed{kind: faulty, text: why.Error()} }
+func faultyMember(why error) memberInfo { return memberInfo{kind: faulty, text: why.Error()} }
 
 // add appends a member. It shortens an overlong name to one that members.add still refuses.
-func (l *memberList) add(m listed) {
+func (l *memberList) add(m memberInfo) {
 	name := m.name[:min(len(m.name), maxName+1)]
 	if m.kind != inArchive {
 		m.size = int64(len(m.text))
@@ -64,9 +64,9 @@ func (l *memberList) name(i int) string {
 	return l.text.String()[e.start:][:e.name]
 }
 
-func (l *memberList) get(i int) listed {
+func (l *memberList) get(i int) memberInfo {
 	e := l.entries[i]
-	m := listed{name: l.name(i), kind: e.kind, at: e.at, size: int64(e.size)}
+	m := memberInfo{name: l.name(i), kind: e.kind, at: e.at, size: int64(e.size)}
 	if e.kind != inArchive {
 		m.text = l.text.String()[e.start+len(m.name):][:e.size]
 	}
@@ -74,7 +74,7 @@ func (l *memberList) get(i int) listed {
 }
 
 // opener returns the function that opens the member. archive is nil if only the archive's listing is available.
-func (m listed) opener(archive io.ReaderAt) opener {
+func (m memberInfo) opener(archive io.ReaderAt) opener {
 	return func() (io.ReadCloser, int64, error) {
 		switch {
 		case m.kind == inText:
@@ -102,11 +102,11 @@ func (l *memberList) encode(w *record.Writer) {
 
 func decodeMembers(r *record.Reader) *memberList {
 	// A damaged count must not cause a huge allocation, so room for at most this many entries is made in advance.
-	const believed = 1 << 16
+	const maxPreallocated = 1 << 16
 	count := r.UpTo(maxRows)
-	l := &memberList{entries: make([]entry, 0, min(count, believed))}
+	l := &memberList{entries: make([]entry, 0, min(count, maxPreallocated))}
 	for len(l.entries) < count && r.OK() {
-		m := listed{name: r.Text(), text: r.Text(), kind: kind(r.UpTo(int(faulty)))}
+		m := memberInfo{name: r.Text(), text: r.Text(), kind: kind(r.UpTo(int(faulty)))}
 		if m.kind == inArchive {
 			m.at = r.Int64()
 			m.size = int64(r.UpTo(MaxBytes))
@@ -116,22 +116,22 @@ func decodeMembers(r *record.Reader) *memberList {
 	return l
 }
 
-// contents checks the names, and returns the members as a folder. archive may be nil, as in listed.opener.
+// contents checks the names, and returns the members as a folder. archive may be nil, as in memberInfo.opener.
 // Adding each member to a map refuses names that are too long, repeated or outside the archive. That map is the result only if
 // a name is unclean or not UTF-8. Otherwise it is dropped for a sortedMembers, which needs less memory.
 func (l *memberList) contents(archive io.ReaderAt) (contents, error) {
 	all := newMembers()
 	sorted := &sortedMembers{list: l, archive: archive, order: make([]int32, len(l.entries))}
-	plain := true
+	namesAreClean := true
 	for i := range l.entries {
 		m := l.get(i)
 		if err := all.add(m.name, m.size, m.opener(archive)); err != nil {
 			return nil, err
 		}
-		plain = plain && utf8.ValidString(m.name) && path.Clean(m.name) == m.name
+		namesAreClean = namesAreClean && utf8.ValidString(m.name) && path.Clean(m.name) == m.name
 		sorted.order[i] = int32(i)
 	}
-	if !plain {
+	if !namesAreClean {
 		return all, nil
 	}
 	slices.SortFunc(sorted.order, func(a, b int32) int { return strings.Compare(l.name(int(a)), l.name(int(b))) })
@@ -148,8 +148,8 @@ type sortedMembers struct {
 
 func (s *sortedMembers) name(k int) string { return s.list.name(int(s.order[k])) }
 
-// from returns the index in order of the first member whose name does not sort before name.
-func (s *sortedMembers) from(name string) int {
+// search returns the index in order of the first member whose name does not sort before name.
+func (s *sortedMembers) search(name string) int {
 	return sort.Search(len(s.order), func(k int) bool { return s.name(k) >= name })
 }
 
@@ -157,14 +157,14 @@ func (s *sortedMembers) from(name string) int {
 const pastSlash = "0"
 
 func (s *sortedMembers) find(name string) *member {
-	k := s.from(name)
+	k := s.search(name)
 	if k < len(s.order) && s.name(k) == name {
 		return s.file(k)
 	}
 	if name == "." {
 		return &member{path: name, list: func() []*member { return s.children("", 0, len(s.order)) }}
 	}
-	first, end := s.from(name+"/"), s.from(name+pastSlash)
+	first, end := s.search(name+"/"), s.search(name+pastSlash)
 	if first == end {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (s *sortedMembers) children(prefix string, first, end int) (all []*member) 
 		// A subfolder is listed once, and the search then skips all that lies in it.
 		if deeper {
 			all = append(all, &member{path: prefix + folder})
-			k = s.from(prefix + folder + pastSlash)
+			k = s.search(prefix + folder + pastSlash)
 		} else {
 			all = append(all, s.file(k))
 			k++

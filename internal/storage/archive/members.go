@@ -17,20 +17,20 @@ type opener func() (io.ReadCloser, int64, error)
 
 // member is a file or a folder in an archive, and its fs.FileInfo.
 type member struct {
-	path     string
-	size     int64
-	open     opener // open is nil for a folder.
-	children []*member
-	list     func() []*member // list, if not nil, returns the children.
-	content  io.ReaderAt      // content reads a file of a remote tree. It is nil for other members.
-	needs    func() int64     // needs, if not nil, returns the bytes that open needs besides those of the member.
+	path        string
+	size        int64
+	open        opener // open is nil for a folder.
+	children    []*member
+	list        func() []*member // list, if not nil, returns the children.
+	content     io.ReaderAt      // content reads a file of a remote tree. It is nil for other members.
+	extraMemory func() int64     // extraMemory, if not nil, returns the bytes that open needs besides those of the member.
 }
 
 func (m *member) workingMemory() int64 {
-	if m.needs == nil {
+	if m.extraMemory == nil {
 		return 0
 	}
-	return m.needs()
+	return m.extraMemory()
 }
 
 func (m *member) Name() string       { return path.Base(m.path) }
@@ -55,6 +55,9 @@ func newMembers() members { return members{".": {path: "."}} }
 func (all members) find(name string) *member { return all[name] }
 
 const maxName = 4096 // bytes
+
+// unknownSize is the size of a member that has to be opened to learn its size.
+const unknownSize = -1
 
 // add adds a file with a slash-separated name, and the folders above it.
 func (all members) add(name string, size int64, open opener) error {

@@ -37,8 +37,7 @@ func (t *Tree) Place(origin, name string) error {
 	if err != nil {
 		return fmt.Errorf("%s cannot be merged with the other archives, in which a file and a folder have one name; unpack and rename them", origin)
 	}
-	// A size of -1 says that only Open knows it.
-	m.members[name].size = -1
+	m.members[name].size = unknownSize
 	return nil
 }
 

@@ -52,7 +52,7 @@ func (t *Tree) keyOf(file string) string {
 	if filepath.IsAbs(file) {
 		return file
 	}
-	t.findsFolder.Do(func() { t.workingFolder, _ = os.Getwd() }) // Without a working folder, the relative path will do.
+	t.workingFolderOnce.Do(func() { t.workingFolder, _ = os.Getwd() }) // Without a working folder, the relative path will do.
 	return filepath.Join(t.workingFolder, file)
 }
 
@@ -75,10 +75,14 @@ func (m *mount) index(t *Tree) (err error) {
 		return err
 	}
 	m.contents, err = formatOf(m.path)(t, m)
-
-	// For a gzip archive, the call above has replaced m.file by a temporary file with the decompressed tar. That file has no
-	// name by which it could be opened again, so it stays open even beyond the limit.
-	if err != nil || t.openFiles.Add(1) > maxOpenFiles() && !IsGzip(m.path) {
+	staysOpen := false
+	if err == nil {
+		openFiles := t.openFiles.Add(1)
+		// For a gzip archive, indexing has replaced m.file by a temporary file with the decompressed tar. That file has no name by
+		// which it could be opened again, so it stays open even beyond the limit.
+		staysOpen = openFiles <= maxOpenFiles() || IsGzip(m.path)
+	}
+	if !staysOpen {
 		_ = m.file.Close() // The file was only read.
 		m.file = nil
 	}

@@ -62,6 +62,7 @@ func isAmbiguous(name string) bool {
 // version, the CRC-32 of the plain name for which it was written, and the name in UTF-8.
 func unicodePath(h *zip.FileHeader) string {
 	const tag, version = 0x7075, 1
+	const crcAt, nameAt = 1, 5 // offsets in the field
 	// Each extra field has a tag of 2 bytes, a length of 2 bytes, and then its data.
 	for extra := h.Extra; len(extra) >= 4; {
 		end := 4 + int(binary.LittleEndian.Uint16(extra[2:]))
@@ -69,10 +70,10 @@ func unicodePath(h *zip.FileHeader) string {
 			break
 		}
 		field := extra[4:end]
-		if binary.LittleEndian.Uint16(extra) == tag && len(field) > 5 && field[0] == version {
-			current := binary.LittleEndian.Uint32(field[1:]) == crc32.ChecksumIEEE([]byte(h.Name))
-			if current && utf8.Valid(field[5:]) {
-				return string(field[5:])
+		if binary.LittleEndian.Uint16(extra) == tag && len(field) > nameAt && field[0] == version {
+			upToDate := binary.LittleEndian.Uint32(field[crcAt:]) == crc32.ChecksumIEEE([]byte(h.Name))
+			if upToDate && utf8.Valid(field[nameAt:]) {
+				return string(field[nameAt:])
 			}
 		}
 		extra = extra[end:]

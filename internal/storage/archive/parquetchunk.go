@@ -20,27 +20,27 @@ import (
 
 // chunk is the image column of a row group. Its methods take and return row numbers of the whole file.
 type chunk struct {
-	tree       *Tree
-	file       *mount
-	first      int  // first is the first row.
-	defined    int  // defined is the definition level of a value that is not null.
-	hasNulls   bool // hasNulls says that the chunk's statistics count at least one null.
-	dictionary *page
-	pages      []*page
+	tree         *Tree
+	file         *mount
+	firstRow     int
+	presentLevel int  // presentLevel is the definition level of a value that is not null.
+	hasNulls     bool // hasNulls says that the chunk's statistics count at least one null.
+	dictionary   *page
+	pages        []*page
 }
 
 // index reads the headers of the pages.
-func (c *chunk) index(about *format.ColumnMetaData, rows int) error {
-	c.hasNulls = about.Statistics.NullCount > 0
+func (c *chunk) index(meta *format.ColumnMetaData, rows int) error {
+	c.hasNulls = meta.Statistics.NullCount > 0
 	// The chunk begins with its dictionary page, if it has one. An offset of 0 means that it has none.
-	at := min(cmp.Or(about.DictionaryPageOffset, about.DataPageOffset), about.DataPageOffset)
-	end := c.first + rows
-	for row := c.first; row < end; {
-		p, err := c.readHeader(at, about.Codec)
+	at := min(cmp.Or(meta.DictionaryPageOffset, meta.DataPageOffset), meta.DataPageOffset)
+	end := c.firstRow + rows
+	for row := c.firstRow; row < end; {
+		p, err := c.readHeader(at, meta.Codec)
 		if err != nil {
 			return err
 		}
-		at = p.at + p.stored
+		at = p.offset + p.compressedSize
 		switch {
 		case p.kind == format.DictionaryPage: // A dictionary may have values that no row of this group uses.
 			c.dictionary = p
@@ -50,7 +50,7 @@ func (c *chunk) index(about *format.ColumnMetaData, rows int) error {
 		case p.isIndexed() && c.dictionary == nil:
 			return errors.New("a dictionary page is missing")
 		default:
-			p.first = row
+			p.firstRow = row
 			c.pages = append(c.pages, p)
 			row += p.rows
 		}
@@ -68,28 +68,29 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 		return nil, err
 	}
 	read, _ := rest.Seek(0, io.SeekCurrent) // The position is valid.
+	headerBytes := read - int64(in.Buffered())
 	// A page has only one of the headers, and the others are zero, so max picks the one that is there.
 	v1, v2 := h.DataPageHeader.V, h.DataPageHeaderV2.V
-	// A version 2 page begins with its definition levels, uncompressed. The fields at, stored and size describe what follows them.
+	// A version 2 page begins with its definition levels, uncompressed. The fields offset, compressedSize and size describe what follows them.
 	levels := int64(v2.DefinitionLevelsByteLength)
 	p := &page{
-		chunk:    c,
-		kind:     h.Type,
-		codec:    codec,
-		encoding: max(v1.Encoding, v2.Encoding),
-		rows:     int(max(v1.NumValues, v2.NumValues, h.DictionaryPageHeader.V.NumValues)),
-		nulls:    int(v2.NumNulls),
-		at:       at + read - int64(in.Buffered()) + levels,
-		stored:   int64(h.CompressedPageSize) - levels,
-		size:     int64(h.UncompressedPageSize) - levels,
-		levels:   levels,
-		crc:      uint32(h.CRC),
+		chunk:          c,
+		kind:           h.Type,
+		codec:          codec,
+		encoding:       max(v1.Encoding, v2.Encoding),
+		rows:           int(max(v1.NumValues, v2.NumValues, h.DictionaryPageHeader.V.NumValues)),
+		nulls:          int(v2.NumNulls),
+		offset:         at + headerBytes + levels,
+		compressedSize: int64(h.CompressedPageSize) - levels,
+		size:           int64(h.UncompressedPageSize) - levels,
+		levelBytes:     levels,
+		crc:            uint32(h.CRC),
 	}
 	if v2.IsCompressed.Valid && !v2.IsCompressed.V {
 		p.codec = format.Uncompressed
 	}
 	switch {
-	case min(p.levels, p.stored, p.size) < 0 || p.at+p.stored > c.file.info.Size():
+	case min(p.levelBytes, p.compressedSize, p.size) < 0 || p.offset+p.compressedSize > c.file.info.Size():
 		return nil, errors.New("a page does not fit its file")
 	// Each value of a dictionary takes at least the 4 bytes of its length.
 	case p.kind == format.DictionaryPage && int64(p.rows) > p.size/4:
@@ -101,7 +102,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 }
 
 func (c *chunk) pageOf(row int) *page {
-	return c.pages[sort.Search(len(c.pages), func(i int) bool { return c.pages[i].first > row })-1]
+	return c.pages[sort.Search(len(c.pages), func(i int) bool { return c.pages[i].firstRow > row })-1]
 }
 
 // holder returns the page that has the bytes of a row's image: its own, or the dictionary.
@@ -115,10 +116,10 @@ func (c *chunk) holder(row int) *page {
 
 // value returns the image of a row, which must not be written to. It is empty for null.
 func (c *chunk) value(row int) (data []byte, err error) {
-	defer explain(&err)
+	defer asDamage(&err)
 	p := c.pageOf(row)
 	// v is the byte range lo to hi of the value in the decoded page.
-	v, err := p.locate(row - p.first)
+	v, err := p.locate(row - p.firstRow)
 	// An indexed page holds only positions in the dictionary, which has the bytes.
 	if err == nil && !v.isNull() && p.isIndexed() {
 		p = c.dictionary
@@ -132,7 +133,7 @@ func (c *chunk) value(row int) (data []byte, err error) {
 	if p.verbatim && !c.tree.pages.holds(p) {
 		switch p.codec {
 		case format.Uncompressed:
-			return c.read(p.at+int64(v.lo), int64(v.hi-v.lo))
+			return c.read(p.offset+int64(v.lo), int64(v.hi-v.lo))
 		case format.Snappy:
 			data, err = p.snappyValue(v)
 			if err == nil {
@@ -154,7 +155,7 @@ func (c *chunk) read(at, n int64) ([]byte, error) {
 
 // nullRows returns the rows without an image. It decodes a page of images only if the file says that it may have such rows.
 func (c *chunk) nullRows() (rows []int, err error) {
-	defer explain(&err)
+	defer asDamage(&err)
 	for _, p := range c.pages {
 		// The header of a version 2 page counts its nulls. A version 1 page (DataPage) has no such count, so it is searched if the
 		// chunk's statistics count nulls, or if it holds only positions in the dictionary and is therefore small.
@@ -165,7 +166,7 @@ func (c *chunk) nullRows() (rows []int, err error) {
 				return nil, err
 			}
 			if v.isNull() {
-				rows = append(rows, p.first+n)
+				rows = append(rows, p.firstRow+n)
 			}
 		}
 	}

@@ -18,8 +18,36 @@ func IsAuxiliary(name string) bool { return auxiliaryName.MatchString(name) }
 // that is declared as images, a binary column that begins with an image file, and a declared column that seems auxiliary.
 // A column counts as declared if it is a struct with the field "bytes", or has one of the usual names of an image column.
 func (t *Table) chooseImages() error {
-	var declared, binary []string
-	leaves := map[string]*parquet.Column{}
+	declared, binary, leaves := t.byteColumns()
+	// The candidates may become Table.Image. Binary columns are examined
+	// only if no declared column is a candidate; the choice is then a guess.
+	candidates := slices.DeleteFunc(slices.Clone(declared), IsAuxiliary)
+	imageColumns := declared
+	if len(candidates) == 0 {
+		t.Inferred = true
+		candidates = slices.DeleteFunc(binary, func(name string) bool { return IsAuxiliary(name) || !t.beginsWithImage(leaves[name]) })
+		imageColumns = slices.Concat(candidates, declared)
+	}
+	switch {
+	case len(imageColumns) == 0:
+		return nil
+	case slices.Contains(candidates, "image"):
+		t.Image = "image"
+	case len(candidates) > 0:
+		t.Image = candidates[0]
+	default:
+		t.Image = imageColumns[0]
+	}
+	t.OtherImages = slices.DeleteFunc(imageColumns, func(name string) bool { return name == t.Image })
+	var err error
+	t.chunks, err = t.indexColumn(leaves[t.Image])
+	return err
+}
+
+// byteColumns returns the names of the columns that store bytes: those that are declared as images, and the other binary ones.
+// leaves has the leaf column with the bytes of each.
+func (t *Table) byteColumns() (declared, binary []string, leaves map[string]*parquet.Column) {
+	leaves = map[string]*parquet.Column{}
 	for _, c := range t.file.Root().Columns() {
 		leaf := c
 		if !c.Leaf() {
@@ -35,29 +63,7 @@ func (t *Table) chooseImages() error {
 			binary = append(binary, c.Name())
 		}
 	}
-	// likely are the columns that may become Table.Image, and all are those that count as images. Binary columns are examined
-	// only if no declared column is likely; the choice is then a guess.
-	likely := slices.DeleteFunc(slices.Clone(declared), IsAuxiliary)
-	all := declared
-	if len(likely) == 0 {
-		t.Inferred = true
-		likely = slices.DeleteFunc(binary, func(name string) bool { return IsAuxiliary(name) || !t.beginsWithImage(leaves[name]) })
-		all = slices.Concat(likely, declared)
-	}
-	switch {
-	case len(all) == 0:
-		return nil
-	case slices.Contains(likely, "image"):
-		t.Image = "image"
-	case len(likely) > 0:
-		t.Image = likely[0]
-	default:
-		t.Image = all[0]
-	}
-	t.OtherImages = slices.DeleteFunc(all, func(name string) bool { return name == t.Image })
-	var err error
-	t.chunks, err = t.indexColumn(leaves[t.Image])
-	return err
+	return declared, binary, leaves
 }
 
 // storesBytes reports whether a column has one binary value in each row, and not only nulls.
@@ -80,7 +86,7 @@ func (t *Table) indexColumn(leaf *parquet.Column) (chunks []*chunk, err error) {
 		if group.NumRows == 0 {
 			continue
 		}
-		c := &chunk{tree: t.tree, file: t.mount, first: row, defined: leaf.MaxDefinitionLevel()}
+		c := &chunk{tree: t.tree, file: t.mount, firstRow: row, presentLevel: leaf.MaxDefinitionLevel()}
 		err := c.index(&group.Columns[leaf.Index()].MetaData, int(group.NumRows))
 		if err != nil {
 			return nil, err
@@ -104,7 +110,7 @@ func (t *Table) beginsWithImage(leaf *parquet.Column) bool {
 	}
 	// Only the first row group is probed. Its last page tells how many rows it has.
 	last := chunks[0].pages[len(chunks[0].pages)-1]
-	for row := range min(probedRows, last.first+last.rows) {
+	for row := range min(probedRows, last.firstRow+last.rows) {
 		data, err := chunks[0].value(row)
 		if err == nil && len(data) >= smallestImage && (strings.HasPrefix(http.DetectContentType(data), "image/") || otherMagic.Match(data)) {
 			return true

@@ -53,7 +53,7 @@ func (l *listedTable) nestedByText() (lists []string, structs map[string][]strin
 	isList := func(cell string) bool { return strings.HasPrefix(cell, "[") && json.Valid([]byte(cell)) }
 	isOther := func(cell string) bool { return cell != "" && !isList(cell) }
 	structs = map[string][]string{}
-	for _, name := range l.about.Columns {
+	for _, name := range l.schema.Columns {
 		if owner, _, isField := strings.Cut(name, "."); isField {
 			structs[owner] = append(structs[owner], name)
 		}

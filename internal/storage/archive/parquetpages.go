@@ -15,18 +15,23 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// page is a Parquet page of a chunk, which is the image column of one row group. It holds the values of rows rows, from the
-// file's row first on. A damaged one can make its methods panic; see explain.
+// page is a Parquet page of a chunk, which is the image column of one row group. A damaged page can make its methods panic; see
+// asDamage.
 type page struct {
-	chunk            *chunk
-	kind             format.PageType
-	codec            format.CompressionCodec
-	encoding         format.Encoding
-	first, rows      int
-	nulls            int   // nulls counts the null values. Only the header of a version 2 page has this count.
-	at, stored, size int64 // The compressed part begins at the offset at, has stored bytes, and expands to size bytes.
-	levels           int64 // levels is the number of bytes before that part: the definition levels of a version 2 page.
-	crc              uint32
+	chunk    *chunk
+	kind     format.PageType
+	codec    format.CompressionCodec
+	encoding format.Encoding
+	crc      uint32
+
+	firstRow int // firstRow counts from the beginning of the file.
+	rows     int
+	nulls    int // nulls counts the null values. Only the header of a version 2 page has this count.
+
+	offset         int64 // offset is where the compressed part begins in the file.
+	compressedSize int64
+	size           int64 // size is the number of bytes to which that part expands.
+	levelBytes     int64 // levelBytes is the number of bytes before that part: the definition levels of a version 2 page.
 
 	mu       sync.Mutex // mu guards the first decoding, which sets the following fields.
 	spans    []span     // spans has the position of each row's value.
@@ -43,10 +48,11 @@ func (s span) isNull() bool { return s.lo < 0 }
 
 // decoded is a page in memory. Its buffers can be reused for another page.
 type decoded struct {
-	stored, buffer []byte
-	spans          []span
-	values         []byte // values is the data that the spans point into.
-	verbatim       bool
+	stored   []byte // stored is the page as it lies in the file, without its header.
+	buffer   []byte // buffer receives the decompressed bytes.
+	spans    []span
+	values   []byte // values is the data that the spans point into.
+	verbatim bool
 }
 
 // isIndexed reports whether the values of a page are indices into the dictionary.
@@ -56,23 +62,23 @@ func (p *page) isIndexed() bool {
 }
 
 // limit returns the bytes to which a page may expand. Images hardly compress, so a large page is as large on disk.
-func (p *page) limit() int64 { return max(MaxBytes, 2*p.stored) }
+func (p *page) limit() int64 { return max(MaxBytes, 2*p.compressedSize) }
 
 // memory returns the bytes that decoding a page needs.
 func (p *page) memory() int64 {
 	if p.codec == format.Uncompressed {
-		return p.stored
+		return p.compressedSize
 	}
-	return p.stored + p.size
+	return p.compressedSize + p.size
 }
 
 // memoryToRead returns the bytes that reading a value needs now, which are none unless the whole page must be decoded.
 // It waits for a first decoding that has begun.
 func (p *page) memoryToRead() int64 {
 	p.mu.Lock()
-	alone := p.verbatim && (p.codec == format.Uncompressed || p.codec == format.Snappy)
+	readsAlone := p.verbatim && (p.codec == format.Uncompressed || p.codec == format.Snappy)
 	p.mu.Unlock()
-	if alone || p.chunk.tree.pages.holds(p) {
+	if readsAlone || p.chunk.tree.pages.holds(p) {
 		return 0
 	}
 	return p.memory()
@@ -99,7 +105,7 @@ func (p *page) locate(n int) (span, error) {
 		p.spans = d.spans
 		p.verbatim = d.verbatim
 		if p.codec == format.Snappy {
-			p.restarts = snappyRestarts(d.stored[p.levels:])
+			p.restarts = snappyRestarts(d.stored[p.levelBytes:])
 		}
 	})
 	if err != nil {
@@ -116,15 +122,15 @@ func (p *page) decode(d *decoded) error {
 	}
 	// The definition levels say which values are null. A version 2 page stores them before the compressed part, and a version 1
 	// page at the beginning of that part.
-	levels := d.stored[:p.levels]
+	levels := d.stored[:p.levelBytes]
 	start := 0
-	// chunk.defined is the definition level of a value that is not null. If it is 0, the column has no nulls and no levels.
-	if p.kind == format.DataPage && p.chunk.defined > 0 {
+	// If presentLevel is 0, the column has no nulls and no levels.
+	if p.kind == format.DataPage && p.chunk.presentLevel > 0 {
 		at := lengthPrefixed(data, 0)
 		levels = data[at.lo:at.hi]
 		start = int(at.hi)
 	}
-	levels, err = (&rle.Encoding{BitWidth: bits.Len(uint(p.chunk.defined))}).DecodeLevels(nil, levels)
+	levels, err = (&rle.Encoding{BitWidth: bits.Len(uint(p.chunk.presentLevel))}).DecodeLevels(nil, levels)
 	if err != nil {
 		return err
 	}
@@ -134,7 +140,7 @@ func (p *page) decode(d *decoded) error {
 	}
 	spans := make([]span, p.rows)
 	for i := range spans {
-		if len(levels) > 0 && int(levels[i]) < p.chunk.defined {
+		if len(levels) > 0 && int(levels[i]) < p.chunk.presentLevel {
 			spans[i].lo = -1
 			continue
 		}
@@ -147,15 +153,16 @@ func (p *page) decode(d *decoded) error {
 
 // decompress reads a page into the buffers of d, and returns its compressed part after decompression.
 func (p *page) decompress(d *decoded) ([]byte, error) {
-	d.stored = resized(d.stored, p.levels+p.stored)
-	_, err := p.chunk.file.ReadAt(d.stored, p.at-p.levels)
+	d.stored = resized(d.stored, p.levelBytes+p.compressedSize)
+	_, err := p.chunk.file.ReadAt(d.stored, p.offset-p.levelBytes)
 	if err != nil {
 		return nil, err
 	}
-	data := d.stored[p.levels:]
+	data := d.stored[p.levelBytes:]
 	// Snappy data begins with its decoded size. A checksum of 0 means that the page has none.
 	snappySize, _ := binary.Uvarint(data)
-	if p.codec == format.Snappy && snappySize != uint64(p.size) || p.crc != 0 && p.crc != crc32.ChecksumIEEE(d.stored) {
+	wrongSize := p.codec == format.Snappy && snappySize != uint64(p.size)
+	if wrongSize || p.crc != 0 && p.crc != crc32.ChecksumIEEE(d.stored) {
 		return nil, errors.New("a page has the wrong size or checksum")
 	}
 	if p.codec != format.Uncompressed {
@@ -196,9 +203,12 @@ func (p *page) findValues(d *decoded, data []byte, start int) (present []span, e
 		}
 		return present, nil
 	}
+	return p.findWithLibrary(d, data, start)
+}
 
-	// The library decodes all other encodings. If it finds the values as they are at the end of the page, as with
-	// DELTA_LENGTH_BYTE_ARRAY, they can later be read from there.
+// findWithLibrary is findValues for all other encodings, which the Parquet module decodes. If the values lie unchanged at the end of
+// the page, as with DELTA_LENGTH_BYTE_ARRAY, they can later be read from there.
+func (p *page) findWithLibrary(d *decoded, data []byte, start int) (present []span, err error) {
 	encoding := parquet.LookupEncoding(p.encoding)
 	if int64(encoding.EstimateDecodeByteArraySize(data[start:])) > p.limit() {
 		return nil, damage{fmt.Errorf("a page expands beyond the limit of %d MiB; write the file with smaller row groups", p.limit()>>20)}

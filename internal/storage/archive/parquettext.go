@@ -16,9 +16,9 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// text returns a value of a column as a cell of a table, so that different values have different texts. classes are the names
+// plainText returns a value of a column as a cell of a table, so that different values have different texts. classes are the names
 // of a ClassLabel column, or nil.
-func text(v parquet.Value, logical *format.LogicalType, classes []string) string {
+func plainText(v parquet.Value, logical *format.LogicalType, classes []string) string {
 	if v.IsNull() {
 		return ""
 	}
@@ -96,7 +96,7 @@ func distinctNames(names []string) []string {
 	return distinct
 }
 
-// typedText is like text, but also handles dates and times (written as in ISO 8601), UUIDs and unsigned numbers.
+// typedText is like plainText, but also handles dates and times (written as in ISO 8601), UUIDs and unsigned numbers.
 func typedText(v parquet.Value, logical *format.LogicalType, classes []string) string {
 	const clock = "15:04:05.999999999"
 	if v.IsNull() {
@@ -127,7 +127,7 @@ func typedText(v parquet.Value, logical *format.LogicalType, classes []string) s
 			return strconv.FormatUint(v.Uint64()&(1<<uint8(kind.BitWidth)-1), 10)
 		}
 	}
-	return text(v, logical, classes)
+	return plainText(v, logical, classes)
 }
 
 func timeOf(v parquet.Value, unit format.TimeUnit) time.Time {

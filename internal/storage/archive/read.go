@@ -114,7 +114,7 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 		return nil, nil, err
 	}
 	defer f.Close()
-	opening := time.Since(began)
+	openingTime := time.Since(began)
 	switch {
 	case size > limit:
 		return nil, nil, damage{fmt.Errorf("it has %d bytes, more than the limit of %d", size, limit)}
@@ -126,14 +126,16 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 		return data, nil, err
 	}
 	data := make([]byte, size)
-	defer t.Gauge().Observe(time.Now().Add(-opening), len(data)) // The allocation does not count as disk time.
-	if _, err := io.ReadFull(f, data); err != nil {              // A file that is shorter by now is not damaged: another worker may read it whole.
+	// The gauge gets the time of the opening and of the read, without that of the allocation.
+	defer t.Gauge().Observe(time.Now().Add(-openingTime), len(data))
+	if _, err := io.ReadFull(f, data); err != nil { // A file that is shorter by now is not damaged: another worker may read it whole.
 		return nil, nil, err
 	}
 	info, err = statAgain(f.(*os.File), info)
 	return data, info, err
 }
 
+// readToChecksum reads a whole member, and has its checksum verified if it has one.
 func readToChecksum(f io.Reader, size int64) ([]byte, error) {
 	data := make([]byte, size+1)
 	n, err := io.ReadFull(f, data) // Asking for one more byte makes the reader verify the checksum.

@@ -3,7 +3,6 @@ package archive
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"compress/gzip"
 	"errors"
 	"fmt"
@@ -38,10 +37,11 @@ func Scan(name string, file *os.File, wanted Wanted, standIn StandIn) (*Listing,
 	}
 	in := bufio.NewReaderSize(io.NewSectionReader(file, 0, info.Size()), 1<<20)
 	head, _ := in.Peek(512) // A shorter file gives fewer bytes.
-	var failed error        // failed is the error of standIn, which says nothing about the archive.
+	// An error of standIn says nothing about the archive, so it is returned without the archive's name.
+	var standInErr error
 	watched := func(name string, data []byte) (content string, _ error) {
-		content, failed = standIn(name, data)
-		return content, failed
+		content, standInErr = standIn(name, data)
+		return content, standInErr
 	}
 	var l *Listing
 	switch {
@@ -56,10 +56,10 @@ func Scan(name string, file *os.File, wanted Wanted, standIn StandIn) (*Listing,
 	default:
 		l, err = scanTar(in, wanted, watched)
 	}
-	if err != nil && failed == nil {
+	if err != nil && standInErr == nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return l, failed
+	return l, standInErr
 }
 
 func scanGzip(in io.Reader, size int64, wanted Wanted, standIn StandIn) (*Listing, error) {
@@ -81,8 +81,8 @@ func scanGzip(in io.Reader, size int64, wanted Wanted, standIn StandIn) (*Listin
 }
 
 func scanTar(file io.Reader, wanted Wanted, standIn StandIn) (*Listing, error) {
-	in := &counting{Reader: file}
-	list, err := listTar(in, in.position, func(m listed, content io.Reader) (listed, error) {
+	in := &countingReader{Reader: file}
+	list, err := listTar(in, in.position, func(m memberInfo, content io.Reader) (memberInfo, error) {
 		return readMember(content, m, wanted, standIn)
 	})
 	if err == nil {
@@ -93,7 +93,7 @@ func scanTar(file io.Reader, wanted Wanted, standIn StandIn) (*Listing, error) {
 
 // readMember returns the entry of a tar member, with the text of standIn as its content. A small member is read whole. Of a larger
 // one, wanted sees the beginning, and says how much to read.
-func readMember(in io.Reader, m listed, wanted Wanted, standIn StandIn) (listed, error) {
+func readMember(in io.Reader, m memberInfo, wanted Wanted, standIn StandIn) (memberInfo, error) {
 	const small = 256 << 10
 	data := make([]byte, min(m.size, small))
 	_, err := io.ReadFull(in, data)
@@ -107,10 +107,10 @@ func readMember(in io.Reader, m listed, wanted Wanted, standIn StandIn) (listed,
 		data = whole
 	}
 	if err != nil {
-		return listed{}, damaged(err)
+		return memberInfo{}, damaged(err)
 	}
 	text, err := standIn(m.name, data)
-	return listed{text: text}, err
+	return memberInfo{text: text}, err
 }
 
 // scanParquet lists a Parquet file: the text of standIn for each image, and the cells of the other columns. A damaged image or
@@ -122,36 +122,59 @@ func scanParquet(f *mount, standIn StandIn) (*Listing, error) {
 	}
 	t := opened.(*Table)
 	table := &listedTable{
-		about: Table{Columns: t.Columns, Classes: t.Classes, Rows: t.Rows, Image: t.Image, Inferred: t.Inferred, OtherImages: t.OtherImages},
-		cells: map[string][]string{}, faults: map[string]string{}, images: &memberList{},
+		schema: Table{Columns: t.Columns, Classes: t.Classes, Rows: t.Rows, Image: t.Image, Inferred: t.Inferred, OtherImages: t.OtherImages},
+		cells:  map[string][]string{}, faults: map[string]string{}, images: &memberList{},
 	}
-	for row := 0; t.Image != "" && row < t.Rows; row++ {
-		var image listed
-		data, err := t.chunkOf(row).value(row)
-		if errors.Is(err, ErrDamaged) {
-			image = faultyMember(err)
-			err = nil
-		} else if err == nil {
-			image.text, err = standIn("", data)
-		}
-		if err != nil {
+	if t.Image != "" { // A table without images needs no cells.
+		if err := table.addImages(t, standIn); err != nil {
 			return nil, err
 		}
-		table.images.add(image)
-	}
-	// The cells of the image column are the paths of the images. A table without images needs no cells.
-	for _, name := range append([]string{t.Image}, t.Columns...) {
-		if t.Image == "" || slices.Contains(t.OtherImages, name) {
-			continue
-		}
-		table.cells[name], err = t.Column(name)
-		if isDiskError(err) {
+		if err := table.addCells(t); err != nil {
 			return nil, err
 		}
-		table.faults[name] = fmt.Sprint(cmp.Or[any](err, ""))
 	}
 	// The Listing also records which columns are lists, and which are the fields of a struct.
 	table.keepNested(t.Nested())
 	table.nulls, err = t.NullImages()
 	return &Listing{members: table.images, table: table}, err
+}
+
+// addImages stores the text of standIn for each image of t.
+func (l *listedTable) addImages(t *Table, standIn StandIn) error {
+	for row := range t.Rows {
+		data, err := t.chunkOf(row).value(row)
+		if errors.Is(err, ErrDamaged) {
+			l.images.add(faultyMember(err))
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		text, err := standIn("", data)
+		if err != nil {
+			return err
+		}
+		l.images.add(memberInfo{text: text})
+	}
+	return nil
+}
+
+// addCells stores the text of each column of t, except for further columns of images. The cells of the image column are the paths
+// of the images.
+func (l *listedTable) addCells(t *Table) error {
+	for _, name := range append([]string{t.Image}, t.Columns...) {
+		if slices.Contains(t.OtherImages, name) {
+			continue
+		}
+		cells, err := t.Column(name)
+		if isDiskError(err) {
+			return err
+		}
+		l.cells[name] = cells
+		l.faults[name] = ""
+		if err != nil {
+			l.faults[name] = err.Error()
+		}
+	}
+	return nil
 }

@@ -12,35 +12,51 @@ import (
 // reference to an earlier fragment makes the decoder fail, and never gives a wrong result.
 type restart struct{ in, out int32 }
 
+const snappyFragmentBytes = 64 << 10
+
 // snappyRestarts returns the restarts of a valid block by walking its elements. The last restart is the end of the block.
 func snappyRestarts(block []byte) (all []restart) {
 	_, in := binary.Uvarint(block)
 	out := 0
 	for in < len(block) {
-		if out%(64<<10) == 0 {
+		if out%snappyFragmentBytes == 0 {
 			all = append(all, restart{int32(in), int32(out)})
 		}
-		switch kind, n := int(block[in]&3), int(block[in]>>2); kind {
-		case 0: // a literal, whose length follows the tag if it is large
-			if n >= 60 {
-				var length [4]byte
-				in += copy(length[:n-59], block[in+1:])
-				n = int(binary.LittleEndian.Uint32(length[:]))
-			}
-			in, out = in+n+2, out+n+1
-		case 1: // copies, with an offset of 1, 2 or 4 bytes
-			in, out = in+2, out+4+n&7
-		default:
-			in, out = in+2*kind-1, out+n+1
-		}
+		encoded, decoded := snappyElement(block[in:])
+		in += encoded
+		out += decoded
 	}
 	return append(all, restart{int32(in), int32(out)})
+}
+
+// snappyElement returns the sizes of the element at the beginning of b, before and after decompression. An element is a literal, or
+// a copy of earlier output. Its first byte is a tag, with the kind in the low 2 bits and a length in the others.
+func snappyElement(b []byte) (encoded, decoded int) {
+	const literal, copyWith1ByteOffset, copyWith2ByteOffset = 0, 1, 2
+	kind, length := b[0]&3, int(b[0]>>2)
+	switch kind {
+	case literal:
+		const longestInTag = 59 // A larger number says in how many bytes after the tag the length is.
+		lengthBytes := 0
+		if length > longestInTag {
+			var word [4]byte
+			lengthBytes = copy(word[:length-longestInTag], b[1:])
+			length = int(binary.LittleEndian.Uint32(word[:]))
+		}
+		decoded = length + 1
+		return 1 + lengthBytes + decoded, decoded
+	case copyWith1ByteOffset:
+		return 2, 4 + length&7 // The other 3 bits belong to the offset.
+	case copyWith2ByteOffset:
+		return 3, length + 1
+	}
+	return 5, length + 1 // The offset has 4 bytes.
 }
 
 // fragment is a part of a page after decompression.
 type fragment struct {
 	page *page
-	from int32
+	from int32 // from is the offset of data in the decompressed page.
 	data []byte
 }
 
@@ -52,8 +68,9 @@ func (p *page) snappyValue(v span) ([]byte, error) {
 	}
 	from := p.restarts[sort.Search(len(p.restarts), func(i int) bool { return p.restarts[i].out > v.lo })-1]
 	to := p.restarts[sort.Search(len(p.restarts), func(i int) bool { return p.restarts[i].out >= v.hi })]
-	data, err := p.chunk.read(p.at+int64(from.in), int64(to.in-from.in))
+	data, err := p.chunk.read(p.offset+int64(from.in), int64(to.in-from.in))
 	if err == nil {
+		// A Snappy block begins with its decoded size.
 		data, err = parquet.Snappy.Decode(nil, append(binary.AppendUvarint(nil, uint64(to.out-from.out)), data...))
 	}
 	if err != nil {

@@ -52,9 +52,11 @@ func openTar(t *Tree, f *mount) (_ contents, err error) {
 		list = t.adopted(f.info)
 	}
 	if list == nil {
-		// skimming reads the headers and seeks past the contents. keepLabel stores short label files in the index itself.
-		in := &skimming{file: f.file, scan: t.Folders(), passed: progress.Logged("KiB of "+usertext.Line(f.info.Name())+" listed", int(f.info.Size()>>10))}
-		defer in.passed(int(f.info.Size() >> 10)) // The padding at its end is not read.
+		// headerReader reads the headers and seeks past the contents. keepLabel stores short label files in the index itself.
+		totalKiB := int(f.info.Size() >> 10)
+		advance := progress.Logged("KiB of "+usertext.Line(f.info.Name())+" listed", totalKiB)
+		defer advance(totalKiB) // This completes the progress, since the padding at the file's end is not read.
+		in := &headerReader{file: f.file, scan: t.Folders(), advance: advance}
 		list, err = listTar(in, in.position, keepLabel)
 	}
 	if err != nil {
@@ -89,7 +91,7 @@ func openGzip(_ *Tree, f *mount) (contents, error) {
 	_ = os.Remove(f.file.Name()) // The file's space is then freed however the process ends.
 	in := &io.LimitedReader{R: z, N: MaxBytes + maxExpansion*f.info.Size()}
 	// Whatever is read while the members are listed is also written to the temporary file.
-	copied := &counting{Reader: io.TeeReader(in, scratch.Writer{File: f.file})}
+	copied := &countingReader{Reader: io.TeeReader(in, scratch.Writer{File: f.file})}
 	list, err := listTar(copied, copied.position, keepLabel)
 	if err == nil {
 		_, err = io.Copy(io.Discard, in) // Reading to the end verifies the checksum.

@@ -13,11 +13,11 @@ import (
 
 // listTar reads the headers of a tar file. position returns the current offset in the file. take makes the list entry of a plain
 // member, whose content it may read.
-func listTar(in io.Reader, position func() int64, take func(m listed, content io.Reader) (listed, error)) (*memberList, error) {
+func listTar(in io.Reader, position func() int64, take func(m memberInfo, content io.Reader) (memberInfo, error)) (*memberList, error) {
 	headers, list := tar.NewReader(in), &memberList{}
-	// places has the index of each name in the list, for hard links. end is the offset at which the last member's content ends.
-	places := map[string]int{}
-	for end := int64(0); ; {
+	indexOfName := map[string]int{} // for hard links
+	end := int64(0)                 // the offset at which the last member's content ends
+	for {
 		h, err := headers.Next()
 		if err == io.EOF && position() >= end+tarBlock { // Without the end marker, the file was cut between two members.
 			return list, nil
@@ -27,8 +27,8 @@ func listTar(in io.Reader, position func() int64, take func(m listed, content io
 		}
 		end = position()
 		name := strings.TrimPrefix(withSlashes(h.Name), "./")
-		target, linked := places[path.Clean(h.Linkname)]
-		var m listed
+		target, linked := indexOfName[path.Clean(h.Linkname)]
+		var m memberInfo
 		// Folders and global headers get no entry. A plain member is a regular file that is not sparse. A hard link to an earlier
 		// member repeats that member's entry. A member that is too large, or of any other kind, gets an entry with an error, so
 		// that only reading it fails.
@@ -39,7 +39,7 @@ func listTar(in io.Reader, position func() int64, take func(m listed, content io
 			m = faultyMember(errTooLarge(h.Size))
 			end += h.Size
 		case isPlain(h):
-			m, err = take(listed{name: name, kind: inArchive, at: end, size: h.Size}, headers)
+			m, err = take(memberInfo{name: name, kind: inArchive, at: end, size: h.Size}, headers)
 			if err != nil {
 				return nil, err
 			}
@@ -53,48 +53,48 @@ func listTar(in io.Reader, position func() int64, take func(m listed, content io
 		if path.IsAbs(name) { // The name may have begun with ".//".
 			m.name = withSlashes(h.Name)
 		}
-		places[path.Clean(m.name)] = len(list.entries)
+		indexOfName[path.Clean(m.name)] = len(list.entries)
 		list.add(m)
 	}
 }
 
 // keepLabel puts a short label file into the list, so that it needs no read of its own.
-func keepLabel(m listed, content io.Reader) (listed, error) {
+func keepLabel(m memberInfo, content io.Reader) (memberInfo, error) {
 	if m.size > tarBlock || !slices.Contains([]string{".cls", ".json", ".txt"}, path.Ext(m.name)) {
 		return m, nil
 	}
 	text := make([]byte, m.size)
 	_, err := io.ReadFull(content, text)
-	return listed{text: string(text)}, damaged(err)
+	return memberInfo{text: string(text)}, damaged(err)
 }
 
-// counting is a reader that counts the bytes that were read.
-type counting struct {
+// countingReader is a reader that counts the bytes that were read.
+type countingReader struct {
 	io.Reader
 	bytes int64
 }
 
-func (c *counting) Read(p []byte) (int, error) {
+func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	c.bytes += int64(n)
 	return n, err
 }
 
-func (c *counting) position() int64 { return c.bytes }
+func (c *countingReader) position() int64 { return c.bytes }
 
-// skimming is a reader for the headers of a tar file, which seeks past the contents. One read of its buffer covers the end of an
+// headerReader is a reader for the headers of a tar file, which seeks past the contents. One read of its buffer covers the end of an
 // image, a label file and the header of the next image.
-type skimming struct {
+type headerReader struct {
 	scan   *dircache.Scan // scan is the running scan of folders, whose cancellation ends the reading. It may be nil.
 	file   io.ReaderAt
 	at     int64
 	unread []byte // unread is the part of the buffer from at on.
 	buffer [4 * tarBlock]byte
-	// passed receives the KiB that were read or skipped since its last call, for the display of progress.
-	passed func(kib int)
+	// advance receives the KiB that were read or skipped since its last call, for the display of progress.
+	advance func(kib int)
 }
 
-func (s *skimming) Read(p []byte) (int, error) {
+func (s *headerReader) Read(p []byte) (int, error) {
 	if err := s.scan.Err(); err != nil {
 		return 0, err
 	}
@@ -111,7 +111,7 @@ func (s *skimming) Read(p []byte) (int, error) {
 }
 
 // Seek only goes forward from the current position, as package tar does.
-func (s *skimming) Seek(offset int64, whence int) (int64, error) {
+func (s *headerReader) Seek(offset int64, whence int) (int64, error) {
 	if whence != io.SeekCurrent || offset < 0 {
 		return 0, errors.ErrUnsupported
 	}
@@ -119,12 +119,12 @@ func (s *skimming) Seek(offset int64, whence int) (int64, error) {
 	return s.at, nil
 }
 
-func (s *skimming) skip(n int64) {
+func (s *headerReader) skip(n int64) {
 	if kib := (s.at+n)>>10 - s.at>>10; kib > 0 {
-		s.passed(int(kib))
+		s.advance(int(kib))
 	}
 	s.at += n
 	s.unread = s.unread[min(n, int64(len(s.unread))):]
 }
 
-func (s *skimming) position() int64 { return s.at }
+func (s *headerReader) position() int64 { return s.at }

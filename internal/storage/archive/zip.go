@@ -11,6 +11,9 @@ import (
 	"strings"
 )
 
+// encryptedFlag is the bit of a member's flags that marks it as encrypted.
+const encryptedFlag = 1
+
 // openZip indexes a zip file by its central directory. It refuses split and encrypted zips, and other methods than Store and Deflate.
 func openZip(t *Tree, f *mount) (contents, error) {
 	firstPart := strings.TrimSuffix(f.path, filepath.Ext(f.path)) + ".z01"
@@ -37,8 +40,7 @@ func openZip(t *Tree, f *mount) (contents, error) {
 		switch {
 		case file.Mode().IsDir() || strings.HasSuffix(name, "/"):
 			continue
-		// Bit 0 of the flags marks an encrypted member.
-		case file.Flags&1 != 0 || file.Method != zip.Store && file.Method != zip.Deflate:
+		case file.Flags&encryptedFlag != 0 || file.Method != zip.Store && file.Method != zip.Deflate:
 			return nil, fmt.Errorf("the member %q is encrypted, or compressed with another method than Deflate; unpack the archive", name)
 		case file.Mode()&fs.ModeSymlink != 0:
 			open = unreadable("a symbolic link")
