@@ -29,23 +29,23 @@ func Open(ctx context.Context, address string) (*Folder, error) {
 		return nil, fmt.Errorf("%s is no address of a folder in an object store; write it like s3://BUCKET/FOLDER", address)
 	}
 	f := &Folder{url: strings.TrimRight(address, "/")}
-	if folder := strings.Trim(u.Path, "/"); u.Host != "" { // Without a host, the path names the bucket.
-		if folder != "" {
+	if u.Host != "" { // Without a host, the path names the bucket.
+		if folder := strings.Trim(u.Path, "/"); folder != "" {
 			f.prefix = folder + "/"
 		}
 		u.Path = ""
 	}
-	others := others.All()
+	openers := others.All() // There is at most one.
 	clients := clientsOf(ctx)
 	switch {
-	case u.Scheme == "s3", clients.given != nil:
+	case u.Scheme == "s3", clients.injected != nil:
 		f.store, err = clients.open(ctx, u.Host)
 	case u.Scheme == "file":
 		f.store = OpenDir(u.Path)
-	case len(others) == 0:
+	case len(openers) == 0:
 		return nil, fmt.Errorf("%s cannot be opened: only s3:// is built in; 'metrix help docs/guides/extending.md' says how a program gets other stores", address)
 	default:
-		f.store, err = others[0](ctx, u.String())
+		f.store, err = openers[0](ctx, u.String())
 	}
 	if err != nil {
 		return nil, f.explain("open", "", err)

@@ -32,7 +32,7 @@ const (
 
 // clients holds the S3 clients that are shared by the folders opened with one context.
 type clients struct {
-	given S3 // given, if not nil, serves every address.
+	injected S3 // injected, if not nil, serves every address.
 
 	mu     sync.Mutex
 	opened map[string]*s3Store // opened has the store of each bucket, by name.
@@ -50,7 +50,7 @@ func ShareClients(ctx context.Context) context.Context {
 
 // WithClient returns a context with which Open uses the given client, for addresses of any scheme.
 func WithClient(ctx context.Context, client S3) context.Context {
-	return context.WithValue(ctx, clientsKey{}, &clients{given: client, opened: map[string]*s3Store{}})
+	return context.WithValue(ctx, clientsKey{}, &clients{injected: client, opened: map[string]*s3Store{}})
 }
 
 func clientsOf(ctx context.Context) *clients {
@@ -59,8 +59,8 @@ func clientsOf(ctx context.Context) *clients {
 
 func (c *clients) open(ctx context.Context, bucket string) (*s3Store, error) {
 	p := patience{tries: Tries, silence: Silence, completion: completion}
-	if c.given != nil {
-		return &s3Store{patience: p, client: c.given, bucket: &bucket}, nil
+	if c.injected != nil {
+		return &s3Store{patience: p, client: c.injected, bucket: &bucket}, nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

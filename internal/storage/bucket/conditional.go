@@ -30,8 +30,7 @@ func (f *Folder) PutIf(ctx context.Context, name string, content io.ReaderAt, si
 	if now.Version != version {
 		return f.explain("write", name, ErrChanged)
 	}
-	// observed makes the upload report its progress; see WithUploadProgress.
-	content = observed(ctx, content)
+	content = withProgress(ctx, content)
 	store, isS3 := f.store.(*s3Store)
 	if !isS3 {
 		return f.PutFrom(ctx, name, content, size)
@@ -52,23 +51,21 @@ func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err e
 	u.conditional = true
 	// The first try uses the dialect that last worked for this kind of write: creating or replacing, in one request or in parts.
 	d := s.dialectOf(u.kind())
-	passing := false // passing says that the refusal may have been a transient fault, so the new dialect is not kept at once.
+	maybeTransient := false // If the refusal may have been a transient fault, the new dialect is not kept at once.
 	for try := range s.tries {
 		var unexplained bool
 		unexplained, err = s.tryCondition(ctx, u, d)
-		// A success ends the loop, as does an error that is not about the condition. A store that does not know the header gets no
-		// condition from then on. A first conflict is simply tried again. After any other refusal, the dialect is searched for.
 		switch {
 		case err == nil:
-			s.keepDialect(u.kind(), d, passing)
+			s.keepDialect(u.kind(), d, maybeTransient)
 			return nil
-		case !unexplained:
+		case !unexplained: // The error is not about the form of the condition.
 			return err
-		case rejectsConditions(err):
+		case rejectsConditions(err): // The store does not know the header.
 			d = noConditions
-		case statusOf(err) == http.StatusConflict && try == 0: // Another request has interfered.
+		case statusOf(err) == http.StatusConflict && try == 0: // Another request has interfered, so the same dialect gets a second try.
 		default:
-			passing = transient(statusOf(err))
+			maybeTransient = transient(statusOf(err))
 			// findDialect tries the dialects on a probe, a tiny object in the same folder that no other process writes.
 			found, failure := s.findDialect(ctx, u)
 			switch {
@@ -101,7 +98,7 @@ func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexp
 		return false, err
 	case failure != nil:
 		return false, failure
-	case u.made(o): // The client has repeated a request whose answer was lost.
+	case u.hasWritten(o): // The client has repeated a request whose answer was lost.
 		return false, nil
 	case aws.ToString(o.ETag) != u.replaces:
 		return false, ErrChanged

@@ -52,15 +52,17 @@ func (s *s3Store) dialectOf(kind writeKind) dialect {
 	return found.(dialect)
 }
 
-// keepDialect remembers the dialect of a write that has succeeded. If passing is true, a transient fault may have caused the
-// change of dialect, so it is kept only after several such writes in a row.
-func (s *s3Store) keepDialect(kind writeKind, d dialect, passing bool) {
-	const convincing = 3
-	// doubts counts those writes. The standard dialect is kept at once.
-	if !passing || d == quotedETags {
-		s.doubts.Store(0)
-	} else if s.doubts.Add(1) < convincing {
-		return
+// keepDialect remembers the dialect of a write that has succeeded. If a transient fault may have caused the change of dialect, it is
+// kept only after several such writes in a row. The standard dialect is kept at once.
+func (s *s3Store) keepDialect(kind writeKind, d dialect, maybeTransient bool) {
+	const convincingWrites = 3
+	if maybeTransient && d != quotedETags {
+		writes := s.doubtfulWrites.Add(1)
+		if writes < convincingWrites {
+			return
+		}
+	} else {
+		s.doubtfulWrites.Store(0)
 	}
 	s.dialects.Store(kind, d)
 }

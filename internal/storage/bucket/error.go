@@ -36,11 +36,11 @@ func (s *sentence) Unwrap() []error {
 	return []error{s.kind, s.err}
 }
 
-const credentials = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the service account of the pod a role that may use the bucket"
+const credentialsAdvice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the service account of the pod a role that may use the bucket"
 
-// ended matches Amazon's error codes for session credentials that are no longer valid. BadRequest is the code of a response
+// expiredCredentials matches Amazon's error codes for session credentials that are no longer valid. BadRequest is the code of a response
 // without a body.
-var ended = regexp.MustCompile(`^(ExpiredToken|InvalidToken|BadRequest\b)`)
+var expiredCredentials = regexp.MustCompile(`^(ExpiredToken|InvalidToken|BadRequest\b)`)
 
 // explain wraps an error in one sentence that says what could not be done with an object, and why.
 func (f *Folder) explain(doing, name string, err error) error {
@@ -50,23 +50,24 @@ func (f *Folder) explain(doing, name string, err error) error {
 	var answer smithy.APIError
 	var request *url.Error
 	var timeout net.Error
-	// said is the store's own code and message, or "" if it has not answered. kind is ErrRefused unless a case changes it.
-	said, reason, kind := "", err.Error(), ErrRefused
+	reason := err.Error()
+	kind := ErrRefused // unless a case changes it
+	storeMessage := "" // the store's own code and message, if it has answered
 	if errors.As(err, &answer) {
-		said = strings.TrimRight(answer.ErrorCode()+": "+answer.ErrorMessage(), ": ")
+		storeMessage = strings.TrimRight(answer.ErrorCode()+": "+answer.ErrorMessage(), ": ")
 	}
 	status := statusOf(err)
 	// The first case that matches wins. Causes with a known remedy come first, since their errors match the general cases too:
 	// a missing bucket is also a 404, and an untrusted certificate is also a failed request.
 	switch {
-	case strings.HasPrefix(said, "NoSuchBucket"):
+	case strings.HasPrefix(storeMessage, "NoSuchBucket"):
 		reason = "the bucket does not exist; create it, or correct its name"
-	case status == http.StatusMovedPermanently, strings.HasPrefix(said, "AuthorizationHeaderMalformed"):
-		reason = "the bucket is in another region (" + said + "); set AWS_REGION to that of the bucket"
+	case status == http.StatusMovedPermanently, strings.HasPrefix(storeMessage, "AuthorizationHeaderMalformed"):
+		reason = "the bucket is in another region (" + storeMessage + "); set AWS_REGION to that of the bucket"
 	case status == http.StatusRequestEntityTooLarge:
-		reason = "the store answers " + said + "; let it, and any proxy before it, accept requests of 16 MiB"
-	case status == http.StatusForbidden, status == http.StatusUnauthorized, strings.Contains(said, "access key"), ended.MatchString(said):
-		reason = "the store refuses the credentials (" + said + "); " + credentials
+		reason = "the store answers " + storeMessage + "; let it, and any proxy before it, accept requests of 16 MiB"
+	case status == http.StatusForbidden, status == http.StatusUnauthorized, strings.Contains(storeMessage, "access key"), expiredCredentials.MatchString(storeMessage):
+		reason = "the store refuses the credentials (" + storeMessage + "); " + credentialsAdvice
 	case untrusted(err) && errors.As(err, &request):
 		reason = "the store's certificate is not accepted (" + request.Err.Error() + "); " +
 			"if a private certificate authority has issued it, set AWS_CA_BUNDLE to that authority's PEM file"
@@ -74,15 +75,15 @@ func (f *Folder) explain(doing, name string, err error) error {
 		reason, kind = "it does not exist", nil
 	// These two cases recognise failures of the SDK before any request to the store, by their text.
 	case strings.Contains(reason, "get credentials"), strings.Contains(reason, "refresh cached credentials"):
-		reason = "there are no credentials; " + credentials
+		reason = "there are no credentials; " + credentialsAdvice
 	case strings.Contains(reason, "Invalid region"):
 		reason = "the region of the bucket is not known; set AWS_REGION"
-	case said == "" && errors.As(err, &timeout) && timeout.Timeout():
+	case storeMessage == "" && errors.As(err, &timeout) && timeout.Timeout():
 		reason, kind = "the store does not answer", ErrAway
 	case errors.As(err, &request):
 		reason, kind = "the store cannot be reached ("+request.Err.Error()+")", ErrAway
-	case said != "":
-		reason, kind = "the store answers "+said, nil
+	case storeMessage != "":
+		reason, kind = "the store answers "+storeMessage, nil
 		if transient(status) || errors.Is(err, context.DeadlineExceeded) {
 			kind = ErrAway
 		}

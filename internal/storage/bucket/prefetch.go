@@ -26,25 +26,26 @@ type prefetcher struct {
 	fetchers sync.WaitGroup
 
 	mu      sync.Mutex
-	wanted  map[int64]*wanted // the announced spans, by offset
-	calls   [][]*wanted       // the spans of the last calls of Ahead
-	queue   []*request
-	held    int64 // bytes of the requests that have left the queue and are still wanted
-	running int
+	wanted  map[int64]*wantedSpan // the announced spans, by offset
+	calls   [][]*wantedSpan       // the spans of each of the last calls of Ahead, the oldest first
+	queue   []*request            // the requests that have not started
+	held    int64                 // bytes of the requests that have left the queue and are still wanted
+	running int                   // requests in flight
 }
 
-// wanted is an announced span that has yet to be read.
-type wanted struct {
+// wantedSpan is an announced span that has yet to be read.
+type wantedSpan struct {
 	Span
 	request      *request
-	reads, calls int // the reads that are still expected, and the recent calls of Ahead that list the span
+	pendingReads int // reads that are still expected
+	recentCalls  int // calls in prefetcher.calls that list the span
 }
 
 // request fetches adjacent spans.
 type request struct {
 	spans        []Span
 	offset, size int64
-	wanted       int   // the number of its spans that are still wanted
+	wantedSpans  int   // the number of its spans that are still wanted
 	held         int64 // its share of prefetcher.held
 	once         sync.Once
 	data         []byte
@@ -56,10 +57,18 @@ func (r *Reader) Ahead(spans []Span) {
 	p := &r.ahead
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// The spans that are new join the queue, adjacent ones in one request. A span that is still wanted only expects one more read.
 	p.dropRead()
+	p.calls = append(p.calls, p.enqueue(spans))
+	if len(p.calls) > maxAge {
+		p.expireOldestCall()
+	}
+	r.advance()
+}
+
+// enqueue expects one more read of each of some sorted spans, and returns their records. Spans that are not wanted yet join the
+// queue, adjacent ones in one request.
+func (p *prefetcher) enqueue(spans []Span) (call []*wantedSpan) {
 	var q *request
-	var call []*wanted
 	for _, s := range spans {
 		w := p.wanted[s.Offset]
 		if w == nil {
@@ -67,37 +76,44 @@ func (r *Reader) Ahead(spans []Span) {
 				q = &request{offset: s.Offset}
 				p.queue = append(p.queue, q)
 			}
-			q.spans, q.size, q.wanted = append(q.spans, s), q.size+s.Length, q.wanted+1
-			w = &wanted{Span: s, request: q}
+			q.spans = append(q.spans, s)
+			q.size += s.Length
+			q.wantedSpans++
+			w = &wantedSpan{Span: s, request: q}
 			p.wanted[s.Offset] = w
 		}
-		w.reads, w.calls, call = w.reads+1, w.calls+1, append(call, w)
+		w.pendingReads++
+		w.recentCalls++
+		call = append(call, w)
 	}
-	// The oldest call then expires. An unread span that no later call lists is dropped, so that it does not hold memory for ever.
-	if p.calls = append(p.calls, call); len(p.calls) > maxAge {
-		for _, w := range p.calls[0] {
-			if w.calls--; w.calls == 0 && w.reads > 0 {
-				p.forget(w)
-			}
+	return call
+}
+
+// expireOldestCall drops the unread spans that only the oldest call lists, so that they do not hold memory for ever.
+func (p *prefetcher) expireOldestCall() {
+	for _, w := range p.calls[0] {
+		w.recentCalls--
+		if w.recentCalls == 0 && w.pendingReads > 0 {
+			p.forget(w)
 		}
-		p.calls = slices.Delete(p.calls, 0, 1)
 	}
-	r.advance()
+	p.calls = slices.Delete(p.calls, 0, 1)
 }
 
 // dropRead frees the lists of the calls whose spans have all been read.
 func (p *prefetcher) dropRead() {
 	for i, call := range p.calls {
-		if !slices.ContainsFunc(call, func(w *wanted) bool { return w.reads > 0 }) {
+		if !slices.ContainsFunc(call, func(w *wantedSpan) bool { return w.pendingReads > 0 }) {
 			p.calls[i] = nil
 		}
 	}
 }
 
 // forget drops a span, and frees its request's share of the memory limit if no other span needs it. The caller holds the lock.
-func (p *prefetcher) forget(w *wanted) {
+func (p *prefetcher) forget(w *wantedSpan) {
 	delete(p.wanted, w.Offset)
-	if w.request.wanted--; w.request.wanted == 0 {
+	w.request.wantedSpans--
+	if w.request.wantedSpans == 0 {
 		p.held -= w.request.held
 	}
 	w.request = nil
@@ -106,14 +122,20 @@ func (p *prefetcher) forget(w *wanted) {
 // advance starts requests while there is room. The caller holds the lock.
 func (r *Reader) advance() {
 	p := &r.ahead
-	// A request that nobody wants any more leaves the queue even if there is no room.
-	for len(p.queue) > 0 && r.ctx.Err() == nil && (p.queue[0].wanted == 0 || p.running < transfers && p.held < prefetchBytes) {
+	for len(p.queue) > 0 && r.ctx.Err() == nil {
 		q := p.queue[0]
-		p.queue[0], p.queue = nil, p.queue[1:]
-		if q.wanted == 0 {
+		hasRoom := p.running < transfers && p.held < prefetchBytes
+		if q.wantedSpans > 0 && !hasRoom {
+			return
+		}
+		p.queue[0] = nil
+		p.queue = p.queue[1:]
+		if q.wantedSpans == 0 { // Nobody wants the request any more.
 			continue
 		}
-		q.held, p.held, p.running = q.size, p.held+q.size, p.running+1
+		q.held = q.size
+		p.held += q.size
+		p.running++
 		p.fetchers.Go(func() {
 			r.serve(q)
 			p.mu.Lock()
@@ -129,12 +151,15 @@ func (r *Reader) advance() {
 func (r *Reader) serve(q *request) []byte {
 	q.once.Do(func() {
 		q.data = make([]byte, q.size)
-		// kept is the cache file, which may lack any of the bytes. One request fetches all from the first invalid span to the last.
-		_, _ = r.kept.ReadAt(q.data, q.offset)
-		if missing := slices.DeleteFunc(q.spans, func(s Span) bool { return s.Valid(q.data[s.Offset-q.offset:][:s.Length]) }); len(missing) > 0 {
-			first, last := missing[0], missing[len(missing)-1]
-			_ = r.fetch(q.data[first.Offset-q.offset:last.Offset+last.Length-q.offset], first.Offset) // Read retries after an error.
+		// The cache file may lack any of the bytes. One request fetches all from the first invalid span to the last.
+		_, _ = r.cacheFile.ReadAt(q.data, q.offset)
+		missing := slices.DeleteFunc(q.spans, func(s Span) bool { return s.Valid(q.data[s.Offset-q.offset:][:s.Length]) })
+		if len(missing) == 0 {
+			return
 		}
+		last := missing[len(missing)-1]
+		start, end := missing[0].Offset, last.Offset+last.Length
+		_ = r.fetch(q.data[start-q.offset:end-q.offset], start) // Read retries after an error.
 	})
 	return q.data
 }
@@ -149,7 +174,8 @@ func (r *Reader) take(dst []byte, offset int64) bool {
 		return false
 	}
 	q := w.request
-	if w.reads--; w.reads == 0 {
+	w.pendingReads--
+	if w.pendingReads == 0 {
 		p.forget(w)
 		r.advance()
 	}

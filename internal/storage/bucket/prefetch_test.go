@@ -62,10 +62,10 @@ func TestPrefetchingFetchesWhatIsReadOnce(t *testing.T) {
 
 	r.Limit(CacheBytes)
 	store.requests.Store(0)
-	for i := range int64(2 * samples) {
-		require.NoError(t, r.Read(make([]byte, 100), blockBytes-100*samples-50+100*i, valid))
+	for i := range int64(2 * missesBeforeBlocks) {
+		require.NoError(t, r.Read(make([]byte, 100), blockBytes-100*missesBeforeBlocks-50+100*i, valid))
 	}
-	require.EqualValues(t, samples+2, store.requests.Load(), "a scan goes on in blocks")
+	require.EqualValues(t, missesBeforeBlocks+2, store.requests.Load(), "a scan goes on in blocks")
 }
 
 // stalled answers no request until it is released.
@@ -98,7 +98,7 @@ func TestScatteredSpansAreFetchedTogetherAndTheCacheFollowsItsVariable(t *testin
 		close(store.release)
 		r.ahead.fetchers.Wait()
 		require.GreaterOrEqual(t, inFlight, int64(128))
-		kept, err := r.kept.Stat()
+		kept, err := r.cacheFile.Stat()
 		require.NoError(t, err)
 		require.Zero(t, kept.Size())
 	})

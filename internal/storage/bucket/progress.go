@@ -13,8 +13,8 @@ func WithUploadProgress(ctx context.Context, moved func()) context.Context {
 	return context.WithValue(ctx, progressKey{}, moved)
 }
 
-// observed makes the content of an upload report to the function of WithUploadProgress, if there is one.
-func observed(ctx context.Context, content io.ReaderAt) io.ReaderAt {
+// withProgress makes the content of an upload report to the function of WithUploadProgress, if there is one.
+func withProgress(ctx context.Context, content io.ReaderAt) io.ReaderAt {
 	moved, ok := ctx.Value(progressKey{}).(func())
 	if !ok {
 		return content

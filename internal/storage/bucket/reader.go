@@ -42,9 +42,9 @@ type Reader struct {
 	name   string
 	size   int64
 	// version is the one that the object had when it was opened.
-	version string
-	limit   int64
-	kept    *os.File // kept is the cache file. It is nil if it cannot be opened; its reads and writes then fail.
+	version   string
+	limit     int64
+	cacheFile *os.File // cacheFile is nil if it cannot be opened; its reads and writes then fail.
 	// budget allows writes to the cache file while its disk keeps a reserve of free space.
 	budget scratch.Budget
 	ctx    context.Context
@@ -57,9 +57,9 @@ type Reader struct {
 
 const blockBytes = 1 << 20 // blockBytes is the size of a request of fetchBlocks.
 
-// samples is how many unannounced reads fetch only their own bytes. A caller that makes more such reads is taken to read the whole
+// missesBeforeBlocks is how many unannounced reads fetch only their own bytes. A caller that makes more such reads is taken to read the whole
 // object, which is faster in blocks.
-const samples = 256
+const missesBeforeBlocks = 256
 
 // NewReader opens an object of the folder. Closing the Reader also closes the folder.
 func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
@@ -67,41 +67,40 @@ func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := f.store.Look(ctx, f.prefix+name)
+	object, err := f.store.Look(ctx, f.prefix+name)
 	if err != nil {
 		return nil, f.explain("read", name, err)
 	}
 	path := filepath.Join(f.Copies(), name)
-	r := &Reader{folder: f, name: name, size: a.Size, version: a.Version, limit: limit, kept: openKept(path)}
+	r := &Reader{folder: f, name: name, size: object.Size, version: object.Version, limit: limit, cacheFile: openCacheFile(path)}
 	r.budget.Dir = filepath.Dir(path)
 	r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	r.ahead.wanted = map[int64]*wanted{}
+	r.ahead.wanted = map[int64]*wantedSpan{}
 	return r, nil
 }
 
-// openKept opens the cache file of an object, or returns nil. A file of another user may be opened read-only.
-func openKept(path string) *os.File {
+// openCacheFile opens the cache file of an object, or returns nil. A file of another user may be opened read-only.
+func openCacheFile(path string) *os.File {
 	_ = os.MkdirAll(filepath.Dir(path), 0o777) // If this fails, so does the opening of the file.
-	kept, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
+	cacheFile, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
-		kept, _ = os.Open(path) // Reading works without a cache file too.
+		cacheFile, _ = os.Open(path) // Reading works without a cache file too.
 	}
-	return kept
+	return cacheFile
 }
 
 // Name returns the address of the object, and Size returns its size in bytes.
 func (r *Reader) Name() string { return r.folder.Address(r.name) }
 func (r *Reader) Size() int64  { return r.size }
 
-// Limit bounds the part of the object that is cached on the local disk. It must not be called concurrently with reads. The cached
-// part is always the beginning, since repeated passes over the whole object would find nothing in an LRU cache.
+// Limit bounds the part of the object that is cached on the local disk. It must not be called concurrently with reads.
 func (r *Reader) Limit(bytes int64) { r.limit = bytes }
 
 // Close cancels the prefetching, and closes the folder.
 func (r *Reader) Close() error {
 	r.cancel()
 	r.ahead.fetchers.Wait()
-	_ = r.kept.Close() // NFS reports a full quota here. The error does not matter, since readers validate the cache.
+	_ = r.cacheFile.Close() // NFS reports a full quota here. The error does not matter, since readers validate the cache.
 	return r.folder.Close()
 }
 
@@ -128,13 +127,11 @@ func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
 	if r.take(p, offset) && valid(p) {
 		return nil
 	}
-	if _, err := r.kept.ReadAt(p, offset); err == nil && valid(p) {
+	if _, err := r.cacheFile.ReadAt(p, offset); err == nil && valid(p) {
 		return nil
 	}
 	read := r.fetch
-	// An object that fits the cache is read in whole blocks after many misses, provided that the disk has room (Take(0)). The
-	// cache keeps whole blocks, so no byte is fetched twice.
-	if r.size <= r.limit && r.misses.Add(1) > samples && r.kept != nil && r.budget.Take(0) {
+	if r.countMiss() {
 		read = r.fetchBlocks
 	}
 	if err := read(p, offset); err != nil {
@@ -146,29 +143,42 @@ func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
 	return nil
 }
 
+// countMiss counts a read that has to go to the store, and reports whether whole blocks should be fetched. That is so after many
+// misses, if the object fits the cache and the disk has room. The cache then keeps whole blocks, so no byte is fetched twice.
+func (r *Reader) countMiss() (fetchBlocks bool) {
+	if r.size > r.limit {
+		return false
+	}
+	misses := r.misses.Add(1)
+	return misses > missesBeforeBlocks && r.cacheFile != nil && r.budget.Take(0)
+}
+
 // fetch reads from the store, and caches the bytes if the disk has room. The read succeeds even if caching fails.
 func (r *Reader) fetch(p []byte, offset int64) error {
 	// The callers validate the bytes. So a run goes on if its pack is uploaded once more, with the same content.
 	err := r.readRange(AnyVersion, p, offset)
 	if err == nil && offset < r.limit {
-		r.keep(p[:min(int64(len(p)), r.limit-offset)], offset)
+		r.writeCache(p[:min(int64(len(p)), r.limit-offset)], offset)
 	}
 	return err
 }
 
-// keep writes bytes to the cache file while the disk has its reserve of free space. A quota shows only once it is full; keep then
+// writeCache writes bytes to the cache file while the disk has its reserve of free space. A quota shows only once it is full; writeCache then
 // stops caching, and frees half of the file.
-func (r *Reader) keep(p []byte, offset int64) {
+func (r *Reader) writeCache(p []byte, offset int64) {
 	if !r.budget.Take(int64(len(p))) {
 		return
 	}
-	_, err := r.kept.WriteAt(p, offset)
-	// End stops all further caching, whatever the error. It is true only for its first caller, so the file is halved once.
-	if err == nil || !r.budget.End() || !scratch.Full(err) {
+	_, err := r.cacheFile.WriteAt(p, offset)
+	if err == nil {
 		return
 	}
-	if info, err := r.kept.Stat(); err == nil {
-		_ = r.kept.Truncate(info.Size() / 2) // Otherwise the next result that does not fit would empty the file.
+	isFirstFailure := r.budget.End() // Any error stops all further caching. Only the first one may halve the file.
+	if !isFirstFailure || !scratch.Full(err) {
+		return
+	}
+	if info, err := r.cacheFile.Stat(); err == nil {
+		_ = r.cacheFile.Truncate(info.Size() / 2) // Otherwise the next result that does not fit would empty the file.
 	}
 }
 
@@ -185,9 +195,4 @@ func (r *Reader) fetchBlocks(p []byte, offset int64) error {
 		copy(p[max(0, at-offset):], b.([]byte)[max(0, offset-at):])
 	}
 	return nil
-}
-
-// PutFrom writes an object of size bytes, whole or not at all. It may read content in any order, and more than once.
-func (f *Folder) PutFrom(ctx context.Context, name string, content io.ReaderAt, size int64) error {
-	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, content, size))
 }

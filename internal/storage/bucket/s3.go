@@ -36,10 +36,10 @@ type patience struct {
 // s3Store is a bucket of Amazon S3, or of an S3-compatible store.
 type s3Store struct {
 	patience
-	client S3
-	bucket *string
-	doubts atomic.Int32   // doubts counts the writes in a row that went without conditions after a transient error.
-	slow   aws.HTTPClient // slow is the client for requests that may be answered late.
+	client         S3
+	bucket         *string
+	doubtfulWrites atomic.Int32   // doubtfulWrites counts the writes in a row that changed their dialect after a transient error.
+	slow           aws.HTTPClient // slow is the client for requests that may be answered late.
 
 	dialects sync.Map // the dialect that has last worked for each writeKind
 }
@@ -61,7 +61,7 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 		return nil, err
 	}
 	// keys and renewing together reload the credentials when the store refuses a request, and then retry it.
-	k := &keys{found: cfg.Credentials}
+	k := &keys{provider: cfg.Credentials}
 	cfg.Credentials = k
 	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
 		o.DisableLogOutputChecksumValidationSkipped = true
@@ -184,16 +184,17 @@ func (s *s3Store) List(ctx context.Context, prefix string) (names []string, err 
 func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err error) {
 	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: s.bucket, Prefix: &prefix})
 	// A truncated page whose token is empty or was seen before would cut the listing short, or repeat it for ever.
-	for seen := map[string]bool{"": true}; pages.HasMorePages(); {
+	seenTokens := map[string]bool{"": true}
+	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
 			return nil, absence(err)
 		}
 		next := aws.ToString(page.NextContinuationToken)
-		if aws.ToBool(page.IsTruncated) && seen[next] {
+		if aws.ToBool(page.IsTruncated) && seenTokens[next] {
 			return nil, errors.New("the store gives no next page of a long listing; it must support ListObjectsV2")
 		}
-		seen[next] = true
+		seenTokens[next] = true
 		for _, o := range page.Contents {
 			if name := aws.ToString(o.Key); !strings.HasSuffix(name, "/") {
 				all = append(all, Listed{name, Object{Size: aws.ToInt64(o.Size), Version: aws.ToString(o.ETag)}})

@@ -14,29 +14,29 @@ import (
 // in a file, such as ~/.aws/credentials or a mounted Secret, only once, and their expiry is unknown. So those keys are read again
 // when the store refuses a request.
 type keys struct {
-	mu    sync.Mutex
-	found aws.CredentialsProvider
-	since time.Time // since is when the current credentials replaced earlier ones.
+	mu        sync.Mutex
+	provider  aws.CredentialsProvider
+	renewedAt time.Time // renewedAt is when the current credentials replaced earlier ones.
 }
 
 // Retrieve implements aws.CredentialsProvider.
 func (k *keys) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	k.mu.Lock()
-	found := k.found
+	provider := k.provider
 	k.mu.Unlock()
-	return found.Retrieve(ctx)
+	return provider.Retrieve(ctx)
 }
 
 // justRenewed is how long after a renewal a refusal may still be due to the earlier credentials.
 const justRenewed = time.Minute
 
-// renewed reloads the credentials after a refusal, and reports whether there are new ones with which to retry.
-func (k *keys) renewed() bool {
+// reload reloads the credentials after a refusal, and reports whether there are new ones with which to retry.
+func (k *keys) reload() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), justRenewed)
 	defer cancel()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	old, err := k.found.Retrieve(ctx)
+	old, err := k.provider.Retrieve(ctx)
 	if err != nil || old.CanExpire {
 		return false
 	}
@@ -44,11 +44,12 @@ func (k *keys) renewed() bool {
 	if err != nil {
 		return false
 	}
-	found, err := cfg.Credentials.Retrieve(ctx)
-	if err == nil && (found.AccessKeyID != old.AccessKeyID || found.SecretAccessKey != old.SecretAccessKey || found.SessionToken != old.SessionToken) {
-		k.found, k.since = cfg.Credentials, time.Now()
+	current, err := cfg.Credentials.Retrieve(ctx)
+	if err == nil && (current.AccessKeyID != old.AccessKeyID || current.SecretAccessKey != old.SecretAccessKey || current.SessionToken != old.SessionToken) {
+		k.provider = cfg.Credentials
+		k.renewedAt = time.Now()
 	}
-	return time.Since(k.since) < justRenewed
+	return time.Since(k.renewedAt) < justRenewed
 }
 
 // renewing is a retryer that also retries throttled requests, and refused requests if there are new credentials.
@@ -62,7 +63,13 @@ func (r renewing) IsErrorRetryable(err error) bool {
 	if untrusted(err) {
 		return false
 	}
-	return r.RetryerV2.IsErrorRetryable(err) || transient(statusOf(err)) || refusesKeys(err) && r.keys.renewed()
+	if r.RetryerV2.IsErrorRetryable(err) || transient(statusOf(err)) {
+		return true
+	}
+	if !refusesKeys(err) {
+		return false
+	}
+	return r.keys.reload()
 }
 
 // GetRetryToken implements aws.Retryer without the SDK's quota of retries, which a throttled batch of image requests would use up at once.

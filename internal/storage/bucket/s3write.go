@@ -19,9 +19,9 @@ import (
 
 // These constants size the parts of a multipart upload. A store accepts at most 10 000 parts.
 const (
-	leastPart = 8 << 20
-	mostParts = 9000
-	sending   = 5 // parts that are uploaded concurrently
+	leastPart       = 8 << 20
+	mostParts       = 9000
+	concurrentParts = 5 // parts that are uploaded concurrently
 )
 
 // uploadKey is the key of the user metadata that has the random ID of the upload that wrote the object.
@@ -29,24 +29,23 @@ const uploadKey = "upload"
 
 // upload is an object on its way to the store.
 type upload struct {
-	name    string
-	content io.ReaderAt
-	size    int64
-	// notes is the object's user metadata, and inParts says that the upload is a multipart one.
-	notes   map[string]string
-	inParts bool
+	name     string
+	content  io.ReaderAt
+	size     int64
+	metadata map[string]string // the object's user metadata
+	inParts  bool              // inParts says that the upload is a multipart one.
 
 	replaces    string // the version that the object had before
 	conditional bool   // conditional says that the object must still have the version replaces.
 }
 
 func newUpload(name string, content io.ReaderAt, size int64) *upload {
-	return &upload{name: name, content: content, size: size, notes: map[string]string{uploadKey: rand.Text()}, inParts: size > leastPart}
+	return &upload{name: name, content: content, size: size, metadata: map[string]string{uploadKey: rand.Text()}, inParts: size > leastPart}
 }
 
-// made reports whether this upload has written the object.
-func (u *upload) made(o *s3.HeadObjectOutput) bool {
-	return aws.ToInt64(o.ContentLength) == u.size && o.Metadata[uploadKey] == u.notes[uploadKey]
+// hasWritten reports whether this upload has written the object.
+func (u *upload) hasWritten(o *s3.HeadObjectOutput) bool {
+	return aws.ToInt64(o.ContentLength) == u.size && o.Metadata[uploadKey] == u.metadata[uploadKey]
 }
 
 const contentType = "application/octet-stream"
@@ -70,20 +69,20 @@ func (s *s3Store) write(ctx context.Context, u *upload, c condition) error {
 	if !u.inParts {
 		return s.put(ctx, u, c)
 	}
-	begun, err := s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
-		Bucket: s.bucket, Key: &u.name, ContentType: aws.String(contentType), Metadata: u.notes, ChecksumAlgorithm: s.partChecksum(),
+	created, err := s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
+		Bucket: s.bucket, Key: &u.name, ContentType: aws.String(contentType), Metadata: u.metadata, ChecksumAlgorithm: s.partChecksum(),
 	})
 	if err != nil {
 		return err
 	}
-	parts, err := s.send(ctx, u.name, begun.UploadId, u.content, u.size)
+	parts, err := s.send(ctx, u.name, created.UploadId, u.content, u.size)
 	if err == nil {
-		err = s.complete(ctx, u, begun.UploadId, parts, c)
+		err = s.complete(ctx, u, created.UploadId, parts, c)
 	}
 	if err != nil { // Abort the upload, since leftover parts cost money.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.silence)
 		defer cancel()
-		_, _ = s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: s.bucket, Key: &u.name, UploadId: begun.UploadId})
+		_, _ = s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: s.bucket, Key: &u.name, UploadId: created.UploadId})
 	}
 	return err
 }
@@ -91,7 +90,7 @@ func (s *s3Store) write(ctx context.Context, u *upload, c condition) error {
 // put sends an upload in one request.
 func (s *s3Store) put(ctx context.Context, u *upload, c condition) error {
 	_, err := s.client.PutObject(ctx, &s3.PutObjectInput{
-		Bucket: s.bucket, Key: &u.name, ContentType: aws.String(contentType), Metadata: u.notes,
+		Bucket: s.bucket, Key: &u.name, ContentType: aws.String(contentType), Metadata: u.metadata,
 		ContentLength: &u.size, Body: io.NewSectionReader(u.content, 0, u.size),
 		IfMatch: c.ifMatch, IfNoneMatch: c.ifNoneMatch,
 	})
@@ -112,7 +111,7 @@ func (s *s3Store) send(ctx context.Context, name string, upload *string, content
 	length := max(leastPart, (size+mostParts-1)/mostParts)
 	parts := make([]types.CompletedPart, (size+length-1)/length)
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(sending)
+	g.SetLimit(concurrentParts)
 	for i := range parts {
 		g.Go(func() error {
 			at := int64(i) * length
@@ -149,25 +148,28 @@ func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []t
 	}
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
 		// s.slow is an HTTP client that waits long for a response. The SDK must not retry, since this loop does.
-		_, failure := s.client.CompleteMultipartUpload(ctx, in, func(o *s3.Options) { o.HTTPClient, o.Retryer = s.slow, aws.NopRetryer{} })
-		// failure is the error of the completion, and err that of the look at the object. o is empty if there is no object.
-		o, err := s.head(ctx, u.name)
-		_, noted := o.Metadata[uploadKey] // Not all stores keep user metadata.
+		_, completeErr := s.client.CompleteMultipartUpload(ctx, in, func(o *s3.Options) { o.HTTPClient, o.Retryer = s.slow, aws.NopRetryer{} })
+		o, headErr := s.head(ctx, u.name) // o is empty if there is no object.
+		_, hasUploadID := o.Metadata[uploadKey]
 		replaced := o.ETag != nil && *o.ETag != u.replaces
-		// The cases are, in order: the object is this upload's, or has its size in a store without metadata; another writer has
-		// overtaken a conditional upload; another upload has won; the store refuses for good. Otherwise the request is repeated.
 		switch {
-		case u.made(o), failure == nil && !noted && aws.ToInt64(o.ContentLength) == u.size:
+		case u.hasWritten(o):
 			return nil
-		case u.conditional && err == nil && aws.ToString(o.ETag) != u.replaces:
+		// Not all stores keep user metadata. There, a successful request and the right size must do.
+		case completeErr == nil && !hasUploadID && aws.ToInt64(o.ContentLength) == u.size:
+			return nil
+		// Another writer has overtaken a conditional upload.
+		case u.conditional && headErr == nil && aws.ToString(o.ETag) != u.replaces:
 			return ErrChanged
-		case replaced && (failure == nil || statusOf(failure) == http.StatusNotFound):
+		// This upload has ended, and another one has won.
+		case replaced && (completeErr == nil || statusOf(completeErr) == http.StatusNotFound):
 			return nil
-		case refused(failure), refused(err), c != condition{} && codeOf(failure) == "NoSuchKey":
-			return cmp.Or(failure, err)
+		// The store refuses for good. After any other outcome, the request is repeated.
+		case refused(completeErr), refused(headErr), c != condition{} && codeOf(completeErr) == "NoSuchKey":
+			return cmp.Or(completeErr, headErr)
 		}
 		if clock.Sleep(ctx, pause) != nil {
-			return errors.Join(failure, err, ctx.Err())
+			return errors.Join(completeErr, headErr, ctx.Err())
 		}
 	}
 }

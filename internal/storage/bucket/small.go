@@ -6,26 +6,26 @@ import (
 	"fmt"
 )
 
-// small is the size limit of ReadSmall, in bytes.
-const small = 1 << 20
+// maxSmallBytes is the size limit of ReadSmall, in bytes.
+const maxSmallBytes = 1 << 20
 
 // ReadSmall returns the content of an object of up to 1 MiB.
 func (f *Folder) ReadSmall(ctx context.Context, name string) ([]byte, error) {
-	return f.readUpTo(ctx, name, small)
+	return f.readUpTo(ctx, name, maxSmallBytes)
 }
 
-func (f *Folder) readUpTo(ctx context.Context, name string, most int64) ([]byte, error) {
-	content, _, err := f.ReadVersion(ctx, name, most)
+func (f *Folder) readUpTo(ctx context.Context, name string, limit int64) ([]byte, error) {
+	content, _, err := f.ReadVersion(ctx, name, limit)
 	return content, err
 }
 
-// ReadVersion returns the content of an object, and its version for WriteIf. It refuses an object of more than most bytes.
-func (f *Folder) ReadVersion(ctx context.Context, name string, most int64) (_ []byte, version string, err error) {
+// ReadVersion returns the content of an object, and its version for WriteIf. It refuses an object of more than limit bytes.
+func (f *Folder) ReadVersion(ctx context.Context, name string, limit int64) (_ []byte, version string, err error) {
 	var content bytes.Buffer
 	err = f.oneVersion(ctx, name, func(o Object) error {
 		version = o.Version
 		content.Reset()
-		if o.Size > most {
+		if o.Size > limit {
 			return fmt.Errorf("%s has %d bytes, more than expected", f.Address(name), o.Size)
 		}
 		content.Grow(int(o.Size) + bytes.MinRead) // With this room, the buffer never grows while it is filled.

@@ -35,6 +35,7 @@ type Object struct {
 // Opener opens the store of an address, which has no path unless that names the bucket.
 type Opener func(ctx context.Context, address string) (Store, error)
 
+// others has the Opener that Register has set, if any.
 var others registry.List[Opener]
 
 // Register sets the Opener for the stores that are not built in. A program must call it before anything else.

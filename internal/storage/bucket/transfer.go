@@ -32,7 +32,12 @@ func (f *Folder) Put(ctx context.Context, name, path string) error {
 		return err
 	}
 	defer file.Close() //nolint:errcheck // nothing was written
-	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, observed(ctx, file), size))
+	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, withProgress(ctx, file), size))
+}
+
+// PutFrom writes an object of size bytes, whole or not at all. It may read content in any order, and more than once.
+func (f *Folder) PutFrom(ctx context.Context, name string, content io.ReaderAt, size int64) error {
+	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, content, size))
 }
 
 // Look returns the metadata of an object.
@@ -41,10 +46,10 @@ func (f *Folder) Look(ctx context.Context, name string) (Object, error) {
 	return o, f.explain("read", name, err)
 }
 
-// Large objects are downloaded in parts of fetchedPart bytes, with up to fetching parts at a time.
+// Large objects are downloaded in parts of downloadPartBytes, with up to concurrentDownloads parts at a time.
 const (
-	fetchedPart = 8 << 20
-	fetching    = 8
+	downloadPartBytes   = 8 << 20
+	concurrentDownloads = 8
 )
 
 // Get downloads an object to a local file, whole or not at all. It creates the file's folder if that is missing.
@@ -76,12 +81,11 @@ func (f *Folder) oneVersion(ctx context.Context, name string, read func(Object) 
 func (f *Folder) download(ctx context.Context, name string, o Object, path string) error {
 	return disk.Rewrite(path, func(file *os.File) error {
 		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(fetching)
-		for at := int64(0); at < o.Size; at += fetchedPart {
+		g.SetLimit(concurrentDownloads)
+		for at := int64(0); at < o.Size; at += downloadPartBytes {
 			g.Go(func() error {
-				err := f.fetch(ctx, name, o.Version, io.NewOffsetWriter(file, at), at, min(fetchedPart, o.Size-at))
+				err := f.fetch(ctx, name, o.Version, io.NewOffsetWriter(file, at), at, min(downloadPartBytes, o.Size-at))
 				if err == nil && at > 0 { // Small objects are no progress: a run that only polls them has stalled.
-					// Advance signals that the process is still making progress.
 					progress.Advance()
 				}
 				return err
@@ -111,13 +115,13 @@ func (f *Folder) Keep(ctx context.Context, name string) (path string, err error)
 
 // Range reads len(dst) bytes of a version of an object, from an offset on. If the object has been replaced, the error is an ErrChanged.
 func (f *Folder) Range(ctx context.Context, name, version string, dst []byte, offset int64) error {
-	return f.fetch(ctx, name, version, (*filling)(&dst), offset, int64(len(dst)))
+	return f.fetch(ctx, name, version, (*sliceWriter)(&dst), offset, int64(len(dst)))
 }
 
-// filling is an io.Writer that fills a slice from its beginning. After each write, it is the part that is still unfilled.
-type filling []byte
+// sliceWriter is an io.Writer that fills a slice from its beginning. After each write, it is the part that is still unfilled.
+type sliceWriter []byte
 
-func (d *filling) Write(b []byte) (int, error) {
+func (d *sliceWriter) Write(b []byte) (int, error) {
 	n := copy(*d, b)
 	*d = (*d)[n:]
 	return n, nil
