@@ -38,14 +38,14 @@ func StepOf(name string) (step int64, ok bool) {
 	return step, err == nil && folderName(step) == name
 }
 
-// saved is a folder with the name of a checkpoint.
-type saved struct {
+// stepFolder is a folder with the name of a checkpoint.
+type stepFolder struct {
 	path string
 	step int64
 }
 
 // list returns the checkpoints of dir, newest first. It looks only at the names of their folders.
-func list(dir string) ([]saved, error) {
+func list(dir string) ([]stepFolder, error) {
 	entries, err := os.ReadDir(disk.Fresh(dir))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
@@ -53,13 +53,13 @@ func list(dir string) ([]saved, error) {
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: list %s: %w", dir, err)
 	}
-	var found []saved
+	var found []stepFolder
 	for _, e := range entries {
 		if step, ok := StepOf(e.Name()); ok && e.IsDir() {
-			found = append(found, saved{filepath.Join(dir, e.Name()), step})
+			found = append(found, stepFolder{filepath.Join(dir, e.Name()), step})
 		}
 	}
-	slices.SortFunc(found, func(a, b saved) int { return cmp.Compare(b.step, a.step) })
+	slices.SortFunc(found, func(a, b stepFolder) int { return cmp.Compare(b.step, a.step) })
 	return found, nil
 }
 
@@ -72,7 +72,8 @@ func Find(dir string) (path string, skipped []Skipped, err error) {
 		return "", nil, err
 	}
 	for _, s := range found {
-		if err = s.verify(); err == nil {
+		err = s.verify()
+		if err == nil {
 			return s.path, skipped, nil
 		}
 		if errors.Is(err, ErrNewer) {
@@ -99,7 +100,7 @@ func After(dir string, step int64) (path string, err error) {
 }
 
 // verify calls Verify, and also checks that the manifest has the step in the folder's name.
-func (s saved) verify() error {
+func (s stepFolder) verify() error {
 	m, err := Verify(s.path)
 	if err == nil && m.Step != s.step {
 		err = fmt.Errorf("checkpoint: %s cannot be used: its manifest says step %d", s.path, m.Step)
@@ -109,7 +110,7 @@ func (s saved) verify() error {
 
 // complete reports whether a checkpoint looks whole: its manifest is valid and its files have their
 // sizes. It reads no data, so that saving stays cheap.
-func complete(s saved) bool {
+func complete(s stepFolder) bool {
 	m, err := readManifest(s.path)
 	if err != nil || m.Step != s.step {
 		return false

@@ -65,30 +65,31 @@ func decodeHeader(header []byte, dataSize int64) ([]entry, error) {
 	return entries, nil
 }
 
-// read reads the tensor's values, into room if that has the right length. The header has been checked against the size of the file,
+// read reads the tensor's values, into dst if that has the right length. The header has been checked against the size of the file,
 // so read allocates at most 4 times the bytes that the file really has.
-func (e entry) read(r io.Reader, room []float32) (Tensor, error) {
+func (e entry) read(r io.Reader, dst []float32) (Tensor, error) {
 	t := Tensor{Name: e.name, Shape: make([]int, len(e.Shape))}
 	for i, d := range e.Shape {
 		t.Shape[i] = int(d)
 	}
 	width, decode := dtype.Of(e.DType)
-	t.Data = room
-	if n := (e.Offsets[1] - e.Offsets[0]) / int64(width); room == nil || int64(len(room)) != n {
+	t.Data = dst
+	if n := (e.Offsets[1] - e.Offsets[0]) / int64(width); dst == nil || int64(len(dst)) != n {
 		t.Data = bulk.Make[float32](int(n))
 	}
-	buf := make([]byte, 4096*width)
-	for dst := range slices.Chunk(t.Data, 4096) {
-		b := buf[:len(dst)*width]
+	const partLen = 4096
+	buf := make([]byte, partLen*width)
+	for part := range slices.Chunk(t.Data, partLen) {
+		b := buf[:len(part)*width]
 		if _, err := io.ReadFull(r, b); err != nil {
 			return Tensor{}, fmt.Errorf("tensor %q: the file ends inside its values", e.name)
 		}
 		if e.DType == "F32" { // Save writes F32, as do nearly all other writers.
-			copy(dtype.Bytes(dst), b)
+			copy(dtype.Bytes(part), b)
 			continue
 		}
-		for i := range dst {
-			dst[i] = decode(b[i*width:])
+		for i := range part {
+			part[i] = decode(b[i*width:])
 		}
 	}
 	return t, nil

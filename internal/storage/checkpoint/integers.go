@@ -17,7 +17,7 @@ import (
 func ReadIntegers(path, name string) ([]int64, error) {
 	f, size, err := disk.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("checkpoint: %s %w", path, unread(err))
+		return nil, fmt.Errorf("checkpoint: %s %w", path, asPredicate(err))
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
 	out, err := readIntegers(bufio.NewReaderSize(f, 1<<20), size, name)
@@ -49,34 +49,42 @@ func readIntegers(r io.Reader, size int64, name string) ([]int64, error) {
 		if err != nil {
 			return nil, fmt.Errorf("tensor %q: the file ends inside its values", name)
 		}
-		// v is the value as decode gives it, rounded to float32, and u is its raw bits. Integer types of 32 and 64 bits are taken
-		// from u, which is exact. F64, a U64 beyond int64 and all other types go through the checks below.
-		v, u := float64(decode(raw)), binary.LittleEndian.Uint64(raw)
-		switch {
-		case e.DType == "I32":
-			out[i] = int64(int32(u))
-			continue
-		case e.DType == "I64" || e.DType == "U32" || e.DType == "U64" && u <= math.MaxInt64:
-			out[i] = int64(u)
-			continue
-		case e.DType == "U64":
-			v = float64(u)
-		case e.DType == "F64":
-			v = math.Float64frombits(u)
+		out[i], err = e.integerOf(raw, decode, i)
+		if err != nil {
+			return nil, err
 		}
-		if v != math.Trunc(v) { // This also catches NaN.
-			return nil, fmt.Errorf("%q has the value %v at place %d; it must have whole numbers", name, v, i)
-		}
-		if limit := exact(e.DType); math.Abs(v) >= limit {
-			return nil, fmt.Errorf("%q has the value %.0f at place %d; %s cannot tell whole numbers from %.0f on apart: write them as I64", name, v, i, e.DType, limit)
-		}
-		out[i] = int64(v)
 	}
 	return out, nil
 }
 
-// exact returns the magnitude from which a data type can no longer tell neighbouring integers apart.
-func exact(dtype string) float64 {
+// integerOf converts value i of the tensor. raw has its bytes, padded with zeros to 8, and decode converts them to float32.
+func (e entry) integerOf(raw []byte, decode func([]byte) float32, i int) (int64, error) {
+	bits := binary.LittleEndian.Uint64(raw)
+	var v float64
+	// Integer types of 32 and 64 bits are taken from their bits, since float32 would round them. All other values are checked below.
+	switch {
+	case e.DType == "I32":
+		return int64(int32(bits)), nil
+	case e.DType == "I64" || e.DType == "U32" || e.DType == "U64" && bits <= math.MaxInt64:
+		return int64(bits), nil
+	case e.DType == "U64":
+		v = float64(bits)
+	case e.DType == "F64":
+		v = math.Float64frombits(bits)
+	default:
+		v = float64(decode(raw))
+	}
+	if v != math.Trunc(v) { // This also catches NaN.
+		return 0, fmt.Errorf("%q has the value %v at place %d; it must have whole numbers", e.name, v, i)
+	}
+	if limit := exactLimit(e.DType); math.Abs(v) >= limit {
+		return 0, fmt.Errorf("%q has the value %.0f at place %d; %s cannot tell whole numbers from %.0f on apart: write them as I64", e.name, v, i, e.DType, limit)
+	}
+	return int64(v), nil
+}
+
+// exactLimit returns the magnitude from which a data type can no longer tell neighbouring integers apart.
+func exactLimit(dtype string) float64 {
 	switch dtype {
 	case "F16":
 		return 1 << 11

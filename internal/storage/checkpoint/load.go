@@ -46,14 +46,14 @@ func Verify(folder string) (Manifest, error) {
 func read(folder string, take func(group string, r io.Reader, size int64) error) (Manifest, error) {
 	m, err := readManifest(folder)
 	if err != nil {
-		return Manifest{}, fmt.Errorf("checkpoint: %s cannot be used: %w", folder, unread(err))
+		return Manifest{}, fmt.Errorf("checkpoint: %s cannot be used: %w", folder, asPredicate(err))
 	}
 	for name, want := range m.Files {
 		err := want.read(filepath.Join(folder, name), func(r io.Reader) error {
 			return take(strings.TrimSuffix(name, extension), r, want.Bytes)
 		})
 		if err != nil {
-			return Manifest{}, fmt.Errorf("checkpoint: %s cannot be used: its file %s %w", folder, name, unread(err))
+			return Manifest{}, fmt.Errorf("checkpoint: %s cannot be used: its file %s %w", folder, name, asPredicate(err))
 		}
 	}
 	return m, nil
@@ -83,7 +83,7 @@ func (want File) read(path string, take func(r io.Reader) error) error {
 func ReadFile(path string) ([]Tensor, error) {
 	f, size, err := disk.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("checkpoint: %s %w", path, unread(err))
+		return nil, fmt.Errorf("checkpoint: %s %w", path, asPredicate(err))
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
 	tensors, err := ReadTensors(f, size)
@@ -93,19 +93,19 @@ func ReadFile(path string) ([]Tensor, error) {
 	return tensors, nil
 }
 
-// unread rewords a file system error to continue a sentence about the file, as in "is missing". For the manifest, the sentence
+// asPredicate rewords a file system error to continue a sentence about the file, as in "is missing". For the manifest, the sentence
 // is about the checkpoint's folder. Other errors are returned unchanged.
-func unread(err error) error {
+func asPredicate(err error) error {
 	var p *fs.PathError
 	if !errors.As(err, &p) {
 		return err
 	}
-	of := ""
+	subject := ""
 	if filepath.Base(p.Path) == manifestName {
-		of = "its " + manifestName + " "
+		subject = "its " + manifestName + " "
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%sis missing: %w", of, fs.ErrNotExist)
+		return fmt.Errorf("%sis missing: %w", subject, fs.ErrNotExist)
 	}
-	return fmt.Errorf("%scannot be read: %w", of, err)
+	return fmt.Errorf("%scannot be read: %w", subject, err)
 }

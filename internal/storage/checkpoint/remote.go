@@ -32,7 +32,7 @@ func Publish(ctx context.Context, to *bucket.Folder, dir, folder string, keep in
 			return err
 		}
 	}
-	steps, files, err := published(ctx, to, dir)
+	steps, files, err := listPublished(ctx, to, dir)
 	if err != nil {
 		return err
 	}
@@ -57,15 +57,16 @@ func stepOf(object string) int64 {
 	return -1
 }
 
-// published lists the steps of the checkpoints in the folder dir of a store, newest first. It also lists their objects, manifests
+// listPublished lists the steps of the checkpoints in the folder dir of a store, newest first. It also lists their objects, manifests
 // first, including the objects of incomplete checkpoints.
-func published(ctx context.Context, in *bucket.Folder, dir string) (steps []int64, files []string, err error) {
+func listPublished(ctx context.Context, in *bucket.Folder, dir string) (steps []int64, files []string, err error) {
 	objects, err := in.List(ctx, path.Join(dir, "step-"))
 	for _, o := range objects {
 		switch step := stepOf(o); {
 		case step < 0:
 		case path.Base(o) == manifestName:
-			steps, files = append(steps, step), slices.Insert(files, 0, o)
+			steps = append(steps, step)
+			files = slices.Insert(files, 0, o)
 		default:
 			files = append(files, o)
 		}
@@ -78,7 +79,7 @@ func published(ctx context.Context, in *bucket.Folder, dir string) (steps []int6
 // Newest returns the address of the newest checkpoint in the folder dir of a store, if that checkpoint is later than step.
 // Otherwise it returns "". It looks only at the names of objects.
 func Newest(ctx context.Context, in *bucket.Folder, dir string, step int64) (address string, err error) {
-	steps, _, err := published(ctx, in, dir)
+	steps, _, err := listPublished(ctx, in, dir)
 	if len(steps) > 0 && steps[0] > step {
 		address = in.Address(path.Join(dir, folderName(steps[0])))
 	}
@@ -89,7 +90,7 @@ func Newest(ctx context.Context, in *bucket.Folder, dir string, step int64) (add
 // there. It takes the newest checkpoint of the steps first to last whose files have the right hashes; the path is "" if there is
 // none. It also returns the newer checkpoints that it skipped.
 func Fetch(ctx context.Context, from *bucket.Folder, dir, to string, first, last int64) (folder string, skipped []Skipped, err error) {
-	steps, files, err := published(ctx, from, dir)
+	steps, files, err := listPublished(ctx, from, dir)
 	for _, step := range steps {
 		if step < first || step > last {
 			continue

@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	temporary = ".tmp-"        // prefix of a folder that is being written, or that a killed save has left
-	retired   = disk.Discarded // prefix of a folder that is being deleted
-	// leftover is how long a temporary folder must go without a write before it counts as abandoned.
-	leftover = time.Minute
+	temporaryPrefix = ".tmp-"        // prefix of a folder that is being written, or that a killed save has left
+	discardedPrefix = disk.Discarded // prefix of a folder that is being deleted
+	// abandonedAfter is how long a temporary folder must go without a write before it counts as abandoned.
+	abandonedAfter = time.Minute
 )
 
 // Save writes a checkpoint to dir/step-%08d, creating dir if needed, and returns that folder. files
@@ -31,7 +31,7 @@ const (
 // the newest keep-1 older ones, and deletes the other older ones. It leaves later steps alone, which
 // a run that was started over may find.
 //
-// After an error without a path, nothing of this checkpoint is left and the others are untouched. An
+// After an error without a path, nothing of this checkpoint is left and the others are unchanged. An
 // error with a path says that the checkpoint was saved, but an old one could not be deleted. If dir
 // already has a valid checkpoint of the same step and recipe, that one stays and is returned: the
 // state after a step is a function of recipe and step. A damaged checkpoint of the step is replaced.
@@ -72,14 +72,14 @@ func (create creator) save(dir string, m Manifest, files map[string][]Tensor, ke
 	}
 	removeLeftovers(dir)
 	final := filepath.Join(dir, folderName(m.Step))
-	kept, err := alreadyThere(final, m)
+	exists, err := alreadyThere(final, m)
 	if err != nil {
 		return "", err
 	}
-	if kept {
+	if exists {
 		return final, nil
 	}
-	temp, err := disk.MkdirTemp(dir, temporary+folderName(m.Step)+"-")
+	temp, err := disk.MkdirTemp(dir, temporaryPrefix+folderName(m.Step)+"-")
 	if err != nil {
 		return "", err
 	}
@@ -103,8 +103,7 @@ func makeFolder(dir string) error {
 	return disk.Sync(filepath.Dir(filepath.Clean(dir)))
 }
 
-// alreadyThere reports whether the folder holds this checkpoint. A damaged one is moved out of the
-// way.
+// alreadyThere reports whether the folder holds this checkpoint. A damaged one is deleted.
 func alreadyThere(final string, m Manifest) (bool, error) {
 	if _, err := os.Lstat(final); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -126,7 +125,8 @@ func alreadyThere(final string, m Manifest) (bool, error) {
 
 // fill writes the checkpoint into the folder and syncs it to the disk.
 func (create creator) fill(folder string, m Manifest, files map[string][]Tensor) error {
-	m.Format, m.Files = Format, make(map[string]File, len(files))
+	m.Format = Format
+	m.Files = make(map[string]File, len(files))
 	for group, tensors := range files {
 		name := group + extension
 		f, err := create.write(filepath.Join(folder, name), func(w io.Writer) error {
@@ -190,16 +190,16 @@ func prune(dir string, step int64, keep int) error {
 	if err != nil {
 		return err
 	}
-	room := keep - 1
+	toKeep := keep - 1
 	for _, s := range found {
 		if s.step >= step {
 			continue
 		}
 		// found is sorted newest first. Everything stays until keep-1 whole checkpoints were seen. Of the older ones, only those
 		// of a newer release stay.
-		if room > 0 {
+		if toKeep > 0 {
 			if complete(s) {
-				room--
+				toKeep--
 			}
 			continue
 		}
@@ -221,9 +221,9 @@ func removeLeftovers(dir string) {
 		return
 	}
 	for _, e := range entries {
-		old := isDraftOfStep(e.Name(), retired)
-		if isDraftOfStep(e.Name(), temporary) {
-			old = time.Since(lastWrite(filepath.Join(dir, e.Name()))) > leftover
+		old := isDraftOfStep(e.Name(), discardedPrefix)
+		if isDraftOfStep(e.Name(), temporaryPrefix) {
+			old = time.Since(lastWrite(filepath.Join(dir, e.Name()))) > abandonedAfter
 		}
 		if old && e.IsDir() {
 			os.RemoveAll(filepath.Join(dir, e.Name())) //nolint:errcheck // see above

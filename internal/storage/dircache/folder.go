@@ -16,9 +16,9 @@ import (
 type folder struct {
 	id ID
 	// names has the names of all entries, one after the other.
-	names   string
-	entries []entry      // entries are sorted by compareFolded.
-	asked   atomic.Int32 // asked counts the subfolders that a caller has had to wait for.
+	names         string
+	entries       []entry      // entries are sorted by compareFolded.
+	uncachedReads atomic.Int32 // uncachedReads counts the subfolders that a caller has had to wait for.
 }
 
 type entry struct {
@@ -51,7 +51,7 @@ func (f *folder) name(i int) string {
 // find returns the index of a name among the entries, or -1. absent says that no file system would find the name either. A name
 // that is not listed may still exist: some file systems ignore case or the encoding of accents, and some hide folders such as
 // .snapshot.
-func (f *folder) find(name string) (place int, absent bool) {
+func (f *folder) find(name string) (index int, absent bool) {
 	// So only an ASCII name without a leading dot can be absent, and only if no entry has it in another case.
 	absent = !strings.HasPrefix(name, ".") && utf8.RuneCountInString(name) == len(name)
 	i := sort.Search(len(f.entries), func(i int) bool { return compareFolded(f.name(i), name) >= 0 })

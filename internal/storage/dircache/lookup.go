@@ -17,11 +17,11 @@ func (s *Scan) entry(name string) (*folder, int) {
 	if parent == nil {
 		return nil, 0
 	}
-	place, _ := parent.find(filepath.Base(name))
-	if place < 0 {
+	index, _ := parent.find(filepath.Base(name))
+	if index < 0 {
 		return nil, 0
 	}
-	return parent, place
+	return parent, index
 }
 
 // Lacks reports whether the listings show that a path does not exist.
@@ -51,12 +51,12 @@ const (
 
 // Type returns the type bits of what a path leads to, if a listing has the path. It follows each link only once.
 func (s *Scan) Type(name string) (kind fs.FileMode, known bool) {
-	parent, place := s.entry(name)
+	parent, index := s.entry(name)
 	// A path that no listing has is still known to be a folder if it was listed itself.
 	if parent == nil {
 		return fs.ModeDir, s != nil && s.cache.get(s.absolute(name)) != nil
 	}
-	e := &parent.entries[place]
+	e := &parent.entries[index]
 	if e.kind != fs.ModeSymlink {
 		return e.kind, true
 	}
@@ -73,8 +73,8 @@ func (s *Scan) Type(name string) (kind fs.FileMode, known bool) {
 // cached, and read is not called again.
 func (s *Scan) Sniff(name string, read func() (result byte, ok bool)) byte {
 	memo := new(atomic.Uint32)
-	if parent, place := s.entry(name); parent != nil {
-		memo = &parent.entries[place].memo
+	if parent, index := s.entry(name); parent != nil {
+		memo = &parent.entries[index].memo
 	}
 	if memo.Load()&sniffed != 0 {
 		return byte(memo.Load())

@@ -26,7 +26,7 @@ type Scan struct {
 	// phase displays the progress. Its Add takes the items that are newly done, and those that are newly expected.
 	phase *progress.Growing
 
-	working, resolved string // These are the working folder, with its links and without.
+	workingDir, resolvedWorkingDir string // These are the working folder, with its links and without.
 }
 
 // Begin begins a scan with the cache of a context, or else with a new cache. The caller must call End.
@@ -35,8 +35,8 @@ func Begin(ctx context.Context) *Scan {
 	// With keeps a cache that the context already has.
 	s.cache = With(ctx, new(Cache)).Value(contextKey{}).(*Cache)
 	s.open = func(dir string) (fs.ReadDirFile, error) { return os.OpenFile(dir, os.O_RDONLY|onlyFolders, 0) }
-	s.working, _ = os.Getwd() // Without a working folder, relative paths will do.
-	s.resolved, _ = syscall.Getwd()
+	s.workingDir, _ = os.Getwd() // Without a working folder, relative paths will do.
+	s.resolvedWorkingDir, _ = syscall.Getwd()
 	return s
 }
 
@@ -59,9 +59,9 @@ func (s *Scan) absolute(name string) string {
 	case filepath.IsAbs(name):
 		return name
 	case strings.HasPrefix(name, ".."):
-		return filepath.Join(s.resolved, name)
+		return filepath.Join(s.resolvedWorkingDir, name)
 	}
-	return filepath.Join(s.working, name)
+	return filepath.Join(s.workingDir, name)
 }
 
 // Each calls ask for every index below n, up to InFlight at a time, since ask waits for the disk. It stops when the context is
@@ -108,15 +108,17 @@ func (s *Scan) ReadDir(dir string) ([]fs.DirEntry, error) {
 
 // withNextSiblings returns a folder, and also its next siblings if the caller seems to go through all of them.
 func (s *Scan) withNextSiblings(dir string) []string {
-	const splits = 4 // A caller that asks for at most this many subfolders may want only those.
+	const fewSubfolders = 4 // A caller that asks for at most this many subfolders may want only those.
 	dirs := []string{dir}
-	parent, place := s.entry(dir)
-	// parent.asked counts the subfolders of the parent that were asked for before they were cached.
-	if parent == nil || parent.asked.Add(1) <= splits {
+	parent, index := s.entry(dir)
+	if parent == nil {
+		return dirs
+	}
+	if reads := parent.uncachedReads.Add(1); reads <= fewSubfolders {
 		return dirs
 	}
 	above := filepath.Dir(s.absolute(dir))
-	for i := place + 1; i < len(parent.entries) && len(dirs) < InFlight; i++ {
+	for i := index + 1; i < len(parent.entries) && len(dirs) < InFlight; i++ {
 		if parent.entries[i].kind.IsDir() && !strings.HasPrefix(parent.name(i), ".") {
 			dirs = append(dirs, filepath.Join(above, parent.name(i)))
 		}

@@ -29,24 +29,25 @@ func Claim(path string) (release func(), err error) {
 			return func() {}, nil
 		}
 		if info, err := f.Stat(); err == nil && info.Size() == 0 && !isLink(name) {
-			_ = f.Chmod(info.Mode() | 0o064) // others must open the file to see its lock, whatever the umask is
+			const groupWritesOthersRead = 0o064
+			_ = f.Chmod(info.Mode() | groupWritesOthersRead) // others must open the file to see its lock, whatever the umask is
 		}
 		if _, busy := TryLock(f); busy {
 			_ = f.Close() // nothing was written
 			return nil, fmt.Errorf("another command is writing %s; repeat this one when that has ended", path)
 		}
-		if !removed(f) {
+		if !wasRemoved(f) {
 			return func() { _, _ = os.Remove(name), f.Close() }, nil // a lock file that stays does no harm
 		}
 		_ = f.Close() // The last owner removed the file before it was locked here.
 	}
 }
 
-// removed reports whether the name of an open file no longer leads to it.
-func removed(f *os.File) bool {
+// wasRemoved reports whether the name of an open file no longer leads to it.
+func wasRemoved(f *os.File) bool {
 	opened, err := f.Stat()
-	now, missing := os.Stat(f.Name())
-	return os.IsNotExist(missing) || err == nil && missing == nil && !os.SameFile(opened, now)
+	now, statErr := os.Stat(f.Name())
+	return os.IsNotExist(statErr) || err == nil && statErr == nil && !os.SameFile(opened, now)
 }
 
 // Lockable reports whether the file system of a folder has file locks. Lustre and NFS can be mounted without.

@@ -60,7 +60,7 @@ func WriteLike(path, model string, fill func(f *os.File) error) error {
 		return writeStream(path, fill)
 	}
 	// If the new file is to inherit the permissions of model, it is created private, and gets them before it is filled.
-	if !replaces(model) {
+	if !passesOnPermissions(model) {
 		return write(path, modeInPlaceOf(model), fill)
 	}
 	return write(path, 0o600, func(f *os.File) error {

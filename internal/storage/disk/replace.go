@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
-// replaces reports whether there is a file at a path whose permissions its replacement should have.
-func replaces(path string) bool {
+// passesOnPermissions reports whether there is a file at a path whose permissions its replacement should have.
+func passesOnPermissions(path string) bool {
 	info, err := os.Lstat(path)
 	return err == nil && info.Mode().IsRegular() && !owner.Stranger(path)
 }
@@ -23,7 +23,8 @@ func modeInPlaceOf(path string) fs.FileMode {
 		return 0o666
 	}
 	readers := target.Mode() & 0o044
-	return 0o600 | readers | readers>>1
+	writers := readers >> 1 // Whoever may read may also write, unless the umask says otherwise.
+	return 0o600 | readers | writers
 }
 
 // Replace renames a file over another, which readers may have open. Links and permissions are treated as by Write.
@@ -32,7 +33,7 @@ func Replace(from, to string) error {
 	if err != nil {
 		return err
 	}
-	if replaces(to) {
+	if passesOnPermissions(to) {
 		owner.Inherit(f, to)
 	} else if info, err := f.Stat(); err == nil && isLink(to) {
 		_ = f.Chmod(info.Mode() & modeInPlaceOf(to)) // not every file system has modes
@@ -49,7 +50,7 @@ const replaceTries = 9
 func replace(rename func(from, to string) error, from, to string) error {
 	err := rename(from, to)
 	for try := 1; try < replaceTries && errors.Is(err, fs.ErrNotExist); try++ {
-		if _, gone := os.Lstat(from); gone != nil {
+		if _, statErr := os.Lstat(from); statErr != nil {
 			break
 		}
 		time.Sleep(5 * time.Millisecond << try)

@@ -38,7 +38,8 @@ func descriptorAt(path string) *descriptor {
 		return nil
 	}
 	self, _ := filepath.EvalSymlinks("/proc/self") // This gives the process ID in the namespace of /proc.
-	return &descriptor{path, number, match[1] == "" || match[1] == self}
+	process := match[1]                            // It is empty for /dev/fd, which always lists the caller's descriptors.
+	return &descriptor{path: path, number: number, own: process == "" || process == self}
 }
 
 // descriptorOf is like descriptorAt, but follows symbolic links first.

@@ -16,8 +16,12 @@ import (
 // shared, so that the lock goes on keeping others out.
 func Unshare(path string) error {
 	info, err := os.Lstat(path)
-	if err != nil || !isLink(path) && (!info.Mode().IsRegular() || !scratch.HasOtherNames(info)) || isStream(path) {
+	if err != nil {
 		return nil // whoever opens the path meets the error, too
+	}
+	linked := isLink(path) || info.Mode().IsRegular() && scratch.HasOtherNames(info)
+	if !linked || isStream(path) {
+		return nil
 	}
 	shared, _, err := Open(path)
 	if errors.Is(err, fs.ErrNotExist) { // the write would create the link's target

@@ -22,16 +22,16 @@ func Mine(path string) bool {
 	if user == os.Geteuid() {
 		return true
 	}
-	made := sample(filepath.Dir(path))
-	if made == nil {
+	probe := probeFolder(filepath.Dir(path))
+	if probe == nil {
 		return false
 	}
-	maker, _ := ids(made)
-	return user == maker
+	probeUser, _ := ids(probe)
+	return user == probeUser
 }
 
-// sample creates and removes a private folder in parent, and returns its metadata. It returns nil if no folder can be made.
-func sample(parent string) fs.FileInfo {
+// probeFolder creates and removes a private folder in parent, and returns its metadata. It returns nil if no folder can be made.
+func probeFolder(parent string) fs.FileInfo {
 	dir, err := os.MkdirTemp(parent, ".owner-")
 	if err != nil {
 		return nil
@@ -54,8 +54,8 @@ func Private(path string) bool {
 		return true
 	}
 	// Some file systems give every folder the same mode. The folder is as closed as it can be if a new private one has its mode.
-	made := sample(filepath.Dir(path))
-	if made != nil && made.Mode().Perm() == info.Mode().Perm() {
+	probe := probeFolder(filepath.Dir(path))
+	if probe != nil && probe.Mode().Perm() == info.Mode().Perm() {
 		return true
 	}
 	// All bits of the group are cleared, and those by which others read and enter. If others may write, that bit stays, and the

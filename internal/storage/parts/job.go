@@ -58,11 +58,11 @@ type work struct {
 	plan    plan
 	folder  *Folder
 	base    *Manifest // base is the manifest that must still be current when the job is published, or nil for none.
-	first   *state    // first is the state of the folder when the task began.
+	initial *state    // initial is the state of the folder when the task began.
 	outcome Outcome
 
-	recent []string // the files that the task has written since it last found the job unpublished
-	warned bool     // warned says that the user was warned of a running job with another ID.
+	recentFiles []string // the files that the task has written since it last found the job unpublished
+	warned      bool     // warned says that the user was warned of a running job with another ID.
 }
 
 func (j Job) hash() string { return hashOf(j.Ext + " " + j.ID) }
@@ -92,12 +92,13 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	if err := w.choosePlan(ctx); err != nil {
 		return Outcome{}, err
 	}
-	w.first, err = w.look(ctx)
+	w.initial, err = w.look(ctx)
 	switch {
 	case err != nil:
-	// The job is not yet published, or parts of it were removed. Otherwise only the cleanup may be left, which task 0 repeats.
-	case !w.repairs() || w.first.missing > 0:
+	// The job is not yet published, or parts of it were removed.
+	case !w.onlyRepairs() || w.initial.missing > 0:
 		err = w.complete(ctx)
+	// Only the cleanup may be left, which task 0 repeats.
 	case t.Rank == 0:
 		j.Tidy(ctx)
 	}
@@ -112,16 +113,16 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 func (w *work) choosePlan(ctx context.Context) (err error) {
 	if w.Published == nil {
 		w.base, err = w.folder.Current(ctx)
+		if err != nil {
+			return err
+		}
 	}
-	// Same is also true if both are nil. Without a base, the plan keeps the job's hash.
-	replaces := w.base.Same(w.Replaces)
+	mayReplaceBase := w.base.Same(w.Replaces)
 	switch {
-	case err != nil:
-		return err
-	case w.base == nil:
-	case w.base.isOf(w.Job) && !(replaces && w.Anew):
+	case w.base == nil: // The plan keeps the job's hash.
+	case w.base.isOf(w.Job) && !(mayReplaceBase && w.Anew):
 		w.plan = w.base.plan()
-	case !replaces:
+	case !mayReplaceBase:
 		return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
 	// An earlier release's manifest has no Job, and that release named the parts of an update by the job's hash alone. If such a
 	// base is of another job, the hash stays as it is, so that this job continues an update that the release has begun.
@@ -136,8 +137,8 @@ func (w *work) choosePlan(ctx context.Context) (err error) {
 	return nil
 }
 
-// repairs reports whether the job was published before the task began. The task then writes only parts that somebody has removed.
-func (w *work) repairs() bool { return w.base != nil && w.base.plan() == w.plan }
+// onlyRepairs reports whether the job was published before the task began. The task then writes only parts that somebody has removed.
+func (w *work) onlyRepairs() bool { return w.base != nil && w.base.plan() == w.plan }
 
 // errPublished ends the work of a task once another has published the job.
 var errPublished = errors.New("another task has published the result")
@@ -167,18 +168,18 @@ func isClosed(err error) bool { return errors.Is(err, errPublished) || errors.Is
 // leave cleans up after a task that has not published the job itself, and returns its error. Whatever has failed, the error is nil
 // if another task has published the job.
 func (w *work) leave(ctx context.Context, failure error) error {
-	closed := failure
+	closedErr := failure
 	if !errors.Is(failure, errPublished) {
-		closed = w.checkOpen(ctx)
+		closedErr = w.checkOpen(ctx)
 	}
-	if !isClosed(closed) {
+	if !isClosed(closedErr) {
 		return failure
 	}
 	w.tidyRecent(ctx)
-	if errors.Is(closed, errPublished) {
+	if errors.Is(closedErr, errPublished) {
 		return nil
 	}
-	return closed
+	return closedErr
 }
 
 // look lists the folder of a job that can still be published. checkOpen runs after the listing, so a listing that passes shows
@@ -192,7 +193,7 @@ func (w *work) look(ctx context.Context) (*state, error) {
 	if err := w.checkOpen(ctx); err != nil {
 		return nil, err
 	}
-	w.recent = nil
+	w.recentFiles = nil
 	s := w.plan.stateOf(files)
 	if err := w.readMarks(ctx, s); err != nil {
 		return nil, err
@@ -203,12 +204,11 @@ func (w *work) look(ctx context.Context) (*state, error) {
 
 // checkFiles refuses a folder that holds the user's unrelated files.
 func (w *work) checkFiles(s *state) error {
-	// Before a job has begun, even the files of Beside are somebody else's. s.rest are the files of no plan, and s.others counts
-	// the parts of the other plans.
-	begun := w.base != nil || s.missing < w.Parts || len(s.others) > 0
-	for _, name := range s.rest {
+	// Before a job has begun, even the files of Beside are somebody else's.
+	jobHasBegun := w.base != nil || s.missing < w.Parts || len(s.otherPlans) > 0
+	for _, name := range s.unrelated {
 		hidden := strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
-		if !hidden && !(begun && slices.Contains(w.Beside, name)) {
+		if !hidden && !(jobHasBegun && slices.Contains(w.Beside, name)) {
 			return fmt.Errorf("%s already exists and holds other files, such as %s; remove it or give another folder", w.Address, name)
 		}
 	}
@@ -218,11 +218,11 @@ func (w *work) checkFiles(s *state) error {
 // checkOthers refuses a folder with the parts of other jobs, or warns if their number grows. It refuses only if the folder has no
 // result yet, this job still lacks parts, and Supersede is not set.
 func (w *work) checkOthers(s *state) error {
-	for hash, parts := range s.others {
+	for hash, parts := range s.otherPlans {
 		switch {
 		case parts > 0 && !w.Supersede && w.base == nil && s.missing > 0:
 			return fmt.Errorf("%s %w", w.Address, ErrOther)
-		case parts > w.first.others[hash] && !w.warned:
+		case parts > w.initial.otherPlans[hash] && !w.warned:
 			w.warned = true
 			w.note("Warning: another task or command writes %s with another model, other options or other data. The first to finish wins.", w.Address)
 		}

@@ -38,7 +38,7 @@ func newBeat() string { return rand.Text()[:beatBytes] }
 // mark writes this task's mark for a step. The steps 0 to Parts-1 are the parts, and the step Parts is the finish.
 func (w *work) mark(ctx context.Context, step int, content string) error {
 	name := w.plan.mark(step, w.turn.Rank)
-	w.recent = append(w.recent, name)
+	w.recentFiles = append(w.recentFiles, name)
 	return w.folder.protocol.writeMark(ctx, name, content)
 }
 
@@ -48,7 +48,7 @@ func (w *work) beat(ctx context.Context, step int, check func(context.Context)) 
 		return func() {}
 	}
 	name := w.plan.mark(step, w.turn.Rank)
-	w.recent = append(w.recent, name)
+	w.recentFiles = append(w.recentFiles, name)
 	ctx, cancel := context.WithCancel(ctx)
 	var heart sync.WaitGroup
 	heart.Go(func() {
@@ -87,8 +87,8 @@ func (w *work) giveUp(ctx context.Context, step int, why error) {
 func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 	const mostBytes = 1 << 20
 	for _, m := range s.marks {
-		// w.first is the listing from this task's start. A failure that was there already is left from an earlier command.
-		if m.Size <= beatBytes || slices.Contains(w.first.marks, m) {
+		// A failure that was there at this task's start is left from an earlier command.
+		if m.Size <= beatBytes || slices.Contains(w.initial.marks, m) {
 			continue
 		}
 		text, _, err := w.folder.files.ReadFile(ctx, m.Name, mostBytes)

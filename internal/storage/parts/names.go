@@ -60,13 +60,15 @@ type entry struct {
 // parseEntry parses the name of a plan's file. It reports false for any other name.
 func parseEntry(name string) (entry, bool) {
 	const digits = "0123456789"
+	const minDigits, maxDigits = 5, 7 // of an index or a count
+	const hashDigits, maxEnding = 16, 16
 	first, rest, _ := strings.Cut(name, "-")
 	e := entry{kind: kind(first)}
 	if e.kind == partFile || e.kind == markFile {
 		var index, count string
 		index, rest, _ = strings.Cut(rest, "-of-")
 		count, rest, _ = strings.Cut(rest, "-")
-		if !consistsOf(index, digits, 5, 7) || !consistsOf(count, digits, 5, 7) {
+		if !consistsOf(index, digits, minDigits, maxDigits) || !consistsOf(count, digits, minDigits, maxDigits) {
 			return entry{}, false
 		}
 		e.index, _ = strconv.Atoi(index)
@@ -78,14 +80,14 @@ func parseEntry(name string) (entry, bool) {
 	ok := false
 	switch e.kind {
 	case partFile:
-		ok = e.index < e.parts && consistsOf(rest, digits+"abcdefghijklmnopqrstuvwxyz", 1, 16)
+		ok = e.index < e.parts && consistsOf(rest, digits+"abcdefghijklmnopqrstuvwxyz", 1, maxEnding)
 	case markFile:
-		ok = e.index <= e.parts && consistsOf(rest, digits, 1, 16)
+		ok = e.index <= e.parts && consistsOf(rest, digits, 1, maxEnding)
 		e.rank, _ = strconv.Atoi(rest)
 	case intentFile, draftFile:
 		ok = !strings.Contains(rest, "/")
 	}
-	if !ok || e.parts > MaxParts || !consistsOf(e.hash, digits+"abcdef", 16, 16) {
+	if !ok || e.parts > MaxParts || !consistsOf(e.hash, digits+"abcdef", hashDigits, hashDigits) {
 		return entry{}, false
 	}
 	return e, true
@@ -97,31 +99,31 @@ func consistsOf(text, letters string, least, most int) bool {
 
 // state is what a listing says of one plan.
 type state struct {
-	finished []bool
-	missing  int
-	marks    []mark
-	others   map[string]int // the number of parts of every other plan that has files, by its hash
-	rest     []string       // the files that belong to no plan
+	finished   []bool // by part
+	missing    int    // the number of parts that are not finished
+	marks      []mark
+	otherPlans map[string]int // the number of parts of every other plan that has files, by its hash
+	unrelated  []string       // the files that belong to no plan
 }
 
 func (p plan) stateOf(files []vfs.Entry) *state {
-	s := &state{finished: make([]bool, p.parts), missing: p.parts, others: map[string]int{}}
+	s := &state{finished: make([]bool, p.parts), missing: p.parts, otherPlans: map[string]int{}}
 	for _, file := range files {
 		e, ok := parseEntry(file.Name)
 		switch {
 		case !ok:
-			s.rest = append(s.rest, file.Name)
+			s.unrelated = append(s.unrelated, file.Name)
 		case e.plan == p && e.kind == partFile:
 			s.finish(e.index)
-		case e.plan == p:
+		case e.plan == p: // Only parts and marks have the number of parts in their names.
 			s.marks = append(s.marks, mark{Entry: file, step: e.index, rank: e.rank})
 		// An intent or a draft of this plan is ignored.
 		case e.hash == p.hash:
 		case e.kind == partFile:
-			s.others[e.hash]++
+			s.otherPlans[e.hash]++
 		default:
 			// This records that the other plan has files, though none of them may be a part.
-			s.others[e.hash] += 0
+			s.otherPlans[e.hash] += 0
 		}
 	}
 	return s

@@ -34,7 +34,7 @@ type Once struct {
 
 const (
 	failedState = "failed: "
-	settling    = 200 * time.Millisecond // Processes that mark at once have all done so after this time.
+	settleTime  = 200 * time.Millisecond // Processes that mark at once have all done so after this time.
 	missedBeats = 6                      // An owner counts as dead after this many missed beats.
 )
 
@@ -44,8 +44,8 @@ func (o Once) Do(ctx context.Context, work func() error) error {
 	if o.State == nil {
 		o.State = func() string { return time.Now().String() }
 	}
-	own, err := o.await(ctx)
-	if !own || err != nil {
+	mustWork, err := o.await(ctx)
+	if !mustWork || err != nil {
 		return err
 	}
 	beating, stop := context.WithCancel(ctx)
@@ -64,19 +64,21 @@ func (o Once) Do(ctx context.Context, work func() error) error {
 	return err
 }
 
-// await waits until the work is done or this process must do it. own is true in the second case.
-func (o Once) await(ctx context.Context) (own bool, err error) {
-	last, since := "", time.Now()
-	for round, marked := 0, false; !o.Done(ctx); round++ {
+// await waits until the work is done or this process must do it.
+func (o Once) await(ctx context.Context) (mustWork bool, err error) {
+	lastText := ""
+	lastChange := time.Now()
+	marked := false // This process has written the mark.
+	for round := 0; !o.Done(ctx); round++ {
 		text, err := o.Folder.ReadAll(ctx, o.Mark, markBytes)
 		if err != nil && !isGone(err) {
 			return false, err
 		}
 		owner, state, _ := strings.Cut(strings.TrimRight(string(text), " "), "\n")
 		why, failed := strings.CutPrefix(state, failedState)
-		if string(text) != last {
-			last = string(text)
-			since = time.Now()
+		if string(text) != lastText {
+			lastText = string(text)
+			lastChange = time.Now()
 		}
 		switch {
 		case owner == o.Owner && marked: // Of the processes that have marked at once, the last goes ahead.
@@ -85,17 +87,17 @@ func (o Once) await(ctx context.Context) (own bool, err error) {
 		case failed && round > 0:
 			return false, fmt.Errorf("%s has failed: %s", owner, why)
 		// The work is free: nobody has marked it, the mark is this process's own from before, or its owner has failed or seems dead.
-		case owner == "" || owner == o.Owner || failed || time.Since(since) > missedBeats*o.Beat:
+		case owner == "" || owner == o.Owner || failed || time.Since(lastChange) > missedBeats*o.Beat:
 			err := o.mark(ctx, o.State())
 			marked = err == nil
-			if !marked && (!isGone(err) || time.Since(since) > 2*missedBeats*o.Beat) { // A cleanup may delete the mark's temporary file.
+			if !marked && (!isGone(err) || time.Since(lastChange) > 2*missedBeats*o.Beat) { // A cleanup may delete the mark's temporary file.
 				return false, err
 			}
 		case o.Seen != nil:
 			o.Seen(state)
 		}
-		// The pause is at least settling, so that the next read shows whose mark has stayed. It grows with each round.
-		if err := clock.Sleep(ctx, min(settling+time.Duration(round)*firstPause, longestPause)); err != nil {
+		// The pause is at least settleTime, so that the next read shows whose mark has stayed. It grows with each round.
+		if err := clock.Sleep(ctx, min(settleTime+time.Duration(round)*firstPause, longestPause)); err != nil {
 			return false, err
 		}
 	}
@@ -104,7 +106,7 @@ func (o Once) await(ctx context.Context) (own bool, err error) {
 
 func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESTALE) }
 
-// markBytes is the size of every mark. In a bucket, a reader asks for the size first, and the mark may be replaced in between.
+// markBytes is the size of every mark. A longer state is cut, and a shorter one padded with spaces.
 const markBytes = 1024
 
 func (o Once) mark(ctx context.Context, state string) error {

@@ -16,7 +16,7 @@ import (
 // complete is the main loop of a task: it does steps, or waits for other tasks. It returns nil once this task has published the
 // job.
 func (w *work) complete(ctx context.Context) error {
-	s := w.first
+	s := w.initial
 	if err := w.checkFiles(s); err != nil {
 		return err
 	}
@@ -32,7 +32,6 @@ func (w *work) complete(ctx context.Context) error {
 		}
 		var err error
 		// The turn chooses the action. To bid is to mark a step and see who else marks it, and to withdraw is to give that bid up.
-		// take and proceed both do the step, but take has yet to mark it. The step after the last part is the finish.
 		switch action, step := w.turn.next(s, time.Now()); {
 		case action == wait:
 			err = clock.Sleep(ctx, w.turn.pause())
@@ -40,10 +39,12 @@ func (w *work) complete(ctx context.Context) error {
 			err = w.mark(ctx, step, newBeat())
 		case action == withdraw:
 			err = w.mark(ctx, step, "")
+		// The actions take and proceed both do the step. The step after the last part is the finish.
 		case step == w.Parts:
 			return w.finish(ctx)
 		default:
-			err = w.write(ctx, step, action == take)
+			needsMark := action == take
+			err = w.write(ctx, step, needsMark)
 			s.finish(step)
 		}
 		if err == nil && !w.turn.Alone() {
@@ -74,19 +75,20 @@ func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 	return s, nil
 }
 
-// write writes a part, and marks it first if unmarked is true. It returns nil once the part is there, whichever task has written
+// write writes a part, and marks it first if needsMark is true. It returns nil once the part is there, whichever task has written
 // it.
-func (w *work) write(ctx context.Context, part int, unmarked bool) error {
+func (w *work) write(ctx context.Context, part int, needsMark bool) error {
 	err := ctx.Err()
-	if err == nil && unmarked {
+	if err == nil && needsMark {
 		err = w.mark(ctx, part, newBeat())
 	}
 	if err != nil {
 		return err
 	}
-	// recent lists the files that this task must tidy itself if another task publishes the job meanwhile.
-	name, start := w.plan.part(part, w.Ext), time.Now()
-	w.recent = append(w.recent, name)
+	name := w.plan.part(part, w.Ext)
+	start := time.Now()
+	// This task must tidy the file itself if another task publishes the job meanwhile.
+	w.recentFiles = append(w.recentFiles, name)
 	writing, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// With each heartbeat, the task gives up if another one has delivered the part, or if the job is published or overtaken.
@@ -108,7 +110,7 @@ func (w *work) write(ctx context.Context, part int, unmarked bool) error {
 		return err
 	}
 	// The longest time of a part sets how long another task may take before it seems to hang.
-	w.turn.longest = max(w.turn.longest, time.Since(start))
+	w.turn.longestPart = max(w.turn.longestPart, time.Since(start))
 	return nil
 }
 
@@ -123,7 +125,7 @@ func (w *work) finish(ctx context.Context) error {
 	}
 	m := w.outcome.Manifest
 	// The other plans that have files now can no longer be published once this one is, so tidy may delete them.
-	m.Obsolete = slices.Sorted(maps.Keys(s.others))
+	m.Obsolete = slices.Sorted(maps.Keys(s.otherPlans))
 	m.Unshared = !slices.ContainsFunc(s.marks, func(k mark) bool { return k.rank != w.turn.Rank })
 	stop := w.beat(ctx, w.Parts, func(context.Context) {})
 	err = w.publish(ctx, m)
@@ -141,7 +143,7 @@ func (w *work) finish(ctx context.Context) error {
 func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 	switch {
 	// The job was published before, and has only rewritten parts that somebody removed. Finish is not repeated.
-	case w.repairs():
+	case w.onlyRepairs():
 		m.About = w.base.About
 	case w.Finish != nil:
 		// The guard refuses the files that Finish writes once the job is published or overtaken.

@@ -17,13 +17,13 @@ func (j Job) Tidy(ctx context.Context) {
 		return // The caller has just read the result there.
 	}
 	defer f.Close()
-	if m := j.published(ctx, f); m != nil {
+	if m := j.publishedManifest(ctx, f); m != nil {
 		j.tidy(ctx, f, m)
 	}
 }
 
-// published returns the manifest that says what is garbage, or nil if it cannot be read.
-func (j Job) published(ctx context.Context, f *Folder) *Manifest {
+// publishedManifest returns the manifest that says what is garbage, or nil if it cannot be read.
+func (j Job) publishedManifest(ctx context.Context, f *Folder) *Manifest {
 	// Such a job publishes its result elsewhere and writes no manifest, so a stand-in names its plan.
 	if j.Published != nil {
 		return &Manifest{ID: j.hash()}
@@ -58,21 +58,19 @@ func (j Job) findGarbage(ctx context.Context, f *Folder, m *Manifest) (garbage, 
 	if err != nil {
 		return nil, nil, err
 	}
-	// If the result is published elsewhere, the job's own parts are garbage too. The cases below are: the parts of the result, which
-	// stay; the other files of its plan, and those of obsolete plans; the remains of interrupted writes and of probes of the store;
-	// the files of earlier releases; and the parts of any other plan.
+	// If the result is published elsewhere, the job's own parts are garbage too.
 	temporary := j.Published != nil
 	for _, name := range names {
 		e, ok := parseEntry(name)
 		switch {
-		case e.hash == m.ID && e.kind == partFile && !temporary:
-		case ok && (e.hash == m.ID || slices.Contains(m.Obsolete, e.hash)):
+		case e.hash == m.ID && e.kind == partFile && !temporary: // The parts of the result stay.
+		case ok && (e.hash == m.ID || slices.Contains(m.Obsolete, e.hash)): // These are other files of this plan, or of obsolete ones.
 			garbage = append(garbage, name)
-		case !ok && disk.Unfinished(name), strings.HasPrefix(name, bucket.ProbePrefix):
+		case !ok && disk.Unfinished(name), strings.HasPrefix(name, bucket.ProbePrefix): // An interrupted write or probe has left the file.
 			garbage = append(garbage, name)
 		case temporary && (name == ManifestName || name == onceName): // Earlier releases have left these files.
 			garbage = append(garbage, name)
-		case e.kind == partFile:
+		case e.kind == partFile: // The part is of a plan that has appeared since.
 			doubtful = append(doubtful, name)
 		}
 	}
@@ -98,7 +96,7 @@ func (f *Folder) checkNoLateCommit(ctx context.Context, m *Manifest, names []str
 // go. Any other part goes only if it is obsolete, since it may belong to the result.
 func (w *work) tidyRecent(ctx context.Context) {
 	var garbage []string
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(w.recent))) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(w.recentFiles))) {
 		if e, _ := parseEntry(name); e.kind == markFile || w.Published != nil || w.isObsolete(ctx, name) {
 			garbage = append(garbage, name)
 		}
@@ -110,7 +108,7 @@ func (w *work) tidyRecent(ctx context.Context) {
 
 // isObsolete reports whether another plan has been published, and has made a part of this plan garbage.
 func (w *work) isObsolete(ctx context.Context, part string) bool {
-	m := w.published(ctx, w.folder)
+	m := w.publishedManifest(ctx, w.folder)
 	if m == nil || m.ID == w.plan.hash {
 		return false
 	}

@@ -49,37 +49,37 @@ const (
 // marked. It proceeds once a listing shows only its own mark. Of several bidders, all but the lowest rank withdraw.
 type turn struct {
 	Task
-	patience time.Duration
-	longest  time.Duration // the longest time that a part has taken this task
-	idle     int           // pauses since the task has last worked
-	start    time.Time
+	patience    time.Duration
+	longestPart time.Duration // the longest time that a part has taken this task
+	idlePauses  int           // pauses since the task has last worked
+	start       time.Time
 
 	shareDone time.Time // when the task first found nothing of its own to do
 	bidAt     time.Time // when the current bid began; zero unless the task is bidding
-	bidFor    int
+	bidStep   int       // the step of the current bid
 
-	pulses  map[string]pulse // the other tasks' marks, by file name
-	live    map[int][]pulse  // the marks of the other live tasks, by step
-	highest int              // the highest rank that was seen in a mark
+	sightings   map[string]sighting // the other tasks' marks, by file name
+	live        map[int][]sighting  // the marks of the other live tasks, by step
+	highestRank int                 // the highest rank that was seen in a mark
 }
 
-// pulse is what a task has seen of another task's mark. The times come from the observer's own clock.
-type pulse struct {
+// sighting is what a task has seen of another task's mark. The times come from the observer's own clock.
+type sighting struct {
 	mark
 	appeared, changed time.Time
 }
 
 func newTurn(t Task, patience time.Duration, now time.Time) *turn {
-	return &turn{Task: t, patience: patience, start: now, highest: t.Rank}
+	return &turn{Task: t, patience: patience, start: now, highestRank: t.Rank}
 }
 
 // observe notes who is alive, by a listing that was made between two times.
 func (t *turn) observe(s *state, start, end time.Time) {
-	before := t.pulses
-	t.pulses = map[string]pulse{}
-	t.live = map[int][]pulse{}
+	before := t.sightings
+	t.sightings = map[string]sighting{}
+	t.live = map[int][]sighting{}
 	for _, m := range s.marks {
-		t.highest = max(t.highest, m.rank)
+		t.highestRank = max(t.highestRank, m.rank)
 		// Only a mark of the size of one beat says that its task is working. A step is due if it is not done and can begin.
 		if m.rank == t.Rank || m.Size != beatBytes || !s.due(m.step) {
 			continue
@@ -92,7 +92,7 @@ func (t *turn) observe(s *state, start, end time.Time) {
 			p.mark = m
 			p.changed = end
 		}
-		t.pulses[m.Name] = p
+		t.sightings[m.Name] = p
 		if start.Sub(p.changed) < deadPatiences*t.patience {
 			t.live[m.step] = append(t.live[m.step], p)
 		}
@@ -104,7 +104,7 @@ func (t *turn) observe(s *state, start, end time.Time) {
 func (t *turn) rivals(s *state, step int, now time.Time) (ranks []int) {
 	live := t.live[step]
 	for _, p := range live {
-		hung := s.missing > 0 && t.longest > 0 && now.Sub(p.appeared) > max(hungTime, hungFactor*t.longest)
+		hung := s.missing > 0 && t.longestPart > 0 && now.Sub(p.appeared) > max(hungTime, hungFactor*t.longestPart)
 		if !hung || len(live) > 1 {
 			ranks = append(ranks, p.rank)
 		}
@@ -122,46 +122,46 @@ func (t *turn) next(s *state, now time.Time) (action, int) {
 	case t.Alone():
 		return proceed, slices.Index(s.finished, false)
 	case !t.bidAt.IsZero():
-		return t.settleBid(s, now), t.bidFor
+		return t.settleBid(s, now), t.bidStep
 	}
-	count, counted := t.count(now)
+	count, countKnown := t.count(now)
 	// The task takes the first part of its own share that is due and has no rival. free collects the other steps of that kind.
 	var free []int
 	for step := range len(s.finished) + 1 {
 		switch {
 		case !s.due(step) || len(t.rivals(s, step, now)) > 0:
 		case s.missing > 0 && step%count == t.Rank%count:
-			t.idle = 0
+			t.idlePauses = 0
 			return take, step
 		default:
 			free = append(free, step)
 		}
 	}
-	if counted && t.shareDone.IsZero() {
+	if countKnown && t.shareDone.IsZero() {
 		t.shareDone = now
 	}
 	// It is too early to bid for another task's part until the number of tasks is known, and the patience has passed since this
 	// task ran out of its own parts. The finish needs no such wait.
-	early := s.missing > 0 && (!counted || now.Sub(t.shareDone) < t.patience)
-	if early || len(free) == 0 {
+	tooEarly := s.missing > 0 && (!countKnown || now.Sub(t.shareDone) < t.patience)
+	if tooEarly || len(free) == 0 {
 		return wait, 0
 	}
-	t.idle = 0
+	t.idlePauses = 0
 	t.bidAt = now
-	t.bidFor = free[len(free)-1-t.Rank%len(free)] // The step's owner would reach it late, and other ranks choose other steps.
-	return bid, t.bidFor
+	t.bidStep = free[len(free)-1-t.Rank%len(free)] // The step's owner would reach it late, and other ranks choose other steps.
+	return bid, t.bidStep
 }
 
 // settleBid decides a bid. It waits a while for higher ranks to withdraw. A rival that stays began the step before it could see
 // this bid.
 func (t *turn) settleBid(s *state, now time.Time) action {
-	rivals := t.rivals(s, t.bidFor, now)
+	rivals := t.rivals(s, t.bidStep, now)
 	if len(rivals) > 0 && slices.Min(rivals) > t.Rank && now.Sub(t.bidAt) < t.patience {
 		return wait
 	}
 	t.bidAt = time.Time{}
 	switch {
-	case !s.due(t.bidFor):
+	case !s.due(t.bidStep):
 		return wait
 	case len(rivals) > 0:
 		return withdraw
@@ -171,25 +171,25 @@ func (t *turn) settleBid(s *state, now time.Time) action {
 
 // count returns the number of tasks. While that is unknown and other tasks may still be starting, it returns MaxParts and false, so
 // that each task's share has at most one part.
-func (t *turn) count(now time.Time) (count int, counted bool) {
+func (t *turn) count(now time.Time) (count int, countKnown bool) {
 	switch {
 	case t.Count != Unknown:
 		return t.Count, true
 	case now.Sub(t.start) < t.patience:
 		return MaxParts, false
 	}
-	return t.highest + 1, true
+	return t.highestRank + 1, true
 }
 
 // pause is the time until the next listing. It grows with the rank, so that a thousand idle tasks stay within a store's limits.
 func (t *turn) pause() time.Duration {
 	const eagerRanks, mostFactor = 16, 8
-	t.idle++
-	pause := min(firstPause<<min(t.idle, 10), longestPause)
+	t.idlePauses++
+	pause := min(firstPause<<min(t.idlePauses, 10), longestPause)
 	if t.Rank >= eagerRanks && t.bidAt.IsZero() {
 		pause = longestPause * time.Duration(min(1+t.Rank/(2*eagerRanks), mostFactor))
 	}
-	return jittered(pause, uint64(t.Rank), uint64(t.idle))
+	return jittered(pause, uint64(t.Rank), uint64(t.idlePauses))
 }
 
 // jittered returns between half of a pause and all of it, so that tasks fall out of step.

@@ -29,26 +29,26 @@ type Fetch[K, V any] func(key K, fits func(bytes int64) bool) (V, error)
 
 // Pool prefetches the items of one storage in the order of their announcement. It is safe for concurrent use.
 type Pool[K comparable, V any] struct {
-	gauge    *Gauge
-	fetch    Fetch[K, V]
-	readers  int
-	fetchers sync.WaitGroup
+	gauge      *Gauge
+	fetch      Fetch[K, V]
+	maxReaders int
+	fetchers   sync.WaitGroup
 
 	mu      sync.Mutex
 	lists   []*list[K, V]
 	wanted  map[K][]*item[K, V] // wanted has an item for each list with the key, the oldest first.
 	running int
-	// held is the bytes of the items that are being read, or wait to be taken.
-	held  int64
-	usual int64 // usual is a moving average of the items' bytes. A read reserves that much until it knows its size.
+	// heldBytes is the size of the items that are being read, or wait to be taken.
+	heldBytes    int64
+	averageBytes int64 // averageBytes is a moving average of the items' bytes. A read reserves that much until it knows its size.
 }
 
 // list has the items of one call of Announce.
 type list[K, V any] struct {
 	queue []*item[K, V] // queue is the tail of items, whose reads may not have begun.
 	items []*item[K, V]
-	// wanted counts the items that were neither taken nor dropped.
-	wanted int
+	// remaining counts the items that were neither taken nor dropped.
+	remaining int
 	// inUse says that a consumer has begun to take the items.
 	inUse    bool
 	released bool
@@ -56,11 +56,11 @@ type list[K, V any] struct {
 }
 
 type item[K, V any] struct {
-	key   K
-	list  *list[K, V]
-	takes int // takes is the number of calls of Take that are still expected.
-	bytes int64
-	read  *read[V] // read is nil before the read begins, and after the item is dropped.
+	key          K
+	list         *list[K, V]
+	pendingTakes int // pendingTakes is the number of calls of Take that are still expected.
+	bytes        int64
+	read         *read[V] // read is nil before the read begins, and after the item is dropped.
 }
 
 type read[V any] struct {
@@ -71,7 +71,7 @@ type read[V any] struct {
 
 // NewPool returns a pool with at most readers reads in flight. It has goroutines only while it reads.
 func NewPool[K comparable, V any](gauge *Gauge, readers int, fetch Fetch[K, V]) *Pool[K, V] {
-	return &Pool[K, V]{gauge: gauge, fetch: fetch, readers: readers, wanted: map[K][]*item[K, V]{}}
+	return &Pool[K, V]{gauge: gauge, fetch: fetch, maxReaders: readers, wanted: map[K][]*item[K, V]{}}
 }
 
 // Announce says that some items will be taken soon, once for each time that they are listed. Each item is read only once.
@@ -84,17 +84,17 @@ func (p *Pool[K, V]) Announce(keys []K) (release func()) {
 	defer p.mu.Unlock()
 	l := new(list[K, V])
 	for _, key := range keys {
-		same := p.wanted[key]
-		if len(same) > 0 && same[len(same)-1].list == l {
-			same[len(same)-1].takes++
+		itemsOfKey := p.wanted[key]
+		if len(itemsOfKey) > 0 && itemsOfKey[len(itemsOfKey)-1].list == l {
+			itemsOfKey[len(itemsOfKey)-1].pendingTakes++
 			continue
 		}
-		it := &item[K, V]{key: key, list: l, takes: 1}
-		p.wanted[key] = append(same, it)
+		it := &item[K, V]{key: key, list: l, pendingTakes: 1}
+		p.wanted[key] = append(itemsOfKey, it)
 		l.items = append(l.items, it)
 	}
 	l.queue = l.items
-	l.wanted = len(l.items)
+	l.remaining = len(l.items)
 	p.lists = append(p.lists, l)
 	if len(p.lists) > mostLists {
 		p.dropList(p.lists[0])
@@ -132,15 +132,15 @@ func (p *Pool[K, V]) claim(key K) *read[V] {
 	}
 	it := p.wanted[key][0]
 	it.list.inUse = true
-	if it.read == nil && it.takes > 1 && p.gauge.Slow() { // One read serves the later takes too.
+	if it.read == nil && it.pendingTakes > 1 && p.gauge.Slow() { // One read serves the later takes too.
 		p.begin(it)
 	}
 	r := it.read
 	// The item is dropped at its last take, or at once if no read has begun, since the consumer then reads it itself.
-	if r == nil || it.takes == 1 {
+	if r == nil || it.pendingTakes == 1 {
 		p.drop(it)
 	} else {
-		it.takes--
+		it.pendingTakes--
 	}
 	p.advance()
 	return r
@@ -170,22 +170,22 @@ func (p *Pool[K, V]) advance() {
 		if l.inUse {
 			limit = inUseBytes
 		}
-		for len(l.queue) > 0 && p.running < p.readers && p.held+p.usual <= limit {
+		for len(l.queue) > 0 && p.running < p.maxReaders && p.heldBytes+p.averageBytes <= limit {
 			it := l.queue[0]
 			l.queue = l.queue[1:]
-			if it.takes > 0 && it.read == nil {
+			if it.pendingTakes > 0 && it.read == nil {
 				p.begin(it)
 			}
 		}
 	}
 }
 
-// begin starts the read of an item, and reserves the usual size for it.
+// begin starts the read of an item, and reserves the average size for it.
 func (p *Pool[K, V]) begin(it *item[K, V]) {
 	r := &read[V]{done: make(chan struct{})}
 	it.read = r
-	it.bytes = p.usual
-	p.held += it.bytes
+	it.bytes = p.averageBytes
+	p.heldBytes += it.bytes
 	p.running++
 	it.list.fetching.Add(1)
 	p.fetchers.Go(func() {
@@ -204,33 +204,33 @@ func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The new size has the weight 1/8 in the moving average.
-	p.usual += (min(bytes, waitingBytes) - p.usual) / 8
+	p.averageBytes += (min(bytes, waitingBytes) - p.averageBytes) / 8
 	// An item without takes was dropped while it was read. Only a consumer that waits for it still needs it, and would allocate
 	// it anyway. Once its list is released, the read is refused.
-	if it.takes == 0 {
+	if it.pendingTakes == 0 {
 		return !it.list.released
 	}
-	p.held -= it.bytes
+	p.heldBytes -= it.bytes
 	it.bytes = 0
-	if p.held+bytes > MostBytes {
+	if p.heldBytes+bytes > MostBytes {
 		return false
 	}
 	it.bytes = bytes
-	p.held += bytes
+	p.heldBytes += bytes
 	return true
 }
 
 // drop forgets an item and frees its share of the memory limit. A read in flight goes on. A list without items is removed.
 func (p *Pool[K, V]) drop(it *item[K, V]) {
-	it.takes = 0
+	it.pendingTakes = 0
 	it.read = nil
-	p.held -= it.bytes
+	p.heldBytes -= it.bytes
 	p.wanted[it.key] = without(p.wanted[it.key], it)
 	if len(p.wanted[it.key]) == 0 {
 		delete(p.wanted, it.key)
 	}
-	it.list.wanted--
-	if it.list.wanted == 0 {
+	it.list.remaining--
+	if it.list.remaining == 0 {
 		p.lists = without(p.lists, it.list)
 	}
 }
@@ -238,7 +238,7 @@ func (p *Pool[K, V]) drop(it *item[K, V]) {
 func (p *Pool[K, V]) dropList(l *list[K, V]) {
 	l.released = true
 	for _, it := range l.items {
-		if it.takes > 0 {
+		if it.pendingTakes > 0 {
 			p.drop(it)
 		}
 	}

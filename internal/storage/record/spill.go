@@ -31,7 +31,7 @@ type Spill[T any] struct {
 	size     int64
 	runs     []run
 	buffered []T
-	open     *Writer // open writes the run that has not ended yet, or is nil.
+	openRun  *Writer // openRun writes the run that has not ended yet, or is nil.
 	err      error
 }
 
@@ -58,7 +58,7 @@ func (s *Spill[T]) AddSorted(values iter.Seq[T]) {
 
 // flush ends the open run, and writes the buffered values as another, sorted run.
 func (s *Spill[T]) flush() {
-	if s.open != nil {
+	if s.openRun != nil {
 		s.runs = append(s.runs, s.endRun())
 	}
 	if len(s.buffered) == 0 {
@@ -88,16 +88,16 @@ func (s *Spill[T]) beginRun() bool {
 			_ = os.Remove(s.file.Name()) // Its space is freed however the process ends.
 		}
 	}
-	if s.open == nil && s.err == nil {
-		s.open = &Writer{out: bufio.NewWriterSize(s.file, bufferBytes)}
+	if s.openRun == nil && s.err == nil {
+		s.openRun = &Writer{out: bufio.NewWriterSize(s.file, bufferBytes)}
 	}
 	return s.err == nil
 }
 
 func (s *Spill[T]) encode(value T) {
 	if s.beginRun() {
-		s.open.Bool(true)
-		s.Encode(s.open, value)
+		s.openRun.Bool(true)
+		s.Encode(s.openRun, value)
 	}
 }
 
@@ -105,9 +105,9 @@ func (s *Spill[T]) endRun() run {
 	if !s.beginRun() {
 		return run{}
 	}
-	s.open.Bool(false)
-	s.fail(s.open.out.Flush())
-	s.open = nil
+	s.openRun.Bool(false)
+	s.fail(s.openRun.out.Flush())
+	s.openRun = nil
 	end, err := s.file.Seek(0, io.SeekCurrent)
 	s.fail(err)
 	written := run{s.size, end}
@@ -119,7 +119,7 @@ func (s *Spill[T]) endRun() run {
 func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		// Nothing has been written to the file, so all values are in memory.
-		if len(s.runs) == 0 && s.open == nil {
+		if len(s.runs) == 0 && s.openRun == nil {
 			s.sorted()(yield)
 			return
 		}
@@ -134,11 +134,11 @@ func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 			s.runs = longer
 		}
 		// Without Compare, the runs are read one after the other. A merge of one run compares nothing.
-		together := fanIn
+		runsPerMerge := fanIn
 		if s.Compare == nil {
-			together = 1
+			runsPerMerge = 1
 		}
-		for group := range slices.Chunk(s.runs, together) {
+		for group := range slices.Chunk(s.runs, runsPerMerge) {
 			for value := range s.merge(ctx, group) {
 				if !yield(value) {
 					return
@@ -178,12 +178,12 @@ func (s *Spill[T]) merge(ctx context.Context, runs []run) iter.Seq[T] {
 			advance(&cursor[T]{Reader: &Reader{in: in, buffer: make([]byte, runBytes)}, run: k})
 		}
 		for len(queue) > 0 && s.err == nil {
-			least := queue[len(queue)-1]
+			smallest := queue[len(queue)-1]
 			queue = queue[:len(queue)-1]
-			if !yield(least.value) {
+			if !yield(smallest.value) {
 				return
 			}
-			advance(least)
+			advance(smallest)
 			s.fail(ctx.Err())
 		}
 	}

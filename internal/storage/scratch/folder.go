@@ -106,7 +106,7 @@ func (f *Folder) Remove() error {
 func Tidy() {
 	tidyTMPDIR()
 	for _, dir := range caches() {
-		closeCache(dir)
+		restrictCache(dir)
 		tidy(dir)
 	}
 }

@@ -19,7 +19,7 @@ const PackFile = "images.pack"
 // do not depend on any of it. Pretrained models, generated datasets, the oneDNN shim and the notes of metrix job stay.
 // It first removes the temporary folders of dead processes (Tidy).
 func Free(path string) {
-	path = nearest(path)
+	path = nearestExisting(path)
 	Tidy()
 	const why = "a disk or quota is full"
 	for _, cache := range caches() {
@@ -46,7 +46,7 @@ func removeOwn(files []string) (bytes int64) {
 	for _, file := range files {
 		info, err := os.Lstat(file)
 		if err == nil && owner.Mine(file) && os.Remove(file) == nil { // A file that stays only means that less is freed.
-			bytes += allocated(info)
+			bytes += allocatedBytes(info)
 		}
 	}
 	return bytes
@@ -62,7 +62,7 @@ func emptyPacks(copies string) (bytes int64) {
 		info, err := d.Info()
 		// A file with other hard links is left alone, since truncating it would empty those too.
 		if err == nil && !HasOtherNames(info) && os.Truncate(file, 0) == nil {
-			bytes += allocated(info)
+			bytes += allocatedBytes(info)
 		}
 		return nil
 	})

@@ -1,7 +1,7 @@
 // Package scratch manages the local disk space that holds no results: the cache and the temporary folders.
 //
 // Whatever metrix keeps by name in TMPDIR lies in one folder for each user, which only that user can enter. The cache is closed to
-// other users too, unless a team shares it (see isTeams). The cache gives way to results: it leaves a reserve of free space on its
+// other users too, unless a team shares it (see isTeamFolder). The cache gives way to results: it leaves a reserve of free space on its
 // disk (Budget), and is emptied when a result does not fit (WithRoom).
 //
 // The cache holds features of images, programs that XLA has compiled, and copies of objects in buckets. Among those objects are
@@ -34,7 +34,7 @@ const fallbackName = "cache"
 // Fallback if the usual folder cannot be written or belongs to another user.
 func Cache() string {
 	dir := usualCache()
-	if dir != "" && makeCache(dir) == nil && closeCache(dir) && owner.CanWrite(dir) {
+	if dir != "" && makeCache(dir) == nil && restrictCache(dir) && owner.CanWrite(dir) {
 		return dir
 	}
 	dir = filepath.Join(Fallback(), "metrix")
@@ -48,7 +48,7 @@ func Cached(name ...string) string {
 	if dir := usualCache(); dir != "" {
 		path := filepath.Join(dir, filepath.Join(name...))
 		if _, err := os.Stat(path); err == nil {
-			closeCache(dir)
+			restrictCache(dir)
 			return path
 		}
 	}
@@ -60,15 +60,15 @@ func makeCache(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o777); err != nil {
 		return err
 	}
-	if isTeams(dir) {
+	if isTeamFolder(dir) {
 		return os.MkdirAll(dir, 0o777)
 	}
 	return os.MkdirAll(dir, 0o700)
 }
 
-// closeCache removes the permissions of other users from the cache, since it has copies of images. It reports whether the folder
+// restrictCache removes the permissions of other users from the cache, since it has copies of images. It reports whether the folder
 // may take more images, which another user's open folder may not. A team's folder stays as it is.
-func closeCache(dir string) (usable bool) {
+func restrictCache(dir string) (usable bool) {
 	target, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return false
@@ -78,7 +78,7 @@ func closeCache(dir string) (usable bool) {
 	switch {
 	case err != nil || !info.IsDir():
 		return false
-	case info.Mode()&0o077 == 0 || isTeams(target):
+	case info.Mode()&0o077 == 0 || isTeamFolder(target):
 		return true
 	case !owner.Mine(target):
 		return false
@@ -87,8 +87,8 @@ func closeCache(dir string) (usable bool) {
 	return true
 }
 
-// isTeams reports whether a folder is shared by a team, which the setgid bit on it or on its parent indicates.
-func isTeams(dir string) bool {
+// isTeamFolder reports whether a folder is shared by a team, which the setgid bit on it or on its parent indicates.
+func isTeamFolder(dir string) bool {
 	return slices.ContainsFunc([]string{dir, filepath.Dir(dir)}, func(path string) bool {
 		info, err := os.Stat(path)
 		return err == nil && info.Mode()&fs.ModeSetgid != 0

@@ -26,7 +26,7 @@ func (s space) spare() int64 { return s.free - s.reserve() }
 
 // CheckRoom returns an error if writing bytes more bytes to a folder of the cache would cut into the reserve of its disk.
 func CheckRoom(dir string, bytes int64) error {
-	s, known := spaceOf(nearest(dir))
+	s, known := spaceOf(nearestExisting(dir))
 	if known && s.spare() < bytes {
 		return fmt.Errorf("the disk of %s is nearly full, and the rest is kept for results; set XDG_CACHE_HOME to a larger one", dir)
 	}
@@ -92,8 +92,8 @@ func MakeRoom(dir string) {
 	}
 }
 
-// nearest returns a path, or else the nearest folder above it that exists.
-func nearest(path string) string {
+// nearestExisting returns a path, or else the nearest folder above it that exists.
+func nearestExisting(path string) string {
 	for path != filepath.Dir(path) {
 		if _, err := os.Stat(path); err == nil {
 			break

@@ -21,14 +21,17 @@ const ShardsPrefix = "shards-"
 // locks on the file.
 const readerPrefix = ".read-on-"
 
-// held has the lock files of HoldShards, by path. The locks last as long as the process, since a dataset's files are opened at
+// heldLocks has the lock files of HoldShards, by path. The locks last as long as the process, since a dataset's files are opened at
 // any time.
-var held sync.Map
+var heldLocks sync.Map
 
 // HoldShards keeps Free from deleting the shards among the copies of a bucket's folder, for as long as this process lives.
 func HoldShards(copies string) {
 	path := filepath.Join(copies, readerName())
-	if _, done := held.Load(path); done || os.MkdirAll(copies, 0o777) != nil {
+	if _, isHeld := heldLocks.Load(path); isHeld {
+		return
+	}
+	if err := os.MkdirAll(copies, 0o777); err != nil {
 		return
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
@@ -44,7 +47,7 @@ func HoldShards(copies string) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	if _, done := held.LoadOrStore(path, f); done {
+	if _, isHeld := heldLocks.LoadOrStore(path, f); isHeld {
 		_ = f.Close() // nothing was written
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// allocated is how many bytes of its disk a file takes. A cached pack has holes.
-func allocated(info fs.FileInfo) int64 {
+// allocatedBytes is how many bytes of its disk a file takes. A cached pack has holes.
+func allocatedBytes(info fs.FileInfo) int64 {
 	const block = 512
 	blocks := info.Sys().(*syscall.Stat_t).Blocks
 	if blocks == 0 { // Some file systems do not count blocks.

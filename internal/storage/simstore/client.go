@@ -72,8 +72,8 @@ func (c *Client) Kill() { c.killed.Store(true) }
 
 var errKilled = errors.New("the process was killed")
 
-// left returns how much longer a fault lasts for this client.
-func (c *Client) left(kind Fault) time.Duration {
+// faultLeft returns how much longer a fault lasts for this client.
+func (c *Client) faultLeft(kind Fault) time.Duration {
 	c.store.mu.Lock()
 	defer c.store.mu.Unlock()
 	return max(0, time.Until(c.faults[kind]), time.Until(c.store.faults[kind]))
@@ -97,8 +97,8 @@ func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 			err = &refusal{smithy.GenericAPIError{Code: http.StatusText(status)}, status}
 		}
 		throttled := status == http.StatusTooManyRequests
-		passing := throttled || status == http.StatusServiceUnavailable || errors.Is(err, os.ErrDeadlineExceeded)
-		if !passing || try == bucket.Tries || r.Verb == Complete { // Package bucket repeats a completion itself.
+		retryable := throttled || status == http.StatusServiceUnavailable || errors.Is(err, os.ErrDeadlineExceeded)
+		if !retryable || try == bucket.Tries || r.Verb == Complete { // Package bucket repeats a completion itself.
 			return err
 		}
 		// As in Amazon's client, the pause is random, and its bound doubles with each try.
@@ -116,18 +116,18 @@ func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 // it, and Unavailable answers 503 without effect. Unanswered lets it take effect, and loses the answer.
 func (c *Client) try(ctx context.Context, r Request, effect func() int) (status int, err error) {
 	s := c.store
-	err = clock.Sleep(ctx, c.outward(r))
-	for err == nil && c.left(Frozen) > 0 {
-		err = clock.Sleep(ctx, c.left(Frozen))
+	err = clock.Sleep(ctx, c.timeToArrive(r))
+	for err == nil && c.faultLeft(Frozen) > 0 {
+		err = clock.Sleep(ctx, c.faultLeft(Frozen))
 	}
 	switch {
 	case err != nil:
 		return 0, err
 	case c.killed.Load():
 		return 0, errKilled
-	case c.left(Silent) > 0:
+	case c.faultLeft(Silent) > 0:
 		return 0, timeOut(ctx)
-	case c.left(Unavailable) > 0:
+	case c.faultLeft(Unavailable) > 0:
 		status = http.StatusServiceUnavailable
 	default:
 		status = s.serve(r, effect)
@@ -135,14 +135,14 @@ func (c *Client) try(ctx context.Context, r Request, effect func() int) (status 
 	if s.Served != nil {
 		s.Served(r, status)
 	}
-	if c.left(Unanswered) > 0 {
+	if c.faultLeft(Unanswered) > 0 {
 		return 0, timeOut(ctx)
 	}
 	return status, clock.Sleep(ctx, s.Latency/2)
 }
 
-// outward is the time until a request takes effect.
-func (c *Client) outward(r Request) time.Duration {
+// timeToArrive is the time until a request takes effect.
+func (c *Client) timeToArrive(r Request) time.Duration {
 	s := c.store
 	d := s.upTo(s.Latency)
 	if s.Bandwidth > 0 {
@@ -151,7 +151,7 @@ func (c *Client) outward(r Request) time.Duration {
 	if s.Delay != nil {
 		d += s.Delay(r)
 	}
-	if c.left(Slow) > 0 {
+	if c.faultLeft(Slow) > 0 {
 		d += s.upTo(3 * time.Second)
 	}
 	return d

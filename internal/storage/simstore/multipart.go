@@ -26,9 +26,9 @@ func (c *Client) CreateMultipartUpload(ctx context.Context, in *s3.CreateMultipa
 	s := c.store
 	out := &s3.CreateMultipartUploadOutput{}
 	return out, c.do(ctx, Request{Verb: Begin, Name: *in.Key}, func() int {
-		s.begun++
-		out.UploadId = aws.String(fmt.Sprint(s.begun))
-		s.uploads[*out.UploadId] = &upload{object{name: *in.Key, notes: in.Metadata, begun: s.begun}, map[int32][]byte{}}
+		s.writeCount++
+		out.UploadId = aws.String(fmt.Sprint(s.writeCount))
+		s.uploads[*out.UploadId] = &upload{object{name: *in.Key, metadata: in.Metadata, writeNumber: s.writeCount}, map[int32][]byte{}}
 		return http.StatusOK
 	})
 }

@@ -23,36 +23,22 @@ const pageSize = 1000
 
 // object is an object of the store. It never changes once it is stored.
 type object struct {
-	name  string
-	data  []byte
-	notes map[string]string
-	begun int // Store.begun at the start of its upload
-	size  int64
-	etag  string // As in real stores, equal content has the same ETag.
+	name        string
+	data        []byte
+	metadata    map[string]string
+	writeNumber int // Store.writeCount at the start of its upload
+	size        int64
+	etag        string // As in real stores, equal content has the same ETag.
 
 	overtaken bool // overtaken says that the object's name was written or deleted during its multipart upload.
 }
 
 // write stores an object if the conditions hold, and returns the status.
 func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
-	old := s.objects[o.name]
-	// s.Conditions says how the simulated service treats conditional writes: it ignores them, rejects them, or is Broken, which
-	// fails every If-Match and ignores If-None-Match. Otherwise they are enforced, and with s.Conflicts an overtaken upload fails
-	// too. An empty case lets the write go ahead.
-	switch {
-	case ifMatch == nil && ifNoneMatch == nil, s.Conditions == Ignored:
-	case s.Conditions == Rejected:
-		return http.StatusNotImplemented
-	case s.Conditions == Broken && ifMatch != nil:
-		return http.StatusPreconditionFailed
-	case s.Conditions == Broken:
-	case ifMatch != nil && old == nil:
-		return http.StatusNotFound
-	case ifMatch != nil && !s.matches(*ifMatch, old), ifNoneMatch != nil && old != nil:
-		return http.StatusPreconditionFailed
-	case s.Conflicts && o.overtaken:
-		return http.StatusConflict
+	if status := s.checkConditions(o, ifMatch, ifNoneMatch); status != http.StatusOK {
+		return status
 	}
+	old := s.objects[o.name]
 	s.overtake(o.name)
 	s.written[o.name] = time.Now()
 	if old == nil {
@@ -60,10 +46,34 @@ func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 		s.names = slices.Insert(s.names, at, o.name)
 	}
 	// With LastBegunWins, an upload that began before that of the stored object reports success, but does not replace it.
-	if old == nil || !s.LastBegunWins || old.begun < o.begun {
+	if old == nil || !s.LastBegunWins || old.writeNumber < o.writeNumber {
 		o.size = int64(len(o.data))
 		o.etag = fmt.Sprintf(`"%08x%x"`, crc32.ChecksumIEEE(o.data), o.size)
 		s.objects[o.name] = o
+	}
+	return http.StatusOK
+}
+
+// checkConditions returns the status with which the service refuses a write for its conditions, or else 200.
+func (s *Store) checkConditions(o *object, ifMatch, ifNoneMatch *string) int {
+	old := s.objects[o.name]
+	switch {
+	case ifMatch == nil && ifNoneMatch == nil, s.Conditions == Ignored:
+		return http.StatusOK
+	case s.Conditions == Rejected:
+		return http.StatusNotImplemented
+	// A Broken service fails every If-Match, and ignores If-None-Match.
+	case s.Conditions == Broken && ifMatch != nil:
+		return http.StatusPreconditionFailed
+	case s.Conditions == Broken:
+		return http.StatusOK
+	// From here on, the service enforces the conditions.
+	case ifMatch != nil && old == nil:
+		return http.StatusNotFound
+	case ifMatch != nil && !s.matches(*ifMatch, old), ifNoneMatch != nil && old != nil:
+		return http.StatusPreconditionFailed
+	case s.Conflicts && o.overtaken:
+		return http.StatusConflict
 	}
 	return http.StatusOK
 }
@@ -91,8 +101,8 @@ func (c *Client) PutObject(ctx context.Context, in *s3.PutObjectInput, _ ...opti
 		return nil, err
 	}
 	return &s3.PutObjectOutput{}, c.do(ctx, Request{Verb: Put, Name: *in.Key, Bytes: *in.ContentLength}, func() int {
-		c.store.begun++
-		o := &object{name: *in.Key, data: data, notes: in.Metadata, begun: c.store.begun}
+		c.store.writeCount++
+		o := &object{name: *in.Key, data: data, metadata: in.Metadata, writeNumber: c.store.writeCount}
 		return c.store.write(o, in.IfMatch, in.IfNoneMatch)
 	})
 }
@@ -104,7 +114,7 @@ func (c *Client) HeadObject(ctx context.Context, in *s3.HeadObjectInput, _ ...op
 		if o == nil {
 			return http.StatusNotFound
 		}
-		out = &s3.HeadObjectOutput{ContentLength: &o.size, ETag: &o.etag, Metadata: o.notes}
+		out = &s3.HeadObjectOutput{ContentLength: &o.size, ETag: &o.etag, Metadata: o.metadata}
 		return http.StatusOK
 	})
 	return out, err

@@ -80,14 +80,14 @@ type Store struct {
 	// the store.
 	Served func(r Request, status int)
 
-	mu      sync.Mutex
-	random  *random.Rand
-	faults  faults
-	objects map[string]*object
-	names   []string // the names of the objects, sorted
-	uploads map[string]*upload
-	begun   int                  // counts the writes that have begun
-	written map[string]time.Time // when each name was last written
+	mu         sync.Mutex
+	random     *random.Rand
+	faults     faults
+	objects    map[string]*object
+	names      []string // the names of the objects, sorted
+	uploads    map[string]*upload
+	writeCount int                  // counts the writes that have begun
+	written    map[string]time.Time // when each name was last written
 
 	second        int64 // the Unix second in which reads and writes were counted
 	reads, writes int

@@ -41,26 +41,23 @@ func AfterEachWrite(t testing.TB, cmd *exec.Cmd, look func()) {
 			continue
 		}
 		require.NoError(t, err)
-		// The cases are, in order: the program has ended; another thread has ended; a thread is new; a thread has got a signal,
-		// which is passed on; the current write has returned, so look runs and the next write may start; a thread is about to write,
-		// and waits for its turn. Any other system call just goes on.
 		switch signal := status.StopSignal(); {
-		case !status.Stopped() && thread == pid:
+		case !status.Stopped() && thread == pid: // The program has ended.
 			require.Zero(t, status.ExitStatus(), "exit code")
 			return
-		case !status.Stopped():
+		case !status.Stopped(): // Another thread has ended.
 		case signal == unix.SIGTRAP, signal == unix.SIGSTOP: // a new thread
 			proceed(thread, 0)
-		case signal != atSystemCall:
+		case signal != atSystemCall: // The thread has got a signal, which is passed on.
 			proceed(thread, signal)
-		case len(writers) > 0 && writers[0] == thread:
+		case len(writers) > 0 && writers[0] == thread: // The current write has returned, so the next one may start.
 			look()
 			proceed(thread, 0)
 			writers = writers[1:]
 			if len(writers) > 0 {
 				proceed(writers[0], 0)
 			}
-		case beginsWrite(thread):
+		case beginsWrite(thread): // The thread waits for its turn.
 			writers = append(writers, thread)
 			if len(writers) == 1 {
 				proceed(thread, 0)
