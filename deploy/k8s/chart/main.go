@@ -17,7 +17,7 @@ import (
 )
 
 //go:embed Chart.yaml values.yaml values.schema.json templates
-var own embed.FS
+var sources embed.FS
 
 // kustomizations are the folders of deploy/k8s whose objects the chart holds.
 var kustomizations = []string{"base", "overlays/small", "s3", "monitoring"}
@@ -27,9 +27,10 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: chart VERSION IMAGE FOLDER NAME, where IMAGE is the coordinator's and FOLDER is deploy/k8s")
 		os.Exit(64)
 	}
-	files, err := chart(os.Args[1], os.Args[2], os.Args[3])
+	version, image, folder, name := os.Args[1], os.Args[2], os.Args[3], os.Args[4]
+	files, err := chart(version, image, folder)
 	if err == nil {
-		err = write(os.Args[4], files)
+		err = write(name, files)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "chart:", err)
@@ -41,17 +42,18 @@ func main() {
 func chart(version, image, folder string) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	for _, k := range kustomizations {
-		made, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), filepath.Join(folder, k))
+		objects, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), filepath.Join(folder, k))
 		if err != nil {
 			return nil, err
 		}
-		if files["manifests/"+path.Base(k)+".yaml"], err = made.AsYaml(); err != nil {
+		files["manifests/"+path.Base(k)+".yaml"], err = objects.AsYaml()
+		if err != nil {
 			return nil, err
 		}
 	}
-	err := fs.WalkDir(own, ".", func(name string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(sources, ".", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
-			files[name], err = own.ReadFile(name)
+			files[name], err = sources.ReadFile(name)
 		}
 		return err
 	})

@@ -9,15 +9,15 @@ import (
 )
 
 var (
-	// fatal matches the line with which Go or a C++ library begins to die. Stack traces and registers follow it.
-	fatal = regexp.MustCompile(`^(SIG[A-Z]+: |panic: |fatal error: |terminate called )`)
-	// logged matches errors in the log of XLA. The first group is F if the process aborts.
-	logged = regexp.MustCompile(`^([EF])\d{4} [\d:.]+ +\d+ \S+\] (.*)`)
+	// fatalLine matches the line with which Go or a C++ library begins to die. Stack traces and registers follow it.
+	fatalLine = regexp.MustCompile(`^(SIG[A-Z]+: |panic: |fatal error: |terminate called )`)
+	// xlaErrorLine matches errors in the log of XLA. The first group is F if the process aborts.
+	xlaErrorLine = regexp.MustCompile(`^([EF])\d{4} [\d:.]+ +\d+ \S+\] (.*)`)
 )
 
 const (
 	longestLine = 2000
-	recent      = 3 // lines for which a logged error counts as the cause of what follows
+	causeLines  = 3 // lines for which a logged error counts as the cause of what follows
 )
 
 // Cause is a writer for the standard error of a process, and keeps the line that best explains its end. The zero value is ready, and
@@ -26,10 +26,10 @@ type Cause struct {
 	mu      sync.Mutex
 	partial []byte // the unfinished line
 	last    string // the last line, or the cause of the crash
-	// crashed says that a fatal line has been seen, so last is final. logged is the last error that XLA has logged.
-	crashed bool
-	logged  string
-	age     int // lines since the error in logged
+	crashed bool   // a fatal line has been seen, so last is final
+
+	xlaError      string // the last error that XLA has logged
+	linesSinceXLA int    // lines since that error
 }
 
 // Write implements io.Writer.
@@ -51,14 +51,19 @@ func (c *Cause) take(line string) {
 	if line == "" || c.crashed {
 		return
 	}
-	c.last, c.age = line, c.age+1
-	if m := logged.FindStringSubmatch(line); m != nil {
-		c.last, c.logged, c.age, c.crashed = m[2], m[2], 0, m[1] == "F"
+	c.last = line
+	c.linesSinceXLA++
+	if m := xlaErrorLine.FindStringSubmatch(line); m != nil {
+		severity, message := m[1], m[2]
+		c.last = message
+		c.xlaError = message
+		c.linesSinceXLA = 0
+		c.crashed = severity == "F"
 		return
 	}
-	c.crashed = fatal.MatchString(line)
-	if c.logged != "" && c.age <= recent {
-		c.last += ", after: " + c.logged
+	c.crashed = fatalLine.MatchString(line)
+	if c.xlaError != "" && c.linesSinceXLA <= causeLines {
+		c.last += ", after: " + c.xlaError
 	}
 }
 

@@ -31,7 +31,9 @@ func read(root fs.FS, now time.Time) Clock {
 			c.wanted += count(nanoseconds)
 		}
 	}
-	c.throttled = counter(root, "sys/fs/cgroup/cpu.stat", "throttled_usec")*time.Microsecond + counter(root, "sys/fs/cgroup/cpu/cpu.stat", "throttled_time")
+	// Version 2 of cgroups counts microseconds, and version 1 nanoseconds. The other version's file is missing, and adds 0.
+	c.throttled = counter(root, "sys/fs/cgroup/cpu.stat", "throttled_usec") * time.Microsecond
+	c.throttled += counter(root, "sys/fs/cgroup/cpu/cpu.stat", "throttled_time")
 	return c
 }
 
