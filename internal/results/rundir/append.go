@@ -21,18 +21,19 @@ type Additions struct {
 type backlog struct {
 	sync.Mutex
 	Additions
-	news    bool // additions have come since the last write began
-	writing bool // a goroutine is writing the backlog
+	hasNews   bool // additions have come since the last write began
+	isWriting bool // a goroutine is writing the backlog
 }
 
 // MaxEvents bounds the bytes of events that are kept while the output folder cannot be written.
 const MaxEvents = 16 << 20
 
-// After appending, a writer pauses for ten times as long as the append took, within these limits. So a slow file server gets
+// After appending, a writer pauses for a multiple of the time that the append took, within limits. So a slow file server gets
 // fewer requests.
 const (
-	leastAppendPause = 25 * time.Millisecond
-	mostAppendPause  = time.Second
+	appendPauseFactor = 10
+	leastAppendPause  = 25 * time.Millisecond
+	mostAppendPause   = time.Second
 )
 
 // Append queues additions, and never blocks. They are written in the background if the output can be appended to, and otherwise
@@ -48,10 +49,10 @@ func (w *Writer) Append(a Additions) {
 	if a.Split != nil {
 		b.Split = a.Split
 	}
-	b.news = true
+	b.hasNews = true
 	// remote is set if the output is in an object store, which cannot be appended to.
-	if !b.writing && w.remote == nil {
-		b.writing = true
+	if !b.isWriting && w.remote == nil {
+		b.isWriting = true
 		go w.appendAll()
 	}
 }
@@ -67,18 +68,18 @@ func (w *Writer) appendAll() {
 		select {
 		case <-w.closed:
 			return
-		case <-time.After(min(max(10*time.Since(began), leastAppendPause), mostAppendPause)):
+		case <-time.After(min(max(appendPauseFactor*time.Since(began), leastAppendPause), mostAppendPause)):
 		}
 	}
 }
 
-// takeNews reports whether there are new additions, and resets that flag. If there are none, it also clears writing.
+// takeNews reports whether there are new additions, and resets that flag. If there are none, it also clears isWriting.
 func (b *backlog) takeNews() bool {
 	b.Lock()
 	defer b.Unlock()
-	b.writing = b.news
-	b.news = false
-	return b.writing
+	b.isWriting = b.hasNews
+	b.hasNews = false
+	return b.isWriting
 }
 
 func (b *backlog) peek() Additions {

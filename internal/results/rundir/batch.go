@@ -68,7 +68,7 @@ func (w *Writer) Store(b Batch) (r Receipt, err error) {
 			err = stage(&b, &r)
 		}
 		// No upload is under way between two stages.
-		w.remote.rest()
+		w.remote.noteIdle()
 		if err != nil || r.Ahead > 0 {
 			break
 		}
@@ -100,8 +100,8 @@ func (w *Writer) compactLog(b *Batch, r *Receipt) error {
 		}
 		return nil
 	})
-	// mayHaveCut says that an upload of the whole log may have overwritten a longer one. lookAhead repairs that.
-	if err == nil && w.remote != nil && w.remote.mayHaveCut.Load() {
+	// mayHaveTruncatedLog says that an upload of the whole log may have overwritten a longer one. lookAhead repairs that.
+	if err == nil && w.remote != nil && w.remote.mayHaveTruncatedLog.Load() {
 		err = w.lookAhead(b, r)
 	}
 	if !required { // no line is lost, and later checkpoints must not wait for the compaction
@@ -193,14 +193,14 @@ func (w *Writer) storeBest(b *Batch) error {
 }
 
 func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
-	k := w.remote
-	if k == nil {
+	store := w.remote
+	if store == nil {
 		return w.saveCheckpoint(b, b.Keep)
 	}
-	if err := k.publish(checkpointsName, int64(b.Step), b.Keep); err != nil {
+	if err := store.publish(checkpointsName, int64(b.Step), b.Keep); err != nil {
 		return "", err
 	}
-	return k.Folder.Address(stepName(checkpointsName, int64(b.Step))), k.dropBest(b.supersedes)
+	return store.Folder.Address(stepName(checkpointsName, int64(b.Step))), store.dropBest(b.supersedes)
 }
 
 // deliver makes sure that the best model is stored, and writes the result. It deletes all best models but the result's.

@@ -166,11 +166,11 @@ func (w *Writer) dropBest(selects func(step int64) bool) error {
 }
 
 // dropBest deletes the best models of the selected steps from the object store.
-func (k *remote) dropBest(selects func(step int64) bool) error {
-	if k == nil {
+func (store *remote) dropBest(selects func(step int64) bool) error {
+	if store == nil {
 		return nil
 	}
-	objects, err := k.List(k.ctx, bestName+"/")
+	objects, err := store.List(store.ctx, bestName+"/")
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (k *remote) dropBest(selects func(step int64) bool) error {
 		step, ok := stepOfObject(object)
 		return !ok || !selects(step)
 	})
-	return k.Delete(k.ctx, manifestsFirst(objects)...)
+	return store.Delete(store.ctx, manifestsFirst(objects)...)
 }
 
 // manifestsFirst orders objects for deletion: a checkpoint in a store counts as complete while it has its manifest.

@@ -16,11 +16,11 @@ import (
 // From time to time the whole log is replaced by a conditional write, and the segments are deleted.
 type bucketLog struct {
 	store        *remote
-	known        bool          // the next three fields are valid
-	seen         bucket.Object // the log object at the last read or write; zero if there was none
+	isCached     bool          // the next three fields are valid
+	lastStat     bucket.Object // the log object at the last read or write; zero if there was none
 	segments     []string      // names of the segments that this writer has read or written
 	segmentBytes int64         // total bytes of these segments
-	replaced     time.Time     // when this writer last wrote the whole log
+	replacedAt   time.Time     // when this writer last wrote the whole log
 }
 
 // A short log is rewritten whole, for readers who ignore the segments. Up to tinyLog bytes that happens with every batch. Up to
@@ -34,53 +34,54 @@ const (
 // read implements logFile. It lists and reads the segments before the log, since a compaction deletes them only after it has
 // written the log.
 func (b *bucketLog) read(whole bool) (text *logText, err error) {
-	k := b.store
-	now, err := k.look(logName)
-	unchanged := b.known && now == b.seen
+	store := b.store
+	now, err := store.metadata(logName)
+	unchanged := b.isCached && now == b.lastStat
 	if err != nil || unchanged && !whole { // appending does not need the segments of other writers
 		return nil, err
 	}
-	names, err := k.List(k.ctx, segmentsName+"/")
+	names, err := store.List(store.ctx, segmentsName+"/")
 	names = slices.DeleteFunc(names, func(name string) bool { return !isSegment(name) })
 	if err != nil || unchanged && slices.Equal(names, b.segments) {
 		return nil, err
 	}
-	b.known = false
+	b.isCached = false
 	text = new(logText)
-	text.segments, err = readSegments(k.ctx, names, func(name string) ([]byte, error) {
-		// move records progress, so that reading many segments does not look like a store that hangs.
-		k.move()
-		segment, _, err := k.ReadVersion(k.ctx, name, math.MaxInt64)
+	text.segments, err = readSegments(store.ctx, names, func(name string) ([]byte, error) {
+		// Reading many segments must not look like a store that hangs.
+		store.noteProgress()
+		segment, _, err := store.ReadVersion(store.ctx, name, math.MaxInt64)
 		return segment, err
 	})
 	if err == nil {
-		text.log, err = k.content(logName, now)
+		text.log, err = store.content(logName, now)
 	}
 	if err != nil {
 		return nil, err
 	}
-	b.known = true
-	b.seen = now
+	b.isCached = true
+	b.lastStat = now
 	b.segments = names
 	b.segmentBytes = int64(len(text.segments))
 	return text, nil
 }
 
-// write implements logFile. The first `stored` lines of all are in the store already. The others become a segment, unless the
+// write implements logFile. The first storedCount lines of all are in the store already. The others become a segment, unless the
 // whole log is replaced.
-func (b *bucketLog) write(all Lines, stored int, whole bool) error {
-	size := b.seen.Size + b.segmentBytes
-	// The whole log is also written if all of it has changed (stored is 0), or if it is short.
-	whole = whole || stored == 0 || size <= tinyLog || size <= shortLog && time.Since(b.replaced) >= shortLogAge
+func (b *bucketLog) write(all Lines, storedCount int, whole bool) error {
+	size := b.lastStat.Size + b.segmentBytes
+	isShort := size <= tinyLog || size <= shortLog && time.Since(b.replacedAt) >= shortLogAge
+	allChanged := storedCount == 0
+	whole = whole || allChanged || isShort
 	switch {
 	// Nothing is new, and there are no segments to merge.
-	case stored == len(all) && (!whole || len(b.segments) == 0):
+	case storedCount == len(all) && (!whole || len(b.segments) == 0):
 		return nil
 	case whole:
 		return b.replace(all.Text())
 	}
-	name, text := newSegment(all[stored]), all[stored:].Text()
-	if err := b.store.WriteIf(b.store.storing, name, text, bucket.Absent); err != nil {
+	name, text := newSegment(all[storedCount]), all[storedCount:].Text()
+	if err := b.store.WriteIf(b.store.uploadCtx, name, text, bucket.Absent); err != nil {
 		return err
 	}
 	b.segments = append(b.segments, name)
@@ -90,34 +91,34 @@ func (b *bucketLog) write(all Lines, stored int, whole bool) error {
 
 // replace writes the whole log, and deletes the segments that it includes.
 func (b *bucketLog) replace(text []byte) error {
-	k := b.store
-	b.known = false
-	b.replaced = time.Now()
+	store := b.store
+	b.isCached = false
+	b.replacedAt = time.Now()
 	// The upload may arrive late, and then overwrite a longer log; see repairLog.
-	k.mayHaveCut.Store(true)
-	err := k.WriteIf(k.storing, logName, text, b.seen.Version)
+	store.mayHaveTruncatedLog.Store(true)
+	err := store.WriteIf(store.uploadCtx, logName, text, b.lastStat.Version)
 	if errors.Is(err, bucket.ErrChanged) {
 		return errChanged
 	}
 	if err != nil {
 		return err
 	}
-	b.seen, err = k.look(logName)
+	b.lastStat, err = store.metadata(logName)
 	// Another size means that another writer has replaced the log since. Its log may lack the segments' lines, so they stay.
-	if err != nil || b.seen.Size != int64(len(text)) {
+	if err != nil || b.lastStat.Size != int64(len(text)) {
 		return err
 	}
-	err = parallel.Each(k.ctx, segmentRequests, len(b.segments), func(i int) error {
-		k.move()
-		return k.Delete(k.ctx, b.segments[i])
+	err = parallel.Each(store.ctx, segmentRequests, len(b.segments), func(i int) error {
+		store.noteProgress()
+		return store.Delete(store.ctx, b.segments[i])
 	})
-	b.known = err == nil
+	b.isCached = err == nil
 	b.segments = nil
 	b.segmentBytes = 0
 	return err
 }
 
-func (b *bucketLog) needsCompaction() bool { return b.segmentBytes > b.seen.Size/segmentShare }
+func (b *bucketLog) needsCompaction() bool { return b.segmentBytes > b.lastStat.Size/segmentShare }
 
 func (*bucketLog) sync() error  { return nil }
 func (*bucketLog) close() error { return nil }
@@ -126,12 +127,12 @@ func (*bucketLog) close() error { return nil }
 // merge of rank 0 repairs that. In case the run has ended, a writer that finds itself behind after an upload adds the lines of
 // the newest checkpoint.
 
-// repairLog adds the log lines of the checkpoint of the step ahead, if this writer may have removed them. ahead is 0 if the
-// writer is not behind. A repair can be delayed too, so it counts only if no later checkpoint has appeared meanwhile.
+// repairLog adds the log lines of a later checkpoint, if this writer may have removed them. ahead is that checkpoint's step, or 0
+// if the writer is not behind. A repair can be delayed too, so it counts only if no later checkpoint has appeared meanwhile.
 func (w *Writer) repairLog(ahead int64) error {
 	for range writeTries {
-		if ahead == 0 || !w.remote.mayHaveCut.Load() {
-			w.remote.mayHaveCut.Store(false)
+		if ahead == 0 || !w.remote.mayHaveTruncatedLog.Load() {
+			w.remote.mayHaveTruncatedLog.Store(false)
 			return nil
 		}
 		m, err := w.manifest(ahead)
@@ -152,15 +153,15 @@ func (w *Writer) repairLog(ahead int64) error {
 
 // RepairLog makes up for a repair that an error or Close has prevented. It takes at most limit.
 func (w *Writer) RepairLog(limit time.Duration) error {
-	k := w.remote
-	if k == nil || !k.mayHaveCut.Load() {
+	store := w.remote
+	if store == nil || !store.mayHaveTruncatedLog.Load() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(k.ctx), limit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(store.ctx), limit)
 	defer cancel()
-	again := NewWriter(ctx, w.out, k.Folder, k.name)
+	again := NewWriter(ctx, w.out, store.Folder, store.name)
 	defer again.Close()
-	again.remote.mayHaveCut.Store(true)
+	again.remote.mayHaveTruncatedLog.Store(true)
 	// An empty batch is of step 0, so any checkpoint counts as ahead, and the repair takes the newest.
 	return again.lookAhead(&Batch{}, &Receipt{})
 }

@@ -22,11 +22,11 @@ import (
 // Vacant reports whether a folder is missing or empty. A folder that this user may not read is neither.
 func Vacant(dir string) bool {
 	entries, err := contents(dir)
-	return len(entries) == 0 && !closed(dir, err)
+	return len(entries) == 0 && !isUnreadable(dir, err)
 }
 
-// closed reports whether err, from listing dir, means that the folder exists but this user may not read it.
-func closed(dir string, err error) bool {
+// isUnreadable reports whether err, from listing dir, means that the folder exists but this user may not read it.
+func isUnreadable(dir string, err error) bool {
 	_, missing := os.Lstat(dir)
 	return errors.Is(err, fs.ErrPermission) && missing == nil
 }
@@ -128,7 +128,7 @@ func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe
 
 // leftIn describes what the output folder of an inactive run contains, as the end of a sentence.
 func leftIn(out string) string {
-	if _, err := contents(out); closed(out, err) {
+	if _, err := contents(out); isUnreadable(out, err) {
 		return " for this user, who may not read that folder"
 	}
 	switch r, err := ReadResult(out); {

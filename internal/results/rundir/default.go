@@ -20,14 +20,14 @@ import (
 // Default returns the default output folder: the first free one of runs/NAME, runs/NAME-2 and so on. With resume, it returns
 // the last folder before that in which this user has begun a run, if there is one.
 func Default(name string, resume bool) string {
-	own := ""
+	lastOwn := ""
 	for n := 1; ; n++ {
 		out := numbered(name, n)
-		if free(out) {
-			return cmp.Or(own, out)
+		if isFree(out) {
+			return cmp.Or(lastOwn, out)
 		}
 		if resume && begunByUser(out) {
-			own = out
+			lastOwn = out
 		}
 	}
 }
@@ -40,10 +40,17 @@ func Own(name string) []string {
 // SkippedForOwner returns a note on the default folders of a name that are skipped because another user owns them, or "". For a
 // new run it names only empty folders, since a folder with files would be skipped anyway.
 func SkippedForOwner(name string, resume bool) string {
-	skipped := slices.DeleteFunc(allNumbered(name), func(out string) bool { return free(out) || begunByUser(out) || !resume && !Vacant(out) })
+	var skipped []string
+	for _, out := range allNumbered(name) {
+		isForeign := !isFree(out) && !begunByUser(out)
+		if isForeign && (resume || Vacant(out)) {
+			skipped = append(skipped, out)
+		}
+	}
 	return skippedNote(skipped)
 }
 
+// skippedNote words the note on skipped folders, and names the last few. It is empty if there are none.
 func skippedNote(skipped []string) string {
 	const most = 3
 	if len(skipped) == 0 {
@@ -86,13 +93,14 @@ func DefaultOfSweep() (out, note string) {
 	var skipped []string
 	for n := 1; ; n++ {
 		out = numbered("sweep", n)
-		if free(out) || begunByUser(out) {
+		if isFree(out) || begunByUser(out) {
 			return out, skippedNote(skipped)
 		}
 		skipped = append(skipped, out)
 	}
 }
 
+// numbered returns the nth default folder of a name, from 1.
 func numbered(name string, n int) string {
 	out := filepath.Join(runsName, name)
 	if n == 1 {
@@ -101,8 +109,8 @@ func numbered(name string, n int) string {
 	return fmt.Sprintf("%s-%d", out, n)
 }
 
-// free reports whether this user can begin a run in a folder.
-func free(out string) bool {
+// isFree reports whether this user can begin a run in a folder.
+func isFree(out string) bool {
 	info, err := os.Stat(out)
 	// A vacant folder is not free if it belongs to another user and this one may not write it. Make reports any other problem.
 	return Vacant(out) && (err != nil || !info.IsDir() || owner.CanWrite(out) || owner.Mine(out))

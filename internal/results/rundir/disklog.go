@@ -22,10 +22,10 @@ import (
 // the log is still the file that it has read, and renames its draft. If two writers overlap, one of them sees the other's log
 // or has lost its draft.
 type diskLog struct {
-	path  string
-	known bool        // seen is valid
-	seen  fs.FileInfo // the log file at the last read or write; nil if there was none
-	own   *os.File    // the open log; nil unless this writer has created the file that it has seen
+	path     string
+	isCached bool        // lastStat is valid
+	lastStat fs.FileInfo // the log file at the last read or write; nil if there was none
+	ownFile  *os.File    // the open log; nil unless this writer has created the file of lastStat
 
 	segments []string // paths of the segments that were read with the log
 }
@@ -46,22 +46,22 @@ func statShared(path string) (fs.FileInfo, error) {
 	return f.Stat()
 }
 
-// isSeen reports whether the file at path is the one of the last read or write, and has not grown since.
-func (d *diskLog) isSeen(path string) bool {
+// isUnchanged reports whether the file at path is the one of the last read or write, and has not grown since.
+func (d *diskLog) isUnchanged(path string) bool {
 	now, err := statShared(path)
-	if err != nil || d.seen == nil {
-		return d.seen == nil && errors.Is(err, fs.ErrNotExist)
+	if err != nil || d.lastStat == nil {
+		return d.lastStat == nil && errors.Is(err, fs.ErrNotExist)
 	}
-	return os.SameFile(now, d.seen) && now.Size() == d.seen.Size()
+	return os.SameFile(now, d.lastStat) && now.Size() == d.lastStat.Size()
 }
 
 // read implements logFile. It returns nil if the file is still as this writer last saw it.
 func (d *diskLog) read(bool) (text *logText, err error) {
-	if d.known && d.seen != nil && d.isSeen(d.path) {
+	if d.isCached && d.lastStat != nil && d.isUnchanged(d.path) {
 		return nil, nil
 	}
 	_ = d.close() // the next merge checks the lines of the closed file
-	d.known = false
+	d.isCached = false
 	d.segments = segmentsIn(filepath.Dir(d.path))
 	text = new(logText)
 	text.segments, err = readSegments(context.Background(), d.segments, os.ReadFile)
@@ -69,56 +69,56 @@ func (d *diskLog) read(bool) (text *logText, err error) {
 		return nil, err
 	}
 	path := currentLog(d.path)
-	d.seen, err = statShared(path)
+	d.lastStat, err = statShared(path)
 	if err == nil {
 		text.log, err = os.ReadFile(path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		d.seen = nil
+		d.lastStat = nil
 		err = nil
 	}
-	d.known = err == nil
+	d.isCached = err == nil
 	return text, err
 }
 
-// write implements logFile. The first `stored` lines of all are in the file already; 0 for a file that is not empty means that
-// it has to be rewritten. The other lines are appended only if this writer has created the file, and there are no segments.
-func (d *diskLog) write(all Lines, stored int, _ bool) (err error) {
+// write implements logFile. The first storedCount lines of all are in the file already. If that is 0 and the file is not empty, the
+// file is rewritten. The other lines are appended only if this writer has created the file, and there are no segments.
+func (d *diskLog) write(all Lines, storedCount int, _ bool) (err error) {
 	// inPlace says that the file that was read needs at most further lines. Segments have to be merged into a new file.
-	inPlace := d.seen != nil && len(d.segments) == 0 && (stored > 0 || d.seen.Size() == 0)
+	inPlace := d.lastStat != nil && len(d.segments) == 0 && (storedCount > 0 || d.lastStat.Size() == 0)
 	switch {
-	case inPlace && stored == len(all) && d.isSeen(d.path):
+	case inPlace && storedCount == len(all) && d.isUnchanged(d.path):
 		return nil
-	case inPlace && d.own != nil:
-		err = d.append(all[stored:].Text())
+	case inPlace && d.ownFile != nil:
+		err = d.append(all[storedCount:].Text())
 	default:
 		err = d.replace(all.Text())
 	}
 	// Another writer may have replaced the log meanwhile, and the lines are then not in it.
-	if err == nil && !d.isSeen(d.path) {
+	if err == nil && !d.isUnchanged(d.path) {
 		err = errChanged
 	}
-	d.known = err == nil
+	d.isCached = err == nil
 	return err
 }
 
 // append adds text to the file of this writer.
 func (d *diskLog) append(text []byte) (err error) {
-	end := d.seen.Size()
-	if _, err := d.own.WriteAt(text, end); err != nil {
+	end := d.lastStat.Size()
+	if _, err := d.ownFile.WriteAt(text, end); err != nil {
 		return err
 	}
-	d.seen, err = d.own.Stat()
-	if err == nil && d.seen.Size() != end+int64(len(text)) { // NFS reports a failed write late
-		return cmp.Or(d.own.Sync(), errChanged)
+	d.lastStat, err = d.ownFile.Stat()
+	if err == nil && d.lastStat.Size() != end+int64(len(text)) { // NFS reports a failed write late
+		return cmp.Or(d.ownFile.Sync(), errChanged)
 	}
 	return err
 }
 
 func (d *diskLog) sync() error {
-	if d.own != nil { // only this descriptor reports its failed writes
-		err := d.own.Sync()
-		d.known = d.known && err == nil
+	if d.ownFile != nil { // only this descriptor reports its failed writes
+		err := d.ownFile.Sync()
+		d.isCached = d.isCached && err == nil
 		return err
 	}
 	err := disk.Sync(currentLog(d.path))
@@ -148,9 +148,9 @@ func (d *diskLog) replace(text []byte) error {
 		err = d.swap(draft.Name())
 	}
 	if err == nil {
-		d.own = draft
+		d.ownFile = draft
 		d.removeSegments()
-		d.seen, err = draft.Stat()
+		d.lastStat, err = draft.Stat()
 		return err
 	}
 	_ = draft.Close()
@@ -185,17 +185,17 @@ func (d *diskLog) swap(draft string) error {
 		}
 	}
 	current := currentLog(d.path)
-	if !d.isSeen(current) {
+	if !d.isUnchanged(current) {
 		return errChanged
 	}
 	outdated := besideLog(d.path, asideMark)
-	if d.seen != nil {
+	if d.lastStat != nil {
 		// The name is new each time: on SMB, the name of a deleted file stays taken while somebody has the file open.
 		aside := fmt.Sprintf("%s%s%020d-%s.tmp", d.path, asideMark, time.Now().UnixNano(), rand.Text())
 		if err := os.Rename(current, aside); err != nil {
 			return err
 		}
-		if !d.isSeen(aside) { // the log's writer has appended before it could notice the swap
+		if !d.isUnchanged(aside) { // the log's writer has appended before it could notice the swap
 			return errChanged
 		}
 		outdated = append(outdated, aside)
@@ -210,12 +210,12 @@ func (d *diskLog) swap(draft string) error {
 }
 
 func (d *diskLog) close() error {
-	own := d.own
-	d.own = nil
-	if own == nil {
+	ownFile := d.ownFile
+	d.ownFile = nil
+	if ownFile == nil {
 		return nil
 	}
-	return own.Close()
+	return ownFile.Close()
 }
 
 // besideLog lists the files whose names begin with the step log's name and mark, sorted by name.

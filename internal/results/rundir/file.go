@@ -88,7 +88,7 @@ func (w *Writer) replace(f File, stays func(stored []byte) bool) (err error) {
 		if w.remote == nil {
 			return writeObject(filepath.Join(w.out, f.Name), f.Name, f.Text)
 		}
-		err = w.remote.WriteIf(w.remote.storing, f.Name, f.Text, version)
+		err = w.remote.WriteIf(w.remote.uploadCtx, f.Name, f.Text, version)
 		if !errors.Is(err, bucket.ErrChanged) {
 			break
 		}

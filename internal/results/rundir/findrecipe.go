@@ -53,14 +53,14 @@ func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 // parseResolved parses a resolved recipe, which a run has written with all keys. It returns nil for any other text, such as a
 // user's own recipe.yaml.
 func parseResolved(text []byte) *recipe.Recipe {
-	resolved := false
-	note := func(_ *recipe.Recipe, given func(string) bool) (recipe.Completion, error) {
+	isResolved := false
+	inspect := func(_ *recipe.Recipe, states func(string) bool) (recipe.Completion, error) {
 		// These three keys stand for all: a run always writes them, and a user's own recipe is unlikely to state every one.
-		resolved = given("optimizer.eps") && given("data.synth.seed") && given("engine.threads")
+		isResolved = states("optimizer.eps") && states("data.synth.seed") && states("engine.threads")
 		return recipe.Completion{}, nil
 	}
-	r, err := recipe.ParseWith(note, recipeName, text, nil)
-	if err != nil || !resolved {
+	r, err := recipe.ParseWith(inspect, recipeName, text, nil)
+	if err != nil || !isResolved {
 		return nil
 	}
 	return r

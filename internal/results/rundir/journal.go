@@ -26,14 +26,20 @@ type Progress struct {
 	Final bool // no step follows
 }
 
+// lastPosition returns the position of the state's last line: that of its step's evaluation if it has one, or else of its step.
+func (p Progress) lastPosition() int64 {
+	const evaluation = true
+	return position(p.Step, p.Lines.Has(p.Step, evaluation))
+}
+
 // logFile is the stored step log, on a disk or in an object store.
 type logFile interface {
 	// read returns the text of the log, or nil if it is unchanged since the last read or write. Unless whole is set, it may overlook
 	// new segments.
 	read(whole bool) (*logText, error)
-	// write stores the lines in all, whose first `stored` lines are in the log already. With whole, it leaves no segment. The error
-	// is errChanged if another writer was faster.
-	write(all Lines, stored int, whole bool) error
+	// write stores the lines in all, whose first storedCount lines are in the log already. With whole, it leaves no segment. The
+	// error is errChanged if another writer was faster.
+	write(all Lines, storedCount int, whole bool) error
 	// sync makes what was written durable, so that it survives the loss of this host.
 	sync() error
 	needsCompaction() bool
@@ -66,10 +72,10 @@ type journal struct {
 	// behind reports whether the output has a later checkpoint than a step.
 	behind func(run.Step) (bool, error)
 
-	stored  atomic.Pointer[Lines] // the lines as last read or written; nil before that
-	invalid error                 // why the text that was last read must not be replaced
-	merged  Lines                 // the writer's lines that were last merged into stored
-	damaged atomic.Int64          // lines that could not be read
+	stored     atomic.Pointer[Lines] // the lines as last read or written; nil before that
+	parseError error                 // why the text that was last read must not be replaced
+	lastMerged Lines                 // the writer's lines that were last merged into stored
+	damaged    atomic.Int64          // lines that could not be read
 }
 
 // write merges the lines of a state into the log.
@@ -97,37 +103,34 @@ func (j *journal) merge(p Progress, whole bool) error {
 	if err != nil {
 		return err
 	}
-	// unmerged is the writer's lines since its last merge. Of these, news are missing from the stored log or differ there, and
-	// skipped are stored evaluations that the writer has passed without evaluating. all becomes the new log, whose first
-	// `unchanged` lines are stored already.
-	unmerged := p.Lines.since(j.merged)
-	news, conflicts := stored.lacking(unmerged)
-	skipped := stored.skippedBy(unmerged)
-	all, unchanged := stored, len(stored)
+	recentLines := p.Lines.since(j.lastMerged)
+	newLines, hasConflicts := stored.lacking(recentLines)
+	skippedEvaluations := stored.skippedBy(recentLines)
+	goesPastEnd := p.Final && len(stored.UpTo(p.Step)) < len(stored)
+	// all becomes the new log, whose first storedCount lines are stored already.
+	all, storedCount := stored, len(stored)
 	switch {
 	// The stored log has a lost history, or lines after the run's end.
-	case conflicts || len(skipped) > 0 || p.Final && len(stored.UpTo(p.Step)) < len(stored):
-		behind, err := j.behind(p.Step)
-		if behind || err != nil {
+	case hasConflicts || len(skippedEvaluations) > 0 || goesPastEnd:
+		isBehind, err := j.behind(p.Step)
+		if isBehind || err != nil {
 			return err
 		}
-		// The stored lines are kept up to the writer's last line: that of its step or, if it has one, of that step's evaluation.
-		last := position(p.Step, p.Lines.Has(p.Step, true))
-		all = stored[:stored.from(last+1)].With(news)
-		all = slices.DeleteFunc(all, func(l line) bool { return slices.Contains(skipped, l.position) })
-		unchanged = 0
+		all = stored[:stored.indexFrom(p.lastPosition()+1)].With(newLines)
+		all = slices.DeleteFunc(all, func(l line) bool { return slices.Contains(skippedEvaluations, l.position) })
+		storedCount = 0
 	// The new lines belong among the stored ones, so the log is rewritten.
-	case len(news) > 0 && stored.from(news[0].position) < len(stored):
-		all = stored.With(news)
-		unchanged = 0
+	case len(newLines) > 0 && stored.indexFrom(newLines[0].position) < len(stored):
+		all = stored.With(newLines)
+		storedCount = 0
 	default:
-		all = append(all, news...)
+		all = append(all, newLines...)
 	}
-	if err := j.file.write(all, unchanged, whole); err != nil {
+	if err := j.file.write(all, storedCount, whole); err != nil {
 		return err
 	}
 	j.stored.Store(&all)
-	j.merged = p.Lines
+	j.lastMerged = p.Lines
 	return nil
 }
 
@@ -141,30 +144,29 @@ func (j *journal) refresh(whole bool) (Lines, error) {
 		lines, damaged, err := text.parse(j.name)
 		j.stored.Store(&lines)
 		j.damaged.Store(int64(damaged))
-		j.invalid = err
-		j.merged = nil
+		j.parseError = err
+		j.lastMerged = nil
 	}
-	return *j.stored.Load(), j.invalid
+	return *j.stored.Load(), j.parseError
 }
 
-// lacking returns the lines of others that l lacks or has with other values. conflicts says whether any has other values.
-func (l Lines) lacking(others Lines) (news Lines, conflicts bool) {
+// lacking returns the lines of others that l lacks or has with other values. hasConflicts says whether any has other values.
+func (l Lines) lacking(others Lines) (newLines Lines, hasConflicts bool) {
 	for _, other := range others {
 		i, found := l.find(other.position)
 		differs := found && l[i].values != other.values
-		// begins marks a line that says why a generation of workers began.
-		if !found || differs || other.begins && !l[i].begins {
-			news = append(news, other)
+		if !found || differs || other.beginsGeneration && !l[i].beginsGeneration {
+			newLines = append(newLines, other)
 		}
-		conflicts = conflicts || differs
+		hasConflicts = hasConflicts || differs
 	}
-	return news, conflicts
+	return newLines, hasConflicts
 }
 
 // Merged returns the stored lines l together with the lines that a merge would take from own, a writer's lines.
 func (l Lines) Merged(own Lines) Lines {
-	news, _ := l.lacking(own)
-	return l.With(news)
+	newLines, _ := l.lacking(own)
+	return l.With(newLines)
 }
 
 // skippedBy returns the positions of the evaluations in l that others lacks between two consecutive steps.

@@ -14,18 +14,18 @@ import (
 
 // line is one record of the step log: its text, and the fields that merging and the history need.
 type line struct {
-	position int64
-	values   [2]float64 // loss and learning rate, or scores; equal for all workers that have computed the same
-	begins   bool       // the line begins a generation, and says why
-	notable  bool       // the line says more than a history.Point can hold
-	speed    float64    // images per second
-	text     []byte
+	position         int64
+	values           [2]float64 // loss and learning rate, or scores; equal for all workers that have computed the same
+	beginsGeneration bool       // the line says why a new set of workers has begun to train
+	notable          bool       // the line says more than a history.Point can hold
+	speed            float64    // images per second
+	text             []byte
 }
 
 func newLine(rec *scoring.StepRecord, text []byte) line {
-	l := line{position: position(rec.Step, rec.Evaluation != nil), begins: rec.Reason != "", speed: rec.ImagesPerSecond, text: text}
+	l := line{position: position(rec.Step, rec.Evaluation != nil), beginsGeneration: rec.Reason != "", speed: rec.ImagesPerSecond, text: text}
 	// Replaced counts the images of a step that took the place of broken ones.
-	l.notable = l.begins || rec.Evaluation != nil || rec.Loss == nil || rec.Replaced > 0
+	l.notable = l.beginsGeneration || rec.Evaluation != nil || rec.Loss == nil || rec.Replaced > 0
 	switch {
 	case rec.Evaluation != nil:
 		l.values = [2]float64{rec.Evaluation.RecallAt1(), rec.Evaluation.Metrics.MAPAtR}
@@ -57,7 +57,7 @@ func (l *Lines) Add(rec scoring.StepRecord) error {
 		return fmt.Errorf("worker: record of step %d: %w", rec.Step, err)
 	}
 	added := newLine(&rec, append(text, '\n'))
-	if n := l.from(added.position); n < len(*l) {
+	if n := l.indexFrom(added.position); n < len(*l) {
 		// Without spare capacity the append copies the lines, so that earlier copies of the slice do not change.
 		*l = (*l)[:n:n]
 	}
@@ -71,8 +71,8 @@ func (l Lines) Has(step run.Step, evaluation bool) bool {
 	return found
 }
 
-// from returns the index of the first line at a position or later.
-func (l Lines) from(at int64) int {
+// indexFrom returns the index of the first line at a position or later.
+func (l Lines) indexFrom(at int64) int {
 	i, _ := l.find(at)
 	return i
 }
@@ -82,7 +82,9 @@ func (l Lines) find(at int64) (int, bool) {
 }
 
 // UpTo returns the lines up to a step and its evaluation.
-func (l Lines) UpTo(step run.Step) Lines { return slices.Clip(l[:l.from(position(step+1, false))]) }
+func (l Lines) UpTo(step run.Step) Lines {
+	return slices.Clip(l[:l.indexFrom(position(step+1, false))])
+}
 
 // Excerpt returns the lines from the step first on, and the earlier lines that a result reports: the first, the best and the last
 // evaluation.

@@ -28,8 +28,12 @@ type Mirror struct {
 	temp  *scratch.Folder // the temporary folder that contains local; nil unless OpenMirror has made it
 }
 
-// runFiles are the files that describe how a run went. Only workers write logName and the files after it, so Push skips them.
-var runFiles = []string{recipeName, splitName, logName, neighboursName, analysisName, EvaluatedQueries, TestedQueries, InitialQueries, resultName}
+var (
+	// workersFiles are the files that only workers write, so Push skips them.
+	workersFiles = []string{logName, neighboursName, analysisName, EvaluatedQueries, TestedQueries, InitialQueries, resultName}
+	// runFiles are all files that describe how a run went.
+	runFiles = append([]string{recipeName, splitName}, workersFiles...)
+)
 
 // OpenMirror returns a mirror if *out is in an object store, and then sets *out to the mirror's local folder. Otherwise it
 // returns nil.
@@ -98,17 +102,16 @@ func (m *Mirror) Push(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
-	// others are the names that are not uploaded. runFiles[2:] begins with logName, and has the files that only workers write.
-	others := append([]string{coordinatorName, clusterName, segmentsName}, runFiles[2:]...)
+	skippedNames := append([]string{coordinatorName, clusterName, segmentsName}, workersFiles...)
 	return filepath.WalkDir(m.local, func(file string, d fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			return nil
 		case err != nil:
 			return err
-		case slices.Contains(others, d.Name()) && d.IsDir():
+		case slices.Contains(skippedNames, d.Name()) && d.IsDir():
 			return fs.SkipDir
-		case slices.Contains(others, d.Name()) || d.IsDir():
+		case slices.Contains(skippedNames, d.Name()) || d.IsDir():
 			return nil
 		}
 		return m.Put(ctx, bucket.Name(file, m.local), file)

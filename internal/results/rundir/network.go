@@ -57,7 +57,8 @@ func firstOf(asked string, dirs []string, newest func(dir string) (string, []che
 		if len(skipped) > 0 {
 			return "", fmt.Errorf("%w; give another checkpoint", skipped[0].Reason)
 		}
-		if !errors.Is(err, checkpoint.ErrNone) && (path != "" || err != nil) {
+		hasNone := errors.Is(err, checkpoint.ErrNone) || path == "" && err == nil
+		if !hasNone {
 			return path, err
 		}
 	}

@@ -32,12 +32,12 @@ func (w *Writer) steps(dir string) (steps []int64, err error) {
 	return listSteps(w.ctx, w.output, dir)
 }
 
-// ahead returns the step of the newest checkpoint if that is later than the given step, and otherwise 0. Checkpoints that this
+// ahead returns the step of the newest checkpoint if that is later than own, and otherwise 0. Checkpoints that this
 // worker has found damaged do not count.
-func (w *Writer) ahead(of run.Step) (newest int64, err error) {
+func (w *Writer) ahead(own run.Step) (newest int64, err error) {
 	steps, err := w.steps(checkpointsName)
 	for _, step := range steps {
-		if _, damaged := w.damaged.Load(step); step > int64(of) && !damaged {
+		if _, isDamaged := w.damagedSteps.Load(step); step > int64(own) && !isDamaged {
 			newest = max(newest, step)
 		}
 	}
@@ -115,7 +115,7 @@ func (w *Writer) Fetch(ctx context.Context, after run.Step) (f Fetched, err erro
 	}
 	for _, s := range f.Skipped {
 		if step, ok := checkpoint.StepOf(filepath.Base(s.Path)); ok {
-			w.damaged.Store(step, true)
+			w.damagedSteps.Store(step, true)
 		}
 	}
 	if err != nil {

@@ -23,11 +23,16 @@ const (
 func NewQueries(step run.Step, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result) *scoring.Queries {
 	q := &scoring.Queries{Format: queriesFormat, Step: step, Digest: SearchDigest(split)}
 	for i, r := range results {
-		// FirstHit is the rank of the first match, so o.Value is the query's Recall@1. Observe adds its group of related images.
-		if o := scoring.Observe(rows, i).Is(r.FirstHit == 1); r.Valid {
-			q.Class = append(q.Class, int32(crc32.ChecksumIEEE([]byte(split.Classes[split.Images[i].Class]))))
-			q.Group, q.Hit, q.AP = append(q.Group, o.Group), append(q.Hit, float32(o.Value)), append(q.AP, r.AP)
+		if !r.Valid {
+			continue
 		}
+		// FirstHit is the rank of the first match, so hit.Value is the query's Recall@1. Observe adds its group of related images.
+		hit := scoring.Observe(rows, i).Is(r.FirstHit == 1)
+		className := split.Classes[split.Images[i].Class]
+		q.Class = append(q.Class, int32(crc32.ChecksumIEEE([]byte(className))))
+		q.Group = append(q.Group, hit.Group)
+		q.Hit = append(q.Hit, float32(hit.Value))
+		q.AP = append(q.AP, r.AP)
 	}
 	return q
 }

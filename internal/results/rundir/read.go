@@ -42,23 +42,24 @@ func readable(path string, format, newest int) error {
 func eachLine(log io.Reader, path string, do func(text []byte, rec *scoring.StepRecord)) error {
 	r := bufio.NewReader(log)
 	for {
-		text, end := r.ReadBytes('\n')
-		if end != nil && !errors.Is(end, io.EOF) {
-			return end
+		text, err := r.ReadBytes('\n')
+		atEnd := errors.Is(err, io.EOF)
+		if err != nil && !atEnd {
+			return err
 		}
 		rec := new(scoring.StepRecord)
-		invalid := json.Unmarshal(text, rec)
+		decodeErr := json.Unmarshal(text, rec)
 		if err := readable(path, rec.Format, logFormat); err != nil { // checked first, since a newer format may have keys of other types
 			return err
 		}
-		if invalid != nil {
+		if decodeErr != nil {
 			rec = nil
 		}
 		// A line that cannot be decoded is damaged only if it is complete. At the end of the file it was cut off.
-		if rec != nil || end == nil {
+		if rec != nil || !atEnd {
 			do(text, rec)
 		}
-		if end != nil {
+		if atEnd {
 			return nil
 		}
 	}
@@ -75,9 +76,9 @@ func ReadJournal(out string) (records []scoring.StepRecord, err error) {
 
 // eachRecord calls do for each record that ReadJournal would return, and holds only the segments in memory.
 func eachRecord(out string, do func(*scoring.StepRecord)) error {
-	text, unread := readSegments(context.Background(), segmentsIn(out), os.ReadFile)
-	segments, _, invalid := parseLog(text, filepath.Join(out, segmentsName))
-	if err := cmp.Or(unread, invalid); err != nil {
+	text, readErr := readSegments(context.Background(), segmentsIn(out), os.ReadFile)
+	segments, _, parseErr := parseLog(text, filepath.Join(out, segmentsName))
+	if err := cmp.Or(readErr, parseErr); err != nil {
 		return fmt.Errorf("worker: step log: %w", err)
 	}
 	// passSegments hands on the segments' lines that come before a position, so that all records are in order. It drops a
@@ -94,17 +95,17 @@ func eachRecord(out string, do func(*scoring.StepRecord)) error {
 		return fmt.Errorf("worker: step log: %w", err)
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
-	damaged, whole := 0, 0
+	damagedLines, intactLines := 0, 0
 	err = eachLine(f, f.Name(), func(_ []byte, rec *scoring.StepRecord) {
 		if rec == nil {
-			damaged++
+			damagedLines++
 			return
 		}
-		whole++
+		intactLines++
 		passSegments(position(rec.Step, rec.Evaluation != nil))
 		do(rec)
 	})
-	if err == nil && damaged > 0 && whole == 0 {
+	if err == nil && damagedLines > 0 && intactLines == 0 {
 		err = fmt.Errorf("%s is not a step log", f.Name())
 	}
 	if err != nil {
@@ -191,13 +192,15 @@ func ResultSoFar(out string) (*scoring.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	begun, _ := Begun(out)
-	if begun == nil { // on a cluster only the checkpoints have the recipe
-		begun, _ = StoredRecipe(out)
+	runRecipe, _ := Begun(out)
+	if runRecipe == nil { // on a cluster only the checkpoints have the recipe
+		runRecipe, _ = StoredRecipe(out)
 	}
+	runRecipe = cmp.Or(runRecipe, recipe.Default())
 	// The selection of the best model is replayed over the logged evaluations. Best -1 says that there is none yet.
-	r, best, begun := new(scoring.Result), scoring.Selection{Best: -1}, cmp.Or(begun, recipe.Default())
-	scoring.TakeEvaluations(r, Best(out), records, func(e *scoring.Evaluation) bool { return best.Offer(begun, e) })
+	selection := scoring.Selection{Best: -1}
+	r := new(scoring.Result)
+	scoring.TakeEvaluations(r, Best(out), records, func(e *scoring.Evaluation) bool { return selection.Offer(runRecipe, e) })
 	if n := len(records); n > 0 {
 		last := records[n-1]
 		r.Steps, r.Epochs, r.World = last.Step, last.Epoch+1, last.Workers

@@ -19,23 +19,23 @@ import (
 // remote is an output folder in an object store. The worker stages its files in a local folder of its own.
 type remote struct {
 	Mirror
-	ctx     context.Context
-	storing context.Context // ctx for uploads, which then count as progress
-	cancel  context.CancelFunc
-	name    string // this worker's name
+	ctx       context.Context
+	uploadCtx context.Context // like ctx, but the bytes that an upload sends count as progress
+	cancel    context.CancelFunc
+	name      string // this worker's name
 
 	// patience is the timeout of small requests, which adapts to the store's speed.
-	patience patience
-	moved    atomic.Pointer[time.Time] // when the store last took bytes; nil between the stages of a batch
-	fetching atomic.Int32              // downloads in progress; the client ends a download that stalls
-	uploaded map[string]fs.FileInfo    // size and time of each file at its last upload by uploadLocalFiles
+	patience     patience
+	lastProgress atomic.Pointer[time.Time] // when the store last took bytes; nil between the stages of a batch
+	downloads    atomic.Int32              // downloads in progress; the client ends a download that stalls
+	uploaded     map[string]fs.FileInfo    // size and time of each file at its last upload by uploadLocalFiles
 
-	mayHaveCut atomic.Bool // this writer may have overwritten a longer step log, see repairLog
+	mayHaveTruncatedLog atomic.Bool // this writer may have overwritten a longer step log, see repairLog
 }
 
-// look returns the store's metadata of an object, which is zero if the object is missing.
-func (k *remote) look(name string) (bucket.Object, error) {
-	o, err := k.Look(k.ctx, name)
+// metadata returns the store's metadata of an object, which is zero if the object is missing.
+func (store *remote) metadata(name string) (bucket.Object, error) {
+	o, err := store.Look(store.ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return bucket.Object{}, nil
 	}
@@ -43,23 +43,23 @@ func (k *remote) look(name string) (bucket.Object, error) {
 }
 
 // read returns the content of an object, which is empty if it is missing, and the version that it had before the download.
-func (k *remote) read(name string) (text []byte, version string, err error) {
-	o, err := k.look(name)
+func (store *remote) read(name string) (text []byte, version string, err error) {
+	o, err := store.metadata(name)
 	if err == nil {
-		text, err = k.content(name, o)
+		text, err = store.content(name, o)
 	}
 	return text, o.Version, err
 }
 
 // content downloads an object that look has described, or a later version.
-func (k *remote) content(name string, o bucket.Object) ([]byte, error) {
+func (store *remote) content(name string, o bucket.Object) ([]byte, error) {
 	if o.Size == 0 {
 		return nil, nil
 	}
-	k.fetching.Add(1)
-	defer k.fetching.Add(-1)
-	path := filepath.Join(k.local, "."+rand.Text())
-	if err := k.Get(k.ctx, name, path); err != nil {
+	store.downloads.Add(1)
+	defer store.downloads.Add(-1)
+	path := filepath.Join(store.local, "."+rand.Text())
+	if err := store.Get(store.ctx, name, path); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(path)
@@ -75,17 +75,17 @@ func (w *Writer) Transferring() bool {
 	if w.remote == nil {
 		return false
 	}
-	moved := w.remote.moved.Load()
-	return moved != nil && time.Since(*moved) < uploadPause || w.remote.fetching.Load() > 0
+	lastProgress := w.remote.lastProgress.Load()
+	return lastProgress != nil && time.Since(*lastProgress) < uploadPause || w.remote.downloads.Load() > 0
 }
 
-// move records that a transfer has just made progress.
-func (k *remote) move() { k.moved.Store(new(time.Now())) }
+// noteProgress records that a transfer has just made progress.
+func (store *remote) noteProgress() { store.lastProgress.Store(new(time.Now())) }
 
-// rest says that no upload is under way.
-func (k *remote) rest() {
-	if k != nil {
-		k.moved.Store(nil)
+// noteIdle records that no upload is under way.
+func (store *remote) noteIdle() {
+	if store != nil {
+		store.lastProgress.Store(nil)
 	}
 }
 
@@ -93,11 +93,11 @@ func (k *remote) rest() {
 const eventFileBytes = 128 << 10
 
 // uploadLocalFiles uploads the additions in the worker's folder, if they have changed: the split and TensorBoard's events.
-func (k *remote) uploadLocalFiles() error {
-	if k == nil {
+func (store *remote) uploadLocalFiles() error {
+	if store == nil {
 		return nil
 	}
-	entries, err := os.ReadDir(k.local)
+	entries, err := os.ReadDir(store.local)
 	if err != nil {
 		return err
 	}
@@ -110,29 +110,29 @@ func (k *remote) uploadLocalFiles() error {
 		if err != nil {
 			return err
 		}
-		if last := k.uploaded[name]; last != nil && last.Size() == info.Size() && last.ModTime().Equal(info.ModTime()) {
+		if last := store.uploaded[name]; last != nil && last.Size() == info.Size() && last.ModTime().Equal(info.ModTime()) {
 			continue
 		}
-		if err := k.Put(k.storing, name, filepath.Join(k.local, name)); err != nil {
+		if err := store.Put(store.uploadCtx, name, filepath.Join(store.local, name)); err != nil {
 			return err
 		}
-		k.uploaded[name] = info
-		if name != splitName && info.Size() >= eventFileBytes && os.Remove(filepath.Join(k.local, name)) == nil { // the removal starts a new event file
-			delete(k.uploaded, name)
+		store.uploaded[name] = info
+		if name != splitName && info.Size() >= eventFileBytes && os.Remove(filepath.Join(store.local, name)) == nil { // the removal starts a new event file
+			delete(store.uploaded, name)
 		}
 	}
 	return nil
 }
 
 // publish uploads a staged checkpoint or best model. keep is the number of them that stay in dir.
-func (k *remote) publish(dir string, step int64, keep int) error {
-	return checkpoint.Publish(k.storing, k.Folder, dir, filepath.Join(k.local, stepName(dir, step)), keep)
+func (store *remote) publish(dir string, step int64, keep int) error {
+	return checkpoint.Publish(store.uploadCtx, store.Folder, dir, filepath.Join(store.local, stepName(dir, step)), keep)
 }
 
 // newest returns the name of the newest checkpoint that is later than step, or "".
-func (k *remote) newest(ctx context.Context, step int64) (name string, err error) {
-	err = k.patience.ask(ctx, func(ctx context.Context) (err error) {
-		name, err = checkpoint.Newest(ctx, k.Folder, checkpointsName, step)
+func (store *remote) newest(ctx context.Context, step int64) (name string, err error) {
+	err = store.patience.ask(ctx, func(ctx context.Context) (err error) {
+		name, err = checkpoint.Newest(ctx, store.Folder, checkpointsName, step)
 		return err
 	})
 	return name, err
@@ -140,18 +140,18 @@ func (k *remote) newest(ctx context.Context, step int64) (name string, err error
 
 // writable checks that this worker may write to the store. Each worker uses an object name of its own, since stores throttle
 // writes to a single object.
-func (k *remote) writable() error {
-	if k == nil {
+func (store *remote) writable() error {
+	if store == nil {
 		return nil
 	}
 	name := ".can-be-written-" + rand.Text()
-	path := filepath.Join(k.local, name)
-	if err := os.WriteFile(path, []byte(k.name), 0o666); err != nil {
+	path := filepath.Join(store.local, name)
+	if err := os.WriteFile(path, []byte(store.name), 0o666); err != nil {
 		return err
 	}
-	err := k.Put(k.ctx, name, path)
+	err := store.Put(store.ctx, name, path)
 	if err == nil {
-		err = k.Delete(k.ctx, name)
+		err = store.Delete(store.ctx, name)
 	}
 	return errors.Join(err, os.Remove(path))
 }

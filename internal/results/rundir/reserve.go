@@ -38,25 +38,25 @@ func (w *Writer) Reserve(ctx context.Context, step int64) (first bool, release f
 	return written == "", func() { _ = os.Remove(path(step)) }
 }
 
-func (k *remote) reserve(ctx context.Context, step int64) (first bool, release func()) {
-	if k.reserved(ctx, step-1, step+1) {
+func (store *remote) reserve(ctx context.Context, step int64) (first bool, release func()) {
+	if store.reserved(ctx, step-1, step+1) {
 		return false, func() {}
 	}
-	err := k.patience.ask(ctx, func(ctx context.Context) error { return k.WriteSmall(ctx, reservation(step), nil) })
+	err := store.patience.ask(ctx, func(ctx context.Context) error { return store.WriteSmall(ctx, reservation(step), nil) })
 	if err != nil { // a store throttles later writers of the same name
-		return !k.reserved(ctx, step, step), func() {}
+		return !store.reserved(ctx, step, step), func() {}
 	}
-	written, _ := k.newest(ctx, step-1)
+	written, _ := store.newest(ctx, step-1)
 	return written == "", func() { // the upload may have outlasted ctx
-		_ = k.patience.ask(k.ctx, func(ctx context.Context) error { return k.Delete(ctx, reservation(step)) })
+		_ = store.patience.ask(store.ctx, func(ctx context.Context) error { return store.Delete(ctx, reservation(step)) })
 	}
 }
 
 // reserved reports whether the store is known to have a reservation of a step from first to last.
-func (k *remote) reserved(ctx context.Context, first, last int64) bool {
-	err := k.patience.ask(ctx, func(ctx context.Context) (err error) {
+func (store *remote) reserved(ctx context.Context, first, last int64) bool {
+	err := store.patience.ask(ctx, func(ctx context.Context) (err error) {
 		for step := first; step <= last; step++ {
-			_, err = k.Look(ctx, reservation(step))
+			_, err = store.Look(ctx, reservation(step))
 			if err == nil {
 				break
 			}

@@ -19,11 +19,11 @@ import (
 // they may resume the run, and by then the folder has the new recipe, and has lost its result. The caller must hold the folder's
 // claim throughout.
 type Undo struct {
-	out    string
-	stored *Mirror
-	files  map[string]keptFile // the earlier contents, by path
-	logs   map[string]int64    // the sizes of the workers' logs
-	// progress is progressNow from before the command. stored is nil unless the output folder is in an object store.
+	out      string
+	stored   *Mirror             // nil unless the output folder is in an object store
+	files    map[string]keptFile // the earlier contents, by path
+	logSizes map[string]int64    // the sizes of the workers' logs
+	// progress is progressNow from before the command.
 	progress string
 }
 
@@ -48,11 +48,11 @@ func NewUndo(out string, stored *Mirror) *Undo {
 	}
 	u := &Undo{out: out, stored: stored, files: map[string]keptFile{}}
 	u.progress = u.progressNow()
-	u.logs = u.find(workerLogs)
+	u.logSizes = u.find(workerLogs)
 	for path := range u.replaceable() {
 		content, err := os.ReadFile(path)
-		info, unknown := os.Stat(path)
-		if err != nil || unknown != nil {
+		info, statErr := os.Stat(path)
+		if err != nil || statErr != nil {
 			return nil
 		}
 		u.files[path] = keptFile{content, info.Mode()}
@@ -100,14 +100,17 @@ func (u *Undo) After(ctx context.Context, cause error) error {
 	if u == nil || cause == nil || errors.As(cause, new(*claim.Taken)) {
 		return cause
 	}
-	refused := usererror.Is(cause)
-	_, finished := u.files[ResultFile(u.out)]
+	isRefusal := usererror.Is(cause)
+	_, hadResult := u.files[ResultFile(u.out)]
+	if !isRefusal && !hadResult {
+		return cause
+	}
 	// Nothing is undone if a worker has trained meanwhile, or if that is unknown because the store's files cannot be fetched.
-	if !refused && !finished || u.stored.Pull(ctx) != nil || u.progressNow() != u.progress {
+	if u.stored.Pull(ctx) != nil || u.progressNow() != u.progress {
 		return cause
 	}
 	err := u.restoreFiles(ctx)
-	if refused {
+	if isRefusal {
 		err = errors.Join(err, u.restoreLogs())
 	}
 	if err != nil {
@@ -119,13 +122,13 @@ func (u *Undo) After(ctx context.Context, cause error) error {
 // restoreFiles deletes the replaceable files that are new, and writes the saved ones back, also to the object store.
 func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 	for path := range u.replaceable() {
-		if _, was := u.files[path]; !was {
+		if _, existed := u.files[path]; !existed {
 			err = errors.Join(err, u.stored.remove(ctx, path))
 		}
 	}
 	for path, saved := range u.files {
-		now, unread := os.ReadFile(path)
-		if unread == nil && bytes.Equal(now, saved.content) {
+		now, readErr := os.ReadFile(path)
+		if readErr == nil && bytes.Equal(now, saved.content) {
 			continue
 		}
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o777), disk.WriteDurably(path, saved.content))
@@ -140,8 +143,8 @@ func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 // restoreLogs deletes the workers' logs that are new, and cuts the others back to their earlier sizes.
 func (u *Undo) restoreLogs() (err error) {
 	for path, size := range u.find(workerLogs) {
-		switch before, was := u.logs[path]; {
-		case !was:
+		switch before, existed := u.logSizes[path]; {
+		case !existed:
 			err = errors.Join(err, os.Remove(path))
 		case size > before:
 			err = errors.Join(err, os.Truncate(path, before))

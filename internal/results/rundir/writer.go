@@ -38,7 +38,7 @@ type Writer struct {
 	closing   sync.Once
 	closed    chan struct{}
 
-	damaged       sync.Map // has the steps of the checkpoints that could not be loaded
+	damagedSteps  sync.Map // has the steps of the checkpoints that could not be loaded
 	earlierResult string   // text of result.json when this worker started
 }
 
@@ -63,7 +63,7 @@ func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker str
 	if store != nil {
 		w.remote = &remote{Mirror: Mirror{Folder: store, local: out}, name: worker, uploaded: map[string]fs.FileInfo{}}
 		w.remote.ctx, w.remote.cancel = context.WithCancel(ctx)
-		w.remote.storing = bucket.WithUploadProgress(w.remote.ctx, w.remote.move)
+		w.remote.uploadCtx = bucket.WithUploadProgress(w.remote.ctx, w.remote.noteProgress)
 		w.output, w.ctx = vfs.InBucket(store), w.remote.ctx
 		w.log.file = &bucketLog{store: w.remote}
 	}
