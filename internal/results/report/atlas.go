@@ -40,5 +40,8 @@ func (d *document) Atlas() *atlas {
 // tint returns the style that gives a class its colour. Hues advance by the golden angle, since classes with adjacent names
 // are often alike.
 func tint(class int) template.CSS {
-	return template.CSS(fmt.Sprintf("--c:hsl(%d 68%% %d%%)", (225+class*275/2)%360, 38+class%3*11))
+	const firstHue, twoGoldenAngles = 225, 275 // in degrees
+	hue := (firstHue + class*twoGoldenAngles/2) % 360
+	lightness := []int{38, 49, 60}[class%3] // in percent
+	return template.CSS(fmt.Sprintf("--c:hsl(%d 68%% %d%%)", hue, lightness))
 }

@@ -39,13 +39,13 @@ type column struct {
 	title    string
 	terminal string // replaces title on a terminal, unless empty
 	csv      string // replaces title in table.csv, unless empty
-	in       form
-	isText   bool // The cells are words, not numbers.
-	isMean   bool // The cells can have deviations.
+	in       form   // the outputs that show the column
+	isText   bool   // The cells are words, not numbers.
+	isMean   bool   // The cells can have deviations.
 	// ranks names the kind of images (test, validation or training) if the column has a Recall@1 that can choose the best row.
 	ranks  string
-	always bool // The column is shown even if all cells are empty.
-	of     func(r *tableRow) cell
+	always bool                   // The column is shown even if all cells are empty.
+	of     func(r *tableRow) cell // returns the cell of a row
 }
 
 // columns returns the columns of one output, without the empty ones.
@@ -78,6 +78,7 @@ func (t *Table) anyRow(is func(r *tableRow) bool) bool {
 // images names the images that the scores are measured on, or will be once a run has finished.
 func (t *Table) images() string { return cmp.Or(t.DeliveredScoresOf, onTest) }
 
+// nameColumns returns the columns of a row's name, and of its number of runs.
 func (t *Table) nameColumns() []column {
 	runs := column{title: "runs", in: inText, of: func(r *tableRow) cell { return cell{value: fmt.Sprintf("%d of %d", r.Finished, len(r.Runs))} }}
 	seeds := column{title: "seeds", in: inCSV, of: func(r *tableRow) cell { return cell{value: strconv.Itoa(r.scores().Runs)} }}
@@ -113,12 +114,12 @@ func (t *Table) scoreColumn(title string, in form, of func(*delivered) *figure) 
 
 // scoreColumns returns the columns of the recalls, mAP, MAP@R and the validation score.
 func (t *Table) scoreColumns() []column {
-	// beside has the outputs that show further scores beside Recall@1. The paper's gains leave a terminal no room for them.
-	beside := everywhere
+	// withRoom has the outputs that show further scores beside Recall@1. The paper's gains leave a terminal no room for them.
+	withRoom := everywhere
 	if t.hasGains() {
-		beside = inFiles
+		withRoom = inFiles
 	}
-	all := t.recallAt1Columns(beside)
+	all := t.recallAt1Columns(withRoom)
 	for _, k := range t.laterKs() {
 		in := inFiles
 		if t.saturated(k) {
@@ -126,9 +127,9 @@ func (t *Table) scoreColumns() []column {
 		}
 		all = append(all, t.recallColumns(k, in)...)
 	}
-	mapAtR := t.scoreColumn("MAP@R", beside, func(d *delivered) *figure { return d.MAPAtR })
+	mapAtR := t.scoreColumn("MAP@R", withRoom, func(d *delivered) *figure { return d.MAPAtR })
 	mapAtR.always = true
-	all = append(all, t.scoreColumn("mAP", beside, func(d *delivered) *figure { return d.MAP }), mapAtR)
+	all = append(all, t.scoreColumn("mAP", withRoom, func(d *delivered) *figure { return d.MAP }), mapAtR)
 	// If the table's own scores are of the validation images, a further validation column would repeat them.
 	if t.images() == onValidation {
 		return all
@@ -140,8 +141,8 @@ func (t *Table) scoreColumns() []column {
 }
 
 // recallAt1Columns returns the columns of Recall@1, its standard error, the published score and the difference from that.
-// ofError has the outputs with room for the standard error.
-func (t *Table) recallAt1Columns(ofError form) []column {
+// errorForms has the outputs with room for the standard error.
+func (t *Table) recallAt1Columns(errorForms form) []column {
 	both := t.recallColumns(1, everywhere)
 	own, published := both[0], both[1]
 	own.always = true
@@ -155,7 +156,7 @@ func (t *Table) recallAt1Columns(ofError form) []column {
 		return cell{value: Percent(r.Delivered.RecallError)}
 	}}
 	if t.hasSingleRuns() { // Other rows show their deviation.
-		standardError.in = ofError &^ inLaTeX
+		standardError.in = errorForms &^ inLaTeX
 	}
 	gap := column{title: "R@1 − published", csv: "R@1 minus published", in: inText | inCSV, of: func(r *tableRow) cell {
 		p := r.published(1)
@@ -227,10 +228,11 @@ func (t *Table) differenceColumns() []column {
 		return differencePair("Δ"+metric, "delta "+metric, in, cells)
 	}
 	recall := pair("R@1", everywhere, func(r *tableRow) *scoring.Comparison { return r.Comparison })
-	recall[1].terminal = "SE(Δ)"
+	difference, standardError := &recall[0], &recall[1]
+	standardError.terminal = "SE(Δ)"
 	if t.hasGains() {
-		recall[0].terminal = "gain"
-		recall[1].terminal = "SE"
+		difference.terminal = "gain"
+		standardError.terminal = "SE"
 	}
 	base := column{title: "delta from", in: inCSV, isText: true, of: func(r *tableRow) cell {
 		return cell{value: cmp.Or(r.shownComparison(), new(scoring.Comparison)).Baseline.Name}

@@ -22,20 +22,20 @@ type method struct {
 // the rows of a built-in table that the sweep has named, such as paper/sop. A row of the Metrix paper joins them only if it has
 // a Fidelity, which says how closely it follows its source. If only rows of that paper remain, there is no comparison.
 func (t *Table) addMethods() {
-	var compared []int
-	needed := false
-	for i, row := range t.from {
+	var comparedRows []int
+	hasOtherMethods := false
+	for i, row := range t.sources {
 		ofPaper := t.Rows[i].ofPaper
 		if (row.Published != nil || row.OfTable) && (!ofPaper || row.Fidelity != "") {
-			compared = append(compared, i)
-			needed = needed || !ofPaper
+			comparedRows = append(comparedRows, i)
+			hasOtherMethods = hasOtherMethods || !ofPaper
 		}
 	}
-	if !needed {
+	if !hasOtherMethods {
 		return
 	}
-	for _, i := range compared {
-		row, out := t.from[i], &t.Rows[i]
+	for _, i := range comparedRows {
+		row, out := t.sources[i], &t.Rows[i]
 		out.Method = methodOf(row)
 		if row.Published != nil && row.Overridden != nil {
 			out.Warnings = append(out.Warnings, "the published scores are of other settings, since the sweep overrides "+strings.Join(row.Overridden, ", "))

@@ -87,22 +87,22 @@ func mismatchOf(base, row *Row) mismatch {
 		return m
 	}
 	// Chosen has the values that the user has stated for a row, so a key is varied if the user has stated it differently.
-	varied := func(key string) bool { return base.Chosen[key] != row.Chosen[key] }
-	kept := slices.DeleteFunc(slices.Concat(base.Kept, row.Kept), varied)
+	isVaried := func(key string) bool { return base.Chosen[key] != row.Chosen[key] }
+	keptKeys := slices.DeleteFunc(slices.Concat(base.Kept, row.Kept), isVaried)
 	for _, c := range confounds() {
 		keys := c.keys
 		if c.follows != nil {
 			keys = slices.Concat(keys, c.follows(a, b))
 		}
-		was, is := c.value(a), c.value(b)
-		if was != is && was != "" && is != "" && !slices.ContainsFunc(keys, varied) {
+		baseValue, rowValue := c.value(a), c.value(b)
+		if baseValue != rowValue && baseValue != "" && rowValue != "" && !slices.ContainsFunc(keys, isVaried) {
 			m.names = append(m.names, c.name)
-			m.values = append(m.values, is+" instead of "+was)
+			m.values = append(m.values, rowValue+" instead of "+baseValue)
 			// The confound already reports its keys, so they are not reported again as kept keys.
-			kept = slices.DeleteFunc(kept, func(key string) bool { return slices.Contains(c.keys, key) })
+			keptKeys = slices.DeleteFunc(keptKeys, func(key string) bool { return slices.Contains(c.keys, key) })
 		}
 	}
-	names, values := keptDifferences(kept, a, b)
+	names, values := keptDifferences(keptKeys, a, b)
 	m.names = append(m.names, names...)
 	m.values = append(m.values, values...)
 	return m
@@ -110,11 +110,11 @@ func mismatchOf(base, row *Row) mismatch {
 
 // differOnlyInConfounds reports whether two recipes differ in nothing but their names, seeds, versions and the keys of confounds.
 func differOnlyInConfounds(a, b *recipe.Recipe) bool {
-	known := []string{"name", "seed", "version"}
+	ignoredKeys := []string{"name", "seed", "version"}
 	for _, c := range confounds() {
-		known = append(known, c.keys...)
+		ignoredKeys = append(ignoredKeys, c.keys...)
 	}
-	return !slices.ContainsFunc(recipe.Differences(a, b), func(d []string) bool { return !slices.Contains(known, d[0]) })
+	return !slices.ContainsFunc(recipe.Differences(a, b), func(d []string) bool { return !slices.Contains(ignoredKeys, d[0]) })
 }
 
 // String returns the words that follow "differs" in a sentence.
@@ -157,32 +157,36 @@ const mostConfounds = 4
 // Confounds returns warnings about the rows of a table that differ in more than the user has varied. Rows that differ in the
 // same way share a warning.
 func Confounds(rows []*Row) []string {
-	var texts []string
 	var all []mismatch
-	sharing := map[string][]string{} // for each text, the names of the rows that have it
-	unlike := 0
+	var texts []string                // the distinct texts of all, in their order
+	rowsWith := map[string][]string{} // for each text, the names of the rows that have it
+	mismatchedRows := 0
 	for _, row := range rows {
-		own := mismatchesOf(row, firstOf(rows))
-		for _, m := range own {
-			if sharing[m.String()] == nil {
-				texts = append(texts, m.String())
-			}
-			sharing[m.String()] = append(sharing[m.String()], row.Name)
+		mismatches := mismatchesOf(row, firstOf(rows))
+		if len(mismatches) > 0 {
+			mismatchedRows++
 		}
-		all = append(all, own...)
-		unlike += min(1, len(own))
+		all = append(all, mismatches...)
+		for _, m := range mismatches {
+			text := m.String()
+			if rowsWith[text] == nil {
+				texts = append(texts, text)
+			}
+			rowsWith[text] = append(rowsWith[text], row.Name)
+		}
 	}
 	if len(texts) > mostConfounds {
-		return []string{fmt.Sprintf("%d rows also differ from the first row or from their baseline in %s; the notes of the table give the values", unlike, namesIn(all))}
+		return []string{fmt.Sprintf("%d rows also differ from the first row or from their baseline in %s; the notes of the table give the values", mismatchedRows, namesIn(all))}
 	}
-	for i, text := range texts {
+	var warnings []string
+	for _, text := range texts {
 		form := "the rows %s also differ %s" // a name at the beginning of a sentence would be capitalised
-		if len(sharing[text]) == 1 {
+		if len(rowsWith[text]) == 1 {
 			form = "the row %s also differs %s"
 		}
-		texts[i] = fmt.Sprintf(form, enumerate(sharing[text], "and"), text)
+		warnings = append(warnings, fmt.Sprintf(form, enumerate(rowsWith[text], "and"), text))
 	}
-	return texts
+	return warnings
 }
 
 // namesIn lists the names that occur in any of the mismatches, the confounds first. It joins them with "and" if every mismatch has

@@ -51,10 +51,10 @@ func (r *Run) validation() *scoring.Evaluation {
 
 // validationOfHead returns the scores of a head over all of its validation queries, or nil if it has none.
 func validationOfHead(c *scoring.Candidate) *scoring.Evaluation {
-	if c == nil || c.Known.Queries+c.New.Queries == 0 {
+	if c == nil || c.Queries() == 0 {
 		return nil
 	}
-	queries := c.Known.Queries + c.New.Queries
+	queries := c.Queries()
 	mean := func(seen, unseen float64) float64 {
 		return (seen*float64(c.Known.Queries) + unseen*float64(c.New.Queries)) / float64(queries)
 	}
@@ -137,7 +137,7 @@ type contest struct{ recallAt1, mapAtR *scoring.Comparison }
 // both rows have scores on the same kind of images, with the same queries and gallery.
 func compareRows(base, row *Row) (c contest) {
 	images := deliveredImages(base, row)
-	var ofBase, ofRow []*Run
+	var baseRuns, rowRuns []*Run
 	var queries [][2]*scoring.Queries
 	// pairs matches the finished runs of the two rows by seed. Two single runs are a pair whatever their seeds.
 	for _, pair := range pairs(base, row) {
@@ -147,25 +147,25 @@ func compareRows(base, row *Row) (c contest) {
 		if searchesDiffer(pair[0], pair[1]) {
 			return c
 		}
-		ofBase = append(ofBase, pair[0])
-		ofRow = append(ofRow, pair[1])
+		baseRuns = append(baseRuns, pair[0])
+		rowRuns = append(rowRuns, pair[1])
 		queries = append(queries, [2]*scoring.Queries{pair[0].deliveredQueries(), pair[1].deliveredQueries()})
 	}
 	// Without a scored pair, all scored runs of both rows are compared as independent samples.
 	if queries == nil {
-		ofBase = scoredOn(images, base.Runs)
-		ofRow = scoredOn(images, row.Runs)
-		if len(ofBase) == 0 || len(ofRow) == 0 || anySearchesDiffer(ofBase, ofRow) {
+		baseRuns = scoredOn(images, base.Runs)
+		rowRuns = scoredOn(images, row.Runs)
+		if len(baseRuns) == 0 || len(rowRuns) == 0 || anySearchesDiffer(baseRuns, rowRuns) {
 			return c
 		}
 	}
-	a, b := deliveredBy(ofBase), deliveredBy(ofRow)
+	a, b := deliveredBy(baseRuns), deliveredBy(rowRuns)
 	recallError, mapError := scoring.Paired(queries).Errors()
 	c.recallAt1 = scoring.Compare(
 		scoring.Contender{Name: base.Name, Score: a.recallAt1().Mean, StandardError: a.RecallError},
 		scoring.Contender{Name: row.Name, Score: b.recallAt1().Mean, StandardError: b.RecallError}, recallError)
 	if mapError != nil {
-		c.mapAtR = scoring.Compare(mapContender(base.Name, ofBase), mapContender(row.Name, ofRow), mapError)
+		c.mapAtR = scoring.Compare(mapContender(base.Name, baseRuns), mapContender(row.Name, rowRuns), mapError)
 	}
 	return c
 }

@@ -34,7 +34,7 @@ func difference(base, row *Row, scores view) *scoring.Difference {
 
 // queries returns the per-query scores of a run, or nil if it lacks their file, as the runs of earlier releases do.
 func (r *Run) queries(scores view) *scoring.Queries {
-	s := scores(r)
+	s := scores.of(r)
 	if s.last == nil {
 		return nil
 	}

@@ -15,6 +15,7 @@ const (
 	onTraining   = scoring.OnTraining
 )
 
+// kind returns the kind of images that a run evaluates while it trains.
 func (r *Run) kind() string { return summary.EvaluatedImages(r.Recipe, r.Result, r.Validates) }
 func (r Ran) kind() string  { return summary.EvaluatedImages(r.Recipe, r.result, r.Validates) }
 
@@ -30,41 +31,35 @@ func kinds(rows []*Row) (all []string) {
 	return all
 }
 
-// shown has the evaluations of a run's last and best model that a row of the table averages. They are nil if the run has no
-// scores on the table's kind of images.
-type shown struct {
+// view says which evaluations of the finished runs a table averages and compares.
+type view int
+
+const (
+	ownEvaluations view = iota // The evaluations during training, for a table whose runs all evaluate the same kind of images.
+	bestOnTest                 // The test stage, which scores the best model.
+	onlyTest                   // Whichever of the two is on test images, the one kind that runs of different kinds can have in common.
+)
+
+// viewedScores has the evaluations of a run's last and best model in a view. They are nil if the run has no such scores.
+type viewedScores struct {
 	last, best *scoring.Evaluation
 	file       string // the file with the per-query scores of last
 }
 
-// view chooses the scores of a finished run.
-type view func(*Run) shown
-
-// evaluations is the view of a table whose runs all evaluate the same kind of images.
-func evaluations(r *Run) shown {
+// of returns the scores of a finished run in the view.
+func (v view) of(r *Run) viewedScores {
+	switch {
+	case v == bestOnTest, v == onlyTest && r.kind() == onValidation:
+		test := r.Result.TestScores()
+		return viewedScores{test, test, rundir.TestedQueries}
+	// The run has scored only its training images.
+	case v == onlyTest && r.kind() != onTest:
+		return viewedScores{}
 	// A run on a catalogue without test images has no queries.
-	if (summary.Source{Result: r.Result}).Unscored() {
-		return shown{}
+	case summary.Source{Result: r.Result}.Unscored():
+		return viewedScores{}
 	}
-	return shown{r.Result.Final, r.Result.Best, rundir.EvaluatedQueries}
-}
-
-// bestOnTest is the view of the test stage, which scores the best model.
-func bestOnTest(r *Run) shown {
-	test := r.Result.TestScores()
-	return shown{test, test, rundir.TestedQueries}
-}
-
-// onlyTest is the view of a table whose runs evaluate different kinds of images. It shows only scores on test images, the one
-// kind that the runs can have in common.
-func onlyTest(r *Run) shown {
-	switch r.kind() {
-	case onTest:
-		return evaluations(r)
-	case onValidation:
-		return bestOnTest(r)
-	}
-	return shown{}
+	return viewedScores{r.Result.Final, r.Result.Best, rundir.EvaluatedQueries}
 }
 
 // nameKinds adds to each run's name which images it evaluates, if the runs differ in that. A page needs this, because their

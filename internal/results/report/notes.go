@@ -45,8 +45,8 @@ func (t *Table) differenceCaption(in form) (all []string) {
 		return nil
 	}
 	first := "the first row"
-	// t.from has the rows from which the table was made. Rows whose runs have all failed do not count as the first.
-	if firstOf(t.from) != t.from[0] {
+	// t.sources has the rows from which the table was made. Rows whose runs have all failed do not count as the first.
+	if firstOf(t.sources) != t.sources[0] {
 		first += " that has not failed"
 	}
 	base := first
@@ -77,7 +77,7 @@ func (t *Table) hasDeviations() bool {
 }
 
 func (t *Table) anyRun(is func(*Run) bool) bool {
-	return slices.ContainsFunc(t.from, func(row *Row) bool { return slices.ContainsFunc(row.Runs, is) })
+	return slices.ContainsFunc(t.sources, func(row *Row) bool { return slices.ContainsFunc(row.Runs, is) })
 }
 
 // refitted reports whether a run delivers a model that was trained again after its scores were taken.
@@ -98,11 +98,11 @@ type Note struct {
 // notes returns all notes of the table. Those that hold for all rows come first.
 func (t *Table) notes() (all []Note) {
 	common := t.commonWarnings()
-	for _, clause := range slices.Concat(t.spared, common) {
+	for _, clause := range slices.Concat(t.saveWarnings, common) {
 		all = append(all, Note{Text: "Warning: " + clause, Warning: clause})
 	}
 	// These sum up the mismatches of the rows.
-	for _, clause := range Confounds(t.from) {
+	for _, clause := range Confounds(t.sources) {
 		all = append(all, Note{Warning: clause})
 	}
 	for i := range t.Rows {
@@ -155,7 +155,7 @@ func (t *Table) Notes() (texts []string) {
 // of the means. It is empty otherwise.
 func (t *Table) differenceNote(i int) string {
 	row := &t.Rows[i]
-	base := &t.Rows[slices.Index(t.from, baseOf(t.from[i], t.from))]
+	base := &t.Rows[slices.Index(t.sources, baseOf(t.sources[i], t.sources))]
 	// The first and the third case need no note: there is nothing to compare, or the row is a baseline of the paper.
 	switch c := row.shownComparison(); {
 	case base == row || row.Delivered == nil || base.Delivered == nil:
@@ -166,7 +166,7 @@ func (t *Table) differenceNote(i int) string {
 		return ""
 	case !c.Paired:
 		return "no paired difference from " + base.Name + ", which takes a common seed and the per-query scores of both runs; its SE takes the scores as independent"
-	case len(pairs(baseOf(t.from[i], t.from), t.from[i])) < max(row.Delivered.Runs, base.Delivered.Runs):
+	case len(pairs(baseOf(t.sources[i], t.sources), t.sources[i])) < max(row.Delivered.Runs, base.Delivered.Runs):
 		return "its Δ is over the seeds that it shares with " + base.Name
 	}
 	return ""

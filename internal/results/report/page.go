@@ -73,7 +73,8 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 	if err != nil {
 		return r, err
 	}
-	if r.Recipe, err = rundir.ReadRecipe(r.out); errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have the recipe
+	r.Recipe, err = rundir.ReadRecipe(r.out)
+	if errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have the recipe
 		if r.Recipe, err = rundir.StoredRecipe(stored.Address(out)); err != nil {
 			err = fmt.Errorf("%s is not the output folder of a run: it has neither a recipe nor a checkpoint", out)
 		}
@@ -81,18 +82,21 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 	if err != nil {
 		return r, err
 	}
-	if r.result, err = rundir.ResultSoFar(r.out); errors.Is(err, fs.ErrNotExist) {
+	r.result, err = rundir.ResultSoFar(r.out)
+	if errors.Is(err, fs.ErrNotExist) {
 		return r, fmt.Errorf("the run in %s %w", out, errNoStep)
 	}
-	if err == nil {
-		// An amendment has the threshold and other settings that the model was given after its checkpoint was written.
-		amendment := rundir.DeliveredAmendment(ctx, stored.Address(out))
-		if stated := r.Recipe.Eval.Threshold; amendment == nil && stated != 0 { // the recipe's threshold also applies to a run without a test
-			amendment = &scoring.Amendment{Threshold: &stated, OfRun: &stated}
-		}
-		r.result = scoring.Amended(r.result, amendment)
+	if err != nil {
+		return r, err
 	}
-	return r, err
+	// An amendment has the threshold and other settings that the model was given after its checkpoint was written.
+	amendment := rundir.DeliveredAmendment(ctx, stored.Address(out))
+	statedThreshold := r.Recipe.Eval.Threshold
+	if amendment == nil && statedThreshold != 0 { // the recipe's threshold also applies to a run without a test
+		amendment = &scoring.Amendment{Threshold: &statedThreshold, OfRun: &statedThreshold}
+	}
+	r.result = scoring.Amended(r.result, amendment)
+	return r, nil
 }
 
 // newPage returns a page with the curves and the details of runs.
@@ -127,30 +131,37 @@ func (r *Ran) show() (*watch.Run, error) {
 	case !errors.Is(err, fs.ErrNotExist): // runs of earlier versions lack the file
 		return nil, err
 	}
-	if m := r.Recipe.Model; m.Parent != "" {
-		out.Facts = append(out.Facts, fmt.Sprintf("Began from %s (checkpoint %.12s)", m.Pretrained, m.Parent))
-	}
-	if r.result.Pending != "" {
-		out.Facts = append(out.Facts, fmt.Sprintf("Not finished: the %s is pending.", r.result.Pending))
-		return out, nil
-	}
-	if refit := r.result.Refit; refit != nil {
-		out.Facts = append(out.Facts, fmt.Sprintf("Refitted in %d steps, with the parameter hash %s", refit.Steps, refit.ParameterHash))
-	}
-	if !r.result.Finished {
-		out.Facts = append(out.Facts, fmt.Sprintf("Not finished: %d steps were done.", r.result.Steps))
-		return out, nil
-	}
-	work := fmt.Sprintf("%s in %s at %.0f images/s", count(int(r.result.Steps), "step", "steps"), count(r.result.Epochs, "epoch", "epochs"), r.result.ImagesPerSecond)
-	if r.Recipe.Searches() { // a head search has one step, which is no training step
-		work = "Head search on cached features"
+	out.Facts = r.facts()
+	if r.result.Finished && r.Recipe.Searches() { // A head search has one step, which is no training step.
 		out.Phases = nil
 	}
-	out.Facts = append(out.Facts,
-		fmt.Sprintf("%s, on %s, with %s at the end", work, r.result.Engine, count(r.result.World, "worker", "workers")),
-		"Last checkpoint "+r.result.Checkpoint, "Parameter hash "+r.result.ParameterHash+", of the last checkpoint",
-	)
 	return out, nil
+}
+
+// facts returns the lines of a page that say where the run began, how far it has come, and which checkpoint it has ended with.
+func (r *Ran) facts() (facts []string) {
+	result := r.result
+	if m := r.Recipe.Model; m.Parent != "" {
+		facts = append(facts, fmt.Sprintf("Began from %s (checkpoint %.12s)", m.Pretrained, m.Parent))
+	}
+	if result.Pending != "" {
+		return append(facts, fmt.Sprintf("Not finished: the %s is pending.", result.Pending))
+	}
+	if refit := result.Refit; refit != nil {
+		facts = append(facts, fmt.Sprintf("Refitted in %d steps, with the parameter hash %s", refit.Steps, refit.ParameterHash))
+	}
+	if !result.Finished {
+		return append(facts, fmt.Sprintf("Not finished: %d steps were done.", result.Steps))
+	}
+	work := fmt.Sprintf("%s in %s at %.0f images/s", count(int(result.Steps), "step", "steps"), count(result.Epochs, "epoch", "epochs"), result.ImagesPerSecond)
+	if r.Recipe.Searches() {
+		work = "Head search on cached features"
+	}
+	return append(facts,
+		fmt.Sprintf("%s, on %s, with %s at the end", work, result.Engine, count(result.World, "worker", "workers")),
+		"Last checkpoint "+result.Checkpoint,
+		"Parameter hash "+result.ParameterHash+", of the last checkpoint",
+	)
 }
 
 // Title says how a run trains.

@@ -22,7 +22,7 @@ var plotColours = []color.RGBA{
 
 // draw plots Recall@1 of every row that has one, as "svg" or "png". The first row is on top, and each recipe has a colour.
 func (t *Table) draw(format string) (file []byte, err error) {
-	defer func() {
+	defer func() { // gonum panics on some degenerate plots.
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%v", p)
 		}
@@ -41,7 +41,9 @@ func (t *Table) draw(format string) (file []byte, err error) {
 	}
 	grid.Horizontal.Color = nil
 	p.Add(grid)
-	names, longest, colours := make([]string, len(rows)), 0, map[string]color.RGBA{}
+	names := make([]string, len(rows))
+	longestName := 0
+	colours := map[string]color.RGBA{}
 	for i, at := range rows {
 		r := t.Rows[at]
 		if _, known := colours[r.Recipe]; !known {
@@ -49,16 +51,18 @@ func (t *Table) draw(format string) (file []byte, err error) {
 		}
 		y := len(rows) - 1 - i
 		names[y] = usertext.Line(r.Name) // XML has no control characters.
-		longest = max(longest, len(names[y]))
-		if err := r.plot(p, scoredOn(t.DeliveredScoresOf, t.from[at].Runs), float64(y), colours[r.Recipe]); err != nil {
+		longestName = max(longestName, len(names[y]))
+		if err := r.plot(p, scoredOn(t.DeliveredScoresOf, t.sources[at].Runs), float64(y), colours[r.Recipe]); err != nil {
 			return nil, err
 		}
 	}
 	p.NominalY(names...)
+	// The horizontal axis gets a margin of half a point, and the vertical one about half a row.
 	x := watch.NewAxis([]float64{p.X.Min - 0.5, p.X.Max + 0.5})
 	p.X.Min, p.X.Max, p.X.Tick.Marker = x.Min, x.Max, plot.ConstantTicks(x.Ticks())
 	p.Y.Min, p.Y.Max = -0.5, float64(len(rows))-0.4
-	figure, err := p.WriterTo(vg.Length(380+5*longest), vg.Length(70+26*len(rows)), format)
+	const baseWidth, characterWidth, baseHeight, rowHeight = 380, 5, 70, 26 // in points
+	figure, err := p.WriterTo(vg.Length(baseWidth+characterWidth*longestName), vg.Length(baseHeight+rowHeight*len(rows)), format)
 	if err != nil {
 		return nil, err
 	}

@@ -83,8 +83,7 @@ func (m *Memo) gainOf(row *Row) *gain {
 	}
 	g := &gain{Baseline: row.Baseline.Name, Published: published(row) - published(row.Baseline), Test: figureOf(gains)}
 	if onTestImages {
-		// The view evaluations chooses each run's last evaluation, and the string is that view's key in the cache.
-		g.Last = m.difference(row.Baseline, row, "evaluations", evaluations)
+		g.Last = m.difference(row.Baseline, row, ownEvaluations)
 	}
 	return g
 }
@@ -92,10 +91,10 @@ func (m *Memo) gainOf(row *Row) *gain {
 // markPapersRows sets ofPaper for the rows that have a baseline, or are the baseline of another row.
 func (t *Table) markPapersRows() {
 	isBaseline := map[*Row]bool{}
-	for _, row := range t.from {
+	for _, row := range t.sources {
 		isBaseline[row.Baseline] = true
 	}
-	for i, row := range t.from {
+	for i, row := range t.sources {
 		t.Rows[i].ofPaper = row.Baseline != nil || isBaseline[row]
 	}
 }
@@ -132,7 +131,7 @@ func (t *Table) claim() string {
 	var compared []*Row
 	for i, r := range t.Rows {
 		if r.Gain != nil && r.Comparison != nil {
-			compared = append(compared, t.from[i])
+			compared = append(compared, t.sources[i])
 			verdicts[r.Comparison.Verdict]++
 			gains = append(gains, r.Comparison.Points())
 		}

@@ -33,10 +33,10 @@ func (t *Table) Ranking() Ranking {
 
 // isComparison reports whether all rows belong to a named table of published methods.
 func (t *Table) isComparison() bool {
-	for i, row := range t.from {
+	for i, row := range t.sources {
 		if !row.OfTable || t.Rows[i].Method == nil {
 			return false
 		}
 	}
-	return len(t.from) > 0
+	return len(t.sources) > 0
 }

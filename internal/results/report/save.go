@@ -45,11 +45,11 @@ func (t *Table) Save(out string) error {
 		return err
 	}
 	var spared []string
-	t.spared = nil
+	t.saveWarnings = nil
 	for _, ext := range sparedForms {
 		if isForeign(out, ext) {
 			spared = append(spared, ext)
-			t.spared = append(t.spared, fmt.Sprintf("table.%s is not written, since the folder has another file of that name; move that away, and repeat the command", ext))
+			t.saveWarnings = append(t.saveWarnings, fmt.Sprintf("table.%s is not written, since the folder has another file of that name; move that away, and repeat the command", ext))
 		}
 	}
 	plotted := t.DeliveredScoresOf != ""

@@ -43,10 +43,10 @@ func (t ScoreTable) Telling() [][]string {
 		return cells
 	}
 	for i, recall := range slices.Backward(t.Columns.Recall) {
-		tells := func(row ScoreRow) bool {
+		isBelowFull := func(row ScoreRow) bool {
 			return i >= len(row.Metrics.Recall) || row.Metrics.Recall[i].Value < fullRecall
 		}
-		if recall.K == 1 || slices.ContainsFunc(t.Rows, tells) {
+		if recall.K == 1 || slices.ContainsFunc(t.Rows, isBelowFull) {
 			continue
 		}
 		for at, row := range cells {
@@ -122,28 +122,22 @@ func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	return table
 }
 
-// AllScores returns ResultTable and TestTable as one table, and sentences that say which images were scored.
-func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, of []string) {
+// AllScores returns ResultTable and TestTable as one table, and sentences that say which images were scored. The last
+// run is the one that the report is about; any other is its twin.
+func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, sentences []string) {
 	own := runs[len(runs)-1]
-	// The last run is the one that the report is about; any other is its twin. tested is nil if it has had no test stage. The table
-	// then has only the evaluations during training, and the first matching case says what images those were.
-	table, test, tested, kind := ResultTable(runs, terms), TestTable(runs, terms), own.result.Tested, "test: "
-	switch {
-	case own.Recipe.Data.Protocol == recipe.ProtocolAll:
-		return table, []string{"These are scores of images that were trained on."}
-	case tested == nil && own.Recipe.Searches():
-		return table, []string{"These are scores of test images, which had no part in choosing the head."}
-	case tested == nil && own.kind() == onValidation:
-		return table, []string{"These are scores of the validation images, with which the run chose its best checkpoint, so they are optimistic."}
-	case tested == nil && !own.result.SelectedOnTest(own.Recipe):
-		return table, []string{"These are scores of " + own.kind() + " images, which had no part in choosing the model."}
-	case tested == nil:
-		return table, []string{"These are scores of the images with which the run chose its best checkpoint, so they are optimistic."}
-	case tested.Validated:
-		kind = "validation: "
+	table, test := ResultTable(runs, terms), TestTable(runs, terms)
+	tested := own.result.Tested
+	// Without a test stage, or without held-out images, there are only the evaluations during training.
+	if tested == nil || own.Recipe.Data.Protocol == recipe.ProtocolAll {
+		return table, []string{own.describeEvaluations()}
+	}
+	prefix := "test: "
+	if tested.Validated {
+		prefix = "validation: "
 	}
 	for i, row := range table.Rows {
-		table.Rows[i].Title = kind + row.Title
+		table.Rows[i].Title = prefix + row.Title
 	}
 	if table.Rows == nil {
 		table.Columns = test.Columns
@@ -151,11 +145,26 @@ func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, of []string) {
 	for _, row := range test.Rows {
 		table.Rows = append(table.Rows, ScoreRow{"test: " + row.Title, row.Metrics})
 	}
-	of = append([]string{"Tested: " + tested.Description + "."}, tested.Sentences()...)
+	sentences = append([]string{"Tested: " + tested.Description + "."}, tested.Sentences()...)
 	if own.result.SelectedOnTest(own.Recipe) && !own.result.WarnsOfSelection() {
-		of = append(of, "Warning: "+scoring.SelectedOnTestClause+".")
+		sentences = append(sentences, "Warning: "+scoring.SelectedOnTestClause+".")
 	}
-	return table, of
+	return table, sentences
+}
+
+// describeEvaluations says which images the evaluations during training have scored, and whether those scores are optimistic.
+func (r Ran) describeEvaluations() string {
+	switch {
+	case r.Recipe.Data.Protocol == recipe.ProtocolAll:
+		return "These are scores of images that were trained on."
+	case r.Recipe.Searches():
+		return "These are scores of test images, which had no part in choosing the head."
+	case r.kind() == onValidation:
+		return "These are scores of the validation images, with which the run chose its best checkpoint, so they are optimistic."
+	case !r.result.SelectedOnTest(r.Recipe):
+		return "These are scores of " + r.kind() + " images, which had no part in choosing the model."
+	}
+	return "These are scores of the images with which the run chose its best checkpoint, so they are optimistic."
 }
 
 // Rows returns the table rows of an evaluation: one row, or one for seen and one for unseen classes, and then one for each dataset.
@@ -219,7 +228,8 @@ func CandidateTable(all []scoring.Candidate, terms output.Terms) [][]string {
 			if t.Queries == 0 {
 				continue
 			}
-			if kind := []string{terms.Seen, terms.Unseen}[i]; len(rows) == 1 {
+			if len(rows) == 1 { // The first candidate also fills the header.
+				kind := []string{terms.Seen, terms.Unseen}[i]
 				rows[0] = append(rows[0], kind+" R@1", kind+" MAP@R")
 			}
 			row = append(row, Percent(t.RecallAt1), Percent(t.MAPAtR))
@@ -246,7 +256,7 @@ func SizeTable(r *scoring.Result, terms output.Terms) (caption string, rows [][]
 			if both {
 				kind = []string{terms.Seen, terms.Unseen}[i] + " "
 			}
-			if len(rows) == 1 {
+			if len(rows) == 1 { // The first size also fills the header.
 				rows[0] = append(rows[0], kind+"R@1", kind+"MAP@R")
 			}
 			row = append(row, Percent(t.RecallAt1), Percent(t.MAPAtR))
@@ -254,6 +264,7 @@ func SizeTable(r *scoring.Result, terms output.Terms) (caption string, rows [][]
 		rows = append(rows, row)
 	}
 	of := "Validation scores"
+	// The sizes are scored on the images of the run's evaluations, but those of a head search on its validation images.
 	if r.Final.Chosen() == nil && (r.Tested == nil || !r.Tested.Validated) {
 		of = "Test scores"
 	}

@@ -26,9 +26,9 @@ type Table struct {
 	BestBy     string              `json:"best_by,omitempty"`
 	Result     string              `json:"result"` // the verdict in words
 
-	// from has the Row from which each of Rows was made, at the same index.
-	from   []*Row
-	spared []string // warnings about the files that Save has not written
+	// sources has the Row from which each of Rows was made, at the same index.
+	sources      []*Row
+	saveWarnings []string // warnings about the files that Save has not written
 }
 
 // tableRow is a recipe at a point of the grid. Its figures are means over its finished runs, and absent if there are none.
@@ -100,47 +100,23 @@ func Tabulate(rows []*Row) *Table { return new(Memo).Tabulate(rows) }
 
 // Tabulate is the function Tabulate, with cached comparisons. The finished runs of the rows must not change between calls.
 func (m *Memo) Tabulate(rows []*Row) *Table {
-	t := &Table{from: rows, DeliveredScoresOf: deliveredImages(rows...)}
-	// scores is the view that chooses which evaluations of a run the figures average, and name is its key in the cache.
-	scores, name := evaluations, "evaluations"
-	// evaluated lists the kinds of images (test, validation, training) that the runs evaluate while they train. If these differ, only
-	// test scores can be compared.
-	evaluated := kinds(rows)
-	mixed := len(evaluated) > 1
-	if mixed {
+	t := &Table{sources: rows, DeliveredScoresOf: deliveredImages(rows...)}
+	// The runs evaluate test, validation or training images while they train. If they differ in that, only test scores can be compared.
+	scores := ownEvaluations
+	switch imageKinds := kinds(rows); {
+	case len(imageKinds) == 1:
+		t.ScoresOf = imageKinds[0]
+	case len(imageKinds) > 1:
 		t.ScoresOf = onTest
-		scores, name = onlyTest, "only test"
-	} else if len(evaluated) == 1 {
-		t.ScoresOf = evaluated[0]
+		scores = onlyTest
 	}
-	first := firstOf(rows)
 	for _, row := range rows {
 		out := tabulateRow(row, scores)
-		out.Gain = m.gainOf(row)
-		scored := scoredOn(t.DeliveredScoresOf, row.Runs)
-		out.Delivered = deliveredBy(scored)
-		out.SelectedOnTest = slices.ContainsFunc(scored, func(r *Run) bool { return r.Result.SelectedOnTest(r.Recipe) })
-		out.unfinished = slices.ContainsFunc(scored, func(r *Run) bool { return !r.Result.Ended() })
+		out.addDelivered(scoredOn(t.DeliveredScoresOf, row.Runs))
+		m.addDifferences(&out, row, rows, scores)
+		out.mismatches = mismatchWarnings(row, firstOf(rows))
+		out.Warnings = slices.Concat(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf), out.mismatches, seedWarnings(row))
 		t.SelectedOnTest = t.SelectedOnTest || out.SelectedOnTest
-		// Comparison is of the delivered models, against the row's baseline. Difference, below, is always against the first row.
-		var c contest
-		if base := baseOf(row, rows); base != row {
-			c = m.compare(base, row)
-		}
-		out.Comparison = c.recallAt1
-		if out.Delivered != nil {
-			out.Delivered.MAPAtRComparison = c.mapAtR
-		}
-		if row != first {
-			out.Difference = m.difference(first, row, name, scores)
-		}
-		if row != first && out.TestRecallAt1 != nil {
-			out.TestDifference = m.difference(first, row, "best on test", bestOnTest)
-		}
-		out.Warnings = append(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf)...)
-		out.mismatches = mismatchWarnings(row, first)
-		out.Warnings = append(out.Warnings, out.mismatches...)
-		out.Warnings = append(out.Warnings, seedWarnings(row)...)
 		t.Seeds = len(row.Runs)
 		t.Rows = append(t.Rows, out)
 	}
@@ -149,6 +125,35 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 	t.addMethods()
 	t.conclude(m)
 	return t
+}
+
+// addDelivered gives a row the scores of the models that its scored runs deliver.
+func (out *tableRow) addDelivered(scoredRuns []*Run) {
+	out.Delivered = deliveredBy(scoredRuns)
+	out.SelectedOnTest = slices.ContainsFunc(scoredRuns, func(r *Run) bool { return r.Result.SelectedOnTest(r.Recipe) })
+	out.unfinished = slices.ContainsFunc(scoredRuns, func(r *Run) bool { return !r.Result.Ended() })
+}
+
+// addDifferences compares a row with others of rows, and stores the results in out. Gain and Comparison are against the row's
+// baseline, and the differences always against the first row.
+func (m *Memo) addDifferences(out *tableRow, row *Row, rows []*Row, scores view) {
+	out.Gain = m.gainOf(row)
+	var c contest
+	if base := baseOf(row, rows); base != row {
+		c = m.compare(base, row)
+	}
+	out.Comparison = c.recallAt1
+	if out.Delivered != nil {
+		out.Delivered.MAPAtRComparison = c.mapAtR
+	}
+	first := firstOf(rows)
+	if row == first {
+		return
+	}
+	out.Difference = m.difference(first, row, scores)
+	if out.TestRecallAt1 != nil {
+		out.TestDifference = m.difference(first, row, bestOnTest)
+	}
 }
 
 // baseOf returns the row with which a row is compared: its baseline in the paper, or the first.
@@ -177,51 +182,62 @@ func tabulateRow(row *Row, scores view) tableRow {
 		}
 		out.Settings[s.Key] = s.Value
 	}
-	var finals, bests, tests []retrieval.Metrics // scores of the finished runs
+	var lastScores, bestScores, testScores []retrieval.Metrics
 	var speeds []float64
 	for _, r := range row.Runs {
-		run := tableRun{Seed: r.Seed, Folder: cmp.Or(r.Place, r.Out), State: r.State, Error: r.Failure, RecipeHash: r.Recipe.Hash()}
-		switch r.State {
-		case Failed:
+		out.Runs = append(out.Runs, newTableRun(r))
+		if r.State == Failed {
 			out.Failed++
-		case Finished:
-			out.Finished++
-			run.ParameterHash, run.ImagesPerSecond = r.Result.ParameterHash, r.Result.ImagesPerSecond
-			speeds = append(speeds, run.ImagesPerSecond)
-			run.Test = r.Result.Test
-			if run.Test != nil && r.kind() == onValidation {
-				tests = append(tests, *run.Test)
-			}
-			if e := r.Result.Final; e != nil {
-				run.Final = &e.Metrics
-			}
-			if e := r.Result.Best; e != nil {
-				if x, ok := e.Metrics.RecallAt(1); ok {
-					run.BestRecallAt1 = &x
-				}
-			}
-			s := scores(r)
-			if s.last != nil {
-				finals = append(finals, s.last.Metrics)
-			}
-			if s.best != nil {
-				bests = append(bests, s.best.Metrics)
-			}
 		}
-		out.Runs = append(out.Runs, run)
+		if r.State != Finished {
+			continue
+		}
+		out.Finished++
+		speeds = append(speeds, r.Result.ImagesPerSecond)
+		if r.Result.Test != nil && r.kind() == onValidation {
+			testScores = append(testScores, *r.Result.Test)
+		}
+		s := scores.of(r)
+		if s.last != nil {
+			lastScores = append(lastScores, s.last.Metrics)
+		}
+		if s.best != nil {
+			bestScores = append(bestScores, s.best.Metrics)
+		}
 	}
-	out.averaged = finals
+	out.averaged = lastScores
 	for _, k := range row.Runs[0].Recipe.Eval.Recall {
-		if f := figureOf(recalls(finals, k)); f != nil {
+		if f := figureOf(recalls(lastScores, k)); f != nil {
 			out.Recall = append(out.Recall, recallFigure{k, *f})
 		}
 	}
-	var maps []float64
-	for _, m := range finals {
-		maps = append(maps, m.MAPAtR)
+	var mapsAtR []float64
+	for _, m := range lastScores {
+		mapsAtR = append(mapsAtR, m.MAPAtR)
 	}
-	out.MAPAtR, out.BestRecallAt1, out.ImagesPerSecond = figureOf(maps), figureOf(recalls(bests, 1)), figureOf(speeds)
-	out.TestRecallAt1 = figureOf(recalls(tests, 1))
+	out.MAPAtR = figureOf(mapsAtR)
+	out.BestRecallAt1 = figureOf(recalls(bestScores, 1))
+	out.TestRecallAt1 = figureOf(recalls(testScores, 1))
+	out.ImagesPerSecond = figureOf(speeds)
+	return out
+}
+
+// newTableRun describes a run, with its scores if it is finished.
+func newTableRun(r *Run) tableRun {
+	out := tableRun{Seed: r.Seed, Folder: cmp.Or(r.Place, r.Out), State: r.State, Error: r.Failure, RecipeHash: r.Recipe.Hash()}
+	if r.State != Finished {
+		return out
+	}
+	out.ParameterHash, out.ImagesPerSecond = r.Result.ParameterHash, r.Result.ImagesPerSecond
+	out.Test = r.Result.Test
+	if e := r.Result.Final; e != nil {
+		out.Final = &e.Metrics
+	}
+	if e := r.Result.Best; e != nil {
+		if recall, ok := e.Metrics.RecallAt(1); ok {
+			out.BestRecallAt1 = &recall
+		}
+	}
 	return out
 }
 

@@ -39,7 +39,7 @@ func validationPoints(r *scoring.Result) []scoring.Effect {
 // rateGap returns a warning, with a space before it, if a threshold rejects far more correct matches in the test than in
 // validation. Otherwise it returns "".
 func rateGap(r *scoring.Result) string {
-	const large = 0.1
+	const leastGap = 0.1
 	points := validationPoints(r)
 	if len(points) == 0 || r.Tested == nil || len(r.Tested.AtValidation) != len(points) {
 		return ""
@@ -48,7 +48,7 @@ func rateGap(r *scoring.Result) string {
 	at := min(2, len(points)-1)
 	// Lost is the rate of correct matches that a threshold rejects.
 	validation, test := points[at].Lost, r.Tested.AtValidation[at].Lost
-	if test.Share()-validation.Share() <= max(large, 2*(validation.StandardError+test.StandardError)) {
+	if test.Share()-validation.Share() <= max(leastGap, 2*(validation.StandardError+test.StandardError)) {
 		return ""
 	}
 	return fmt.Sprintf(" The two differ widely: %.4f rejects %s %% of the correct matches in validation, but %s %% in the test. For queries like the test images, go by the test's rates.",

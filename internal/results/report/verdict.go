@@ -14,7 +14,7 @@ import (
 func (t *Table) conclude(m *Memo) {
 	order, by := t.ranked()
 	if len(order) > 1 {
-		t.Comparison = m.compare(t.from[order[1]], t.from[order[0]]).recallAt1
+		t.Comparison = m.compare(t.sources[order[1]], t.sources[order[0]]).recallAt1
 	}
 	if t.Comparison != nil {
 		t.Rows[order[0]].Best = true
@@ -59,7 +59,7 @@ func (t *Table) ranked() (order []int, by string) {
 // smallest validation gallery would have the best validation score.
 func (t *Table) validateAlike(rows []int) bool {
 	return !slices.ContainsFunc(rows, func(i int) bool {
-		return t.from[i].holdout() != t.from[rows[0]].holdout() || t.Rows[i].Delivered.ValidationRecallAt1 == nil
+		return t.sources[i].holdout() != t.sources[rows[0]].holdout() || t.Rows[i].Delivered.ValidationRecallAt1 == nil
 	})
 }
 
@@ -82,19 +82,23 @@ func (row *Row) holdout() holdout {
 
 // verdict puts Comparison, which compares the first two of the ranked rows, into words.
 func (t *Table) verdict(order []int) string {
-	best, second := t.from[order[0]], t.from[order[1]]
+	best, second := t.sources[order[0]], t.sources[order[1]]
 	c := t.Comparison
-	if own := t.Rows[order[1]].Comparison; c.Verdict == scoring.Level && own != nil && baseOf(second, t.from) == best {
-		c = own // The sentence has a signed difference, whose sign must match the table's.
+	// The sentence on two level rows has a signed difference. If the table shows the second row's difference from the best, the sentence
+	// takes that comparison, so that both have the same sign.
+	inTable := t.Rows[order[1]].Comparison
+	if c.Verdict == scoring.Level && inTable != nil && baseOf(second, t.sources) == best {
+		c = inTable
 	}
+	rankedByOtherImages := t.BestBy != t.DeliveredScoresOf // Validation has ranked the rows, and the comparison is of other scores.
 	text := c.Sentence()
-	if t.BestBy != t.DeliveredScoresOf || t.DeliveredScoresOf != onTest {
+	if rankedByOtherImages || t.DeliveredScoresOf != onTest {
 		text = fmt.Sprintf("On the %s images, %s", t.DeliveredScoresOf, text)
 	}
 	switch {
-	case t.BestBy != t.DeliveredScoresOf && len(order) > 2:
+	case rankedByOtherImages && len(order) > 2:
 		text = fmt.Sprintf("%s has the best validation Recall@1, and %s the second best. %s", best.Name, second.Name, text)
-	case t.BestBy != t.DeliveredScoresOf:
+	case rankedByOtherImages:
 		text = fmt.Sprintf("%s has the best validation Recall@1. %s", best.Name, text)
 	case len(order) > 2:
 		text += " They are the two best rows."
@@ -104,21 +108,21 @@ func (t *Table) verdict(order []int) string {
 
 // selectionCaveat is a sentence that names the rows whose checkpoints the test images have selected. It is empty if there are none.
 func (t *Table) selectionCaveat() string {
-	var selected []string
-	scored := 0
+	var selectedRows []string
+	scoredCount := 0
 	for _, row := range t.Rows {
 		if row.SelectedOnTest {
-			selected = append(selected, row.Name)
+			selectedRows = append(selectedRows, row.Name)
 		}
 		if row.Delivered != nil {
-			scored++
+			scoredCount++
 		}
 	}
-	switch len(selected) {
+	switch len(selectedRows) {
 	case 0:
 		return ""
-	case scored:
+	case scoredCount:
 		return "The test images selected the checkpoints, so the scores are optimistic."
 	}
-	return fmt.Sprintf("The test images selected the checkpoints of %s, so those scores are optimistic.", enumerate(selected, "and"))
+	return fmt.Sprintf("The test images selected the checkpoints of %s, so those scores are optimistic.", enumerate(selectedRows, "and"))
 }
