@@ -61,20 +61,20 @@ func (t *Taken) Error() string { return "the output folder is claimed by " + t.B
 
 // Claim is this process's claim on an output folder. A goroutine renews it until it is released or lost.
 type Claim struct {
-	folder *Folder
-	shares func(Holder) bool
-	ended  context.Context
-	end    context.CancelCauseFunc
-	renews sync.WaitGroup
+	folder   *Folder
+	shares   func(Holder) bool // reports whether another holder may use the folder too
+	lifetime context.Context   // ends when the claim is released, or with a *Taken when it is lost
+	end      context.CancelCauseFunc
+	renewer  sync.WaitGroup
 
-	// expired has the names of the granted claims that expired while this claim waited. If their holders return, they must give way.
-	expired sync.Map
-	lapsed  atomic.Bool // others may have seen this claim expire, and rivals are not ruled out yet
-	granted atomic.Bool
+	// expiredRivals has the names of the granted claims that expired while this claim waited. If their holders return, they must give way.
+	expiredRivals  sync.Map
+	mayHaveExpired atomic.Bool // others may have seen this claim expire, and rivals are not ruled out yet
+	granted        atomic.Bool
 
-	mu      sync.Mutex
-	me      Holder
-	written time.Time // when the last successful write began
+	mu        sync.Mutex
+	me        Holder
+	writtenAt time.Time // when the last successful write began
 }
 
 // Acquire claims a folder, or returns a *Taken. It blocks for up to Folder.Expiry while it cannot tell whether a process on another host
@@ -82,13 +82,13 @@ type Claim struct {
 func Acquire(ctx context.Context, folder *Folder, me Holder, shares func(Holder) bool) (*Claim, error) {
 	me.Name, me.Process = strings.ToLower(rand.Text()[:12]), thisProcess()
 	me.Host, _ = os.Hostname() // only people read it
-	c := &Claim{folder: folder, me: me, written: time.Now()}
+	c := &Claim{folder: folder, me: me, writtenAt: time.Now()}
 	c.shares = func(h Holder) bool { return h.Owner == me.Owner || shares != nil && shares(h) }
 	if err := c.write(ctx); err != nil {
 		return nil, err
 	}
-	c.ended, c.end = context.WithCancelCause(context.WithoutCancel(ctx))
-	c.renews.Go(c.renew)
+	c.lifetime, c.end = context.WithCancelCause(context.WithoutCancel(ctx))
+	c.renewer.Go(c.renew)
 	if err := c.contend(ctx); err != nil {
 		c.Release()
 		return nil, err
@@ -106,29 +106,30 @@ func (c *Claim) Update(change func(*Holder)) {
 	c.mu.Lock()
 	change(&c.me)
 	c.mu.Unlock()
-	_ = c.write(c.ended)
+	_ = c.write(c.lifetime)
 }
 
 // Guard returns a context that ends, with a *Taken as its cause, if the claim expires and another run takes the folder.
 func (c *Claim) Guard(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	stop := context.AfterFunc(c.ended, func() { cancel(context.Cause(c.ended)) })
+	stop := context.AfterFunc(c.lifetime, func() { cancel(context.Cause(c.lifetime)) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
 // Release gives the claim up. If its file cannot be removed, the claim expires.
 func (c *Claim) Release() {
 	c.end(nil)
-	c.renews.Wait()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ended), 2*time.Second)
+	c.renewer.Wait()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.lifetime), 2*time.Second)
 	defer cancel()
 	_, _ = NewObserver(c.folder).All(ctx) // removes the claims of killed processes
 	_ = c.folder.remove(ctx, c.me.Name)
 }
 
 // Ended reports whether the claim was released or lost.
-func (c *Claim) Ended() bool { return c.ended.Err() != nil }
+func (c *Claim) Ended() bool { return c.lifetime.Err() != nil }
 
+// write stores the claim with a new time of renewal.
 func (c *Claim) write(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,11 +140,11 @@ func (c *Claim) write(ctx context.Context) error {
 		return err
 	}
 	err = c.folder.write(ctx, c.me.Name, text)
-	if time.Since(c.written) > c.folder.Expiry/2 { // a write that hung restores a claim that others have removed
-		c.lapsed.Store(true)
+	if time.Since(c.writtenAt) > c.folder.Expiry/2 { // a write that hung restores a claim that others have removed
+		c.mayHaveExpired.Store(true)
 	}
 	if err == nil {
-		c.written = began
+		c.writtenAt = began
 	}
 	return err
 }
@@ -155,47 +156,47 @@ func (c *Claim) renew() {
 	observer := NewObserver(c.folder)
 	for {
 		select {
-		case <-c.ended.Done():
+		case <-c.lifetime.Done():
 			return
 		case <-tick.C:
 		}
 		// If the claim's file is gone, another run may have taken the folder. That is checked before the write restores the file.
-		_, err := c.folder.read(c.ended, c.me.Name)
+		_, err := c.folder.read(c.lifetime, c.me.Name)
 		if errors.Is(err, fs.ErrNotExist) { // the claim has expired, or the folder was deleted
-			c.lapsed.Store(true)
+			c.mayHaveExpired.Store(true)
 			c.lookForRivals(observer)
 		}
-		if c.ended.Err() != nil {
+		if c.lifetime.Err() != nil {
 			return
 		}
-		_ = c.write(c.ended)
-		// After a lapse, rivals are looked for again once the claim is written, and then at every renewal until there is certainly none.
-		if c.lapsed.Swap(false) && !c.lookForRivals(observer) {
-			c.lapsed.Store(true)
+		_ = c.write(c.lifetime)
+		// If the claim may have expired, rivals are looked for again once the claim is written, and then at every renewal until there is certainly none.
+		if c.mayHaveExpired.Swap(false) && !c.lookForRivals(observer) {
+			c.mayHaveExpired.Store(true)
 		}
 	}
 }
 
 // lookForRivals ends the claim if another owner was granted the folder. It reports whether there is certainly no rival. A rival
 // that is not granted yet counts too, because it may have missed this claim.
-func (c *Claim) lookForRivals(observer *Observer) (alone bool) {
+func (c *Claim) lookForRivals(observer *Observer) (isAlone bool) {
 	if !c.granted.Load() {
 		return false
 	}
-	others, err := observer.All(c.ended)
-	alone = err == nil
+	others, err := observer.All(c.lifetime)
+	isAlone = err == nil
 	for _, other := range others {
 		// A claim that had expired before this one was granted is no rival: its holder has to give way.
-		_, givesWay := c.expired.Load(other.Name)
+		_, givesWay := c.expiredRivals.Load(other.Name)
 		if givesWay || c.shares(other.Holder) {
 			continue
 		}
 		if other.Granted {
 			c.end(&Taken{other.Holder})
 		}
-		alone = false
+		isAlone = false
 	}
-	return alone
+	return isAlone
 }
 
 // contend returns once no other owner has a claim. Of two claims that are not granted yet, the one whose Owner sorts first wins.
@@ -216,7 +217,7 @@ func (c *Claim) contend(ctx context.Context) error {
 			}
 			// It is not known yet whether this rival is alive. The loop can only succeed once its claim is gone, so it is noted now.
 			if other.Granted {
-				c.expired.Store(other.Name, true)
+				c.expiredRivals.Store(other.Name, true)
 			}
 			rivals++
 		}

@@ -21,6 +21,7 @@ func thisProcess() process {
 	return p
 }
 
+// namespace identifies the range in which process ids are unique: this boot of the machine, and the PID namespace.
 func namespace() string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	pids, unknown := os.Readlink("/proc/self/ns/pid")
@@ -33,11 +34,13 @@ func namespace() string {
 // stat returns the state and the start time of a process, as in proc_pid_stat(5), or empty texts.
 func stat(pid int) (state, started string) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	// The fields follow the command's name, which is in parentheses and may itself have spaces and parentheses.
+	const stateField, startTimeField = 0, 19
 	fields := strings.Fields(string(text)[strings.LastIndexByte(string(text), ')')+1:])
-	if len(fields) < 20 {
+	if len(fields) <= startTimeField {
 		return "", ""
 	}
-	return fields[0], fields[19]
+	return fields[stateField], fields[startTimeField]
 }
 
 // runs reports whether the process exists, even if it is suspended. The answer is certain only for a process on this machine.
@@ -46,7 +49,8 @@ func (p process) runs() (runs, certain bool) {
 		return false, false
 	}
 	if state, started := stat(p.PID); started != "" {
-		return started == p.Started && state != "Z", true
+		const zombie = "Z"
+		return started == p.Started && state != zombie, true
 	}
 	other, err := os.FindProcess(p.PID) // /proc may hide the processes of other users
 	if err != nil {

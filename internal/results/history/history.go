@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// most bounds the number of points and of scores of a run. Of its changes, the last mostChanges are kept.
+// mostPoints bounds the number of points and of scores of a run. Of its changes, the last mostChanges are kept.
 const (
-	most        = 400
+	mostPoints  = 400
 	mostChanges = 100
 )
 
@@ -50,7 +50,7 @@ type Score struct {
 	Head      string  `json:"head,omitempty"` // names the candidate that a head search has chosen
 }
 
-// Change is the start of a generation of workers, before the step after Step.
+// Change is the start of a generation: a new set of workers, which takes over after Step.
 type Change struct {
 	Step       int64  `json:"step"`
 	Generation uint64 `json:"generation"`
@@ -69,7 +69,7 @@ func (c *Run) Step(p Point) {
 		return
 	}
 	c.Points = append(c.Points, p)
-	if len(c.Points) <= most {
+	if len(c.Points) <= mostPoints {
 		return
 	}
 	c.Every *= 2
@@ -91,36 +91,36 @@ func (c *Run) LastStep() int64 {
 // Score adds an evaluation.
 func (c *Run) Score(s Score) {
 	c.Scores = append(before(c.Scores, s.Step, func(s Score) int64 { return s.Step }), s)
-	if len(c.Scores) > most {
-		i := c.leastMissed()
+	if len(c.Scores) > mostPoints {
+		i := c.mostDispensable()
 		c.Scores = slices.Delete(c.Scores, i, i+1)
 	}
 }
 
-// leastMissed returns the index of the score whose removal leaves the smallest gap, so that a curve thins out evenly. It never
+// mostDispensable returns the index of the score whose removal leaves the smallest gap, so that a curve thins out evenly. It never
 // picks the first or the last score, nor the best by Recall@1, by MAP@R or by their sum.
-func (c *Run) leastMissed() (least int) {
-	var best [3]int
-	merits := func(i int) [3]float64 {
-		s := c.Scores[i]
-		return [3]float64{s.RecallAt1, s.MAPAtR, s.RecallAt1 + s.MAPAtR}
-	}
-	highest := merits(0)
-	for i := range c.Scores {
-		for k, merit := range merits(i) {
-			if merit > highest[k] {
-				best[k], highest[k] = i, merit
+func (c *Run) mostDispensable() (index int) {
+	bestBy := func(merit func(Score) float64) (best int) {
+		for i, s := range c.Scores {
+			if merit(s) > merit(c.Scores[best]) {
+				best = i
 			}
 		}
+		return best
+	}
+	protected := []int{
+		bestBy(func(s Score) float64 { return s.RecallAt1 }),
+		bestBy(func(s Score) float64 { return s.MAPAtR }),
+		bestBy(func(s Score) float64 { return s.RecallAt1 + s.MAPAtR }),
 	}
 	smallest := int64(math.MaxInt64)
 	for i := 1; i < len(c.Scores)-1; i++ {
 		gap := c.Scores[i+1].Step - c.Scores[i-1].Step
-		if gap < smallest && !slices.Contains(best[:], i) {
-			least, smallest = i, gap
+		if gap < smallest && !slices.Contains(protected, i) {
+			index, smallest = i, gap
 		}
 	}
-	return least
+	return index
 }
 
 // Change adds the start of a generation, unless it is known.

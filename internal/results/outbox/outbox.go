@@ -40,22 +40,24 @@ const (
 	logEvery   = 20 * time.Second       // interval between two batches that have only the step log
 	firstPause = 100 * time.Millisecond // pause after a failure; it doubles up to lastPause
 	lastPause  = 30 * time.Second
+
+	mostDoublings = 10 // how often yields double the patience of SeeksWriter
 )
 
 // Box holds the due writes of one worker. The zero value has none.
 type Box struct {
-	due, flying Writes
-	failed      Writes // writes that have failed, and were not stored since
+	due, inFlight Writes
+	failed        Writes // writes that have failed, and were not stored since
 
-	began time.Time // when the last batch began
-	saved time.Time // when the last checkpoint was taken
+	batchAt      time.Time // when the last batch began
+	checkpointAt time.Time // when the last checkpoint was taken
 
-	since   time.Time // when the current series of failures began
-	retry   time.Time // no batch begins before this time
-	pause   time.Duration
-	offered time.Time // when another worker could first write during these failures; zero if none could
-	lost    bool      // an attempt that began after offered has failed
-	yields  int       // number of yields since this worker could last write
+	failingSince     time.Time // when the current series of failures began
+	retryAt          time.Time // no batch begins before this time
+	pause            time.Duration
+	offeredAt        time.Time // when another worker could first write during these failures; zero if none could
+	failedAfterOffer bool      // an attempt that began after offeredAt has failed
+	yields           int       // number of yields since this worker could last write
 }
 
 // Add makes writes due.
@@ -64,7 +66,7 @@ func (b *Box) Add(w Writes) { b.due |= w }
 // Drop withdraws writes, such as those of a state that was given up. Log stays in flight, or failed, if it is.
 func (b *Box) Drop(w Writes) {
 	b.due &^= w
-	b.flying &^= w &^ Log
+	b.inFlight &^= w &^ Log
 	b.failed &^= w &^ Log
 }
 
@@ -72,10 +74,10 @@ func (b *Box) Drop(w Writes) {
 // An interval of 0 never makes a checkpoint due.
 func (b *Box) Stepped(now time.Time, interval time.Duration) {
 	b.due |= Log
-	if b.saved.IsZero() {
-		b.saved = now
+	if b.checkpointAt.IsZero() {
+		b.checkpointAt = now
 	}
-	if interval > 0 && now.Sub(b.saved) >= interval {
+	if interval > 0 && now.Sub(b.checkpointAt) >= interval {
 		b.due |= Checkpoint
 	}
 }
@@ -85,7 +87,7 @@ func (b *Box) Follow(now time.Time, unstored Writes) {
 	b.due = unstored &^ Result // only rank 0 has a result
 	b.failed = 0
 	if unstored.Has(Checkpoint) {
-		b.saved = now
+		b.checkpointAt = now
 	}
 }
 
@@ -93,29 +95,29 @@ func (b *Box) Follow(now time.Time, unstored Writes) {
 func (b *Box) Due() Writes { return b.due }
 
 // Unstored returns the writes that are due or in flight.
-func (b *Box) Unstored() Writes { return b.due | b.flying }
+func (b *Box) Unstored() Writes { return b.due | b.inFlight }
 
 // Pauses reports whether a failure was too recent for another attempt.
-func (b *Box) Pauses(now time.Time) bool { return now.Before(b.retry) }
+func (b *Box) Pauses(now time.Time) bool { return now.Before(b.retryAt) }
 
 // Hurry ends all waiting, for a worker that has no steps left to take.
 func (b *Box) Hurry() {
-	b.retry = time.Time{}
+	b.retryAt = time.Time{}
 	b.pause = 0
 }
 
 // Check makes a batch of the step log due at once, to find out whether the output folder works.
 func (b *Box) Check() {
-	if b.flying == 0 {
+	if b.inFlight == 0 {
 		b.due |= Log
-		b.began = time.Time{}
+		b.batchAt = time.Time{}
 	}
 }
 
 // Reopen makes the writes in flight due again, for a new batch that replaces the one in flight.
 func (b *Box) Reopen() {
-	b.due |= b.flying
-	b.flying = 0
+	b.due |= b.inFlight
+	b.inFlight = 0
 }
 
 // Next returns the batch that may begin now, or none. compared says whether the workers have compared the current state.
@@ -126,7 +128,7 @@ func (b *Box) Next(now time.Time, compared bool) Writes {
 	}
 	switch {
 	// A batch is in flight, or the pause after a failure is not over.
-	case b.flying != 0 || b.Pauses(now):
+	case b.inFlight != 0 || b.Pauses(now):
 		return 0
 	case b.failed.Has(Log): // the cheapest write finds out whether the folder is back
 		return Log
@@ -134,7 +136,7 @@ func (b *Box) Next(now time.Time, compared bool) Writes {
 	case batch.Urgent():
 		return batch | Log
 	// Only the step log could go. It waits for a checkpoint that is due but not yet compared, and otherwise for logEvery.
-	case b.due.Urgent() || now.Sub(b.began) < logEvery:
+	case b.due.Urgent() || now.Sub(b.batchAt) < logEvery:
 		return 0
 	}
 	return batch
@@ -143,17 +145,17 @@ func (b *Box) Next(now time.Time, compared bool) Writes {
 // Begin puts a batch in flight.
 func (b *Box) Begin(now time.Time, batch Writes) {
 	b.due &^= batch
-	b.flying = batch
-	b.began = now
+	b.inFlight = batch
+	b.batchAt = now
 	if batch.Has(Checkpoint) {
-		b.saved = now
+		b.checkpointAt = now
 	}
 }
 
 // Stored ends the batch in flight.
 func (b *Box) Stored() {
-	b.failed &^= b.flying
-	b.flying = 0
+	b.failed &^= b.inFlight
+	b.inFlight = 0
 	if b.failed == 0 {
 		b.pause = 0
 		b.yields = 0
@@ -163,18 +165,18 @@ func (b *Box) Stored() {
 // Deferred ends the batch in flight without a fault: the output folder has a later checkpoint than this worker's state. The
 // batch is due again after a pause.
 func (b *Box) Deferred(now time.Time) {
-	b.due |= b.flying
-	b.flying = 0
+	b.due |= b.inFlight
+	b.inFlight = 0
 	b.failed = 0
 	b.backOff(now)
 }
 
 // Failed ends the batch in flight, which is due again after the returned pause.
 func (b *Box) Failed(now time.Time) time.Duration {
-	b.fail(b.began, now)
-	b.failed |= b.flying
-	b.due |= b.flying
-	b.flying = 0
+	b.fail(b.batchAt, now)
+	b.failed |= b.inFlight
+	b.due |= b.inFlight
+	b.inFlight = 0
 	return b.pause
 }
 
@@ -187,17 +189,17 @@ func (b *Box) Faulted(now time.Time) time.Duration {
 // fail records that an attempt which started at began has failed, and starts the next pause.
 func (b *Box) fail(began, now time.Time) {
 	if b.failed == 0 {
-		b.since = now
-		b.offered = time.Time{}
+		b.failingSince = now
+		b.offeredAt = time.Time{}
 	}
 	b.failed |= Log
-	b.lost = !b.offered.IsZero() && !began.Before(b.offered)
+	b.failedAfterOffer = !b.offeredAt.IsZero() && !began.Before(b.offeredAt)
 	b.backOff(now)
 }
 
 func (b *Box) backOff(now time.Time) {
 	b.pause = min(max(2*b.pause, firstPause), lastPause)
-	b.retry = now.Add(b.pause)
+	b.retryAt = now.Add(b.pause)
 }
 
 // Failing reports whether a write has failed, and has not been stored since.
@@ -206,20 +208,20 @@ func (b *Box) Failing() bool { return b.failed != 0 }
 // SeeksWriter reports whether writes have failed for so long that this worker should look for another writer. The limit is
 // patience, doubled for every earlier yield.
 func (b *Box) SeeksWriter(now time.Time, patience time.Duration) bool {
-	return b.Failing() && now.Sub(b.since) >= patience<<min(b.yields, 10)
+	return b.Failing() && now.Sub(b.failingSince) >= patience<<min(b.yields, mostDoublings)
 }
 
 // Offer says that another worker can write, and reports whether to yield to it. The first offer only ends the pause, because an
 // outage of the whole store may just be over.
 func (b *Box) Offer(now time.Time) (yield bool) {
-	if b.offered.IsZero() {
-		b.offered = now
-		b.retry = now
+	if b.offeredAt.IsZero() {
+		b.offeredAt = now
+		b.retryAt = now
 	}
-	if !b.lost {
+	if !b.failedAfterOffer {
 		return false
 	}
-	b.lost = false
+	b.failedAfterOffer = false
 	b.yields++
 	return true
 }

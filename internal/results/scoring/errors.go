@@ -12,7 +12,8 @@ import (
 func NewEvaluation(step run.Step, results []retrieval.Result, queries retrieval.Rows, known int, recall []int) *Evaluation {
 	e := &Evaluation{Step: step, Metrics: summarize(results, queries, 0, recall)}
 	if known > 0 && known < len(results) {
-		e.Known, e.New = new(summarize(results[:known], queries, 0, recall)), new(summarize(results[known:], queries, known, recall))
+		e.Known = new(summarize(results[:known], queries, 0, recall))
+		e.New = new(summarize(results[known:], queries, known, recall))
 	}
 	return e
 }
@@ -26,14 +27,17 @@ func summarize(results []retrieval.Result, queries retrieval.Rows, first int, re
 		if r.Valid {
 			o := Observe(queries, first+i)
 			// FirstHit is the rank of the query's first match, and AP its average precision at R.
-			hits, precisions = append(hits, o.Is(r.FirstHit == 1)), append(precisions, Observation{o.Class, o.Group, float64(r.AP)})
+			hits = append(hits, o.Is(r.FirstHit == 1))
+			precisions = append(precisions, Observation{o.Class, o.Group, float64(r.AP)})
 		}
 	}
-	m.RecallError, m.MAPAtRError = NewRate(hits).StandardError, standardError(precisions)
-	classes := clusters(hits, func(o Observation) int64 { return int64(o.Class) })
+	m.RecallError = NewRate(hits).StandardError
+	m.MAPAtRError = standardError(precisions)
+	classes := clusters(hits, byClass)
 	for _, c := range classes {
 		// LargestClass is the largest class's share of the queries, and MacroRecall the mean over the classes of their Recall@1.
-		m.LargestClass, m.MacroRecall = max(m.LargestClass, c.n/float64(len(hits))), m.MacroRecall+c.sum/c.n/float64(len(classes))
+		m.LargestClass = max(m.LargestClass, c.n/float64(len(hits)))
+		m.MacroRecall += c.sum / c.n / float64(len(classes))
 	}
 	m.Classes = len(classes)
 	return m
@@ -83,8 +87,9 @@ func NewRate(all []Observation) Rate {
 		return Rate{}
 	}
 	r := Rate{Of: len(all)}
-	for _, c := range clusters(all, func(o Observation) int64 { return int64(o.Class) }) {
-		r.Count, r.Classes = r.Count+int(c.sum), r.Classes+1
+	for _, c := range clusters(all, byClass) {
+		r.Count += int(c.sum)
+		r.Classes++
 	}
 	p := float64(r.Count+1) / float64(r.Of+2)
 	r.StandardError = max(math.Sqrt(p*(1-p)/float64(r.Of)), standardError(all))
@@ -100,43 +105,55 @@ func (r Rate) String() string {
 
 // standardError returns the standard error of the observations' mean. It is the largest of three cluster-robust estimates, with
 // queries, groups and classes as the independent units.
-func standardError(all []Observation) (worst float64) {
-	total, query := 0.0, int64(0)
+func standardError(all []Observation) (largest float64) {
+	for _, unit := range []unitOf{byQuery, byGroup, byClass} {
+		largest = max(largest, clusteredError(all, unit))
+	}
+	return largest
+}
+
+// clusteredError is the cluster-robust standard error of the mean of n observations in g units: sqrt(g/(g-1) * sum of r²) / n, where
+// r is the sum of a unit's deviations from the mean. It is 0 for fewer than two units.
+func clusteredError(all []Observation, unit unitOf) float64 {
+	units := clusters(all, unit)
+	n, g := float64(len(all)), float64(len(units))
+	if g < 2 {
+		return 0
+	}
+	var total, squares float64
 	for _, o := range all {
 		total += o.Value
 	}
-	n := float64(len(all))
-	for _, unit := range []func(Observation) int64{
-		// The counter makes each query a unit of its own.
-		func(Observation) int64 { query++; return query },
-		func(o Observation) int64 { return o.Group },
-		func(o Observation) int64 { return int64(o.Class) },
-	} {
-		units, squares := clusters(all, unit), 0.0
-		for _, c := range units {
-			residual := c.sum - c.n*total/n
-			squares += float64(residual * residual)
-		}
-		if g := float64(len(units)); g > 1 {
-			worst = max(worst, math.Sqrt(squares*g/(g-1))/n)
-		}
+	for _, c := range units {
+		residual := c.sum - c.n*total/n
+		squares += float64(residual * residual) // The conversion forbids a fused multiply-add, which would round differently.
 	}
-	return worst
+	return math.Sqrt(squares*g/(g-1)) / n
 }
 
+// unitOf identifies the independent unit to which the observation at an index belongs.
+type unitOf func(index int, o Observation) int64
+
+func byQuery(index int, _ Observation) int64 { return int64(index) }
+func byGroup(_ int, o Observation) int64     { return o.Group }
+func byClass(_ int, o Observation) int64     { return int64(o.Class) }
+
+// cluster has the number of a unit's observations, and the sum of their values.
 type cluster struct{ n, sum float64 }
 
 // clusters counts and sums the observations of each unit. The units are in the order of their first observations.
-func clusters(all []Observation, unit func(Observation) int64) (found []cluster) {
+func clusters(all []Observation, unit unitOf) (units []cluster) {
 	indices := map[int64]int{}
-	for _, o := range all {
-		key := unit(o)
+	for i, o := range all {
+		key := unit(i, o)
 		at, ok := indices[key]
 		if !ok {
-			at, indices[key], found = len(found), len(found), append(found, cluster{})
+			at = len(units)
+			indices[key] = at
+			units = append(units, cluster{})
 		}
-		found[at].n++
-		found[at].sum += o.Value
+		units[at].n++
+		units[at].sum += o.Value
 	}
-	return found
+	return units
 }

@@ -71,29 +71,35 @@ func (d *Difference) Errors() (recallAt1, mapAtR *float64) {
 // each were scored on the same queries. The standard error is clustered like that of a score. With several pairs it is at least
 // the standard error of the mean over the pairs.
 func Paired(pairs [][2]*Queries) *Difference {
-	if len(pairs) == 0 || slices.ContainsFunc(pairs, func(p [2]*Queries) bool {
-		return p[0] == nil || p[1] == nil || !p[0].SameSearch(p[1]) || !slices.Equal(p[0].Group, p[1].Group)
-	}) {
+	if len(pairs) == 0 || slices.ContainsFunc(pairs, cannotBePaired) {
 		return nil
 	}
-	// of returns the mean difference in one score, and its standard error. means has the mean difference of each pair of runs.
-	of := func(score func(*Queries) []float32) (mean, se float64) {
-		var all []Observation
-		means := make([]float64, len(pairs))
-		for k, p := range pairs {
-			for i, class := range p[0].Class {
-				d := float64(score(p[1])[i]) - float64(score(p[0])[i])
-				all, means[k] = append(all, Observation{class, p[0].Group[i], d}), means[k]+d/float64(len(p[0].Class))
-			}
-		}
-		se = standardError(all)
-		if len(pairs) > 1 {
-			se = max(se, stat.StdDev(means, nil)/math.Sqrt(float64(len(pairs))))
-		}
-		return stat.Mean(means, nil), se
-	}
 	d := &Difference{Pairs: len(pairs)}
-	d.RecallAt1, d.RecallError = of(func(q *Queries) []float32 { return q.Hit })
-	d.MAPAtR, d.MAPAtRError = of(func(q *Queries) []float32 { return q.AP })
+	d.RecallAt1, d.RecallError = meanDifference(pairs, func(q *Queries) []float32 { return q.Hit })
+	d.MAPAtR, d.MAPAtRError = meanDifference(pairs, func(q *Queries) []float32 { return q.AP })
 	return d
+}
+
+func cannotBePaired(pair [2]*Queries) bool {
+	base, other := pair[0], pair[1]
+	return base == nil || other == nil || !base.SameSearch(other) || !slices.Equal(base.Group, other.Group)
+}
+
+// meanDifference is Paired for one score. It returns the mean difference and its standard error.
+func meanDifference(pairs [][2]*Queries, score func(*Queries) []float32) (mean, se float64) {
+	var differences []Observation
+	meanOfPair := make([]float64, len(pairs))
+	for k, pair := range pairs {
+		base, other := pair[0], pair[1]
+		for i, class := range base.Class {
+			d := float64(score(other)[i]) - float64(score(base)[i])
+			differences = append(differences, Observation{class, base.Group[i], d})
+			meanOfPair[k] += d / float64(len(base.Class))
+		}
+	}
+	se = standardError(differences)
+	if len(pairs) > 1 {
+		se = max(se, stat.StdDev(meanOfPair, nil)/math.Sqrt(float64(len(pairs))))
+	}
+	return stat.Mean(meanOfPair, nil), se
 }

@@ -93,19 +93,18 @@ func Amended(r *Result, a *Amendment) *Result {
 // be nil. The new threshold gets the rates of its calibration, or those that the test has measured for the same value, or none.
 func (t *Tested) amend(a *Amendment) {
 	// Earlier releases recorded no rule, and took the nearest image.
-	tested := cmp.Or(t.Prediction, "nearest")
+	testedRule := cmp.Or(t.Prediction, "nearest")
 	if t.Threshold != nil {
-		t.source = &ThresholdSource{From: FromTraining, Prediction: tested}
+		t.source = &ThresholdSource{From: FromTraining, Prediction: testedRule}
 	}
 	if a == nil {
 		return
 	}
 	// source says where the amendment's threshold is from, and for which rule. If the amendment only repeats what was tested, the
 	// test's measurements stay.
-	source := a.Source(tested)
-	sameRule := source.Prediction == tested
-	sameValue := a.Threshold == nil && t.Threshold == nil || a.Threshold != nil && t.Threshold != nil && *a.Threshold == t.Threshold.Threshold
-	if sameRule && sameValue && !a.IsCalibrated() {
+	source := a.Source(testedRule)
+	sameRule := source.Prediction == testedRule
+	if sameRule && t.hasThreshold(a.Threshold) && !a.IsCalibrated() {
 		return
 	}
 	t.dropThresholdWarnings()
@@ -114,7 +113,7 @@ func (t *Tested) amend(a *Amendment) {
 		t.Rule = source.Prediction
 		t.TradeOff = nil
 		t.AtValidation = nil
-		t.NoThreshold = fmt.Sprintf("training has calibrated for eval.prediction %s, and the rule is now %s", tested, t.Rule)
+		t.NoThreshold = fmt.Sprintf("training has calibrated for eval.prediction %s, and the rule is now %s", testedRule, t.Rule)
 	}
 	t.Threshold = nil
 	t.source = nil
@@ -123,15 +122,28 @@ func (t *Tested) amend(a *Amendment) {
 	}
 	t.NoThreshold = ""
 	t.source = source
-	t.Threshold = &Effect{Threshold: *a.Threshold}
-	measured := slices.Concat(t.TradeOff, t.AtValidation)
-	i := slices.IndexFunc(measured, func(e Effect) bool { return e.Threshold == *a.Threshold })
-	switch {
-	case source.Calibration != nil:
-		t.Threshold = &source.Calibration.Errors
-	case i >= 0 && !a.IsCalibrated():
-		t.Threshold = &measured[i]
+	t.Threshold = t.effectOf(a)
+}
+
+// hasThreshold reports whether the tested threshold has a value. nil stands for no threshold.
+func (t *Tested) hasThreshold(value *float64) bool {
+	if value == nil || t.Threshold == nil {
+		return value == nil && t.Threshold == nil
 	}
+	return *value == t.Threshold.Threshold
+}
+
+// effectOf returns the threshold of an amendment, which must have one, with the rates that are known for it.
+func (t *Tested) effectOf(a *Amendment) *Effect {
+	if a.Calibration != nil {
+		return &a.Calibration.Errors
+	}
+	measuredEffects := slices.Concat(t.TradeOff, t.AtValidation)
+	i := slices.IndexFunc(measuredEffects, func(e Effect) bool { return e.Threshold == *a.Threshold })
+	if i >= 0 && !a.IsCalibrated() {
+		return &measuredEffects[i]
+	}
+	return &Effect{Threshold: *a.Threshold}
 }
 
 // dropThresholdWarnings removes the warnings about the rates of the tested threshold. Warnings from releases that stored no

@@ -46,45 +46,46 @@ func (f *File) Own(set *dataset.Set) *dataset.Set {
 	if set == nil || len(f.Images) != len(set.Train.Images)+len(set.Test.Images) {
 		return set
 	}
-	own := *set
+	runSet := *set
 	pool := sync.OnceValue(set.Pool)
-	own.Train = f.annotate(set.Train, 0, pool)
-	own.Test = f.annotate(set.Test, len(set.Train.Images), pool)
+	runSet.Train = f.annotate(set.Train, 0, pool)
+	runSet.Test = f.annotate(set.Test, len(set.Train.Images), pool)
 	if f.Reading != nil {
 		// Halved says that the dataset has no splits of its own.
-		own.Halved = f.Reading.Halved
+		runSet.Halved = f.Reading.Halved
 	}
-	if own.Train == set.Train && own.Test == set.Test && own.Halved == set.Halved {
+	if runSet.Train == set.Train && runSet.Test == set.Test && runSet.Halved == set.Halved {
 		return set
 	}
-	return &own
+	return &runSet
 }
 
 // annotate returns a split with the labels and groups that the file stores for its images. first is the index of the split's
 // first image in the pool. The split is copied only if something differs.
 func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split) *dataset.Split {
-	own := s
+	result := s
 	for i, im := range s.Images {
 		stored := f.Images[first+i]
 		// Files of earlier releases, which lack Reading, did not store these fields.
 		if f.Reading != nil {
 			im.Group, im.Camera, im.Super, im.Episode = stored.DeclaredGroup, stored.Camera, stored.Super, stored.Episode
 		}
-		// The pool uses one spelling for labels that look alike.
-		renamed := disk.Text(own.Classes[im.Class]) != stored.Label && Identify(pool(), first+i).Label != stored.Label
-		if im == s.Images[i] && !renamed {
+		// The file has the pool's labels, and the pool uses one spelling for labels that look alike. So the stored label counts as
+		// another only if it differs from both the split's and the pool's.
+		isRenamed := disk.Text(result.Classes[im.Class]) != stored.Label && Identify(pool(), first+i).Label != stored.Label
+		if im == s.Images[i] && !isRenamed {
 			continue
 		}
-		if own == s {
-			own = new(*s)
-			own.Images, own.Classes = slices.Clone(s.Images), slices.Clone(s.Classes)
+		if result == s { // This is the first difference.
+			result = new(*s)
+			result.Images, result.Classes = slices.Clone(s.Images), slices.Clone(s.Classes)
 		}
-		own.Images[i] = im
-		if renamed {
-			own.Classes[im.Class] = stored.Label
+		result.Images[i] = im
+		if isRenamed {
+			result.Classes[im.Class] = stored.Label
 		}
 	}
-	return own
+	return result
 }
 
 // restrict returns a dataset without the images that were added after the run began, or nil if the rest is not the stored dataset.
@@ -100,15 +101,15 @@ func (f *File) restrict(set *dataset.Set) *dataset.Set {
 	}
 	order := make([]int, len(f.Images))
 	for k, im := range f.Images {
-		index, there := indices[im.Identity]
-		if !there {
+		index, found := indices[im.Identity]
+		if !found {
 			return nil
 		}
 		order[k] = index
 	}
-	own := set.WithSplits(pool.Select(order[:f.FirstHalf]), pool.Select(order[f.FirstHalf:]), 0)
-	if own.Digest() != f.Digest {
+	runSet := set.WithSplits(pool.Select(order[:f.FirstHalf]), pool.Select(order[f.FirstHalf:]), 0)
+	if runSet.Digest() != f.Digest {
 		return nil
 	}
-	return own
+	return runSet
 }

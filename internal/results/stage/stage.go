@@ -27,11 +27,14 @@ func Of(s *api.RunStatus) progress.Status {
 	if all.Name == "" {
 		return beforeHeartbeat(s)
 	}
+	// Shared says that each worker counts only its own part of the work. A spare worker, which has no rank, has no part.
 	for _, m := range s.Members[1:] {
-		if own := m.Progress.Stage; all.Shared && own.Name == all.Name && own.Unit == all.Unit && m.Rank != api.NoRank {
-			all.Done += own.Done
-			all.Total += own.Total
-			all.SecondsLeft = max(all.SecondsLeft, own.SecondsLeft)
+		part := m.Progress.Stage
+		isSameWork := part.Name == all.Name && part.Unit == all.Unit
+		if all.Shared && isSameWork && m.Rank != api.NoRank {
+			all.Done += part.Done
+			all.Total += part.Total
+			all.SecondsLeft = max(all.SecondsLeft, part.SecondsLeft)
 		}
 	}
 	if all.Name == progress.Training && refitID.MatchString(string(s.Run)) {

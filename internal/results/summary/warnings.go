@@ -22,6 +22,7 @@ func (r *Run) addNotes(notes []event.Event) {
 		switch {
 		// These notes of a resumed run are about an earlier threshold. The loss of a calibration is moot once there is a new one.
 		case e.Code == event.Calibrated, e.Code == event.CalibrationLost && calibrated:
+		// The summary has this warning already.
 		case slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Text == text }):
 		case e.Kind == event.Warning:
 			warnings = append(warnings, warn(string(e.Code), text, e.Remedy))
@@ -34,6 +35,7 @@ func (r *Run) addNotes(notes []event.Event) {
 
 func warn(code, text, remedy string) Warning { return Warning{Code: code, Text: text, Remedy: remedy} }
 
+// trainingWarnings are the warnings about the course of training. A failed run gets none on its scores, since its error says more.
 func (s Source) trainingWarnings() (all []Warning) {
 	switch {
 	case s.state() == Failed:
@@ -64,14 +66,24 @@ func (s Source) MixupMayHelp() bool {
 	}
 	mixed := *s.Recipe
 	mixed.Mix.Level = "embed"
-	return best.Compared().RecallAt1()-final.Compared().RecallAt1() >= 0.01 && mixed.Validate() == nil
+	const onePoint = 0.01
+	fall := best.Compared().RecallAt1() - final.Compared().RecallAt1()
+	return fall >= onePoint && mixed.Validate() == nil // Not every loss allows mixup.
 }
 
-func (s Source) testWarnings() (all []Warning) {
-	const scoreOthers = "Score other images with `metrix eval RUN IMAGES`."
+// testWarnings are the warnings about the run's scores and its threshold.
+func (s Source) testWarnings() []Warning {
 	t := s.Result.Tested
-	// t is nil if the run has had no test stage, and after is the delivered model's evaluation. At most one case says what limits
-	// the scores. The last is left out if the test has stored the same warning.
+	if t == nil { // The run has had no test stage.
+		return s.scoreWarnings()
+	}
+	return slices.Concat(s.scoreWarnings(), s.validationGap(), testStageWarnings(t))
+}
+
+// scoreWarnings has at most one warning, which says why the scores are missing or optimistic.
+func (s Source) scoreWarnings() (all []Warning) {
+	const scoreOthers = "Score other images with `metrix eval RUN IMAGES`."
+	// after is the delivered model's evaluation. The last case is left out if the test has stored the same warning.
 	switch images, _, after := s.evaluations(); {
 	case s.Unscored():
 		all = append(all, warn("unscored", "Nothing has validated the guessed labels.",
@@ -79,15 +91,16 @@ func (s Source) testWarnings() (all []Warning) {
 	case after == nil:
 	case images == scoring.OnTraining:
 		all = append(all, warn("training_scores", "These are scores of images that were trained on.", scoreOthers))
-	case t == nil && images == scoring.OnValidation && after.Step > 0:
+	case s.Result.Tested == nil && images == scoring.OnValidation && after.Step > 0:
 		all = append(all, warn(scoring.SelectedOnScored, "These images also selected the best checkpoint, so the scores are optimistic.", scoreOthers))
 	case s.Result.SelectedOnTest(s.Recipe) && !s.Result.WarnsOfSelection():
 		all = append(all, warn(scoring.SelectedOnScored, usertext.Sentence(scoring.SelectedOnTestClause), scoring.SelectedOnTestRemedy))
 	}
-	if t == nil {
-		return all
-	}
-	all = append(all, s.validationGap()...)
+	return all
+}
+
+// testStageWarnings are the warnings that the test has stored, and those that follow from its description.
+func testStageWarnings(t *scoring.Tested) (all []Warning) {
 	all = append(all, t.Advice...)
 	// Earlier releases stored the test's warnings only as clauses, without codes or remedies.
 	if len(t.Advice) == 0 {
@@ -109,6 +122,7 @@ func (s Source) testWarnings() (all []Warning) {
 	return all
 }
 
+// remarks are the sentences about the threshold and the test that need no action.
 func (s Source) remarks() (all []string) {
 	t := s.Result.Tested
 	if e := s.threshold(); e != nil {

@@ -25,7 +25,7 @@ type Board struct {
 	groups []*api.Client
 
 	runsSeen int   // number of runs that the board has ever seen
-	heard    int64 // logical clock of the entries: counts messages and newly seen runs
+	clock    int64 // logical clock of the entries: counts messages and newly seen runs
 
 	warnings     []string
 	continuation *Continuation // nil on a coordinator, whose runs outlive it
@@ -34,7 +34,7 @@ type Board struct {
 
 // Follow shows the runs of a group until the returned function is called. The board then keeps what it knows of them.
 func (b *Board) Follow(group *api.Client) (stop func() error, err error) {
-	unsubscribe, err := group.Follow(func(news string, data []byte) { b.hear(group, news, data) })
+	unsubscribe, err := group.Follow(func(news string, data []byte) { b.receive(group, news, data) })
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (b *Board) Warn(sentence string) {
 func (b *Board) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", b.servePage)
-	mux.HandleFunc("GET /neighbours/{run}/{step}", b.servePicture)
+	mux.HandleFunc("GET /neighbours/{run}/{step}", b.serveSheet)
 	mux.ServeHTTP(w, r)
 }
 
@@ -93,11 +93,11 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	}
 	// The clock is read before the coordinators are asked, so that a run which appears meanwhile is not forgotten as removed.
 	b.mu.Lock()
-	asked := b.heard
+	askedAt := b.clock
 	b.mu.Unlock()
-	known := b.ask(r.Context())
-	b.forgetRemoved(known, asked)
-	p := b.page(known)
+	statuses := b.ask(r.Context())
+	b.forgetRemoved(statuses, askedAt)
+	p := b.page(statuses)
 	if ended {
 		p.Ended = true
 		p.Note = "The command has ended. Its output says how, and where the results are."
@@ -113,7 +113,7 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (b *Board) servePicture(w http.ResponseWriter, r *http.Request) {
+func (b *Board) serveSheet(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	run := slices.IndexFunc(b.runs, func(e *entry) bool { return strconv.Itoa(e.number) == r.PathValue("run") })
@@ -139,22 +139,22 @@ func (b *Board) ask(ctx context.Context) map[*api.Client]api.Status {
 	b.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, askPatience)
 	defer cancel()
-	known := map[*api.Client]api.Status{}
+	statuses := map[*api.Client]api.Status{}
 	for _, g := range groups {
 		if s, err := g.Status(ctx); err == nil {
-			known[g] = s
+			statuses[g] = s
 		}
 	}
-	return known
+	return statuses
 }
 
-// page builds the dashboard from the board's runs and from known, the status of each group that has answered.
-func (b *Board) page(known map[*api.Client]api.Status) *Page {
+// page builds the dashboard from the board's runs and from statuses, the status of each group that has answered.
+func (b *Board) page(statuses map[*api.Client]api.Status) *Page {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	status := map[*entry]*api.RunStatus{}
 	// find also creates the entries of runs that have published nothing, in the order of their creation.
-	for group, s := range known {
+	for group, s := range statuses {
 		byAge := func(x, y api.RunStatus) int { return x.Created.Compare(y.Created) }
 		for _, run := range slices.SortedStableFunc(slices.Values(s.Runs), byAge) {
 			status[b.find(group, string(run.Run))] = &run
@@ -162,7 +162,7 @@ func (b *Board) page(known map[*api.Client]api.Status) *Page {
 	}
 	p := &Page{Title: "Runs", Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings), Continuation: b.continuation}
 	for _, group := range b.groups {
-		for _, text := range api.NodeWarnings(known[group].Nodes) {
+		for _, text := range api.NodeWarnings(statuses[group].Nodes) {
 			p.Warnings = append(p.Warnings, usertext.Sentence(text))
 		}
 	}

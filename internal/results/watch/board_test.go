@@ -19,10 +19,10 @@ func TestTheDashboardWarnsWhileACoordinatorIsUnreachable(t *testing.T) {
 	group := new(api.Client)
 	b := Board{groups: []*api.Client{group}}
 	nodes := []api.Node{{ID: "c0", Leader: true}, {ID: "c1"}, {ID: "c2", Unreachable: true}}
-	known := map[*api.Client]api.Status{group: {Nodes: nodes}}
-	require.Len(t, b.page(known).Warnings, 1)
+	statuses := map[*api.Client]api.Status{group: {Nodes: nodes}}
+	require.Len(t, b.page(statuses).Warnings, 1)
 	nodes[2].Unreachable = false
-	require.Empty(t, b.page(known).Warnings)
+	require.Empty(t, b.page(statuses).Warnings)
 }
 
 func TestTheBoardIsBounded(t *testing.T) {
@@ -30,12 +30,12 @@ func TestTheBoardIsBounded(t *testing.T) {
 	b := new(Board)
 	sheet := bytes.Repeat([]byte("x"), sampleBytes/withSheets)
 	for i := range runs {
-		b.hear(nil, api.NewsCourse, fmt.Appendf(nil, `{"run": "run-%d"}`, i))
-		b.hear(nil, api.NewsCourse, []byte(`{"run": "long"}`))
+		b.receive(nil, api.NewsCourse, fmt.Appendf(nil, `{"run": "run-%d"}`, i))
+		b.receive(nil, api.NewsCourse, []byte(`{"run": "long"}`))
 		if i >= runs-withSheets {
 			text, err := json.Marshal(map[string]any{"run": fmt.Sprint("run-", i), "step": 1, "sheet": sheet})
 			require.NoError(t, err)
-			b.hear(nil, api.NewsNeighbours, text)
+			b.receive(nil, api.NewsNeighbours, text)
 		}
 	}
 	require.Len(t, b.runs, runsKept)
@@ -57,12 +57,12 @@ func TestTheBoardIsBounded(t *testing.T) {
 func TestARemovedRunLeavesTheBoard(t *testing.T) {
 	b := new(Board)
 	group, silent := new(api.Client), new(api.Client)
-	b.hear(group, api.NewsCourse, []byte(`{"run": "kept"}`))
-	b.hear(group, api.NewsCourse, []byte(`{"run": "removed"}`))
-	b.hear(silent, api.NewsCourse, []byte(`{"run": "unknown"}`))
-	asked := b.heard
-	b.hear(group, api.NewsCourse, []byte(`{"run": "new"}`))
-	b.forgetRemoved(map[*api.Client]api.Status{group: {Runs: []api.RunStatus{{Run: run.ID("kept")}}}}, asked)
+	b.receive(group, api.NewsCourse, []byte(`{"run": "kept"}`))
+	b.receive(group, api.NewsCourse, []byte(`{"run": "removed"}`))
+	b.receive(silent, api.NewsCourse, []byte(`{"run": "unknown"}`))
+	askedAt := b.clock
+	b.receive(group, api.NewsCourse, []byte(`{"run": "new"}`))
+	b.forgetRemoved(map[*api.Client]api.Status{group: {Runs: []api.RunStatus{{Run: run.ID("kept")}}}}, askedAt)
 	var ids []string
 	for _, e := range b.runs {
 		ids = append(ids, e.id)
@@ -82,7 +82,7 @@ func TestLostWorkersAreNamedUntilTheRunFinishes(t *testing.T) {
 		}
 		text, err := api.Encode(plan)
 		require.NoError(t, err)
-		b.hear(group, api.NewsPlan, text)
+		b.receive(group, api.NewsPlan, text)
 		return b.page(map[*api.Client]api.Status{group: {Runs: []api.RunStatus{status}}})
 	}
 	require.Equal(t, "Starting workers", show(api.Waiting).Current()[0].Title)

@@ -14,7 +14,7 @@ const (
 	chartWidth, chartHeight        = 440, 230
 	leftEdge, rightEdge            = 46, 432
 	topEdge, bottomEdge            = 8, 208
-	marked                  int    = 40 // a curve of at most this many points has a dot at each
+	mostDots                int    = 40 // a curve of at most this many points has a dot at each
 	colours                 int    = 9  // number of colours, enough for each phase of a step
 	axisText                string = `<text x="%.1f" y="%.1f" text-anchor="%s">%s</text>`
 )
@@ -45,37 +45,53 @@ func draw(title string, last int64, curves []curve) template.HTML {
 		for _, c := range curves {
 			values = append(values, c.y...)
 		}
-		xAxis, yAxis := NewAxis([]float64{0, float64(max(last, 1))}), NewAxis(values)
-		x := func(v float64) float64 { return xAxis.at(v, leftEdge, rightEdge) }
-		y := func(v float64) float64 { return yAxis.at(v, bottomEdge, topEdge) }
+		area := plotArea{NewAxis([]float64{0, float64(max(last, 1))}), NewAxis(values)}
 		fmt.Fprintf(b, `<svg viewBox="0 0 %d %d" role="img" aria-label="%s" data-y="%g %g">`,
-			chartWidth, chartHeight, template.HTMLEscapeString(title), yAxis.Min, yAxis.Max)
-		for _, t := range yAxis.Ticks() {
-			fmt.Fprintf(b, `<path class="grid" d="M%d %.1fH%d"/>`, leftEdge, y(t.Value), rightEdge)
-			fmt.Fprintf(b, axisText, leftEdge-5.0, y(t.Value)+4, "end", t.Label)
-		}
-		for _, t := range xAxis.Ticks() {
-			if math.Abs(t.Value-math.Round(t.Value)) < 1e-3 { // there is no step 0.5
-				fmt.Fprintf(b, axisText, min(x(t.Value), rightEdge-4), bottomEdge+16.0, "middle", t.Label)
-			}
-		}
+			chartWidth, chartHeight, template.HTMLEscapeString(title), area.values.Min, area.values.Max)
+		area.drawAxes(b)
 		for _, c := range curves {
-			var points, steps, dots strings.Builder
-			for i, v := range c.y {
-				if !plottable(v) {
-					continue
-				}
-				fmt.Fprintf(&points, "%.1f,%.1f ", x(c.x[i]), y(v))
-				fmt.Fprintf(&steps, "%.0f ", c.x[i])
-				if len(c.y) <= marked {
-					fmt.Fprintf(&dots, `<circle class="c%d" cx="%.1f" cy="%.1f" r="2.5"/>`, c.run%colours, x(c.x[i]), y(v))
-				}
-			}
-			if points.Len() > 0 {
-				fmt.Fprintf(b, `<polyline class="c%d" data-run="%d" data-steps="%s" points="%s"/>%s`, c.run%colours, c.run, &steps, &points, &dots)
-			}
+			area.drawCurve(b, c)
 		}
 	})
+}
+
+// plotArea maps steps and values to the coordinates of a chart.
+type plotArea struct{ steps, values Axis }
+
+func (a plotArea) x(step float64) float64  { return a.steps.at(step, leftEdge, rightEdge) }
+func (a plotArea) y(value float64) float64 { return a.values.at(value, bottomEdge, topEdge) }
+
+// drawAxes writes the horizontal grid lines, and the labels of both axes. The small offsets place a label beside its tick.
+func (a plotArea) drawAxes(b *strings.Builder) {
+	for _, t := range a.values.Ticks() {
+		fmt.Fprintf(b, `<path class="grid" d="M%d %.1fH%d"/>`, leftEdge, a.y(t.Value), rightEdge)
+		fmt.Fprintf(b, axisText, leftEdge-5.0, a.y(t.Value)+4, "end", t.Label)
+	}
+	for _, t := range a.steps.Ticks() {
+		isWholeStep := math.Abs(t.Value-math.Round(t.Value)) < 1e-3
+		if isWholeStep {
+			fmt.Fprintf(b, axisText, min(a.x(t.Value), rightEdge-4), bottomEdge+16.0, "middle", t.Label)
+		}
+	}
+}
+
+// drawCurve writes the line of a curve, and a dot at each point if it has few.
+func (a plotArea) drawCurve(b *strings.Builder, c curve) {
+	var points, steps, dots strings.Builder
+	for i, value := range c.y {
+		if !plottable(value) {
+			continue
+		}
+		x, y := a.x(c.x[i]), a.y(value)
+		fmt.Fprintf(&points, "%.1f,%.1f ", x, y)
+		fmt.Fprintf(&steps, "%.0f ", c.x[i])
+		if len(c.y) <= mostDots {
+			fmt.Fprintf(&dots, `<circle class="c%d" cx="%.1f" cy="%.1f" r="2.5"/>`, c.run%colours, x, y)
+		}
+	}
+	if points.Len() > 0 {
+		fmt.Fprintf(b, `<polyline class="c%d" data-run="%d" data-steps="%s" points="%s"/>%s`, c.run%colours, c.run, &steps, &points, &dots)
+	}
 }
 
 // drawMap returns the SVG element of a map, with a colour for each class.

@@ -84,48 +84,58 @@ type Chart struct {
 
 // Charts returns the page's charts, without those that have no curve to show.
 func (p *Page) Charts() (list []Chart) {
-	// points turns a field of a point into a function that returns that field's curve over the steps.
-	points := func(value func(history.Point) float64) func(*history.Run) (x, y []float64) {
-		return func(c *history.Run) (x, y []float64) {
-			for _, point := range c.Points {
-				x, y = append(x, float64(point.Step)), append(y, value(point))
-			}
-			return x, y
-		}
-	}
-	last := int64(0)
+	const leastPoints = 3 // Two points are a comparison, not a curve.
+	lastStep := int64(0)
 	for _, r := range p.Runs {
-		last = max(last, r.Step())
+		lastStep = max(lastStep, r.Step())
 	}
 	for _, kind := range []struct {
 		title  string
-		values func(*history.Run) (x, y []float64)
+		series func(*history.Run) (steps, values []float64)
 	}{
-		{"Loss, moving average", func(c *history.Run) (x, y []float64) {
-			x, y = points(func(p history.Point) float64 { return p.Loss })(c)
-			return x, smooth(y)
-		}},
-		{"Recall@1 on the " + p.images() + " images, percent", func(c *history.Run) (x, y []float64) {
-			for _, s := range c.Scores {
-				x, y = append(x, float64(s.Step)), append(y, 100*s.RecallAt1)
-			}
-			return x, y
-		}},
-		{"Learning rate", points(func(p history.Point) float64 { return p.LearningRate })},
-		{"Images per second", points(func(p history.Point) float64 { return p.ImagesPerSecond })},
+		{"Loss, moving average", lossSeries},
+		{"Recall@1 on the " + p.images() + " images, percent", recallSeries},
+		{"Learning rate", pointSeries(func(p history.Point) float64 { return p.LearningRate })},
+		{"Images per second", pointSeries(func(p history.Point) float64 { return p.ImagesPerSecond })},
 	} {
 		var curves []curve
 		longest := 0
 		for i, r := range p.Runs {
-			if x, y := kind.values(&r.History); len(x) > 0 {
-				curves, longest = append(curves, curve{i, x, y}), max(longest, len(x))
+			steps, values := kind.series(&r.History)
+			if len(steps) > 0 {
+				curves = append(curves, curve{i, steps, values})
 			}
+			longest = max(longest, len(steps))
 		}
-		if longest > 2 { // two points are a comparison, not a curve
-			list = append(list, Chart{kind.title, draw(kind.title, last, curves)})
+		if longest >= leastPoints {
+			list = append(list, Chart{kind.title, draw(kind.title, lastStep, curves)})
 		}
 	}
 	return list
+}
+
+// pointSeries returns a function that lists one field of a history's points, with their steps.
+func pointSeries(field func(history.Point) float64) func(*history.Run) (steps, values []float64) {
+	return func(h *history.Run) (steps, values []float64) {
+		for _, point := range h.Points {
+			steps = append(steps, float64(point.Step))
+			values = append(values, field(point))
+		}
+		return steps, values
+	}
+}
+
+func lossSeries(h *history.Run) (steps, losses []float64) {
+	steps, losses = pointSeries(func(p history.Point) float64 { return p.Loss })(h)
+	return steps, smooth(losses)
+}
+
+func recallSeries(h *history.Run) (steps, percentages []float64) {
+	for _, s := range h.Scores {
+		steps = append(steps, float64(s.Step))
+		percentages = append(percentages, 100*s.RecallAt1)
+	}
+	return steps, percentages
 }
 
 // Images says which images the run evaluates: test, validation or training images.
@@ -198,11 +208,13 @@ func (r *Run) Step() int64 {
 	return step
 }
 
-// Heads reports whether a row is the first of the sample's worst queries.
-func (s Sample) Heads(row int) bool { return s.Rows[row].Worst && (row == 0 || !s.Rows[row-1].Worst) }
+// BeginsWorst reports whether a row is the first of the sample's worst queries.
+func (s Sample) BeginsWorst(row int) bool {
+	return s.Rows[row].Worst && (row == 0 || !s.Rows[row-1].Worst)
+}
 
-// Picture returns the style that makes a sample's sheet the background of the tiles below an element.
-func (s Sample) Picture() template.CSS {
+// SheetStyle returns the style that makes a sample's sheet the background of the tiles below an element.
+func (s Sample) SheetStyle() template.CSS {
 	url := s.URL
 	if url == "" {
 		url = "data:image/jpeg;base64," + base64.StdEncoding.EncodeToString(s.Sheet)
