@@ -59,26 +59,33 @@ func typedValue(args []string, name string) string {
 // has no value. settings has the form key=example, and is returned as it is if the value does not suit the first key.
 func withValue(settings []string, value string) []string {
 	key, example, _ := strings.Cut(settings[0], "=")
-	// Each of these three errors is used as a flag: it is not nil if its name is true.
-	number, notWhole := strconv.Atoi(value)
-	_, notNumber := strconv.ParseFloat(value, 64)
-	_, exampleIsText := strconv.ParseFloat(example, 64)
 	switch {
-	// There is no value, or the example is a number and the value is not.
-	case value == "" || exampleIsText == nil && notNumber != nil:
-	case key == "batch.classes": // The value is a batch size, which becomes classes x images.
-		// A batch has up to 4 images per class: the most that divide its size and leave at least two classes.
-		images := 4
-		for images > 1 && (number%images != 0 || number < 2*images) {
-			images--
+	case value == "", isNumber(example) && !isNumber(value):
+		return settings
+	case key == "batch.classes": // The value is a batch size.
+		if size, err := strconv.Atoi(value); err == nil {
+			return batchSettings(size)
 		}
-		if notWhole == nil {
-			return []string{fmt.Sprint(key, "=", number/images), fmt.Sprint("batch.images=", images)}
-		}
-	case !strings.HasPrefix(key, "engine."): // Other tools have different names for the values of engine keys.
-		return []string{quote(key + "=" + value)}
+		return settings
+	case strings.HasPrefix(key, "engine."): // Other tools have different names for the values of engine keys.
+		return settings
 	}
-	return settings
+	return []string{quote(key + "=" + value)}
+}
+
+func isNumber(text string) bool {
+	_, err := strconv.ParseFloat(text, 64)
+	return err == nil
+}
+
+// batchSettings turns a batch size into classes x images. It takes up to 4 images per class: the most that divide the size and leave
+// at least two classes.
+func batchSettings(size int) []string {
+	images := 4
+	for images > 1 && (size%images != 0 || size < 2*images) {
+		images--
+	}
+	return []string{fmt.Sprint("batch.classes=", size/images), fmt.Sprint("batch.images=", images)}
 }
 
 // meantFlag returns the hint that is appended to the error for an unknown flag.
@@ -133,40 +140,42 @@ func runOf(path string) string {
 
 // networkFirst checks the order of the arguments: the model comes first, then the images. Its error shows the corrected command.
 func networkFirst(c *cobra.Command, args []string) error {
-	// wrong returns the error. right has the arguments of the corrected command, and rest (below) has its flags.
-	wrong := func(problem string, right ...string) error {
-		for i, word := range right {
-			right[i] = quote(word)
-		}
-		return fmt.Errorf("%s; the model comes first: %s %s", problem, c.CommandPath(), strings.Join(right, " "))
-	}
 	if len(args) == 0 {
 		return nil
 	}
-	out := c.Flag("out")
-	rest := []string{}
-	if out != nil && out.Value.String() != "" {
-		rest = []string{"--out", out.Value.String()}
+	var flags []string // the flags of the corrected command
+	if out := c.Flag("out"); out != nil && out.Value.String() != "" {
+		flags = []string{"--out", out.Value.String()}
 	}
-	// The three mistakes are an index in place of the model, images without a model, and the images before the model. One argument
-	// of images is not judged for a command with --index, such as serve, which takes no images.
+	takesIndex := c.Flag("index") != nil
 	switch extension := filepath.Ext(vectors.Clean(args[0])); {
+	// An index stands in place of the model.
 	case extension == ".npy" || extension == ".parquet":
 		network := job.ExampleNetwork
 		if index, err := vectors.ReadTable(args[0]); err == nil {
 			network = index.Checkpoint
 		}
-		if c.Flag("index") != nil {
-			rest = append(rest, "--index", args[0])
+		if takesIndex {
+			flags = append(flags, "--index", args[0])
 		}
-		return wrong(args[0]+" holds embeddings", append(append([]string{network}, args[1:]...), rest...)...)
-	case len(args) == 1 && c.Flag("index") == nil && job.IsImages(args[0]) && !holdsNetwork(args[0]):
-		return wrong("which model should embed "+args[0]+"?", append([]string{job.ExampleNetwork, args[0]}, rest...)...)
-	// holdsNetwork(args[1]) comes last, because in a correct call it would list the folder of the images.
+		return wrongOrder(c, args[0]+" holds embeddings", append([]string{network}, args[1:]...), flags)
+	// There are images but no model. That is not judged for a command with --index, such as serve, which may take no images.
+	case len(args) == 1 && !takesIndex && job.IsImages(args[0]) && !holdsNetwork(args[0]):
+		return wrongOrder(c, "which model should embed "+args[0]+"?", []string{job.ExampleNetwork, args[0]}, flags)
+	// The images precede the model. holdsNetwork(args[1]) comes last, because in a correct call it would list the folder of the images.
 	case len(args) == 2 && job.IsImages(args[0]) && !holdsNetwork(args[0]) && holdsNetwork(args[1]):
-		return wrong(args[1]+" holds a model and no images", append([]string{args[1], args[0]}, rest...)...)
+		return wrongOrder(c, args[1]+" holds a model and no images", []string{args[1], args[0]}, flags)
 	}
 	return nil
+}
+
+// wrongOrder is the error of networkFirst. args and flags make up the corrected command.
+func wrongOrder(c *cobra.Command, problem string, args, flags []string) error {
+	words := slices.Concat(args, flags)
+	for i, word := range words {
+		words[i] = quote(word)
+	}
+	return fmt.Errorf("%s; the model comes first: %s %s", problem, c.CommandPath(), strings.Join(words, " "))
 }
 
 // holdsNetwork reports whether a folder has a checkpoint or the files of a pretrained model.

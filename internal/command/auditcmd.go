@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -102,8 +103,8 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if err := o.checkOut(); err != nil {
 		return err
 	}
-	// halves says that the model's run has split the classes of this dataset into a training half and a test half.
-	reading, halves := readingFor(cmd.Context(), o.checkpoint, data, o.reading)
+	// runUsesHalves says that the model's run has split the classes of this dataset into a training half and a test half.
+	reading, runUsesHalves := readingFor(cmd.Context(), o.checkpoint, data, o.reading)
 	set, err := reading.OpenContext(cmd.Context(), data)
 	if err != nil {
 		return cli.Usage(err)
@@ -122,27 +123,21 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 		return cli.Usage(err)
 	}
 	inform(cmd, set.LeftOut())
-	// source is the whole dataset as a CSV table, from which clean.csv is derived.
-	source, err := set.Table(&dataset.Report{})
+	// sourceTable is the whole dataset as a CSV table, from which clean.csv is derived.
+	sourceTable, err := set.Table(&dataset.Report{})
 	if err != nil {
 		return cli.Usage(err)
 	}
-	// sayCrop warns if the model's centre crop discards much of the images. addSqueeze is the remedy that the warning names.
-	sayCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
+	warnOfCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
 	// A halved set has no splits of its own: only the order of the class names divides it into Train and Test.
-	halved := set.Halved
+	isHalved := set.Halved
 	// Unless the model's run has used those halves, all images become one split, so that clean.csv gets no splits.
-	if halved && !halves {
+	if isHalved && !runUsesHalves {
 		set = set.Divide(set.Pool().Select(nil), set.Pool())
 	}
-	if err := rundir.Make(o.out); err != nil {
-		return err
-	}
-	view, file := newPrinter(cmd, o.json), filepath.Join(o.out, auditVectors)
-	if err := disk.Unshare(file); err != nil { // OpenTarget would write through a link, but the user has not named this file.
-		return err
-	}
-	target, err := vectors.OpenTarget(ctx, file, parts.Task{})
+	view := newPrinter(cmd, o.json)
+	progress := &counter{view: view}
+	target, err := o.openVectors(ctx)
 	if err != nil {
 		return err
 	}
@@ -150,46 +145,73 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if err := o.checkOut(); err != nil { // Another audit may have finished in the meantime.
 		return err
 	}
-	progress := &counter{view: view}
-	images := indexer.Source{Set: set, Data: data, Reading: reading, Halves: halves, SkipBroken: true}
-	if err := indexer.Write(progress.watch(ctx), e, progress, images, target, nil); err != nil {
+	source := indexer.Source{Set: set, Data: data, Reading: reading, Halves: runUsesHalves, SkipBroken: true}
+	if err := indexer.Write(progress.watch(ctx), e, progress, source, target, nil); err != nil {
 		return progress.interrupted(err)
 	}
-	index, err := vectors.Read(file)
-	if err != nil {
-		return err
-	}
-	pics, err := serve.OpenImages(&index.Table)
-	if err != nil {
-		return err
-	}
-	defer pics.Close()
 	// An image is compared only with the classes of its own split, unless the splits are mere halves or share classes.
-	r, err := audit.Examine(progress.watch(ctx), index, pics, halved || len(set.ClassesInBoth()) > 0, o.worst, o.threads)
-	if err != nil {
-		return progress.interrupted(err)
-	}
-	table, err := r.Table(index, source, o.relabel, set.Train, set.Test)
-	if err == nil {
-		err = disk.WriteFile(filepath.Join(o.out, auditTable), table.CSV)
-	}
-	if err == nil {
-		err = r.WritePage(filepath.Join(o.out, auditPage), index, pics, table)
-	}
+	acrossSplits := isHalved || len(set.ClassesInBoth()) > 0
+	r, err := o.examine(cmd, progress, set, sourceTable, acrossSplits)
 	if err != nil {
 		return err
-	}
-	if evalset.TrainedOn(&index.Table) {
-		stderrEvents(cmd).Warnf("the model was trained on images of this dataset, and may have memorised wrong labels. Audit with a pretrained model too, such as facebook/dinov2-small.")
 	}
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
+	return o.showCounts(view, r, out)
+}
+
+// openVectors makes the output folder, and opens the file of the embeddings in it.
+func (o *auditOptions) openVectors(ctx context.Context) (*vectors.Target, error) {
+	if err := rundir.Make(o.out); err != nil {
+		return nil, err
+	}
+	file := filepath.Join(o.out, auditVectors)
+	if err := disk.Unshare(file); err != nil { // OpenTarget would write through a link, but the user has not named this file.
+		return nil, err
+	}
+	return vectors.OpenTarget(ctx, file, parts.Task{})
+}
+
+// examine audits the embeddings in the output folder, and writes the cleaned table and the page. sourceTable lists the images of set.
+func (o *auditOptions) examine(cmd *cobra.Command, progress *counter, set *dataset.Set, sourceTable []byte, acrossSplits bool) (*audit.Report, error) {
+	index, err := vectors.Read(filepath.Join(o.out, auditVectors))
+	if err != nil {
+		return nil, err
+	}
+	images, err := serve.OpenImages(&index.Table)
+	if err != nil {
+		return nil, err
+	}
+	defer images.Close()
+	r, err := audit.Examine(progress.watch(cmd.Context()), index, images, acrossSplits, o.worst, o.threads)
+	if err != nil {
+		return nil, progress.interrupted(err)
+	}
+	table, err := r.Table(index, sourceTable, o.relabel, set.Train, set.Test)
+	if err != nil {
+		return nil, err
+	}
+	if err := disk.WriteFile(filepath.Join(o.out, auditTable), table.CSV); err != nil {
+		return nil, err
+	}
+	if err := r.WritePage(filepath.Join(o.out, auditPage), index, images, table); err != nil {
+		return nil, err
+	}
+	if evalset.TrainedOn(&index.Table) {
+		stderrEvents(cmd).Warnf("the model was trained on images of this dataset, and may have memorised wrong labels. Audit with a pretrained model too, such as facebook/dinov2-small.")
+	}
+	return r, nil
+}
+
+// showCounts says what an audit has found, and where its files are. out is the mirror of the output folder, or nil.
+func (o *auditOptions) showCounts(view *printer, r *audit.Report, out *rundir.Mirror) error {
+	page, table := out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable))
 	view.events().Detailf("%d likely mislabelled images, %d pairs of classes to merge, %d near-duplicates", r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies)
 	view.events().Detailf("%d labels are clearly wrong; review the others on the page", r.Counts.Sure)
 	if max(r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies) > o.worst {
 		view.events().Detailf("The page shows the worst %d of each kind; --worst shows more. The table covers all.", o.worst)
 	}
-	view.events().Detailf("page        %s\ntable       %s, for metrix train --data", out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable)))
-	return view.Show(view.next("train", out.Address(filepath.Join(o.out, auditTable))))
+	view.events().Detailf("page        %s\ntable       %s, for metrix train --data", page, table)
+	return view.Show(view.next("train", table))
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func newCerts() *cobra.Command {
-	var secrets bool
+	var printsSecrets bool
 	var namespace string
 	var renew time.Duration
 	cmd := &cobra.Command{
@@ -37,16 +37,17 @@ in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
   metrix certs certs --renew 2160h --kubernetes | kubectl apply -f -`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// The claim keeps other commands from writing certificates to the folder. A missing folder is created, except for --renew.
-			release, err := credentials.Claim(args[0], !cmd.Flags().Changed("renew"))
+			// The claim keeps other commands from writing certificates to the folder.
+			createsFolder := !cmd.Flags().Changed("renew")
+			release, err := credentials.Claim(args[0], createsFolder)
 			if err != nil {
 				return err
 			}
 			defer release()
-			made := false // whether an earlier command has issued the certificates
-			if secrets {
+			isIssued := false // whether an earlier command has issued the certificates
+			if printsSecrets {
 				_, err := credentials.Load(filepath.Join(args[0], string(credentials.Worker)), credentials.Worker)
-				made = err == nil
+				isIssued = err == nil
 			}
 			// Existing certificates are kept only for --kubernetes, which then prints them.
 			switch {
@@ -54,15 +55,15 @@ in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
 				err = fmt.Errorf("--renew is %v; give a lifetime that lets programs reload certificates before they expire, such as 2160h", renew)
 			case renew > 0:
 				err = credentials.Renew(args[0], renew)
-			case !made:
+			case !isIssued:
 				err = credentials.Issue(args[0])
 			}
 			if err != nil {
 				return cli.Usage(err)
 			}
-			if secrets {
-				// The Secrets include an access key for the small store, except for --renew.
-				list, err := kube.Secrets(args[0], namespace, renew == 0)
+			if printsSecrets {
+				withStoreKey := renew == 0 // A renewal keeps the access key of the small store.
+				list, err := kube.Secrets(args[0], namespace, withStoreKey)
 				if err != nil {
 					return err
 				}
@@ -72,7 +73,7 @@ in DIR and, without --renew, a key for the small object store of deploy/k8s.`,
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&secrets, "kubernetes", false, "also print the Secrets that the pods of deploy/k8s mount, for kubectl apply")
+	cmd.Flags().BoolVar(&printsSecrets, "kubernetes", false, "also print the Secrets that the pods of deploy/k8s mount, for kubectl apply")
 	cmd.Flags().DurationVar(&renew, "renew", 0, "replace the certificates in DIR with new ones that are valid for this `time`")
 	cmd.Flags().StringVar(&namespace, "namespace", kube.DefaultNamespace, "Kubernetes namespace of these Secrets")
 	return cmd

@@ -98,12 +98,11 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 		}
 	}
 	numbers := map[int]int{} // number of each dataset, by the index of the first run that has it
-	// reference is the first run that has an inventory. In the loop, first is the first run that has the same data as run i.
 	reference := slices.IndexFunc(inventories, func(v *split.Inventory) bool { return v != nil })
-	for i, first := range split.Distinguish(inventories) {
+	for i, firstWithSameData := range split.Distinguish(inventories) {
 		r, inventory := &runs[i], inventories[i]
-		// A run validates if its inventory has validation images, or its recipe asks for them.
-		r.Validates = inventory.Validates() || r.Recipe.Data.Validation > 0 && r.Recipe.Data.Protocol != recipe.ProtocolTrain
+		asksForValidation := r.Recipe.Data.Validation > 0 && r.Recipe.Data.Protocol != recipe.ProtocolTrain
+		r.Validates = inventory.Validates() || asksForValidation
 		// Of the warnings about the run's test, only those are shown that say its scores cannot be compared with others.
 		r.Warnings = storedtext.With(event.NotComparable, r.TestWarnings())
 		if gap := inventory.Unchecked(); gap != "" && len(runs) > 1 {
@@ -113,12 +112,12 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 			r.Data = "unknown"
 			continue
 		}
-		if first == i {
+		if firstWithSameData == i {
 			numbers[i] = len(numbers) + 1
 		}
-		r.Data = fmt.Sprint("#", numbers[first])
-		if first != reference {
-			changes := inventories[reference].Diff(inventories[first])
+		r.Data = fmt.Sprint("#", numbers[firstWithSameData])
+		if firstWithSameData != reference {
+			changes := inventories[reference].Diff(inventories[firstWithSameData])
 			r.Warnings = append(r.Warnings, fmt.Sprintf("its dataset differs from that of %s: %v", runs[reference].Name, changes))
 		}
 	}

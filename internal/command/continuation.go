@@ -33,7 +33,7 @@ func commandLine(folder string, args, more []string) string {
 	for i := 0; i < len(args); i++ {
 		switch {
 		case args[i] == "--nats" && i+1 < len(args) && strings.Contains(args[i+1], "@"):
-			i++
+			i++ // The URL is dropped too.
 		case strings.HasPrefix(args[i], "--nats=") && strings.Contains(args[i], "@"):
 		default:
 			words = append(words, usertext.Quote(args[i]))

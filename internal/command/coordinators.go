@@ -39,46 +39,53 @@ coordinator's certificate.`,
 	var g group
 	g.flags(cmd.PersistentFlags())
 
-	// with returns a command's body, which calls do on the group, unless do is nil, and then lists the group's nodes. roles are the
-	// roles whose TLS certificates the command accepts.
-	with := func(do func(context.Context, *api.Client, api.Status) error, roles ...credentials.Role) func(*cobra.Command) error {
-		return func(cmd *cobra.Command) error {
-			s, err := g.with(cmd, do, roles...)
-			if err != nil {
-				return err
-			}
-			return printNodes(cmd.OutOrStdout(), cmd.ErrOrStderr(), s.Nodes)
-		}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return g.listNodesAfter(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
 	}
-	list := with(nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return list(cmd) }
 	cmd.AddCommand(&cobra.Command{
 		Use: "add ID=ADDRESS", Short: "Add a coordinator that has been started; the others reach it at ADDRESS, host:port", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, address, ok := strings.Cut(args[0], "=")
-			if !ok {
-				return cli.Usage(errors.New("name the coordinator and its address, such as c3=10.0.0.7:7000"))
-			}
-			return with(func(ctx context.Context, c *api.Client, _ api.Status) error {
-				ctx, cancel := context.WithTimeout(ctx, admissionTime)
-				defer cancel()
-				return c.AddNode(ctx, id, address)
-			}, credentials.Coordinator)(cmd)
-		},
+		RunE: func(cmd *cobra.Command, args []string) error { return g.addNode(cmd, args[0]) },
 	}, &cobra.Command{
 		Use: "remove ID", Short: "Remove a coordinator, even an unreachable one", Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return with(func(ctx context.Context, c *api.Client, s api.Status) error {
-				if !slices.ContainsFunc(s.Nodes, func(n api.Node) bool { return n.ID == args[0] }) {
-					return cli.Usage(fmt.Errorf("group %s has no coordinator %q; 'metrix coordinators' lists them", cmp.Or(s.Group, g.name), args[0]))
-				}
-				ctx, cancel := context.WithTimeout(ctx, admissionTime)
-				defer cancel()
-				return c.RemoveNode(ctx, args[0])
-			}, credentials.Coordinator)(cmd)
-		},
+		RunE: func(cmd *cobra.Command, args []string) error { return g.removeNode(cmd, args[0]) },
 	})
 	return cmd
+}
+
+// addNode is metrix coordinators add. node has the form ID=ADDRESS.
+func (g *group) addNode(cmd *cobra.Command, node string) error {
+	id, address, ok := strings.Cut(node, "=")
+	if !ok {
+		return cli.Usage(errors.New("name the coordinator and its address, such as c3=10.0.0.7:7000"))
+	}
+	add := func(ctx context.Context, c *api.Client, _ api.Status) error {
+		ctx, cancel := context.WithTimeout(ctx, admissionTime)
+		defer cancel()
+		return c.AddNode(ctx, id, address)
+	}
+	return g.listNodesAfter(cmd, add, credentials.Coordinator)
+}
+
+// removeNode is metrix coordinators remove.
+func (g *group) removeNode(cmd *cobra.Command, id string) error {
+	remove := func(ctx context.Context, c *api.Client, s api.Status) error {
+		if !slices.ContainsFunc(s.Nodes, func(n api.Node) bool { return n.ID == id }) {
+			return cli.Usage(fmt.Errorf("group %s has no coordinator %q; 'metrix coordinators' lists them", cmp.Or(s.Group, g.name), id))
+		}
+		ctx, cancel := context.WithTimeout(ctx, admissionTime)
+		defer cancel()
+		return c.RemoveNode(ctx, id)
+	}
+	return g.listNodesAfter(cmd, remove, credentials.Coordinator)
+}
+
+// listNodesAfter is statusAfter, and prints the group's nodes.
+func (g *group) listNodesAfter(cmd *cobra.Command, change groupChange, roles ...credentials.Role) error {
+	s, err := g.statusAfter(cmd, change, roles...)
+	if err != nil {
+		return err
+	}
+	return printNodes(cmd.OutOrStdout(), cmd.ErrOrStderr(), s.Nodes)
 }
 
 // printNodes writes a row for each node. The summary goes to notes, because scripts count the rows.

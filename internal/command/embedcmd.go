@@ -80,37 +80,37 @@ var errBegunOtherwise = errors.New("it was begun with other settings")
 
 // embed writes the index. If an earlier release or another processor has begun the index in f32, it is continued in f32.
 // The names of the index's parts contain only a hash of the precision, so only a failed attempt in bf16 reveals that case.
-func (o *embedOptions) embed(cmd *cobra.Command, folder, images string) error {
+func (o *embedOptions) embed(cmd *cobra.Command, model, images string) error {
 	inF32 := *o
 	inF32.precision = "f32"
-	err := o.write(cmd, folder, images)
+	err := o.write(cmd, model, images)
 	if !errors.Is(err, errBegunOtherwise) {
 		return err
 	}
 	stderrEvents(cmd).Noticef("the unfinished %s cannot be continued in bf16, so f32 is tried.", o.out)
-	return inF32.write(cmd, folder, images)
+	return inF32.write(cmd, model, images)
 }
 
-// choseBF16 reports whether the encoder computes in bf16 only because this processor supports it. followed is the old index whose
+// choseBF16 reports whether the encoder computes in bf16 only because this processor supports it. settingsIndex is the old index whose
 // settings the encoder takes over, or nil.
-func (o *embedOptions) choseBF16(e *encoder.Encoder, followed *vectors.Table) bool {
-	ofIndex := followed != nil && followed.Network == e.Maker.Network
-	return o.precision == "" && !ofIndex && e.Network.HasNoRun() && e.Recipe.Engine.Precision == "bf16"
+func (o *embedOptions) choseBF16(e *encoder.Encoder, settingsIndex *vectors.Table) bool {
+	followsIndex := settingsIndex != nil && settingsIndex.Network == e.Maker.Network
+	return o.precision == "" && !followsIndex && e.Network.HasNoRun() && e.Recipe.Engine.Precision == "bf16"
 }
 
 // write opens the output, the images and the model, and embeds the images. It returns errBegunOtherwise if f32 should be tried.
-func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
+func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
 	ctx := bucket.ShareClients(cmd.Context())
 	target, err := vectors.OpenTarget(ctx, o.out, rendezvous.Task(os.Getenv))
 	if err != nil {
 		return cli.Usage(err)
 	}
 	defer target.Close()
-	old, err := o.old(ctx, target)
+	old, err := o.readOldIndex(ctx, target)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	reading, _ := o.labels(cmd, folder, images, old)
+	reading, _ := o.chooseReading(cmd, model, images, old)
 	// A pack or a set of shards may be read piece by piece, so that a task holds only the images that it embeds. If pieces is nil,
 	// all images are opened at once, as source.
 	pieces, err := indexer.OpenPieces(ctx, images, reading, target)
@@ -121,27 +121,27 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	if pieces != nil {
 		defer pieces.Close()
 	} else {
-		source, err = o.openSource(cmd, folder, images, old)
+		source, err = o.openSource(cmd, model, images, old)
 		if err != nil {
 			return cli.Usage(err)
 		}
 		defer source.Close()
 	}
-	// The encoder takes over the fit and the precision of an old index that is updated, or that is rebuilt from the same images.
-	followed := old
-	if !o.update && !isOf(old, images) {
-		followed = nil
+	// settingsIndex is the index whose fit and precision the encoder takes over, or nil.
+	var settingsIndex *vectors.Table
+	if o.inheritsFrom(old, images) {
+		settingsIndex = old
 	}
 	if err := o.shareNode(cmd); err != nil {
 		return err
 	}
 	defer cli.SpareProcessor(o.threads)()
-	e, err := o.open(ctx, cmd, folder, followed)
+	e, err := o.open(ctx, cmd, model, settingsIndex)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	choseBF16 := o.choseBF16(e, followed)
+	choseBF16 := o.choseBF16(e, settingsIndex)
 	// An unfinished index of this model in f32 is continued in f32, instead of being begun again.
 	if choseBF16 && vectors.CanResume(target.Address, e.Maker, e.Dim, "f32") {
 		return errBegunOtherwise
@@ -153,19 +153,12 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	view := newPrinter(cmd, false)
 	progress := &counter{view: view}
 	if pieces != nil {
-		// Sample gets some of the images, for the warning about cropping. Whole is the fallback that opens all images at once.
-		pieces.SkipBroken = o.skipBroken
-		pieces.Sample = func(set *dataset.Set) { sayCrop(cmd, e.Network, rebuildSqueeze, set.Test) }
-		pieces.Whole = func() (indexer.Source, error) {
-			source, err := o.openSource(cmd, folder, images, old)
-			if err != nil {
-				return source, cli.Usage(err)
-			}
-			err = deliverSource(cmd, view, e, &source)
-			return source, err
-		}
+		o.configurePieces(cmd, view, e, pieces, func() (indexer.Source, error) { return o.openSource(cmd, model, images, old) })
 		err = pieces.Write(progress.watch(ctx), e, progress, target, update)
-	} else if err = deliverSource(cmd, view, e, &source); err == nil {
+	} else {
+		if err := deliverSource(cmd, view, e, &source); err != nil {
+			return progress.interrupted(err)
+		}
 		source.SkipBroken = o.skipBroken
 		err = indexer.Write(progress.watch(ctx), e, progress, source, target, update)
 	}
@@ -176,26 +169,42 @@ func (o *embedOptions) write(cmd *cobra.Command, folder, images string) error {
 	if err != nil {
 		return progress.interrupted(err)
 	}
-	return view.Show(view.next("serve", folder, "--index", o.out))
+	return view.Show(view.next("serve", model, "--index", o.out))
+}
+
+// configurePieces prepares the piecewise reading of the images. openAll is the fallback that opens all of them at once.
+func (o *embedOptions) configurePieces(cmd *cobra.Command, view *printer, e *encoder.Encoder, pieces *indexer.Pieces, openAll func() (indexer.Source, error)) {
+	pieces.SkipBroken = o.skipBroken
+	// Sample gets some of the images.
+	pieces.Sample = func(set *dataset.Set) { warnOfCrop(cmd, e.Network, rebuildSqueeze, set.Test) }
+	pieces.Whole = func() (indexer.Source, error) {
+		source, err := openAll()
+		if err != nil {
+			return source, cli.Usage(err)
+		}
+		err = deliverSource(cmd, view, e, &source)
+		return source, err
+	}
 }
 
 // updateOf decides from the flags whether the old index is updated, replaced or protected. old is nil if there is none.
 func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
 	switch {
-	// Only one of several tasks gets here (see old). It refuses the index, unless the other tasks of its job have just written it.
+	// Only one of several tasks gets here (see readOldIndex). It refuses the index, unless the other tasks of its job have just written it.
 	case old != nil && !o.update && !o.force:
-		return &indexer.Update{Old: old, Replaces: true, Refusal: o.exists()}, nil
+		return &indexer.Update{Old: old, Replaces: true, Refusal: o.existsError()}, nil
 	case old != nil:
 		mismatch := e.Check(o.out, old)
 		if mismatch != nil && !o.force {
 			return nil, fmt.Errorf("%w: --force does it", mismatch)
 		}
-		// Replaces embeds all images anew, and then the old index serves only to refuse the removal of many images. Force allows any number
-		// of relabelled images, and Removes any number of removed ones. ToRemove is the advice in that refusal. Rereads says that flags have
-		// chosen how the labels are read, so they may differ from the old ones.
 		update := &indexer.Update{
-			Old: old, Force: o.force, Rereads: readingIsAsked(cmd), Replaces: mismatch != nil || !o.update,
-			Removes: o.update && o.force, ToRemove: "give --update --force",
+			Old:      old,
+			Replaces: mismatch != nil || !o.update, // All images are embedded anew. Old then only guards against removing many.
+			Rereads:  readingIsAsked(cmd),          // The labels are read as the flags say, and so may differ from the old ones.
+			Force:    o.force,                      // Any number of images may be relabelled.
+			Removes:  o.update && o.force,          // Any number of images may be removed.
+			ToRemove: "give --update --force",      // the advice in the refusal to remove them
 		}
 		if o.guardsRebuild && update.Replaces {
 			update.Removes = false
@@ -220,17 +229,17 @@ func deliverSource(cmd *cobra.Command, view *printer, e *encoder.Encoder, source
 	if text := set.LeftOut(); text != "" {
 		view.events().Detailf("%s", text)
 	}
-	sayCrop(cmd, e.Network, rebuildSqueeze, set.Train, set.Test, set.Rest)
+	warnOfCrop(cmd, e.Network, rebuildSqueeze, set.Train, set.Test, set.Rest)
 	return nil
 }
 
-// old reads the index that is to be updated or replaced. It returns nil if there is no file, or if the file to be replaced is no index.
-func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vectors.Table, error) {
+// readOldIndex reads the index that is to be updated or replaced. It returns nil if there is no file, or if the file to be replaced is no index.
+func (o *embedOptions) readOldIndex(ctx context.Context, target *vectors.Target) (*vectors.Table, error) {
 	switch {
 	case !target.Exists:
 		return nil, nil
 	case !o.update && !o.force && target.Task.Alone():
-		return nil, o.exists()
+		return nil, o.existsError()
 	}
 	read := target.Header // One of several tasks may start late, and then needs only the header.
 	if target.Task.Alone() {
@@ -241,7 +250,7 @@ func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vector
 		return nil, err
 	}
 	if !o.update && !o.force && (err != nil || old.Plan == "") { // An index with a Plan may be the work of this job's other tasks.
-		return nil, o.exists()
+		return nil, o.existsError()
 	}
 	// --force replaces a file that cannot be read as an index, so only an interruption is an error.
 	if err != nil && !o.update {
@@ -256,29 +265,31 @@ func (o *embedOptions) old(ctx context.Context, target *vectors.Target) (*vector
 
 var errExists = errors.New("exists; --update brings it up to date with the same folder, and --force replaces it")
 
-func (o *embedOptions) exists() error { return fmt.Errorf("%s %w", o.out, errExists) }
+// existsError refuses to overwrite the index.
+func (o *embedOptions) existsError() error { return fmt.Errorf("%s %w", o.out, errExists) }
 
 // shareNode limits this task to its share of the cores, and to one GPU if its node has a task for each GPU. Flags take precedence.
 func (o *embedOptions) shareNode(cmd *cobra.Command) error {
-	job, err := rendezvous.Detect(os.Getenv, 0)
-	if err != nil || job.LocalSize < 2 || job.Terminal && rendezvous.InShell() {
+	tasks, err := rendezvous.Detect(os.Getenv, 0)
+	if err != nil || tasks.LocalSize < 2 || tasks.Terminal && rendezvous.InShell() {
 		return nil // This task works alone.
 	}
 	if !cmd.Flags().Changed("threads") {
-		o.threads = job.Cores(o.threads)
+		o.threads = tasks.Cores(o.threads)
 	}
 	// The task keeps its GPUs if --devices has chosen them, if there is at most one, or if its share has several.
-	if visible := devices.Visible(); o.devices != 0 || visible < 2 || job.Devices(visible) > 1 {
+	if visible := devices.Visible(); o.devices != 0 || visible < 2 || tasks.Devices(visible) > 1 {
 		return nil
 	}
 	o.devices = 1
-	return os.Setenv(devices.LocalRank, strconv.Itoa(job.LocalRank))
+	return os.Setenv(devices.LocalRank, strconv.Itoa(tasks.LocalRank))
 }
 
-// labels returns how the labels are read. Without flags for that, an old index that is updated, or that has the same images, keeps
-// its way of reading them; recorded is then true.
-func (o *embedOptions) labels(cmd *cobra.Command, model, images string, old *vectors.Table) (reading dataset.Reading, recorded bool) {
-	if old == nil || old.Reading == nil || readingIsAsked(cmd) || !o.update && !isOf(old, images) {
+// chooseReading returns how the labels are read. Without flags for that, an old index that is updated, or that has the same images, keeps
+// its way of reading them; isRecorded is then true.
+func (o *embedOptions) chooseReading(cmd *cobra.Command, model, images string, old *vectors.Table) (reading dataset.Reading, isRecorded bool) {
+	keepsReading := o.inheritsFrom(old, images) && old.Reading != nil && !readingIsAsked(cmd)
+	if !keepsReading {
 		reading, _ = readingFor(cmd.Context(), model, images, o.reading)
 		return reading, false
 	}
@@ -295,10 +306,10 @@ func (o *embedOptions) openSource(cmd *cobra.Command, model, images string, old 
 	return source, err
 }
 
-// readSource opens the images with the reading that labels returns.
+// readSource opens the images with the reading that chooseReading returns.
 func (o *embedOptions) readSource(cmd *cobra.Command, model, images string, old *vectors.Table) (indexer.Source, error) {
-	reading, recorded := o.labels(cmd, model, images, old)
-	if !recorded {
+	reading, isRecorded := o.chooseReading(cmd, model, images, old)
+	if !isRecorded {
 		return indexer.OpenSource(cmd.Context(), images, reading)
 	}
 	source, err := indexer.ReopenSource(cmd.Context(), images, reading, old.Reading)
@@ -308,7 +319,8 @@ func (o *embedOptions) readSource(cmd *cobra.Command, model, images string, old 
 	return source, err
 }
 
-// isOf reports whether an index, which may be nil, was made of the images at a path.
-func isOf(index *vectors.Table, images string) bool {
-	return index != nil && vfs.Same(index.Data, images)
+// inheritsFrom reports whether the new index keeps the settings of an old one, which may be nil. It does if that index is updated,
+// or is rebuilt from the same images.
+func (o *embedOptions) inheritsFrom(old *vectors.Table, images string) bool {
+	return old != nil && (o.update || vfs.Same(old.Data, images))
 }

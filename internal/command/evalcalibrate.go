@@ -15,7 +15,7 @@ import (
 
 // calibration returns the threshold that --calibrate would store, with its error rates. The threshold is the value of --threshold,
 // or else is calibrated on the searches in rows. An error says why the threshold must not be stored.
-func (o *evalOptions) calibration(r *indexReport, rows scored) (scoring.Calibration, error) {
+func (o *evalOptions) calibration(r *indexReport, rows searchInput) (scoring.Calibration, error) {
 	searches := *rows.searches
 	// If no query is a real impostor, the searches of queries without their own class stand in for impostors.
 	searches.UseStandIns()

@@ -141,8 +141,7 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// evaluate is metrix eval. It hands --embeddings and --index to their own functions. Otherwise it embeds the chosen split of the
-// dataset, and searches its queries among its own images.
+// evaluate is metrix eval, in one of its three modes.
 func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	ctx := watching(cmd)
 	if err := o.check(cmd); err != nil {
@@ -154,6 +153,11 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if o.index != "" {
 		return o.measureIndex(ctx, cmd)
 	}
+	return o.measureDataset(ctx, cmd)
+}
+
+// measureDataset embeds the chosen split of a dataset, and searches its queries among its own images.
+func (o *evalOptions) measureDataset(ctx context.Context, cmd *cobra.Command) error {
 	n, err := o.openNetwork(ctx, o.checkpoint, nil)
 	if err != nil {
 		return err
@@ -169,17 +173,16 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	// These notes name the images that the dataset leaves out, and those that are very faint.
 	inform(cmd, set.LeftOut())
 	inform(cmd, set.Faint())
-	sayCrop(cmd, n, addSqueeze, choice.Split)
-	// all has an open engine for each device, and at describes where they compute.
-	all, at, err := devices.OpenCount(r, o.engine, o.devices)
+	warnOfCrop(cmd, n, addSqueeze, choice.Split)
+	engines, placement, err := devices.OpenCount(r, o.engine, o.devices)
 	if err != nil {
 		return err
 	}
-	sayPlacement(cmd, at)
+	sayPlacement(cmd, placement)
 	if len(o.recall) == 0 {
 		o.recall = r.Eval.Recall
 	}
-	rows, err := n.EmbedSplit(ctx, all, choice.Split, o.threads)
+	rows, err := n.EmbedSplit(ctx, engines, choice.Split, o.threads)
 	if err != nil {
 		return err
 	}
@@ -193,7 +196,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 		Note: noteText(choice.Notes), notes: choice.Notes,
 	}
 	threshold, source := o.thresholdOf(n)
-	searched := scored{queries: queries, gallery: gallery, all: rows, known: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction}
+	searched := searchInput{queries: queries, gallery: gallery, all: rows, seenQueries: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction}
 	searched.datasetOf = choice.Dataset
 	if report.scores, err = o.measure(ctx, searched); err != nil {
 		return err
@@ -204,7 +207,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	view := o.printer(cmd)
 	report.Gallery = choice.DescribeGallery(view.Terms())
 	if o.geometry {
-		train, err := n.EmbedSplit(ctx, all, choice.Train, o.threads)
+		train, err := n.EmbedSplit(ctx, engines, choice.Train, o.threads)
 		if err != nil {
 			return err
 		}
@@ -212,6 +215,11 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 			return err
 		}
 	}
+	return o.printReport(cmd, view, report)
+}
+
+// printReport prints the report on a dataset, as JSON or with the command that would come next.
+func (o *evalOptions) printReport(cmd *cobra.Command, view *printer, report evalReport) error {
 	if o.json {
 		if err := report.finishForJSON(cmd.ErrOrStderr()); err != nil {
 			return err
@@ -270,7 +278,7 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	o.mAP = o.mAP || notes.Cameras
 	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}
 	report.Note = noteText(notes.Remarks)
-	rows := scored{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
+	rows := searchInput{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
 	n := notes.Network
 	if n != nil {
 		rows.rule = n.Recipe.Eval.Prediction

@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/cli"
+	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/evalset"
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
@@ -83,37 +84,20 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		return cli.Usage(err)
 	}
 	defer q.Set.Close()
-	inform(cmd, q.Set.LeftOut())
-	// similar is a note on class names that are nearly the same. It is shown unless the notes of the queries' dataset have it already.
-	similar := dataset.SimilarLabels(slices.Concat(index.Labels, q.Classes))
-	if !storedtext.Includes(q.Set.Notes(), usertext.Line(similar)) {
-		inform(cmd, similar)
-	}
-	sayCrop(cmd, n, rebuildSqueeze, q.Split)
-	embedded, err := e.EmbedSplit(ctx, q.Split)
+	noteQueries(cmd, n, q, index.Labels)
+	rows, err := o.searchIndex(ctx, e, q, index)
 	if err != nil {
 		return err
 	}
-	search, err := q.Search(ctx, embedded, index, o.threads)
-	if err != nil {
-		return cli.Usage(err)
-	}
-	o.mAP = o.mAP || search.Cameras
-	// Known counts the queries whose class the index has. The other queries are the impostors.
-	rows := scored{queries: search.Queries, gallery: search.Gallery, indexed: search.Known, rule: n.Recipe.Eval.Prediction, inIndex: true}
-	r := indexReport{Strangers: rows.queries.Len() - rows.indexed, evalReport: evalReport{
+	r := indexReport{Strangers: rows.queries.Len() - rows.indexedQueries, evalReport: evalReport{
 		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries),
 		Note: noteText(q.Notes), notes: q.Notes,
 	}}
-	if rows.searches, err = o.predict(ctx, rows); err != nil {
-		return err
-	}
-	rows.threshold, rows.source = o.thresholdOf(n)
-	var refused error // why --calibrate stores nothing; returned after the scores, which explain it
+	var refusal error // why --calibrate stores nothing; returned after the scores, which explain it
 	if o.calibrate {
 		var c scoring.Calibration
-		c, refused = o.calibration(&r, rows)
-		if refused == nil {
+		c, refusal = o.calibration(&r, rows)
+		if refusal == nil {
 			if err := o.store(ctx, cmd, &r, n, c); err != nil {
 				return err
 			}
@@ -123,7 +107,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if len(o.recall) == 0 {
 		o.recall = n.Recipe.Eval.Recall
 	}
-	// Without such a query there are no retrieval metrics, and the report has only the errors of the threshold.
+	// If the index has the class of no query, there are no retrieval metrics, and the report has only the errors of the threshold.
 	if rows.searches.Accuracy().Of > 0 {
 		if r.scores, err = o.measure(ctx, rows); err != nil {
 			return err
@@ -133,6 +117,40 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		return err
 	}
 	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, rows.gallery.Len(), countClasses(rows.gallery))
+	r.addThresholdErrors(rows)
+	return cmp.Or(o.printIndexReport(cmd, &r), cli.Usage(refusal))
+}
+
+// noteQueries tells the user which queries are left out or heavily cropped, and which class names are nearly the same.
+func noteQueries(cmd *cobra.Command, n *trained.Network, q *evalset.Queries, indexLabels []string) {
+	inform(cmd, q.Set.LeftOut()) // These are all notes of the queries' dataset.
+	similarLabels := dataset.SimilarLabels(slices.Concat(indexLabels, q.Classes))
+	if !storedtext.Includes(q.Set.Notes(), usertext.Line(similarLabels)) {
+		inform(cmd, similarLabels)
+	}
+	warnOfCrop(cmd, n, rebuildSqueeze, q.Split)
+}
+
+// searchIndex embeds the queries, and predicts their classes from the index.
+func (o *evalOptions) searchIndex(ctx context.Context, e *encoder.Encoder, q *evalset.Queries, index *vectors.Set) (rows searchInput, err error) {
+	embeddings, err := e.EmbedSplit(ctx, q.Split)
+	if err != nil {
+		return rows, err
+	}
+	search, err := q.Search(ctx, embeddings, index, o.threads)
+	if err != nil {
+		return rows, cli.Usage(err)
+	}
+	o.mAP = o.mAP || search.Cameras
+	// Known counts the queries whose class the index has. The other queries are the impostors.
+	rows = searchInput{queries: search.Queries, gallery: search.Gallery, indexedQueries: search.Known, rule: e.Network.Recipe.Eval.Prediction, inIndex: true}
+	rows.threshold, rows.source = o.thresholdOf(e.Network)
+	rows.searches, err = o.predict(ctx, rows)
+	return rows, err
+}
+
+// addThresholdErrors adds the error rates of the searches, at the model's threshold and at others.
+func (r *indexReport) addThresholdErrors(rows searchInput) {
 	r.ThresholdSource = rows.source
 	// If no query is a real impostor, the searches of queries without their own class stand in for impostors.
 	rows.searches.UseStandIns()
@@ -140,13 +158,17 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if rows.threshold != nil {
 		r.Errors = rows.searches.Effect(*rows.threshold)
 	}
+}
+
+// printIndexReport passes a report to the Python package, if that is the caller, and prints it.
+func (o *evalOptions) printIndexReport(cmd *cobra.Command, r *indexReport) error {
 	if text, err := json.Marshal(r); err == nil { // printJSON reports the error
 		o.announce("scores", string(text))
 	}
 	if o.json {
-		return cmp.Or(printJSON(cmd.OutOrStdout(), r), cli.Usage(refused))
+		return printJSON(cmd.OutOrStdout(), r)
 	}
-	return cmp.Or(r.show(o.printer(cmd)), cli.Usage(refused))
+	return r.show(o.printer(cmd))
 }
 
 // openQueries opens the queries. For a calibration, it excludes the index's rows that are queries themselves. Otherwise a query

@@ -15,38 +15,51 @@ import (
 // NMI takes far longer than the other scores. So it is computed only when its line is printed, after the other scores.
 
 // lazyNMI returns a function that clusters the rows on its first call.
-func (o *evalOptions) lazyNMI(ctx context.Context, rows scored) func() (float64, error) {
+func (o *evalOptions) lazyNMI(ctx context.Context, rows searchInput) func() (float64, error) {
 	return sync.OnceValues(func() (float64, error) {
-		count, end := clusteringProgress(ctx, rows.all.Len(), countClasses(rows.all))
-		defer end()
-		return retrieval.NMI(ctx, rows.all, rows.seed, retrieval.Options{Threads: o.threads, Progress: count})
+		passes := newClusteringProgress(ctx, rows.all.Len(), countClasses(rows.all))
+		defer passes.end()
+		return retrieval.NMI(ctx, rows.all, rows.seed, retrieval.Options{Threads: o.threads, Progress: passes.count})
 	})
 }
 
-// clusteringProgress shows each pass of retrieval.NMI as a phase of its own. Drawing the centroids is slower than an iteration, and the
-// number of iterations is not known, so only the time of one pass can be estimated.
-//
-// count takes the number of further rows that are done, and each pass counts up to rows. The first pass is shown as a number of
-// centroids, so its counts are scaled. end completes a phase that was cut short.
-func clusteringProgress(ctx context.Context, rows, centroids int) (count func(n int), end func()) {
-	var mu sync.Mutex
-	pass, done, total := 0, 0, centroids
-	add := progress.Begin(ctx, "centroids drawn for NMI", total)
-	count = func(n int) {
-		mu.Lock()
-		defer mu.Unlock()
-		add(total*(done+n)/rows - total*done/rows)
-		done += n
-		if done < rows {
-			return
-		}
-		pass, done, total = pass+1, 0, rows
-		add = progress.Begin(ctx, fmt.Sprintf("rows in k-means iteration %d (at most %d)", pass, retrieval.NMIPasses-1), total)
+// clusteringProgress shows each pass of retrieval.NMI over the rows as a phase of its own. Drawing the centroids is slower than an
+// iteration, and the number of iterations is not known, so only the time of one pass can be estimated.
+type clusteringProgress struct {
+	ctx  context.Context
+	rows int
+
+	mu         sync.Mutex
+	iteration  int         // 0 while the centroids are drawn
+	doneRows   int         // rows that the current pass has done
+	phaseTotal int         // the total that the phase shows: the number of centroids in the first pass, and then that of the rows
+	add        func(n int) // counts items of the phase
+}
+
+func newClusteringProgress(ctx context.Context, rows, centroids int) *clusteringProgress {
+	return &clusteringProgress{ctx: ctx, rows: rows, phaseTotal: centroids, add: progress.Begin(ctx, "centroids drawn for NMI", centroids)}
+}
+
+// count records that n more rows are done, and begins the next phase once a pass has done all.
+func (p *clusteringProgress) count(n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	shownBefore := p.phaseTotal * p.doneRows / p.rows
+	p.doneRows += n
+	p.add(p.phaseTotal*p.doneRows/p.rows - shownBefore)
+	if p.doneRows < p.rows {
+		return
 	}
-	return count, func() {
-		if done > 0 { // The clustering was interrupted within a pass.
-			add(total)
-		}
+	p.iteration++
+	p.doneRows = 0
+	p.phaseTotal = p.rows
+	p.add = progress.Begin(p.ctx, fmt.Sprintf("rows in k-means iteration %d (at most %d)", p.iteration, retrieval.NMIPasses-1), p.rows)
+}
+
+// end completes a phase that was cut short by an interruption.
+func (p *clusteringProgress) end() {
+	if p.doneRows > 0 {
+		p.add(p.phaseTotal)
 	}
 }
 
@@ -63,8 +76,8 @@ func (s *scores) finishNMI() error {
 }
 
 // finishForJSON is finishNMI for JSON output, which cannot be printed in parts. Before the slow clustering, it writes the recall
-// as text to people.
-func (s *scores) finishForJSON(people io.Writer) error {
+// as text to stderr.
+func (s *scores) finishForJSON(stderr io.Writer) error {
 	if s.computeNMI == nil {
 		return nil
 	}
@@ -72,6 +85,6 @@ func (s *scores) finishForJSON(people io.Writer) error {
 	for _, r := range s.Metrics.Recall {
 		recalls = append(recalls, fmt.Sprintf("R@%d %s", r.K, report.Percent(r.Value)))
 	}
-	fmt.Fprintf(people, "Recall in %%: %s. Clustering for NMI follows.\n", strings.Join(recalls, ", "))
+	fmt.Fprintf(stderr, "Recall in %%: %s. Clustering for NMI follows.\n", strings.Join(recalls, ", "))
 	return s.finishNMI()
 }

@@ -21,7 +21,7 @@ func TestTheRecallIsPrintedBeforeTheClustering(t *testing.T) {
 		}
 	})
 	o := evalOptions{nmi: true, recall: []int{1}}
-	s, err := o.measure(ctx, scored{queries: rows, gallery: rows, all: rows, seed: 1})
+	s, err := o.measure(ctx, searchInput{queries: rows, gallery: rows, all: rows, seed: 1})
 	require.NoError(t, err)
 	require.NoError(t, s.showRanking(output.Pipe(&out), nil))
 	require.Regexp(t, `(?s)R@1.*2 of 2 centroids drawn.*4 of 4 rows in k-means iteration 1 .*NMI 100.00%`, out.String())

@@ -60,13 +60,13 @@ func (o *evalOptions) lacksPredictions() bool {
 
 // evaluateForAll evaluates, and returns an evalOutcome as JSON for the other tasks. The JSON is nil if this task is interrupted.
 func (o *evalOptions) evaluateForAll(cmd *cobra.Command) ([]byte, error) {
-	var output bytes.Buffer
-	cmd.SetOut(io.MultiWriter(cmd.OutOrStdout(), &output))
+	var printed bytes.Buffer
+	cmd.SetOut(io.MultiWriter(cmd.OutOrStdout(), &printed))
 	err := o.evaluate(cmd)
 	if cmd.Context().Err() != nil {
 		return nil, err
 	}
-	outcome := evalOutcome{Output: output.Bytes(), Facts: o.facts}
+	outcome := evalOutcome{Output: printed.Bytes(), Facts: o.facts}
 	if err != nil {
 		outcome.Failure = usererror.Sentence(err)
 		outcome.ByUser = usererror.Is(err)

@@ -44,7 +44,7 @@ func (o *evalOptions) checkPredictions() error {
 }
 
 // writePredictions writes the table of --predictions, if that is asked for.
-func (o *evalOptions) writePredictions(ctx context.Context, cmd *cobra.Command, rows scored, names evaluate.Names) error {
+func (o *evalOptions) writePredictions(ctx context.Context, cmd *cobra.Command, rows searchInput, names evaluate.Names) error {
 	if o.predictions == "" {
 		return nil
 	}

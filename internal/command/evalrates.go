@@ -24,17 +24,17 @@ type tarAtFAR struct {
 }
 
 // predict predicts the class of every query twice: with the query's class in the gallery, and without it.
-func (o *evalOptions) predict(ctx context.Context, rows scored) (*evaluate.Searches, error) {
+func (o *evalOptions) predict(ctx context.Context, rows searchInput) (*evaluate.Searches, error) {
 	s := &evaluate.Searches{Rule: rows.rule, All: true}
 	// The index has the class of no query, so all queries are impostors.
-	if rows.inIndex && rows.indexed == 0 {
+	if rows.inIndex && rows.indexedQueries == 0 {
 		return s, s.AddStrangers(ctx, rows.queries, rows.gallery, o.threads)
 	}
-	return s, s.Add(ctx, rows.queries, rows.gallery, rows.indexed, o.threads)
+	return s, s.Add(ctx, rows.queries, rows.gallery, rows.indexedQueries, o.threads)
 }
 
 // measureRates fills in the accuracy of the predictions, and the true and false accept rates.
-func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows scored) (err error) {
+func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows searchInput) (err error) {
 	// Without --far, the usual rates are reported for a model that has a threshold, except in an index.
 	fars := o.far
 	if len(fars) == 0 && rows.threshold != nil && !rows.inIndex {
@@ -67,7 +67,10 @@ func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows scored) 
 	}
 	s.Impostors, s.ImpostorPairs = len(v.Impostor), impostorPairs(rows.queries, rows.gallery)
 	for _, far := range fars {
-		s.TARAtFAR = append(s.TARAtFAR, tarAtFAR{far, v.PairsAt(far), v.SearchesAt(far), far*float64(s.ImpostorPairs) < 1, far*float64(s.Impostors) < 1})
+		s.TARAtFAR = append(s.TARAtFAR, tarAtFAR{
+			FAR: far, Pairs: v.PairsAt(far), Searches: v.SearchesAt(far),
+			TooFewPairs: far*float64(s.ImpostorPairs) < 1, TooFewQueries: far*float64(s.Impostors) < 1,
+		})
 	}
 	return nil
 }
@@ -82,15 +85,15 @@ func impostorPairs(queries, gallery retrieval.Rows) (n int64) {
 		}
 		return class{rows.Episodes[i], rows.Labels[i]}
 	}
-	episodes, classes := map[int32]int64{}, map[class]int64{}
+	episodeSizes, classSizes := map[int32]int64{}, map[class]int64{}
 	for i := range gallery.Labels {
 		c := classOf(gallery, i)
-		episodes[c.episode]++
-		classes[c]++
+		episodeSizes[c.episode]++
+		classSizes[c]++
 	}
 	for i := range queries.Labels {
 		c := classOf(queries, i)
-		n += episodes[c.episode] - classes[c]
+		n += episodeSizes[c.episode] - classSizes[c]
 	}
 	if queries.IDs != nil && slices.Equal(queries.IDs, gallery.IDs) {
 		return n / 2

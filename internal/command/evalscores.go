@@ -46,11 +46,11 @@ type scores struct {
 	hidesMatches bool
 }
 
-// scored has the embeddings to be scored, and the settings for scoring them.
-type scored struct {
+// searchInput has the embeddings to be scored, and the settings for scoring them.
+type searchInput struct {
 	// all has the rows of both queries and gallery, or only the queries for stored embeddings. Only NMI uses it.
 	queries, gallery, all retrieval.Rows
-	known                 int                      // number of queries of classes in the training split; they come first
+	seenQueries           int                      // number of queries of classes in the training split; they come first
 	threshold             *float64                 // threshold for "unknown"; nil if there is none
 	source                *scoring.ThresholdSource // where the threshold comes from
 	seed                  uint64                   // seed for the initial centroids of NMI, which clusters all rows
@@ -58,13 +58,13 @@ type scored struct {
 	datasetOf             func(query int) string   // may be nil; see dataset.Split.Dataset
 
 	// inIndex says that the gallery is an index (--index). The fields below describe the searches in it.
-	inIndex  bool
-	indexed  int // number of queries of classes that the index has; they come first
-	searches *evaluate.Searches
+	inIndex        bool
+	indexedQueries int // number of queries of classes that the index has; they come first
+	searches       *evaluate.Searches
 }
 
 // rank measures the retrieval metrics, with k-reciprocal re-ranking if rerank is set.
-func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s scores, err error) {
+func (o *evalOptions) rank(ctx context.Context, rows searchInput, rerank bool) (s scores, err error) {
 	start, opt := time.Now(), retrieval.Options{Threads: o.threads, MAP: o.mAP, Rerank: rerank}
 	if rerank {
 		// Re-ranking first searches all rows twice among themselves, so it counts each query three times.
@@ -76,7 +76,7 @@ func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s sco
 	if err != nil {
 		return s, err
 	}
-	e := scoring.NewEvaluation(0, results, rows.queries, rows.known, o.recall)
+	e := scoring.NewEvaluation(0, results, rows.queries, rows.seenQueries, o.recall)
 	if e.Metrics.Queries == 0 {
 		return s, cli.Usage(errors.New("there is nothing to score: no query that can be read has another image of its class to find; `metrix data verify` lists broken images"))
 	}
@@ -91,7 +91,7 @@ func (o *evalOptions) rank(ctx context.Context, rows scored, rerank bool) (s sco
 
 // hidesMatches reports whether a query is unscored although the gallery has another image of its class. That happens because matches
 // from the query's own camera or group are ignored. A row with the query's own embedding is no other image.
-func (rows scored) hidesMatches(results []retrieval.Result) bool {
+func (rows searchInput) hidesMatches(results []retrieval.Result) bool {
 	embedding := func(r retrieval.Rows, i int) []float32 { return r.X[i*r.Dim:][:r.Dim] }
 	unscored := map[int32][]int{}
 	for q, result := range results {
@@ -110,7 +110,7 @@ func (rows scored) hidesMatches(results []retrieval.Result) bool {
 }
 
 // measure computes all scores that the flags ask for. NMI is only prepared; see finishNMI.
-func (o *evalOptions) measure(ctx context.Context, rows scored) (s scores, err error) {
+func (o *evalOptions) measure(ctx context.Context, rows searchInput) (s scores, err error) {
 	if s, err = o.rank(ctx, rows, false); err != nil {
 		return s, err
 	}

@@ -41,7 +41,8 @@ command continues a copy that was interrupted.`,
 			}
 			to := rundir.Default(path.Base(args[0]), false)
 			if len(args) > 1 {
-				if to = args[1]; !rundir.Vacant(to) {
+				to = args[1]
+				if !rundir.Vacant(to) {
 					return cli.Usage(fmt.Errorf("the folder %s is not empty; name another one, or delete it", to))
 				}
 			}

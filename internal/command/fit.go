@@ -23,14 +23,14 @@ func (o *encoding) fitFlag(f *pflag.FlagSet) {
 	})
 }
 
-// The remedies that sayCrop can suggest.
+// The remedies that warnOfCrop can suggest.
 const (
 	addSqueeze     = "add --fit squeeze"
 	rebuildSqueeze = "build the index with `metrix embed --force --fit squeeze`"
 )
 
-// sayCrop warns if a pretrained model's centre crop discards much of the images, unless the user has chosen the fit.
-func sayCrop(cmd *cobra.Command, n *trained.Network, remedy string, splits ...*dataset.Split) {
+// warnOfCrop warns if a pretrained model's centre crop discards much of the images, unless the user has chosen the fit.
+func warnOfCrop(cmd *cobra.Command, n *trained.Network, remedy string, splits ...*dataset.Split) {
 	if !n.Published || n.ChosenFit() != "" {
 		return
 	}

@@ -24,9 +24,12 @@ func (g *group) flags(f *pflag.FlagSet) {
 	f.StringVar(&g.name, "group", cli.DefaultGroup, "name of the group of coordinators")
 }
 
-// with connects to the group, calls do unless it is nil, and returns the group's status afterwards. roles are the roles whose
-// certificates the command accepts.
-func (g *group) with(cmd *cobra.Command, do func(context.Context, *api.Client, api.Status) error, roles ...credentials.Role) (s api.Status, err error) {
+// groupChange changes something in a group of coordinators, given the group's status before.
+type groupChange func(context.Context, *api.Client, api.Status) error
+
+// statusAfter connects to the group, makes a change unless that is nil, and returns the group's status afterwards. roles are the roles
+// whose TLS certificates the command accepts.
+func (g *group) statusAfter(cmd *cobra.Command, change groupChange, roles ...credentials.Role) (s api.Status, err error) {
 	if err := cli.FromEnvironment(cmd); err != nil {
 		return s, err
 	}
@@ -51,10 +54,11 @@ func (g *group) with(cmd *cobra.Command, do func(context.Context, *api.Client, a
 		}
 		return s, nil
 	}
-	if s, err = ask(); err != nil || do == nil {
+	s, err = ask()
+	if err != nil || change == nil {
 		return s, err
 	}
-	if err := do(cmd.Context(), client, s); err != nil {
+	if err := change(cmd.Context(), client, s); err != nil {
 		return s, err
 	}
 	return ask()

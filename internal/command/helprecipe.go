@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -32,38 +33,51 @@ func addRecipeHelp(root *cobra.Command) {
   metrix help recipe --schema >recipe.schema.json`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			out := cmd.OutOrStdout()
 			if schema {
-				text, err := recipe.Schema()
-				if err == nil {
-					_, err = out.Write(text)
-				}
-				return err
+				return printSchema(cmd.OutOrStdout())
 			}
-			sections, err := recipe.Explain(append(args, "")[0])
-			if err != nil {
-				return cli.Usage(err)
+			key := "" // stands for all keys
+			if len(args) > 0 {
+				key = args[0]
 			}
-			var text strings.Builder
-			for _, s := range sections {
-				if s.Path != "" {
-					fmt.Fprintf(&text, "\n%s: %s\n\n", s.Path, s.Meaning)
-				}
-				for _, k := range s.Keys {
-					fmt.Fprintf(&text, "  %s: %s\n      %s; %s\n", k.Path, k.Default, k.Meaning, k.Values)
-					for _, d := range recipe.Dependents() {
-						if d.Key == k.Path {
-							fmt.Fprintf(&text, "      default: %s (%s)\n", d.Default, d.When)
-						}
-					}
-				}
-			}
-			if hint := pageHint(fmt.Sprint(sections)); hint != "" {
-				fmt.Fprintf(&text, "\n%s\n", hint)
-			}
-			return cli.WriteHelp(out, text.String())
+			return explainKeys(cmd.OutOrStdout(), key)
 		},
 	}
 	cmd.Flags().BoolVar(&schema, "schema", false, "print a JSON schema, with which editors complete and check recipes")
 	help.AddCommand(cmd)
+}
+
+func printSchema(out io.Writer) error {
+	text, err := recipe.Schema()
+	if err == nil {
+		_, err = out.Write(text)
+	}
+	return err
+}
+
+// explainKeys prints the help of one key or of a section. An empty key stands for all.
+func explainKeys(out io.Writer, key string) error {
+	sections, err := recipe.Explain(key)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	var text strings.Builder
+	for _, s := range sections {
+		if s.Path != "" {
+			fmt.Fprintf(&text, "\n%s: %s\n\n", s.Path, s.Meaning)
+		}
+		for _, k := range s.Keys {
+			fmt.Fprintf(&text, "  %s: %s\n      %s; %s\n", k.Path, k.Default, k.Meaning, k.Values)
+			// Dependents lists the defaults that depend on other keys.
+			for _, d := range recipe.Dependents() {
+				if d.Key == k.Path {
+					fmt.Fprintf(&text, "      default: %s (%s)\n", d.Default, d.When)
+				}
+			}
+		}
+	}
+	if hint := pageHint(fmt.Sprint(sections)); hint != "" {
+		fmt.Fprintf(&text, "\n%s\n", hint)
+	}
+	return cli.WriteHelp(out, text.String())
 }

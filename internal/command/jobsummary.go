@@ -77,7 +77,8 @@ func (o *jobOptions) advise(view *printer) {
 	}
 	// The command fetches the last run's folder if that holds all runs, as it holds its twin. Otherwise it fetches the whole output.
 	from := o.Runs[len(o.Runs)-1].Out
-	if o.Order.Sweeps() || slices.ContainsFunc(o.Runs, func(r kube.Planned) bool { return !strings.HasPrefix(r.Out+"/", from+"/") }) {
+	isOutside := func(r kube.Planned) bool { return !strings.HasPrefix(r.Out+"/", from+"/") }
+	if o.Order.Sweeps() || slices.ContainsFunc(o.Runs, isOutside) {
 		from = o.Order.Out
 	}
 	next := []string{"fetch", from}
@@ -100,9 +101,9 @@ func (o *jobOptions) summarize(cmd *cobra.Command, view *printer) error {
 	}
 	// An object store is tried from here first. A folder on a volume (Mounted) can be read only by a pod.
 	if stop, err := reachSmallStore(cmd, o.Namespace, out); err == nil {
-		read := !o.Mounted(out) && view.results(ctx, out, o.Runs) == nil
+		isRead := !o.Mounted(out) && view.results(ctx, out, o.Runs) == nil
 		stop()
-		if read {
+		if isRead {
 			return nil
 		}
 	}
@@ -135,8 +136,8 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 		if err != nil {
 			return err
 		}
-		own := job.Run{Steps: r.Outline.Steps}
-		own.Recipe, own.Out, folders = ran[len(ran)-1].Recipe, r.Out, nil
+		own := job.Run{Recipe: ran[len(ran)-1].Recipe, Out: r.Out, Steps: r.Outline.Steps}
+		folders = nil
 		if own.Result, err = rundir.FetchResult(ctx, r.Out); err != nil {
 			return err
 		}

@@ -27,10 +27,13 @@ func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	if errors.Is(err, context.Canceled) {
 		return nil, cli.ErrInterrupted
 	}
-	if result, unread := rundir.ReadResult(name); err == nil && unread == nil && result.Pending != "" {
+	if err != nil {
+		return n, cli.Usage(err)
+	}
+	if result, err := rundir.ReadResult(name); err == nil && result.Pending != "" {
 		fetching().Note(fmt.Sprintf("the %s of %s is pending, so this is the model from before it; metrix train with --resume continues the run", result.Pending, name))
 	}
-	return n, cli.Usage(err)
+	return n, nil
 }
 
 // openNetwork opens a model, and sets its fit and its precision. index is the index with which the embeddings will be compared, or nil.
@@ -57,9 +60,9 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 	if !n.Recipe.KeepsFeatures() {
 		return n, nil
 	}
-	as := recipe.Engine{ISA: "auto", Precision: n.Recipe.Engine.Precision}
-	devices.FixISA(&as)
-	return n, devices.UseISA(as.ISA) // The feature cache is shared only with workers that use the same instructions.
+	settings := recipe.Engine{ISA: "auto", Precision: n.Recipe.Engine.Precision}
+	devices.FixISA(&settings)
+	return n, devices.UseISA(settings.ISA)
 }
 
 // choosePrecision sets the model's precision: that of --precision, or else of an index of the same model, or else the default.
@@ -115,11 +118,11 @@ func (o *encoding) newEncoder(n *trained.Network) (*encoder.Encoder, error) {
 	if o.devices == 0 {
 		return encoder.New(n, o.engine, o.threads)
 	}
-	all, at, err := devices.OpenCount(n.Recipe, o.engine, o.devices)
+	engines, placement, err := devices.OpenCount(n.Recipe, o.engine, o.devices)
 	if err != nil {
 		return nil, err
 	}
-	return encoder.On(n, all, at, o.threads)
+	return encoder.On(n, engines, placement, o.threads)
 }
 
 // thresholdFlag adds --threshold to a command that predicts the class of an image.

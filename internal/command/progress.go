@@ -68,13 +68,13 @@ func (c *counter) show(s progress.Status) {
 	}
 	c.counting = !s.Finished()
 	s.Stage = c.stage
-	// A finished phase leaves only the stage in the live line, or nothing. An unfinished one is drawn on a terminal, and is otherwise
-	// written as a line if one is due.
 	switch {
+	// A finished phase leaves only the stage in the live line, or nothing.
 	case s.Finished() && c.stage != "":
 		c.view.live(progress.Status{Stage: c.stage})
 	case s.Finished():
 		c.view.clear()
+	// An unfinished phase is drawn on a terminal, and is otherwise written as a line if one is due.
 	case c.view.console != nil:
 		c.view.live(s)
 	case !time.Now().Before(c.due):
@@ -130,7 +130,8 @@ type download struct {
 
 // Arrived shows that done of the total bytes of a file have been downloaded. It implements hub.Progress.
 func (d *download) Arrived(file string, done, total int64) {
-	if total < 1<<20 { // Such a download ends before anybody could read its progress.
+	const leastShownBytes = 1 << 20 // A smaller download ends before anybody could read its progress.
+	if total < leastShownBytes {
 		return
 	}
 	if file != d.file {

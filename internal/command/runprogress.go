@@ -15,44 +15,44 @@ import (
 	"github.com/metrixml/metrix/internal/results/stage"
 )
 
-// bar shows one run: in the live line of a terminal, or else in a line now and then. It implements launch.Screen.
-type bar struct {
-	view  *printer
-	begin time.Time
-	// last is the time of the last line of progress.
-	last  time.Time
-	shown int64 // step of the last line, which is not written again during an evaluation
-	// score, fault and warning are the last texts of their kinds, so that each is told only once.
-	score   string
-	fault   string
-	warning string
-	did     string          // the last line about long work beside the steps
-	logged  map[string]bool // the kinds of work that have had a line
+// runProgress shows one run: in the live line of a terminal, or else in a line now and then. It implements launch.Screen.
+type runProgress struct {
+	view    *printer
+	beganAt time.Time
+
+	// These fields describe the last line of progress, which a printer without a terminal writes.
+	lastLineAt time.Time
+	lastStep   int64           // its step, which is not written again during an evaluation
+	lastWork   string          // its text, if it was about long work other than steps
+	loggedWork map[string]bool // the kinds of work that have had a line
+
+	// These are the last texts of their kinds, so that each is told only once.
+	score, fault, warning string
 }
 
-func (p *printer) progress() *bar {
+func (p *printer) progress() *runProgress {
 	p.live(progress.Status{Stage: progress.Starting})
-	return &bar{view: p, begin: time.Now(), logged: map[string]bool{}}
+	return &runProgress{view: p, beganAt: time.Now(), loggedWork: map[string]bool{}}
 }
 
-// Update shows what the coordinator knows. total is the number of steps of the run.
-func (b *bar) Update(s *api.RunStatus, total int64) {
+// Update shows what the coordinator knows of the run.
+func (b *runProgress) Update(s *api.RunStatus, totalSteps int64) {
 	if s == nil {
 		return
 	}
-	if s.Last != nil && total > 1 { // A head search has one step, and prints its own tables.
+	if s.Last != nil && totalSteps > 1 { // A head search has one step, and prints its own tables.
 		b.noteScore(s.Last)
 	}
 	b.noteProblems(s)
 	if b.view.console != nil {
 		b.draw(s)
-	} else if time.Since(b.last) >= firstLine {
-		b.log(s, total)
+	} else if time.Since(b.lastLineAt) >= firstLine {
+		b.log(s, totalSteps)
 	}
 }
 
 // noteScore tells a new score.
-func (b *bar) noteScore(last *api.Score) {
+func (b *runProgress) noteScore(last *api.Score) {
 	score := fmt.Sprintf("R@1 %.1f%%", 100*last.RecallAt1)
 	var m scoring.Reported
 	if json.Unmarshal(last.Metrics, &m) == nil && m.SampledFrom > 0 {
@@ -66,7 +66,7 @@ func (b *bar) noteScore(last *api.Score) {
 }
 
 // noteProblems tells new faults and warnings of the workers.
-func (b *bar) noteProblems(s *api.RunStatus) {
+func (b *runProgress) noteProblems(s *api.RunStatus) {
 	fault := strings.Join(faults(s), "; ")
 	if fault != "" && fault != b.fault {
 		e := event.Event{Kind: event.Warning, Code: event.Incident, Prefix: "FAULT: ", Text: fault, Remedy: "Test that machine with `metrix doctor`."}
@@ -86,7 +86,7 @@ func (b *bar) noteProblems(s *api.RunStatus) {
 }
 
 // draw sets the live line.
-func (b *bar) draw(s *api.RunStatus) {
+func (b *runProgress) draw(s *api.RunStatus) {
 	// stage.Of derives the run's stage and the progress within it. A run that is in no stage is shown as writing its results.
 	now := stage.Of(s)
 	now.Stage = cmp.Or(now.Stage, progress.Writing)
@@ -101,40 +101,42 @@ func (b *bar) draw(s *api.RunStatus) {
 }
 
 // log writes a line if there is news.
-func (b *bar) log(s *api.RunStatus, total int64) {
+func (b *runProgress) log(s *api.RunStatus, totalSteps int64) {
 	// Doing describes long work other than training steps. Its line takes the place of the steps'.
 	if len(s.Members) > 0 && s.Members[0].Progress.Doing != "" {
 		doing := usertext.Line(s.Members[0].Progress.Doing)
 		work := stage.Of(s).What
-		if time.Since(b.begin) >= firstLine && doing != b.did && b.isDue(work) {
-			b.did = doing
+		if time.Since(b.beganAt) >= firstLine && doing != b.lastWork && b.isDue(work) {
+			b.lastWork = doing
 			b.logLine(work, doing)
 		}
 		return
 	}
 	figures := stepFigures(s)
-	// A head search, whose total is 1, has no steps to report.
-	if len(figures) == 0 || total == 1 || int64(s.Step) == b.shown || !b.isDue(progress.Steps) {
+	// A head search, which counts as one step, has no steps to report.
+	if len(figures) == 0 || totalSteps == 1 || int64(s.Step) == b.lastStep || !b.isDue(progress.Steps) {
 		return
 	}
 	if now := stage.Of(s); now.What == progress.Steps && now.Left() > 0 {
 		figures = append(figures, fmt.Sprintf("%v left", now.Left().Round(time.Second)))
 	}
-	b.shown = int64(s.Step)
-	b.logLine(progress.Steps, append([]string{fmt.Sprintf("step %d of %d", s.Step, total)}, figures...)...)
+	b.lastStep = int64(s.Step)
+	b.logLine(progress.Steps, append([]string{fmt.Sprintf("step %d of %d", s.Step, totalSteps)}, figures...)...)
 }
 
 // isDue reports whether a kind of work gets a line now.
-func (b *bar) isDue(work string) bool { return !b.logged[work] || time.Since(b.last) >= lineInterval }
+func (b *runProgress) isDue(work string) bool {
+	return !b.loggedWork[work] || time.Since(b.lastLineAt) >= lineInterval
+}
 
-func (b *bar) logLine(work string, figures ...string) {
-	b.logged[work] = true
-	b.last = time.Now()
+func (b *runProgress) logLine(work string, figures ...string) {
+	b.loggedWork[work] = true
+	b.lastLineAt = time.Now()
 	b.Note(event.OfProgress(figures...))
 }
 
 // Note writes a line of its own above the live line.
-func (b *bar) Note(e event.Event) {
+func (b *runProgress) Note(e event.Event) {
 	e.Prefix = "  " + e.Prefix
 	b.view.Send(e)
 }

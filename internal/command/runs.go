@@ -45,9 +45,9 @@ longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 	g.flags(f)
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 
-	// with calls do on the group, and then lists the runs that are left.
-	with := func(cmd *cobra.Command, do func(context.Context, *api.Client, api.Status) error, roles ...credentials.Role) error {
-		s, err := g.with(cmd, do, roles...)
+	// listAfter makes a change in the group, unless that is nil, and then lists the runs that are left.
+	listAfter := func(cmd *cobra.Command, change groupChange, roles ...credentials.Role) error {
+		s, err := g.statusAfter(cmd, change, roles...)
 		switch {
 		case err != nil:
 			return err
@@ -57,13 +57,13 @@ longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 		return printRuns(cmd.OutOrStdout(), s.Runs)
 	}
 	list := func(cmd *cobra.Command, _ []string) error {
-		return with(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
+		return listAfter(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
 	}
 	cmd.RunE = list
 	cmd.AddCommand(&cobra.Command{Use: "list", Short: "List the runs", Args: cobra.NoArgs, RunE: list}, &cobra.Command{
 		Use: "remove NAME...", Short: "End runs and delete them from the coordinators", Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return with(cmd, func(ctx context.Context, c *api.Client, s api.Status) error {
+			return listAfter(cmd, func(ctx context.Context, c *api.Client, s api.Status) error {
 				for _, name := range names {
 					if err := removeRun(ctx, c, run.ID(name), s.Runs, names); err != nil {
 						return err
@@ -76,23 +76,40 @@ longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 	return cmd
 }
 
-// removeRun removes a run's refits and then the run. It skips refits that are in named, the runs that the user has listed.
-// A refit's id has only the first 48 characters of its run's id, so for a longer id the output folder decides whose refit it is.
-func removeRun(ctx context.Context, c *api.Client, id run.ID, all []api.RunStatus, named []string) error {
+// A refit's id is RUN-refit-HASH. RUN is the id of its run, cut to refitPrefixLength, and HASH begins the hash of its recipe.
+const (
+	refitPrefixLength = 48
+	refitHashLength   = 8
+)
+
+// mayBeRefitOf reports whether an id has the form that the refits of a run have.
+func mayBeRefitOf(candidate, id run.ID) bool {
+	hash, ok := strings.CutPrefix(string(candidate), fmt.Sprintf("%.*s-refit-", refitPrefixLength, id))
+	return ok && len(hash) == refitHashLength && strings.Trim(hash, "0123456789abcdef") == ""
+}
+
+// removeRefit removes the run refitID if it is a refit of the run id. If id may have been cut, the output folders decide that.
+func removeRefit(ctx context.Context, c *api.Client, refitID, id run.ID) error {
+	parent, parentErr := c.Describe(ctx, id)
+	refit, refitErr := c.Describe(ctx, refitID)
+	if err := cmp.Or(parentErr, refitErr); err != nil {
+		return err
+	}
+	if len(id) >= refitPrefixLength && refit.Out != rundir.Refit(parent.Out) {
+		return nil
+	}
+	return c.Remove(ctx, refitID, "its run was removed with 'metrix runs remove'")
+}
+
+// removeRun removes a run's refits and then the run. It skips refits that are in namedByUser, since those get their own call.
+func removeRun(ctx context.Context, c *api.Client, id run.ID, all []api.RunStatus, namedByUser []string) error {
 	ctx, cancel := context.WithTimeout(ctx, removalTime)
 	defer cancel()
 	for _, r := range all {
-		// A refit's id is RUN-refit-HASH, where HASH has the first 8 hexadecimal digits of the hash of its recipe.
-		hash, ok := strings.CutPrefix(string(r.Run), fmt.Sprintf("%.48s-refit-", id))
-		if !ok || len(hash) != 8 || strings.Trim(hash, "0123456789abcdef") != "" || slices.Contains(named, string(r.Run)) {
+		if !mayBeRefitOf(r.Run, id) || slices.Contains(namedByUser, string(r.Run)) {
 			continue
 		}
-		own, unknown := c.Describe(ctx, id)
-		refit, err := c.Describe(ctx, r.Run)
-		if err = cmp.Or(unknown, err); err == nil && (len(id) < 48 || refit.Out == rundir.Refit(own.Out)) {
-			err = c.Remove(ctx, r.Run, "its run was removed with 'metrix runs remove'")
-		}
-		if err != nil && !errors.Is(err, api.ErrUnknownRun) {
+		if err := removeRefit(ctx, c, r.Run, id); err != nil && !errors.Is(err, api.ErrUnknownRun) {
 			return err
 		}
 	}

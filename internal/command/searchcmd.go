@@ -53,21 +53,21 @@ every column that they name. Values are compared as text. Only such rows count f
 // indexUsage describes --index.
 const indexUsage = "file of embeddings to search in, written by metrix embed (required)"
 
-func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string) error {
+func (o *searchOptions) search(cmd *cobra.Command, model string, files []string) error {
 	ctx := cmd.Context()
-	e, index, err := o.openIndex(ctx, cmd, folder, o.index)
+	e, index, err := o.openIndex(ctx, cmd, model, o.index)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
 	inform(cmd, index.Outdated(o.index))
-	prepared := serve.NewIndex(index, e.Recipe.Eval.Prediction)
-	inform(cmd, prepared.SimilarLabels())
-	if err := prepared.CheckThreshold(o.threshold); err != nil {
+	searchable := serve.NewIndex(index, e.Recipe.Eval.Prediction)
+	inform(cmd, searchable.SimilarLabels())
+	if err := searchable.CheckThreshold(o.threshold); err != nil {
 		return err
 	}
-	x := make([]float32, len(files)*e.Dim)
-	err = e.Embed(ctx, x, len(files), func(_ context.Context, pixels []float32, i int) error {
+	embeddings := make([]float32, len(files)*e.Dim)
+	err = e.Embed(ctx, embeddings, len(files), func(_ context.Context, pixels []float32, i int) error {
 		data, err := serve.ReadQuery(files[i])
 		if err != nil {
 			return cli.Usage(err)
@@ -81,7 +81,7 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 		return err
 	}
 	r := serve.Results{Index: o.index, Images: index.Len(), Root: index.Root}
-	r.Results, err = prepared.Find(ctx, x, o.query, o.threads)
+	r.Results, err = searchable.Find(ctx, embeddings, o.query, o.threads)
 	if err != nil {
 		return err
 	}
@@ -98,10 +98,10 @@ func (o *searchOptions) search(cmd *cobra.Command, folder string, files []string
 		return printJSON(cmd.OutOrStdout(), r)
 	}
 	view := newPrinter(cmd, false).fitToScreen(false)
-	for _, lines := range searchReport(r, prepared.ColumnNames(), o.query) {
+	for _, lines := range searchReport(r, searchable.ColumnNames(), o.query) {
 		if err := view.Show(lines...); err != nil {
 			return err
 		}
 	}
-	return view.Show(view.next("serve", folder, "--index", o.index))
+	return view.Show(view.next("serve", model, "--index", o.index))
 }

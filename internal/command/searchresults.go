@@ -15,9 +15,9 @@ import (
 // hitTable returns a header and a row for each hit: its path, similarity and class, its bounding box if any hit has one, and the
 // given columns of the index.
 func hitTable(header string, hits []serve.Hit, columns []string) [][]string {
-	boxes := slices.ContainsFunc(hits, func(h serve.Hit) bool { return !h.Box.IsZero() })
+	hasBoxes := slices.ContainsFunc(hits, func(h serve.Hit) bool { return !h.Box.IsZero() })
 	rows := [][]string{{header, "similarity", "class"}}
-	if boxes {
+	if hasBoxes {
 		rows[0] = append(rows[0], "box")
 	}
 	rows[0] = append(rows[0], columns...)
@@ -26,7 +26,7 @@ func hitTable(header string, hits []serve.Hit, columns []string) [][]string {
 		switch {
 		case !h.Box.IsZero():
 			row = append(row, h.Box.String())
-		case boxes:
+		case hasBoxes:
 			row = append(row, "")
 		}
 		for _, name := range columns {
@@ -43,17 +43,17 @@ const shownColumns = 2
 // searchReport has the hits and the answer of each query. A terminal shows the answer above the hits, and prefers the columns that the
 // query names. The queries are separate reports, so that their sections stay apart.
 func searchReport(r serve.Results, columns []string, q serve.Query) []output.Report {
-	named := func(column string) bool {
+	isNamed := func(column string) bool {
 		return column == q.GroupBy || slices.ContainsFunc(q.Filters, func(filter string) bool { return strings.HasPrefix(filter, column+"=") })
 	}
-	others := slices.DeleteFunc(slices.Clone(columns), named)
-	preferred := append(slices.DeleteFunc(slices.Clone(columns), func(column string) bool { return !named(column) }), others...)
-	shown := preferred[:min(len(preferred), shownColumns)]
+	others := slices.DeleteFunc(slices.Clone(columns), isNamed)
+	preferred := append(slices.DeleteFunc(slices.Clone(columns), func(column string) bool { return !isNamed(column) }), others...)
+	visibleColumns := preferred[:min(len(preferred), shownColumns)]
 
 	parts := []output.Report{{{Label: "index", Text: fmt.Sprintf("%d images in %s", r.Images, r.Root)}}}
 	for _, f := range r.Results {
 		lines := output.Report{output.Gap(output.Facts), {Label: "query", Text: f.Picture, Audience: output.Summary}}
-		hits := &output.Table{Rows: hitTable(f.Picture, f.Hits, columns), Short: pathsLast(f.Hits, shown)}
+		hits := &output.Table{Rows: hitTable(f.Picture, f.Hits, columns), Short: pathsLast(f.Hits, visibleColumns)}
 		lines.Add(output.Line{Label: "hits", Section: output.Scores, Table: hits}.DetailIf(len(f.Hits) == 0))
 		lines.Add(answerLines(f.Prediction)...)
 		if len(f.Hits) == 0 {
@@ -62,7 +62,7 @@ func searchReport(r serve.Results, columns []string, q serve.Query) []output.Rep
 		parts = append(parts, lines)
 	}
 	end := output.Report{output.Gap(output.Facts)}
-	if hidden := preferred[len(shown):]; len(hidden) > 0 {
+	if hidden := preferred[len(visibleColumns):]; len(hidden) > 0 {
 		end.Add(output.Line{Label: "note", Text: "--json also has the columns " + strings.Join(hidden, ", "), Audience: output.Summary})
 	}
 	return append(parts, end)
@@ -73,9 +73,10 @@ func pathsLast(hits []serve.Hit, columns []string) [][]string {
 	rows := hitTable("path", hits, columns)
 	labelled := slices.ContainsFunc(hits, func(h serve.Hit) bool { return h.Label != "" })
 	for i, row := range rows {
-		rows[i] = []string{row[1], row[2], row[0]}
+		path, similarity, class := row[0], row[1], row[2]
+		rows[i] = []string{similarity, class, path}
 		if !labelled {
-			rows[i] = []string{row[1], row[0]}
+			rows[i] = []string{similarity, path}
 		}
 		rows[i] = append(rows[i], row[3:]...)
 	}

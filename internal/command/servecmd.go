@@ -79,9 +79,9 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 	}
 	defer cli.SpareProcessor(o.threads)()
 	host, _ := os.Hostname() // The name only tells replicas apart, so an error is ignored.
-	measuring := telemetry.Install(ctx, "serve", host, func(text string) { slog.Warn(text) })
-	defer measuring.Shutdown()
-	o.config.Threads, o.config.Metrics, o.config.Log = o.threads, measuring.Metrics(), slog.Default()
+	instruments := telemetry.Install(ctx, "serve", host, func(text string) { slog.Warn(text) })
+	defer instruments.Shutdown()
+	o.config.Threads, o.config.Metrics, o.config.Log = o.threads, instruments.Metrics(), slog.Default()
 	if cli.Driven() { // The Python package raises refused requests as exceptions.
 		o.config.Log = slog.New(slog.DiscardHandler)
 	}
@@ -100,30 +100,30 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 	}
 
 	// The server starts first, for the probes. The shelf then holds the model and the index that are served: Watch replaces them when
-	// their files change, and Compute does the work of the requests until running ends.
-	running, end := context.WithCancel(ctx)
+	// their files change, and Compute does the work of the requests until serving ends.
+	serving, end := context.WithCancel(ctx)
 	defer end()
-	served := make(chan error, 1)
+	serverEnded := make(chan error, 1)
 	go func() {
 		defer end()
-		served <- server.Serve(running, listener, stop)
+		serverEnded <- server.Serve(serving, listener, stop)
 	}()
-	loading, loaded := cli.Until(running, stop)
+	loading, endLoading := cli.Until(serving, stop)
 	shelf, err := server.AwaitShelf(loading, o.origin(cmd, name))
-	loaded()
+	endLoading()
 	if errors.Is(err, context.Canceled) {
 		err = cli.ErrInterrupted
 	}
 	if err != nil {
 		end()
-		return errors.Join(err, <-served)
+		return errors.Join(err, <-serverEnded)
 	}
 	o.announce(cmd, shelf, listener.Addr())
-	var watching sync.WaitGroup
-	watching.Go(func() { shelf.Watch(running) })
-	server.Compute(running, shelf)
-	watching.Wait()
-	return errors.Join(<-served, shelf.Close())
+	var watcher sync.WaitGroup
+	watcher.Go(func() { shelf.Watch(serving) })
+	server.Compute(serving, shelf)
+	watcher.Wait()
+	return errors.Join(<-serverEnded, shelf.Close())
 }
 
 // origin tells the server how to open the model and the index. For the Python package, the model is pinned, so that a Model
@@ -146,7 +146,11 @@ func (o *serveOptions) announce(cmd *cobra.Command, shelf *serve.Shelf, address 
 	e, index := shelf.Serving()
 	cli.Announce("id", e.Name)
 	cli.Announce("dimensions", strconv.Itoa(e.Dim))
-	cli.Announce(map[bool]string{false: "checkpoint", true: "pretrained"}[e.Published], e.Path)
+	if e.Published {
+		cli.Announce("pretrained", e.Path)
+	} else {
+		cli.Announce("checkpoint", e.Path)
+	}
 	if index != nil {
 		inform(cmd, index.Outdated(o.index))
 		inform(cmd, index.SimilarLabels())

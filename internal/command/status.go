@@ -27,22 +27,22 @@ folder OUT. It warns of a coordinator that is unreachable or has a slow disk, an
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	verboseFlag(cmd.Flags(), &verbose)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var writer *claim.Holder
+		var holder *claim.Holder // a process that writes the folder OUT
 		if len(args) == 1 {
-			writer = rundir.Writing(cmd.Context(), args[0])
-			a, err := rundir.ReadCluster(args[0])
-			if err != nil && writer != nil {
-				return fmt.Errorf("%s is claimed by %s, whose address cannot be read: it is starting, or belongs to another user", args[0], writer)
+			holder = rundir.Writing(cmd.Context(), args[0])
+			cluster, err := rundir.ReadCluster(args[0])
+			if err != nil && holder != nil {
+				return fmt.Errorf("%s is claimed by %s, whose address cannot be read: it is starting, or belongs to another user", args[0], holder)
 			} else if err != nil {
 				return cli.Usage(err)
 			}
-			for flag, value := range map[string]string{"nats": a.NATS, "group": a.Group, "tls": a.TLS} { // These values override the environment.
+			for flag, value := range map[string]string{"nats": cluster.NATS, "group": cluster.Group, "tls": cluster.TLS} { // These values override the environment.
 				_ = cmd.Flags().Set(flag, value) // A string flag accepts any value.
 			}
 		}
-		s, err := g.with(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
-		if err != nil && writer != nil {
-			return event.LeaderUnreachable.Mark(fmt.Errorf("%s is claimed by %s, which does not answer here; unless it was killed, repeat the command on that host", args[0], writer))
+		s, err := g.statusAfter(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
+		if err != nil && holder != nil {
+			return event.LeaderUnreachable.Mark(fmt.Errorf("%s is claimed by %s, which does not answer here; unless it was killed, repeat the command on that host", args[0], holder))
 		} else if err != nil && len(args) == 1 {
 			return fmt.Errorf("the run in %s does not answer; if it was killed, metrix train with --resume continues it", args[0])
 		}

@@ -40,7 +40,7 @@ func TestStatusNamesTheSlowestWorker(t *testing.T) {
 	require.Contains(t, out.String(), "the ring waits most between rank 1 (w1) and rank 2 (w2): 70 % of the time")
 
 	begun := timedRun(2, workers...).Members
-	require.Empty(t, slowest(begun)+hop(begun), "the first steps say little")
+	require.Empty(t, slowest(begun)+slowLink(begun), "the first steps say little")
 }
 
 func TestStatusBlamesNoWorkerOfAHealthyRun(t *testing.T) {
@@ -51,7 +51,7 @@ func TestStatusBlamesNoWorkerOfAHealthyRun(t *testing.T) {
 		"weights that fit the speeds": {{2, 0.05, 0.02}, {6, 0.1, 0.05}},
 	} {
 		members := timedRun(60, workers...).Members
-		require.Empty(t, slowest(members)+hop(members), name)
+		require.Empty(t, slowest(members)+slowLink(members), name)
 	}
 }
 

@@ -91,8 +91,8 @@ func runWarnings(r *api.RunStatus) (lines output.Report) {
 	if slow := slowest(r.Members); slow != "" {
 		lines.Add(output.Warning("  ", "the others wait for "+slow+"; with a lower --weight it would get fewer shards"))
 	}
-	// hop names a link between two workers at which the exchange of gradients waits unusually long.
-	if text := hop(r.Members); text != "" {
+	// slowLink names a link between two workers at which the exchange of gradients waits unusually long.
+	if text := slowLink(r.Members); text != "" {
 		lines.Add(output.Warning("  ", text))
 	}
 	for _, fault := range faults(r) {

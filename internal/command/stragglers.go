@@ -36,22 +36,24 @@ func slowest(members []api.MemberStatus) string {
 	}
 	slices.SortStableFunc(ring, func(a, b api.MemberStatus) int { return cmp.Compare(waiting(a), waiting(b)) })
 	slow, others := ring[0], ring[1:]
-	var perShard []float64
+	var computingPerShard []float64
 	for _, m := range others {
-		perShard = append(perShard, (1-waiting(m))/float64(m.Shards.Count))
+		computingPerShard = append(computingPerShard, (1-waiting(m))/float64(m.Shards.Count))
 	}
 	// 1-waiting is the share of a step in which a worker computes. expected is that share for slow's shards at the others' usual speed.
-	expected := median(perShard) * float64(slow.Shards.Count)
-	longest := waiting(others[len(others)-1])
-	if 1-waiting(slow)-expected > longWait && longest-waiting(slow) > longWait {
+	expected := median(computingPerShard) * float64(slow.Shards.Count)
+	longestWait := waiting(others[len(others)-1])
+	computesSlowly := 1-waiting(slow)-expected > longWait
+	othersWait := longestWait-waiting(slow) > longWait
+	if computesSlowly && othersWait {
 		return slow.Worker
 	}
 	return ""
 }
 
-// hop describes the link between two ranks at which the ring waits much longer than elsewhere, or returns "". Each rank waits for
+// slowLink describes the link between two ranks at which the ring waits much longer than elsewhere, or returns "". Each rank waits for
 // the rank before it.
-func hop(members []api.MemberStatus) string {
+func slowLink(members []api.MemberStatus) string {
 	ring := timedRing(members)
 	if ring == nil {
 		return ""
@@ -60,16 +62,16 @@ func hop(members []api.MemberStatus) string {
 	for _, m := range ring {
 		mostShards = max(mostShards, m.Shards.Count)
 	}
-	// Late is the share of its time that a rank waits for the rank before it. excess is what remains without the wait that follows from
+	// Late is the share of its time that a rank waits for the rank before it. excessWaits has what remains without the wait that follows from
 	// having fewer shards than others.
-	var excess, late []float64
+	var excessWaits, waits []float64
 	for _, m := range ring {
 		idle := 1 - float64(m.Shards.Count)/float64(mostShards)
-		excess = append(excess, m.Progress.Late-idle)
-		late = append(late, m.Progress.Late)
+		excessWaits = append(excessWaits, m.Progress.Late-idle)
+		waits = append(waits, m.Progress.Late)
 	}
-	at := slices.Index(excess, slices.Max(excess))
-	if excess[at]-median(slices.Delete(late, at, at+1)) <= longWait {
+	at := slices.Index(excessWaits, slices.Max(excessWaits))
+	if excessWaits[at]-median(slices.Delete(waits, at, at+1)) <= longWait {
 		return ""
 	}
 	before := ring[(at+len(ring)-1)%len(ring)]

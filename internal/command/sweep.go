@@ -82,20 +82,16 @@ Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. I
 // sweep is metrix sweep. It expands the recipes and the grid into the rows of the table, each with one run per seed, and checks every
 // row before anything is trained. It then prints an estimate, or trains the unfinished runs and prints the table.
 func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
-	o.Tasks, err = rendezvous.Detect(os.Getenv, 0)
-	// A command that was typed into the shell of srun --pty works alone, and so does one whose launcher variables describe no job.
-	if err != nil || o.Tasks.Terminal && rendezvous.InShell() {
-		o.Tasks = rendezvous.Job{}
-	}
+	o.Tasks = tasksOfSweep()
 	if o.dryRun && o.Tasks.Rank > 0 {
 		return nil
 	}
 	// With several tasks, the coordinators keep their state in memory, since a network file system can keep the lock of a lost node.
 	o.Volatile = o.Tasks.Size > 1
 	o.InCluster = o.Tasks.InCluster()
-	var skipped string // a note on the folders of other users
+	var skippedNote string // a note on the folders of other users
 	if !cmd.Flags().Changed("out") {
-		o.Out, skipped = rundir.DefaultOfSweep()
+		o.Out, skippedNote = rundir.DefaultOfSweep()
 	}
 	// If --out is in an object store, OpenMirror replaces o.Out by a local folder. Discard removes that folder without uploading it,
 	// since its copies may be older than the files in the store.
@@ -109,15 +105,11 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 		o.Seeds = 1
 	}
 	view := newPrinter(cmd, o.json).fitToScreen(o.verbose)
-	if view.Shows(output.Summary) { // The renderer for terminals drops what a run repeats.
-		o.RunEvents = view.Send
-		view.noLive = o.Parallel > 1
-	}
-	o.Events = view.events().Once()
-	o.Datasets, o.Fetching, o.Board = new(split.Opener), fetching(), new(watch.Board)
+	o.connectOutput(view)
+	o.Datasets = new(split.Opener)
 	defer o.Datasets.Close()
-	if skipped != "" {
-		o.Events.Noticef("%s", skipped)
+	if skippedNote != "" {
+		o.Events.Noticef("%s", skippedNote)
 	}
 	if o.dryRun {
 		o.Purpose = job.DryRun
@@ -126,107 +118,161 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 			return err
 		}
 	}
-	rows, err := o.Rows(watching(cmd), paths, stored)
-	if err != nil {
-		return cli.Usage(err)
-	}
-	var jobs []*job.Job
-	for _, row := range rows {
-		j, err := o.Check(watching(cmd), row)
-		if err != nil {
-			return fmt.Errorf("%s: %w", row.Name, err)
-		}
-		jobs = append(jobs, j)
-		runtime.GC() // The row's split is garbage now. A collection while it was live would let the heap grow to several times its size.
-	}
-	// other is an earlier table in the folder that has finished runs which the new table would lose. Keep copies it aside below.
-	other, err := report.FindOtherTable(cmd.Context(), stored, o.Out, rows)
+	plan, err := o.plan(cmd, paths, stored, view)
 	if err != nil {
 		return err
 	}
-	if other != nil {
-		view.events().Noticef("%s", other.Note())
-	}
-	// Confounds warns of rows that differ in more than the user has varied. Shown keeps the runs from repeating these notes.
-	o.Shown = append(report.Confounds(rows), o.Advice(watching(cmd), rows, jobs)...)
 	if o.dryRun {
-		estimate := o.Estimate(watching(cmd), rows, jobs)
-		estimate.Advice = append(estimate.Advice, o.Shown...)
-		if o.json {
-			err = printJSON(cmd.OutOrStdout(), estimate)
-		} else {
-			err = view.Show(estimate.Report()...)
-		}
-		// A job's Fault says why its run could not start on this machine. It fails the dry run, after the estimate has been printed.
-		for _, j := range jobs {
-			err = cmp.Or(err, cli.Usage(j.Fault))
-		}
-		return err
+		return o.printEstimate(cmd, plan, view)
 	}
 	for _, text := range o.Shown {
 		_ = view.Show(output.Warning("Note: ", text)) // The sweep goes on if nobody reads about it.
 	}
-	// A built-in sweep, such as paper/sop, decodes all images before its first run, to find a damaged download before days of training.
-	if at := slices.IndexFunc(rows, func(r *report.Row) bool { return r.OfTable }); at >= 0 && !rundir.Holds(rows[at].Runs[0].Out) {
-		if err := o.Verify(watching(cmd), rows[at]); err != nil {
+	if err := o.prepareFolder(cmd, plan); err != nil {
+		return err
+	}
+	return o.trainRuns(cmd, plan.rows, stored, view)
+}
+
+// tasksOfSweep returns the launcher's job whose tasks share the sweep. It is the zero value for a command that works alone: one that
+// was typed into the shell of srun --pty, or whose launcher variables describe no job.
+func tasksOfSweep() rendezvous.Job {
+	tasks, err := rendezvous.Detect(os.Getenv, 0)
+	if err != nil || tasks.Terminal && rendezvous.InShell() {
+		return rendezvous.Job{}
+	}
+	return tasks
+}
+
+// connectOutput says where the events, the downloads and the progress of the sweep are shown.
+func (o *sweepOptions) connectOutput(view *printer) {
+	if view.Shows(output.Summary) { // The renderer for terminals drops what a run repeats.
+		o.RunEvents = view.Send
+		view.noLive = o.Parallel > 1
+	}
+	o.Events = view.events().Once()
+	o.Fetching = fetching()
+	o.Board = new(watch.Board)
+}
+
+// sweepPlan has the rows of a sweep, after they were checked.
+type sweepPlan struct {
+	rows []*report.Row
+	jobs []*job.Job // the job that has checked each row
+	// otherTable is an earlier table in the folder that has finished runs which the new table would lose. It may be nil.
+	otherTable *report.OtherTable
+}
+
+// plan expands the recipes and the grid into rows, and checks each. It also sets Shown to the warnings and the advice about the rows,
+// which the runs then do not repeat.
+func (o *sweepOptions) plan(cmd *cobra.Command, paths []string, stored *rundir.Mirror, view *printer) (p sweepPlan, err error) {
+	p.rows, err = o.Rows(watching(cmd), paths, stored)
+	if err != nil {
+		return p, cli.Usage(err)
+	}
+	for _, row := range p.rows {
+		j, err := o.Check(watching(cmd), row)
+		if err != nil {
+			return p, fmt.Errorf("%s: %w", row.Name, err)
+		}
+		p.jobs = append(p.jobs, j)
+		runtime.GC() // The row's split is garbage now. A collection while it was live would let the heap grow to several times its size.
+	}
+	p.otherTable, err = report.FindOtherTable(cmd.Context(), stored, o.Out, p.rows)
+	if err != nil {
+		return p, err
+	}
+	if p.otherTable != nil {
+		view.events().Noticef("%s", p.otherTable.Note())
+	}
+	// Confounds warns of rows that differ in more than the user has varied.
+	o.Shown = append(report.Confounds(p.rows), o.Advice(watching(cmd), p.rows, p.jobs)...)
+	return p, nil
+}
+
+// printEstimate ends a dry run. That fails after the estimate if a run could not start on this machine.
+func (o *sweepOptions) printEstimate(cmd *cobra.Command, p sweepPlan, view *printer) (err error) {
+	estimate := o.Estimate(watching(cmd), p.rows, p.jobs)
+	estimate.Advice = append(estimate.Advice, o.Shown...)
+	if o.json {
+		err = printJSON(cmd.OutOrStdout(), estimate)
+	} else {
+		err = view.Show(estimate.Report()...)
+	}
+	for _, j := range p.jobs {
+		err = cmp.Or(err, cli.Usage(j.Fault))
+	}
+	return err
+}
+
+// prepareFolder makes the output folder, and copies the table of another sweep aside. Before its first run, a built-in sweep such as
+// paper/sop also decodes all images, to find a damaged download before days of training.
+func (o *sweepOptions) prepareFolder(cmd *cobra.Command, p sweepPlan) error {
+	builtIn := slices.IndexFunc(p.rows, func(r *report.Row) bool { return r.OfTable })
+	if builtIn >= 0 && !rundir.Holds(p.rows[builtIn].Runs[0].Out) {
+		if err := o.Verify(watching(cmd), p.rows[builtIn]); err != nil {
 			return err
 		}
 	}
 	if err := rundir.Make(o.Out); err != nil {
 		return err
 	}
-	if other != nil {
-		if err := other.Keep(cmd.Context()); err != nil {
-			return err
-		}
+	if p.otherTable == nil {
+		return nil
 	}
+	return p.otherTable.Keep(cmd.Context())
+}
+
+// trainRuns trains the unfinished runs of the rows, with a dashboard beside them, and prints the table.
+func (o *sweepOptions) trainRuns(cmd *cobra.Command, rows []*report.Row, stored *rundir.Mirror, view *printer) error {
 	ctx, stop, release := cli.Interrupts(cmd.Context())
 	defer release()
-	defer openPage(o.Board, view)()
+	closePage := openPage(o.Board, view)
+	defer closePage()
 	var screen sync.Mutex
 	o.Events = view.beside(&screen, "").Send
-	// left is the number of unfinished runs.
-	left := o.Left(rows)
-	switch all := len(rows) * o.Seeds; {
-	case left == 0:
+	allRuns, unfinishedRuns := len(rows)*o.Seeds, o.Left(rows)
+	switch {
+	case unfinishedRuns == 0:
 		view.events().Infof("\nNothing was trained: every run in %s had already finished, and these are the results.", stored.Address(o.Out))
-	case left < all:
-		view.events().Infof("\n%d of the %d runs had already finished, and are not trained again.", all-left, all)
+	case unfinishedRuns < allRuns:
+		view.events().Infof("\n%d of the %d runs had already finished, and are not trained again.", allRuns-unfinishedRuns, allRuns)
 	}
 	if o.NATS != "" {
 		o.TryNATS = o.tryNATS
 	}
-	var trained sync.Map // set of run names; not a counter, since a run is repeated after an outage
+	var trainedNames sync.Map // a set and not a counter, since a run is repeated after an outage
 	// Train calls the function for each run that this process trains, possibly for several at once. share has the run's part of the
 	// machine, and its Beside says that other runs train at the same time.
 	table, err := o.Train(ctx, stop, rows, stored, o.Settings, func(j *job.Job, name string, share launch.Settings) error {
-		trained.Store(name, true)
-		runner, view := o.Runner, view
+		trainedNames.Store(name, true)
+		runner, runView := o.Runner, view
 		runner.Settings = share
 		if share.Beside {
-			view = view.beside(&screen, "["+name+"] ")
+			runView = view.beside(&screen, "["+name+"] ")
 		}
-		runs, err := runner.Execute(ctx, stop, j, view)
-		return view.conclude(cmd.Context(), j, runs, err, conclusionStyle{inSweep: true})
+		runs, err := runner.Execute(ctx, stop, j, runView)
+		return runView.conclude(cmd.Context(), j, runs, err, conclusionStyle{inSweep: true})
 	})
 	if err != nil {
 		return err
 	}
-	page := stored.Address(report.TableFile(o.Out, "md"))
-	own := 0
-	for range trained.Range {
-		own++
+	tableFile := stored.Address(report.TableFile(o.Out, "md"))
+	trainedHere := 0
+	for range trainedNames.Range {
+		trainedHere++
 	}
 	switch {
-	case o.Tasks.Rank > 0 && own < left: // Task 0 prints the table of a shared sweep; another task does so only if it has trained all runs.
-		view.events().Infof("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, own, page)
+	// Task 0 prints the table of a shared sweep. Another task does so only if it has trained all runs.
+	case o.Tasks.Rank > 0 && trainedHere < unfinishedRuns:
+		view.events().Infof("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, trainedHere, tableFile)
 	case o.json:
 		err = errors.Join(view.Show(output.Conclusion(table.Result).For(output.Detail)), printJSON(cmd.OutOrStdout(), table))
 	default:
-		err = view.Show(sweepReport(table, page)...)
+		err = view.Show(sweepReport(table, tableFile)...)
 	}
 	if n := table.Failed(); err == nil && n > 0 {
-		err = fmt.Errorf("%d of %d runs failed; %s says why; repeat the command to try them again", n, len(rows)*o.Seeds, page)
+		err = fmt.Errorf("%d of %d runs failed; %s says why; repeat the command to try them again", n, allRuns, tableFile)
 	}
 	return err
 }

@@ -152,15 +152,15 @@ func (o *trainOptions) prepare(ctx context.Context, view *printer) (*job.Job, er
 	}
 
 	// A terminal introduces the data and the model before the warnings about them, so it holds these back.
-	var held []event.Event
+	var heldEvents []event.Event
 	o.Events = view.Send
 	if view.Shows(output.Summary) {
-		o.Events = func(e event.Event) { held = append(held, e) }
+		o.Events = func(e event.Event) { heldEvents = append(heldEvents, e) }
 	}
-	defer func() { view.events().Send(held...) }()
+	defer func() { view.events().Send(heldEvents...) }()
 
-	reading, end := view.stage(ctx, progress.ReadingData)
-	j, err := job.Prepare(reading, o.Request)
+	readingCtx, end := view.stage(ctx, progress.ReadingData)
+	j, err := job.Prepare(readingCtx, o.Request)
 	end()
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -173,30 +173,34 @@ func scoreTable(s *summary.Run) []string {
 		return nil
 	}
 	rows := [][]string{{s.ScoresOf + " images, in %", s.Baseline, "without mixup", "trained", "standard error"}}
-	for _, c := range s.Scores {
-		add := func(name string, metric func(*summary.Score) float64, standardError float64) {
-			if c.Classes != "" {
-				name += ", " + c.Classes + " classes"
-			}
-			row := []string{name, "", "", "", ""}
-			for i, score := range []*summary.Score{c.Before, c.WithoutMixup, c.After} {
-				if score != nil {
-					row[1+i] = report.Percent(metric(score))
-				}
-			}
-			if standardError > 0 {
-				row[4] = report.Percent(standardError)
-			}
-			rows = append(rows, row)
-		}
-		add("Recall@1", func(s *summary.Score) float64 { return s.RecallAt1 }, c.After.RecallError)
-		if c.After.MAP > 0 {
-			add("mAP", func(s *summary.Score) float64 { return s.MAP }, 0)
+	for _, q := range s.Scores {
+		rows = append(rows, metricRow("Recall@1", q, func(s *summary.Score) float64 { return s.RecallAt1 }, q.After.RecallError))
+		if q.After.MAP > 0 {
+			rows = append(rows, metricRow("mAP", q, func(s *summary.Score) float64 { return s.MAP }, 0))
 		} else {
-			add("MAP@R", func(s *summary.Score) float64 { return s.MAPAtR }, c.After.MAPAtRError)
+			rows = append(rows, metricRow("MAP@R", q, func(s *summary.Score) float64 { return s.MAPAtR }, q.After.MAPAtRError))
 		}
 	}
 	return align(rows)
+}
+
+// metricRow is a row of scoreTable. The cell of a model without scores is empty, and so is that of a standard error of 0.
+func metricRow(name string, q summary.QueryScores, metric func(*summary.Score) float64, standardError float64) []string {
+	if q.Classes != "" {
+		name += ", " + q.Classes + " classes"
+	}
+	row := []string{name}
+	for _, score := range []*summary.Score{q.Before, q.WithoutMixup, q.After} {
+		cell := ""
+		if score != nil {
+			cell = report.Percent(metric(score))
+		}
+		row = append(row, cell)
+	}
+	if standardError > 0 {
+		return append(row, report.Percent(standardError))
+	}
+	return append(row, "")
 }
 
 // align formats rows as lines, with numbers right-aligned under their headings. It leaves out empty columns.

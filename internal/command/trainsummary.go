@@ -38,34 +38,34 @@ type conclusionStyle struct {
 	inSweep bool      // inSweep gives the run one line on a terminal.
 }
 
-// conclude writes the report page of a job, and shows its result. trials and ended are what Execute has returned: the job's runs, of
+// conclude writes the report page of a job, and shows its result. jobRuns and trainingErr are what Execute has returned: the job's runs, of
 // which the last is the recipe's own and an earlier one its twin, and the error with which training has ended, or nil.
-func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, ended error, style conclusionStyle) error {
-	if len(trials) == 0 {
-		return ended
+func (p *printer) conclude(ctx context.Context, j *job.Job, jobRuns []job.Run, trainingErr error, style conclusionStyle) error {
+	if len(jobRuns) == 0 {
+		return trainingErr
 	}
 	p.live(progress.Status{Stage: progress.Writing, What: "the report"})
 	defer p.clear()
 	// folders ends with the first run that has no result, since the runs after it have not begun.
 	var folders []string
-	for _, t := range trials {
+	for _, t := range jobRuns {
 		folders = append(folders, t.Out)
 		if t.Result == nil {
 			break
 		}
 	}
-	own := trials[len(trials)-1]
-	if ended != nil && !errors.Is(ended, cli.ErrInterrupted) {
-		p.reportFailure(ctx, j, own, folders, ended)
-		return ended
+	own := jobRuns[len(jobRuns)-1]
+	if trainingErr != nil && !errors.Is(trainingErr, cli.ErrInterrupted) {
+		p.reportFailure(ctx, j, own, folders, trainingErr)
+		return trainingErr
 	}
 	page, _, err := report.WriteOwn(ctx, j.Stored, own.Out, folders)
 	page = j.Stored.Address(page)
-	if ended != nil {
+	if trainingErr != nil {
 		if err == nil { // Otherwise the run has not done a step.
 			p.Send(event.Field("report", page))
 		}
-		return ended
+		return trainingErr
 	}
 	if err != nil {
 		page = ""
@@ -89,8 +89,8 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, trials []job.Run, en
 		return err
 	}
 	object := trainReport{Result: own.Result, Recipe: own.Recipe.Hash(), Report: page, Summary: outcome}
-	if len(trials) > 1 {
-		object.WithoutMixing = trials[0].Result
+	if hasTwin := len(jobRuns) > 1; hasTwin {
+		object.WithoutMixing = jobRuns[0].Result
 	}
 	p.clear()
 	return printJSON(style.json, object)
@@ -119,11 +119,11 @@ func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs 
 
 // amended returns a copy of a result with the current threshold of the last run's model, and that run's description of its test.
 func amended(result *scoring.Result, runs []report.Ran) *scoring.Result {
-	now, read := *result, runs[len(runs)-1].Result()
-	now.Tested = cmp.Or(read.Tested, result.Tested)
-	now.Threshold = read.Threshold
-	now.ThresholdSource = read.ThresholdSource
-	return &now
+	updated, current := *result, runs[len(runs)-1].Result()
+	updated.Tested = cmp.Or(current.Tested, result.Tested)
+	updated.Threshold = current.Threshold
+	updated.ThresholdSource = current.ThresholdSource
+	return &updated
 }
 
 // reportFailure writes the report of a failed run. It writes nothing if another run has taken the folder, or a resume was refused.

@@ -47,36 +47,26 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		tasks.Elastic = false
 	}
 	o.joinGPUs(cmd.Context(), tasks)
-	// joinGPUs, above, has given all GPUs of the task to one worker, if several tasks train one run with xla.
 	o.takeShare(tasks, aside)
-	// A command that may be started again resumes the run in its folder (Repeated): with --resume=auto, or if its launcher requeues it.
-	// An explicit --resume=false forbids that (mustBeNew). In both cases the coordinator keeps its state in memory (Volatile), since a
-	// network file system can keep the file lock of a lost node.
-	auto := o.Repeated
-	mustBeNew := cmd.Flags().Changed("resume") && !o.Resume && !auto && !o.inPod
-	if o.Out == "" && tasks.Size == 1 && !o.dryRun && !o.Resume && !mustBeNew {
-		if err := o.continueRequeued(); err != nil {
-			return err
-		}
+	mustBeNew, err := o.decideResume(cmd, tasks)
+	if err != nil {
+		return err
 	}
-	o.Volatile = auto || tasks.Requeues && o.Out != ""
-	o.Repeated = o.Volatile && !mustBeNew
-	o.Start = startOfJob()
 	if o.devices != 0 {
 		o.Devices = o.devices.String()
 	}
-	// Idle counts the nodes of the allocation that have no task. Of several tasks, only the first prints the plan of a dry run.
 	switch {
+	// Idle counts the nodes of the allocation that have no task.
 	case tasks.Idle > 0:
 		aside.Send(event.Advice(fmt.Sprintf("the job has %d nodes, but only this one trains; start the command with srun to use all.", tasks.Idle+1)))
+	// Of several tasks, only the first prints the plan of a dry run.
 	case o.dryRun && tasks.Rank > 0:
 		return nil
-	// The process works as a task if the job has several tasks or may get more. So does a launcher's only task if it has more GPUs than
-	// the workers that are asked for, and a folder in which tasks could meet. A dry run only plans for these tasks.
-	case tasks.Size > 1, tasks.Elastic && !bucket.Is(o.Out), tasks.Launcher != "" && o.Out != "" && !bucket.Is(o.Out) && o.NATS == "" && o.workersOf(tasks) > max(1, o.Workers):
+	case o.worksAsTask(tasks):
 		if !o.dryRun {
 			return o.asTask(cmd, tasks, mustBeNew, view, aside)
 		}
+		// A dry run only plans for the tasks.
 		o.Planned.Tasks, o.Planned.Workers = tasks.Size, o.workersOf(tasks)
 		o.Planned.NodeTasks = tasks.LocalSize
 		o.Workers = 0 // As in asTask, --workers counts a task's workers, not the recipe's.
@@ -85,6 +75,40 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		o.Planned.GPUs = o.devices.GPUs()
 	}
 	return o.train(cmd.Context(), nil, cmd.OutOrStdout(), view)
+}
+
+// decideResume decides whether the command continues a run that it finds in its folder. It does so if it may be started again: with
+// --resume=auto, or if its launcher requeues it. mustBeNew says that an explicit --resume=false forbids that.
+func (o *trainOptions) decideResume(cmd *cobra.Command, tasks rendezvous.Job) (mustBeNew bool, err error) {
+	isAuto := o.Repeated // So far, only --resume=auto has set it.
+	mustBeNew = cmd.Flags().Changed("resume") && !o.Resume && !isAuto && !o.inPod
+	if o.Out == "" && tasks.Size == 1 && !o.dryRun && !o.Resume && !mustBeNew {
+		if err := o.continueRequeued(); err != nil {
+			return false, err
+		}
+	}
+	mayStartAgain := isAuto || tasks.Requeues && o.Out != ""
+	// The coordinator then keeps its state in memory, since a network file system can keep the file lock of a lost node.
+	o.Volatile = mayStartAgain
+	o.Repeated = mayStartAgain && !mustBeNew
+	o.Start = startOfJob()
+	return mustBeNew, nil
+}
+
+// worksAsTask reports whether the process meets other tasks in the output folder, and starts only its own share of the workers.
+func (o *trainOptions) worksAsTask(tasks rendezvous.Job) bool {
+	switch {
+	case tasks.Size > 1:
+		return true
+	// Tasks cannot meet in a bucket.
+	case bucket.Is(o.Out):
+		return false
+	// The job may get more tasks.
+	case tasks.Elastic:
+		return true
+	}
+	// A launcher's only task does so too if it has more GPUs than the workers that are asked for.
+	return tasks.Launcher != "" && o.Out != "" && o.NATS == "" && o.workersOf(tasks) > max(1, o.Workers)
 }
 
 // startOfJob reports whether the launcher has restarted this job, has started it for the first time, or does not say.
@@ -190,25 +214,25 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 	// With --resume=false, a pod that comes late would refuse the run that has begun. So the job waits for pending pods until --timeout.
 	task.AwaitsPods = mustBeNew && cmd.Flags().Changed("timeout")
 	o.Workers = 0 // --workers counts a task's workers, so it must not override the recipe's.
-	// ownRun says that the run in the output folder belongs to this job. A new leader continues such a run even with --resume=false.
+	// isJobsRun says that the run in the output folder belongs to this job. A new leader continues such a run even with --resume=false.
 	// The job's run begins only after all tasks have arrived.
-	var ownRun atomic.Bool
-	ownRun.Store(!rundir.Holds(o.Out))
+	var isJobsRun atomic.Bool
+	isJobsRun.Store(!rundir.Holds(o.Out))
 	// Lead runs in the task that is the leader at the time. Another task takes over if that one is lost.
 	task.Lead = func(ctx context.Context, stop <-chan struct{}, c *launch.Cluster) error {
-		own := *o
-		own.Cluster = c
-		if ownRun.Load() {
-			own.Start = job.Restart
+		leader := *o
+		leader.Cluster = c
+		if isJobsRun.Load() {
+			leader.Start = job.Restart
 		}
-		if !o.Repeated && ownRun.Load() {
-			own.Resume = rundir.Holds(o.Out)
+		if !o.Repeated && isJobsRun.Load() {
+			leader.Resume = rundir.Holds(o.Out)
 		}
-		return own.train(ctx, stop, cmd.OutOrStdout(), view)
+		return leader.train(ctx, stop, cmd.OutOrStdout(), view)
 	}
 	// Prepare checks that this task's command gives the leader's recipe r, and returns the location of the task's images.
 	task.Prepare = func(ctx context.Context, r *recipe.Recipe) (string, error) {
-		ownRun.Store(true) // A task that joins later has found the job's run in the folder.
+		isJobsRun.Store(true) // A task that joins later has found the job's run in the folder.
 		return job.Agree(ctx, o.Request, r)
 	}
 	ctx, stop, release := cli.Interrupts(cmd.Context())

@@ -3,6 +3,7 @@
 package coordinatorcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,12 +26,18 @@ import (
 // shortestElection is the minimum of --election-timeout. It keeps the heartbeat timeout above the pauses of a busy machine.
 const shortestElection = 200 * time.Millisecond
 
+// options are the flags of the coordinator.
+type options struct {
+	id, raftAddr, nats, tls, group, dataDir, http, token string
+
+	insecure        bool
+	electionTimeout time.Duration
+	peers           map[string]string
+}
+
 // New returns the command that runs one node of the Raft group.
 func New() *cobra.Command {
-	var o struct{ id, raftAddr, nats, tls, group, dataDir, http, token string }
-	var insecure bool
-	var electionTimeout time.Duration
-	var peers map[string]string
+	var o options
 	cmd := &cobra.Command{
 		Use:   "coordinator",
 		Short: "Run one node of the raft-backed coordinator",
@@ -53,80 +60,88 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 	f := cmd.Flags()
 	f.StringVar(&o.id, "id", "", "unique name of this node (required)")
 	f.StringVar(&o.raftAddr, "raft-addr", "", "host:port at which the other nodes reach this one (required with --peers)")
-	f.StringToStringVar(&peers, "peers", nil, "all nodes of a new group as `id=host:port,...`, this one included (default: a group of one)")
+	f.StringToStringVar(&o.peers, "peers", nil, "all nodes of a new group as `id=host:port,...`, this one included (default: a group of one)")
 	f.Lookup("peers").DefValue = "" // The help would otherwise show "[]".
 	f.StringVar(&o.nats, "nats", nats.DefaultURL, "URL of the NATS server")
 	f.StringVar(&o.tls, "tls", "", credentials.Usage)
-	f.BoolVar(&insecure, "insecure", false, "let other machines connect without certificates: any of them can destroy the group")
+	f.BoolVar(&o.insecure, "insecure", false, "let other machines connect without certificates: any of them can destroy the group")
 	f.StringVar(&o.group, "group", cli.DefaultGroup, "name of the group")
 	f.StringVar(&o.dataDir, "data-dir", "", "folder for the log and snapshots of this node alone (default coordinators/ID)")
 	f.StringVar(&o.http, "http", "", "address for the dashboard, and for /healthz, /readyz and /metrics (default: none)")
 	f.StringVar(&o.token, "token", "", "password with which other users and machines may open the dashboard")
-	f.DurationVar(&electionTimeout, "election-timeout", api.ElectionTimeout, "time for the votes of an election; raise it on all nodes if they report slow disks")
+	f.DurationVar(&o.electionTimeout, "election-timeout", api.ElectionTimeout, "time for the votes of an election; raise it on all nodes if they report slow disks")
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Common flags", Flags: "id peers raft-addr nats data-dir"},
 		cli.FlagGroup{Title: "Security", Flags: "tls insecure token"})
-	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, _ []string) (err error) {
+	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, _ []string) error {
 		cli.OutliveReader(cmd)
 		if err := cli.FromEnvironment(cmd); err != nil {
 			return err
 		}
-		if o.id == "" {
-			return cli.Usage(errors.New("give this node a name with --id"))
-		}
-		if electionTimeout < shortestElection {
-			return cli.Usage(fmt.Errorf("--election-timeout %v is too short: give at least %v", electionTimeout, shortestElection))
-		}
-		if err := cli.LocalPath("--data-dir", o.dataDir); err != nil {
-			return err
-		}
-		if o.dataDir == "" {
-			o.dataDir = filepath.Join("coordinators", o.id)
-		}
-		certs, err := credentials.Load(o.tls, credentials.Coordinator)
-		if err != nil {
-			return cli.Usage(err)
-		}
-		cfg := coordinator.Config{
-			ID: o.id, RaftAddr: o.raftAddr, Peers: peers, Group: o.group, DataDir: o.dataDir,
-			TLS: certs.With(credentials.Coordinator), Insecure: insecure, Heartbeat: electionTimeout / api.HeartbeatsPerElection,
-		}
-		if err := cfg.Validate(); err != nil {
-			return cli.Usage(err)
-		}
-		page, err := newDashboard(o.http, o.token)
-		if err != nil {
-			return cli.Usage(err)
-		}
-		log := hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Info})
-		tel := telemetry.Install(cmd.Context(), "coordinator", o.id, func(text string) { log.Warn(text) })
-		defer tel.Shutdown()
-		unwatch, err := certs.Watch(log.Warn)
-		if err != nil {
-			return err
-		}
-		defer unwatch()
-		cfg.Warning = certs.Warning
-		nc, err := cli.AwaitNATS(cmd.Context(), log.Info, o.nats, "coordinator "+o.id, certs.NATS()...)
-		if err != nil {
-			return err
-		}
-		defer nc.Close()
-		ctx, cancel := cli.WhileOpen(cmd.Context(), nc)
-		defer cancel()
-		cfg.NATS, cfg.Logger = nc, log
-		// A node ends with ErrRescue if most nodes of its group have lost their data. It then starts again as a group of its own, with the
-		// state that it has, and lets the others in.
-		for {
-			err := serve(ctx, cfg, page, tel)
-			if !errors.Is(err, coordinator.ErrRescue) {
-				return err
-			}
-			log.Warn(err.Error())
-			cfg.Rescue = true
-		}
+		return o.run(cmd.Context())
 	})
 	return cmd
+}
+
+// config checks the flags, and returns the node's configuration and its certificates.
+func (o *options) config() (cfg coordinator.Config, certs *credentials.Credentials, err error) {
+	if o.id == "" {
+		return cfg, nil, errors.New("give this node a name with --id")
+	}
+	if o.electionTimeout < shortestElection {
+		return cfg, nil, fmt.Errorf("--election-timeout %v is too short: give at least %v", o.electionTimeout, shortestElection)
+	}
+	if err := cli.LocalPath("--data-dir", o.dataDir); err != nil {
+		return cfg, nil, err
+	}
+	certs, err = credentials.Load(o.tls, credentials.Coordinator)
+	if err != nil {
+		return cfg, nil, err
+	}
+	cfg = coordinator.Config{
+		ID: o.id, RaftAddr: o.raftAddr, Peers: o.peers, Group: o.group, DataDir: cmp.Or(o.dataDir, filepath.Join("coordinators", o.id)),
+		TLS: certs.With(credentials.Coordinator), Insecure: o.insecure, Heartbeat: o.electionTimeout / api.HeartbeatsPerElection,
+	}
+	return cfg, certs, cfg.Validate()
+}
+
+// run connects to NATS, and runs the node until ctx ends.
+func (o *options) run(ctx context.Context) error {
+	cfg, certs, err := o.config()
+	if err != nil {
+		return cli.Usage(err)
+	}
+	page, err := newDashboard(o.http, o.token)
+	if err != nil {
+		return cli.Usage(err)
+	}
+	log := hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Info})
+	tel := telemetry.Install(ctx, "coordinator", o.id, func(text string) { log.Warn(text) })
+	defer tel.Shutdown()
+	unwatch, err := certs.Watch(log.Warn)
+	if err != nil {
+		return err
+	}
+	defer unwatch()
+	cfg.Warning = certs.Warning
+	nc, err := cli.AwaitNATS(ctx, log.Info, o.nats, "coordinator "+o.id, certs.NATS()...)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	ctx, cancel := cli.WhileOpen(ctx, nc)
+	defer cancel()
+	cfg.NATS, cfg.Logger = nc, log
+	// A node ends with ErrRescue if most nodes of its group have lost their data. It then starts again as a group of its own, with the
+	// state that it has, and lets the others in.
+	for {
+		err := serve(ctx, cfg, page, tel)
+		if !errors.Is(err, coordinator.ErrRescue) {
+			return err
+		}
+		log.Warn(err.Error())
+		cfg.Rescue = true
+	}
 }
 
 // serve runs a node until ctx ends or the node cannot go on.

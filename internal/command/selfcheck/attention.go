@@ -51,22 +51,21 @@ func (c *checker) compareAttention(ctx context.Context, plain string) (string, e
 	if !(relative <= attentionTolerance) { // The negation also catches NaN.
 		return "", fmt.Errorf("with fused attention, the gradient has a relative error of %.2g (tolerance %g)", relative, attentionTolerance)
 	}
-	// The three runs are plain attention, fused attention, and fused attention again, which must give the same hash.
-	var speeds [3]float64
-	var hashes [3]string
-	for i, set := range []string{plain, fused, fused} {
-		done := func() {}
-		if i == 2 { // cuDNN must choose the same plan again
-			done = c.compileAfresh("attention")
-		}
-		speeds[i], hashes[i], err = c.timeAttention(ctx, set)
-		done()
-		if err != nil {
-			return "", err
-		}
+	plainSpeed, _, err := c.timeAttention(ctx, plain)
+	if err != nil {
+		return "", err
 	}
-	text, err := sameHash("a second run with fused attention", hashes[2], hashes[1])
-	return fmt.Sprintf("relative error against plain: %.2g; %.0f images/s against %.0f; %s", relative, speeds[1], speeds[0], text), err
+	fusedSpeed, firstHash, err := c.timeAttention(ctx, fused)
+	if err != nil {
+		return "", err
+	}
+	defer c.compileAfresh("attention")() // cuDNN must choose the same plan again
+	_, secondHash, err := c.timeAttention(ctx, fused)
+	if err != nil {
+		return "", err
+	}
+	text, err := sameHash("a second run with fused attention", secondHash, firstHash)
+	return fmt.Sprintf("relative error against plain: %.2g; %.0f images/s against %.0f; %s", relative, fusedSpeed, plainSpeed, text), err
 }
 
 // timeAttention trains on batches of 32 images.

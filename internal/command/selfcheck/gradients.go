@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
-	"slices"
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -35,30 +34,46 @@ func (c *checker) compare(ctx context.Context, check string, trials ...trial) (s
 	if c.reference == "" {
 		return "there is no second engine to compare with", errSkipped
 	}
-	text, lossTolerance, tolerance := "relative error against "+c.reference, 1e-4, 1e-2
-	for _, precision := range slices.Compact([]string{"f32", c.Engine.Precision}) {
-		var lossError, gradientError float64
-		for _, t := range trials {
-			name, set := check+"-"+precision+"-"+t.level, "loss.form="+t.loss+" mix.level="+t.level+" "+t.more
-			wantLoss, want, err := c.gradient(ctx, "reference-"+name, set+" engine.precision=f32 engine.name="+c.reference)
-			if err != nil {
-				return "", err
-			}
-			loss, got, err := c.gradient(ctx, name, set+" engine.precision="+precision)
-			if err != nil {
-				return "", err
-			}
-			lossError, gradientError = max(lossError, math.Abs(loss/wantLoss-1)), max(gradientError, relativeError(got, want))
-			if !(lossError <= lossTolerance && gradientError <= tolerance) { // The negation also catches NaN.
-				return "", fmt.Errorf("%s with %s mixup in %s differs from %s: the relative error is %.2g for the loss (tolerance %g), and %.2g for the gradient (tolerance %g)",
-					t.loss, t.level, precision, c.reference, lossError, lossTolerance, gradientError, tolerance)
-			}
-		}
-		text += fmt.Sprintf("; in %s: loss %.2g, gradient %.2g", precision, lossError, gradientError)
-		// These apply to the second pass, in the lower precision of training.
-		trials, lossTolerance, tolerance = trials[:1], 0.02, 0.5
+	inF32, err := c.compareIn(ctx, check, "f32", trials, stepErrors{loss: 1e-4, gradient: 1e-2})
+	if err != nil {
+		return "", err
 	}
-	return text, nil
+	text := "relative error against " + c.reference + inF32
+	if c.Engine.Precision == "f32" {
+		return text, nil
+	}
+	inLowerPrecision, err := c.compareIn(ctx, check, c.Engine.Precision, trials[:1], stepErrors{loss: 0.02, gradient: 0.5})
+	if err != nil {
+		return "", err
+	}
+	return text + inLowerPrecision, nil
+}
+
+// stepErrors are relative errors of a step's loss and gradient.
+type stepErrors struct{ loss, gradient float64 }
+
+// compareIn is compare for one precision. It returns a clause with the largest errors.
+func (c *checker) compareIn(ctx context.Context, check, precision string, trials []trial, tolerance stepErrors) (string, error) {
+	var worst stepErrors
+	for _, t := range trials {
+		name := check + "-" + precision + "-" + t.level
+		set := "loss.form=" + t.loss + " mix.level=" + t.level + " " + t.more
+		wantLoss, want, err := c.gradient(ctx, "reference-"+name, set+" engine.precision=f32 engine.name="+c.reference)
+		if err != nil {
+			return "", err
+		}
+		loss, got, err := c.gradient(ctx, name, set+" engine.precision="+precision)
+		if err != nil {
+			return "", err
+		}
+		worst.loss = max(worst.loss, math.Abs(loss/wantLoss-1))
+		worst.gradient = max(worst.gradient, relativeError(got, want))
+		if !(worst.loss <= tolerance.loss && worst.gradient <= tolerance.gradient) { // The negation also catches NaN.
+			return "", fmt.Errorf("%s with %s mixup in %s differs from %s: the relative error is %.2g for the loss (tolerance %g), and %.2g for the gradient (tolerance %g)",
+				t.loss, t.level, precision, c.reference, worst.loss, tolerance.loss, worst.gradient, tolerance.gradient)
+		}
+	}
+	return fmt.Sprintf("; in %s: loss %.2g, gradient %.2g", precision, worst.loss, worst.gradient), nil
 }
 
 // gradient trains one step of SGD, after which the momentum buffer is the gradient.

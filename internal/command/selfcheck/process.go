@@ -28,15 +28,11 @@ func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) 
 	log := c.evidence.writer("metrix " + args[0])
 	defer log.flush()
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, io.MultiWriter(&cause, log), time.Second
-	cmd.Env = os.Environ()
-	if !nccl.IsSet(nccl.EnvP2P) { // A sum that hangs must fail its check, not be retried without peer-to-peer transfers.
-		cmd.Env = append(cmd.Env, nccl.EnvP2P+"=0")
+	cmd.Env = c.environment()
+	cmd.Cancel = func() error {
+		killChildren(cmd.Process.Pid) // a worker that hangs would keep its GPU
+		return cmd.Process.Kill()
 	}
-	cmd.Env = append(cmd.Env, c.env...)
-	if c.cache != "" {
-		cmd.Env = append(cmd.Env, "XDG_CACHE_HOME="+c.cache)
-	}
-	cmd.Cancel = func() error { killChildren(cmd.Process.Pid); return cmd.Process.Kill() } // a worker that hangs would keep its GPU
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -50,7 +46,7 @@ func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) 
 			}
 		case err := <-done:
 			if state := cmd.ProcessState; state != nil {
-				c.peakBytes = int64(state.SysUsage().(*syscall.Rusage).Maxrss) << 10
+				c.peakBytes = int64(state.SysUsage().(*syscall.Rusage).Maxrss) << 10 // Maxrss is in KiB.
 			}
 			if err != nil {
 				err = fmt.Errorf("%s (%w)", cmp.Or(cli.ErrorText("metrix", cause.String()), "the process ended without a message"), err)
@@ -58,6 +54,19 @@ func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) 
 			return out.Bytes(), err
 		}
 	}
+}
+
+// environment returns the environment variables of the commands.
+func (c *checker) environment() []string {
+	env := os.Environ()
+	if !nccl.IsSet(nccl.EnvP2P) { // A sum that hangs must fail its check, not be retried without peer-to-peer transfers.
+		env = append(env, nccl.EnvP2P+"=0")
+	}
+	env = append(env, c.env...)
+	if c.cache != "" {
+		env = append(env, "XDG_CACHE_HOME="+c.cache)
+	}
+	return env
 }
 
 // killChildren sends SIGKILL to the children of a process. It finds them in /proc, since workers have process groups of their own.

@@ -87,8 +87,8 @@ func (c *checker) tryRemedies(ctx context.Context, failed check, peerFault bool)
 
 // repeatAlone runs a single check. If that compares with the run of an earlier check, the earlier check runs first.
 func (c *checker) repeatAlone(ctx context.Context, one check) Check {
-	if one.after != nil {
-		if before := c.run(ctx, check{name: one.name, run: one.after}); before.Verdict == "failed" {
+	if one.prerequisite != nil {
+		if before := c.run(ctx, check{name: one.name, run: one.prerequisite}); before.Verdict == "failed" {
 			return before
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // runRecipe is the recipe from which all checks start. It is contrastive feature mixup with all negatives, whose whole step xla fuses.
-// The evaluation in the middle interrupts its steps. train adds the batch and the engine.
+// The evaluation in the middle interrupts its steps. inputs adds the batch and the engine.
 const runRecipe = `name: doctor
 data: {size: 32, resize: 32, augment: {color: 0}}
 model: {arch: conv4, width: 8, dim: 16, norm: batch}
@@ -31,32 +31,47 @@ const runSteps = 20
 
 // steps trains n steps with overrides of the recipe, which are separated by spaces. It returns the step log, without the evaluations.
 func (c *checker) steps(ctx context.Context, name string, n int64, overrides string) ([]scoring.StepRecord, error) {
-	if _, err := c.train(ctx, name, n, nil, strings.Fields(strings.ReplaceAll(" "+overrides, " ", " --set="))...); err != nil {
+	var flags []string
+	for _, setting := range strings.Fields(overrides) {
+		flags = append(flags, "--set="+setting)
+	}
+	if _, err := c.train(ctx, name, n, nil, flags...); err != nil {
 		return nil, err
 	}
 	log, err := rundir.ReadJournal(filepath.Join(c.dir, name))
-	if log = slices.DeleteFunc(log, func(r scoring.StepRecord) bool { return r.Loss == nil }); err == nil && int64(len(log)) != n {
+	log = slices.DeleteFunc(log, func(r scoring.StepRecord) bool { return r.Loss == nil })
+	if err == nil && int64(len(log)) != n {
 		err = fmt.Errorf("the step log has %d of %d steps", len(log), n)
 	}
 	return log, err
 }
 
-// train runs metrix train into the folder name, and returns the parameter hash. The first call generates the images and the recipe file.
-// kill may be nil; once it returns true, the run's workers are killed.
-func (c *checker) train(ctx context.Context, name string, steps int64, kill func() bool, flags ...string) (string, error) {
-	shards := max(2, devices.Visible())
-	file, images, out := filepath.Join(c.dir, "recipe.yaml"), filepath.Join(c.dir, "images"), filepath.Join(c.dir, name)
-	if _, missing := os.Stat(file); missing != nil {
-		if _, err := c.metrix(ctx, nil, "data", "synth", images, "--classes", fmt.Sprint(max(32, 2*shards)), "--test-classes=4", "--side=32"); err != nil {
-			return "", err
-		}
-		text := fmt.Appendf([]byte(runRecipe), "batch: {classes: %d, images: 4, shards: %d}\nengine: {name: %s, precision: %s}\n", 2*shards, shards, c.Engine.Name, c.Engine.Precision)
-		if err := os.WriteFile(file, text, 0o600); err != nil {
-			return "", err
-		}
+// inputs returns the recipe file and the folder of the images that all runs share. The first call generates them.
+func (c *checker) inputs(ctx context.Context) (recipeFile, images string, err error) {
+	recipeFile, images = filepath.Join(c.dir, "recipe.yaml"), filepath.Join(c.dir, "images")
+	if _, err := os.Stat(recipeFile); err == nil {
+		return recipeFile, images, nil
 	}
+	// Each GPU gets a shard of the batch, which has two classes.
+	shards := max(2, devices.Visible())
+	batchClasses := 2 * shards
+	if _, err := c.metrix(ctx, nil, "data", "synth", images, "--classes", fmt.Sprint(max(32, batchClasses)), "--test-classes=4", "--side=32"); err != nil {
+		return "", "", err
+	}
+	text := fmt.Appendf([]byte(runRecipe), "batch: {classes: %d, images: 4, shards: %d}\nengine: {name: %s, precision: %s}\n", batchClasses, shards, c.Engine.Name, c.Engine.Precision)
+	return recipeFile, images, os.WriteFile(recipeFile, text, 0o600)
+}
+
+// train runs metrix train into the folder name, and returns the parameter hash. kill may be nil; once it returns true, the run's
+// workers are killed.
+func (c *checker) train(ctx context.Context, name string, steps int64, kill func() bool, flags ...string) (string, error) {
+	file, images, err := c.inputs(ctx)
+	if err != nil {
+		return "", err
+	}
+	out := filepath.Join(c.dir, name)
 	args := []string{"train", file, "--data", images, "--out", out, "--tasks=1", "--workers=1", "--max-restarts=0", fmt.Sprint("--set=train.steps=", steps)}
-	_, err := c.metrix(ctx, kill, append(args, flags...)...)
+	_, err = c.metrix(ctx, kill, append(args, flags...)...)
 	c.evidence.addWorkers(out)
 	if err != nil {
 		return "", err
@@ -113,20 +128,24 @@ func (c *checker) compileAfresh(name string) (done func()) {
 // resume kills the worker of a long run after its first checkpoint. It then resumes the run with fewer steps, and compares it with
 // an undisturbed run.
 func (c *checker) resume(ctx context.Context) (string, error) {
-	saved := func() int64 {
+	checkpointStep := func() int64 {
 		_, m, _, _ := rundir.Checkpoint(rundir.Checkpoints(filepath.Join(c.dir, "resume"))) // m.Step is 0 while there is no checkpoint.
 		return m.Step
 	}
 	killed := false
-	_, err := c.train(ctx, "resume", 100*runSteps, func() bool { killed = killed || saved() > 0; return killed })
+	killAfterCheckpoint := func() bool {
+		killed = killed || checkpointStep() > 0
+		return killed
+	}
+	_, err := c.train(ctx, "resume", 100*runSteps, killAfterCheckpoint)
 	if err == nil {
 		return "", errors.New("the run ended before its worker could be killed")
 	}
 	if !killed {
 		return "", err
 	}
-	at := saved()
-	return c.reproduce(ctx, "resume", fmt.Sprintf("a run that was killed and resumed from step %d", at), max(runSteps, at+5), "--resume")
+	resumedAt := checkpointStep()
+	return c.reproduce(ctx, "resume", fmt.Sprintf("a run that was killed and resumed from step %d", resumedAt), max(runSteps, resumedAt+5), "--resume")
 }
 
 // devices compares one GPU with all. Without GPUs, two workers or two virtual devices take their place.

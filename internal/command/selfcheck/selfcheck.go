@@ -50,10 +50,10 @@ var errSkipped = errors.New("skipped")
 
 // check is a named test of this machine, which Run runs.
 type check struct {
-	name     string
-	run      func(*checker, context.Context) (detail string, err error)
-	after    func(*checker, context.Context) (detail string, err error) // an earlier check whose run it needs; may be nil
-	optional bool                                                       // training does not need it, so a failure is a warning
+	name         string
+	run          func(*checker, context.Context) (detail string, err error)
+	prerequisite func(*checker, context.Context) (detail string, err error) // an earlier check whose run it needs; may be nil
+	optional     bool                                                       // training does not need it, so a failure is a warning
 }
 
 // checks returns all checks in the order in which they run. The first must pass, since the others need its engine.
@@ -69,7 +69,7 @@ func checks() []check {
 		{name: "copies", run: (*checker).copies},
 		{name: "byte", run: (*checker).byteWire},
 		{name: "speed", run: (*checker).speed},
-		{name: "resnet50", run: (*checker).resnet50, after: (*checker).speed},
+		{name: "resnet50", run: (*checker).resnet50, prerequisite: (*checker).speed},
 		{name: "attention", run: (*checker).attention, optional: true},
 		{name: "nccl", run: (*checker).nccl, optional: true},
 	}
@@ -93,8 +93,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 
 // runAll runs the given checks, and then repeats the first failed check with the remedies.
 func (c *checker) runAll(ctx context.Context, all []check) error {
-	var failed []string
-	var first check
+	var failedNames []string
+	var firstFailure check
 	var peerFault bool // whether the first failure was one of a transfer between GPUs
 	for i, one := range all {
 		if err := c.report.write(c.File); err != nil {
@@ -110,28 +110,28 @@ func (c *checker) runAll(ctx context.Context, all []check) error {
 		if result.Verdict != "failed" {
 			continue
 		}
-		if failed == nil {
-			first = one
+		if failedNames == nil {
+			firstFailure = one
 			peerFault = c.evidence.peerFault
 		}
-		failed = append(failed, one.name)
+		failedNames = append(failedNames, one.name)
 		// The first check finds the engine, without which no other can run.
 		if i == 0 {
 			break
 		}
 	}
-	c.report.Passed = len(failed) == 0
+	c.report.Passed = len(failedNames) == 0
 	if err := c.report.write(c.File); err != nil || c.report.Passed {
 		return err
 	}
-	text := "these checks failed: " + strings.Join(failed, ", ")
+	text := "these checks failed: " + strings.Join(failedNames, ", ")
 	if c.canRemedy() {
-		setting, err := c.tryRemedies(ctx, first, peerFault)
+		setting, err := c.tryRemedies(ctx, firstFailure, peerFault)
 		if err != nil {
 			return err
 		}
 		if setting != "" {
-			text += fmt.Sprintf("; %s passes with %s: repeat all checks with that setting, and give it to all workers of a new run", first.name, setting)
+			text += fmt.Sprintf("; %s passes with %s: repeat all checks with that setting, and give it to all workers of a new run", firstFailure.name, setting)
 		}
 	}
 	return fmt.Errorf("%s; if you report this, attach %s", text, c.File)
