@@ -38,7 +38,7 @@ func Main(cmd *cobra.Command) int {
 		debug.SetGCPercent(GCPercent)
 	}
 	// If the Python package has started this process, the process stops when Python ends, and announces its error to it.
-	if driven() {
+	if Driven() {
 		followParent()
 	}
 	// Remove the temporary folders that dead processes have left behind.

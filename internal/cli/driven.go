@@ -12,15 +12,12 @@ import (
 // package are released together, so this variable is not a public interface.
 const drivenEnv = "METRIX_DRIVEN"
 
-// driven reports whether the Python package is the parent of this process. Workers inherit drivenEnv, but are not driven.
-func driven() bool { return os.Getenv(drivenEnv) != "" && !Supervised() }
-
-// Driven reports whether the Python package is the parent of this process, for commands that then behave differently.
-func Driven() bool { return driven() }
+// Driven reports whether the Python package is the parent of this process. Workers inherit drivenEnv, but are not driven.
+func Driven() bool { return os.Getenv(drivenEnv) != "" && !Supervised() }
 
 // Announce sends a key and its value to the Python package, as a line of JSON, and reports whether that parent is there.
 func Announce(key, value string) bool {
-	return driven() && json.NewEncoder(os.Stdin).Encode(map[string]string{key: value}) == nil
+	return Driven() && json.NewEncoder(os.Stdin).Encode(map[string]string{key: value}) == nil
 }
 
 // orphanTime is how long a command may take to stop once its parent is gone. It equals a pod's grace period.

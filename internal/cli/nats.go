@@ -17,12 +17,12 @@ import (
 const DefaultGroup = "metrix"
 
 // These timeouts make a client leave a silent server (frozen, or behind a dead link) for another within 5 seconds. The client
-// leaves after unanswered+1 pings in a row get no answer. Before it notices that, a write may block for writeTimeout.
+// leaves after unansweredPings+1 pings in a row get no answer. Before it notices that, a write may block for writeTimeout.
 const (
-	pingInterval = 500 * time.Millisecond
-	unanswered   = 4
-	writeTimeout = 2 * time.Second
-	dialTimeout  = 2 * time.Second
+	pingInterval    = 500 * time.Millisecond
+	unansweredPings = 4
+	writeTimeout    = 2 * time.Second
+	dialTimeout     = 2 * time.Second
 )
 
 const reconnectWait = 100 * time.Millisecond
@@ -32,7 +32,7 @@ const reconnectWait = 100 * time.Millisecond
 func ConnectNATS(urls, name string, more ...nats.Option) (*nats.Conn, error) {
 	options := []nats.Option{
 		nats.Name(name), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ReconnectWait(reconnectWait), nats.Timeout(dialTimeout),
-		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(unanswered), nats.FlusherTimeout(writeTimeout),
+		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(unansweredPings), nats.FlusherTimeout(writeTimeout),
 		nats.SkipHostLookup(), // the dialer resolves names too, and is bounded by its timeout
 	}
 	// If more has the options of GuardNATS, their dialer may refuse a server without TLS. findGuard is applied last and finds that
@@ -43,9 +43,9 @@ func ConnectNATS(urls, name string, more ...nats.Option) (*nats.Conn, error) {
 		return nil
 	}
 	nc, err := nats.Connect(urls, append(append(options, more...), findGuard)...)
-	var unread *url.Error
+	var urlErr *url.Error
 	switch {
-	case errors.As(err, &unread): // the error's own message would quote the token
+	case errors.As(err, &urlErr): // the error's own message would quote the token
 		return nil, Usage(errors.New("--nats must be a URL such as nats://HOST:4222, or several separated by commas"))
 	case err != nil && guard != nil && guard.refusal.Load() != nil:
 		return nil, Usage(*guard.refusal.Load())
@@ -56,13 +56,13 @@ func ConnectNATS(urls, name string, more ...nats.Option) (*nats.Conn, error) {
 }
 
 // AwaitNATS is ConnectNATS for a process that may start before its server: it retries until ctx ends, and logs the reason
-// with say. Later it logs the loss of a server, the reasons why reconnecting fails, and the server that it reconnects to.
-func AwaitNATS(ctx context.Context, say func(string, ...any), urls, name string, more ...nats.Option) (*nats.Conn, error) {
-	n := &connectionLog{say: say, name: name}
+// with log. Later it logs the loss of a server, the reasons why reconnecting fails, and the server that it reconnects to.
+func AwaitNATS(ctx context.Context, log func(string, ...any), urls, name string, more ...nats.Option) (*nats.Conn, error) {
+	n := &connectionLog{log: log, name: name}
 	for {
 		nc, err := ConnectNATS(urls, name, append(n.options(), more...)...)
 		if err == nil {
-			n.begin()
+			n.forgetReasons()
 			n.nc.Store(nc)
 			return nc, nil
 		}
@@ -70,8 +70,8 @@ func AwaitNATS(ctx context.Context, say func(string, ...any), urls, name string,
 		if errors.Is(err, nats.ErrAuthorization) || ExitCode(err) == ExitUsage {
 			return nil, err
 		}
-		if n.fresh(err) {
-			say("waiting for NATS", "reason", err)
+		if n.isNewReason(err) {
+			log("waiting for NATS", "reason", err)
 		}
 		if clock.Sleep(ctx, pingInterval) != nil {
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {

@@ -14,12 +14,12 @@ import (
 // connectionLog logs what happens to a NATS connection: its loss, the reasons why reconnecting fails, and its return. Each
 // reason is logged once, however often it occurs.
 type connectionLog struct {
-	say  func(string, ...any)
+	log  func(string, ...any)
 	name string
 	nc   atomic.Pointer[nats.Conn]
 
-	mu   sync.Mutex
-	said map[string]bool // reasons logged since the connection was last made
+	mu            sync.Mutex
+	loggedReasons map[string]bool // reasons logged since the connection was last made
 }
 
 // options returns the nats.go callbacks that log these events. nats.go reports some refusals of a new connection, such as a
@@ -28,51 +28,51 @@ func (n *connectionLog) options() []nats.Option {
 	return []nats.Option{
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
-				n.say("the connection to the NATS server is lost, trying the next server", "connection", n.name, "reason", err)
+				n.log("the connection to the NATS server is lost, trying the next server", "connection", n.name, "reason", err)
 			}
 		}),
 		nats.CustomReconnectDelay(func(int) time.Duration {
 			if nc := n.nc.Load(); nc != nil {
-				n.refused(nc.LastError())
+				n.logRefusal(nc.LastError())
 			}
 			return reconnectWait
 		}),
-		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { n.refused(err) }),
+		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { n.logRefusal(err) }),
 		nats.ReconnectHandler(func(nc *nats.Conn) {
-			n.begin()
-			n.say("connected to NATS again", "connection", n.name, "server", nc.ConnectedAddr())
+			n.forgetReasons()
+			n.log("connected to NATS again", "connection", n.name, "server", nc.ConnectedAddr())
 		}),
 		nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, err error) {
 			if !nc.IsConnected() {
-				n.refused(err)
-			} else if n.fresh(err) {
-				n.say("NATS reports an error", "connection", n.name, "error", err)
+				n.logRefusal(err)
+			} else if n.isNewReason(err) {
+				n.log("NATS reports an error", "connection", n.name, "error", err)
 			}
 		}),
 		nats.NoCallbacksAfterClientClose(),
 		nats.ClosedHandler(func(nc *nats.Conn) {
-			n.say("the connection to NATS is closed permanently", "connection", n.name, "reason", nc.LastError())
+			n.log("the connection to NATS is closed permanently", "connection", n.name, "reason", nc.LastError())
 		}),
 	}
 }
 
-// refused logs why an attempt to connect has failed, unless that reason was logged before.
-func (n *connectionLog) refused(err error) {
-	if err != nil && !errors.Is(err, nats.ErrStaleConnection) && n.fresh(err) {
-		n.say("cannot connect to NATS, trying again", "connection", n.name, "reason", err)
+// logRefusal logs why an attempt to connect has failed, unless that reason was logged before.
+func (n *connectionLog) logRefusal(err error) {
+	if err != nil && !errors.Is(err, nats.ErrStaleConnection) && n.isNewReason(err) {
+		n.log("cannot connect to NATS, trying again", "connection", n.name, "reason", err)
 	}
 }
 
-// begin forgets the logged reasons. It is called when the connection is made.
-func (n *connectionLog) begin() {
+// forgetReasons forgets the logged reasons. It is called when the connection is made.
+func (n *connectionLog) forgetReasons() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	clear(n.said)
+	clear(n.loggedReasons)
 }
 
-// fresh reports whether err is a reason that has not been logged yet, and records it. A network error is compared without
+// isNewReason reports whether err is a reason that has not been logged yet, and records it. A network error is compared without
 // its addresses, because the local port differs each time.
-func (n *connectionLog) fresh(err error) bool {
+func (n *connectionLog) isNewReason(err error) bool {
 	text := strings.ToLower(strings.TrimPrefix(err.Error(), "nats: "))
 	var op *net.OpError
 	if errors.As(err, &op) {
@@ -80,10 +80,10 @@ func (n *connectionLog) fresh(err error) bool {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.said == nil {
-		n.said = map[string]bool{}
+	if n.loggedReasons == nil {
+		n.loggedReasons = map[string]bool{}
 	}
-	before := n.said[text]
-	n.said[text] = true
-	return !before
+	wasLogged := n.loggedReasons[text]
+	n.loggedReasons[text] = true
+	return !wasLogged
 }

@@ -46,8 +46,8 @@ func (d *guardedDialer) Dial(network, address string) (net.Conn, error) {
 // used, since the client also switches to TLS when the server asks for it.
 type tlsOnly struct {
 	net.Conn
-	dialer *guardedDialer
-	begun  atomic.Bool
+	dialer       *guardedDialer
+	hasHandshake atomic.Bool
 }
 
 // handshakeRecord is the TLS record type of a handshake, and so the first byte that a TLS client sends.
@@ -55,11 +55,11 @@ const handshakeRecord = 22
 
 // Write implements net.Conn.
 func (c *tlsOnly) Write(p []byte) (int, error) {
-	if !c.begun.Load() && (len(p) == 0 || p[0] != handshakeRecord) {
+	if !c.hasHandshake.Load() && (len(p) == 0 || p[0] != handshakeRecord) {
 		err := fmt.Errorf("the NATS server at %s is on another machine and has no TLS, so %w; add --insecure if you trust the network", c.RemoteAddr(), ErrUnencrypted)
 		c.dialer.refusal.Store(&err)
 		return 0, err
 	}
-	c.begun.Store(true)
+	c.hasHandshake.Store(true)
 	return c.Conn.Write(p)
 }

@@ -24,7 +24,7 @@ const duplicateWindow = time.Second
 type stopRequests struct {
 	// relayed says that SIGTERM may arrive more than once: Slurm repeats it, and sends it to supervised processes as well.
 	relayed bool
-	asked   time.Time // time of the first SIGINT or SIGTERM
+	askedAt time.Time // time of the first SIGINT or SIGTERM
 }
 
 // insists reports whether a signal asks to stop at once. A hang-up does not count: a terminal that is closed may send it twice, and
@@ -33,12 +33,12 @@ func (r *stopRequests) insists(s os.Signal, now time.Time) bool {
 	switch {
 	case s == syscall.SIGHUP:
 		return false
-	case r.asked.IsZero():
-		r.asked = now
+	case r.askedAt.IsZero():
+		r.askedAt = now
 		return false
 	}
 	// After the first request, Ctrl-C always insists. SIGTERM insists only if it cannot be a repetition of that request.
-	return s == os.Interrupt || !r.relayed && now.Sub(r.asked) >= duplicateWindow
+	return s == os.Interrupt || !r.relayed && now.Sub(r.askedAt) >= duplicateWindow
 }
 
 // listen calls stop at the first signal, and abort at a signal that insists. Later signals have their default effect again.
@@ -50,8 +50,8 @@ func listen(stop func(), abort func(syscall.Signal)) (release func()) {
 	}
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, append(hangUp, os.Interrupt, syscall.SIGTERM)...)
-	// Supervised and driven say that another process of metrix, or the Python package, has started this one.
-	requests := stopRequests{relayed: os.Getenv("SLURM_JOB_ID") != "" || Supervised() || driven()}
+	// Supervised and Driven say that another process of metrix, or the Python package, has started this one.
+	requests := stopRequests{relayed: os.Getenv("SLURM_JOB_ID") != "" || Supervised() || Driven()}
 	quit := make(chan struct{})
 	done := make(chan struct{})
 	go func() {

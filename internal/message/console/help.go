@@ -35,11 +35,11 @@ func wrapHelp(text string, width int) (lines []string) {
 		if i > 0 {
 			lines = append(lines, "")
 		}
-		given := strings.Split(block, "\n")
-		if given[0] == "Usage:" || given[0] == "Examples:" {
-			lines = append(lines, wrapCommands(given, width)...)
+		blockLines := strings.Split(block, "\n")
+		if blockLines[0] == "Usage:" || blockLines[0] == "Examples:" {
+			lines = append(lines, wrapCommands(blockLines, width)...)
 		} else {
-			lines = append(lines, wrapEntries(entriesOf(given), width)...)
+			lines = append(lines, wrapEntries(entriesOf(blockLines), width)...)
 		}
 	}
 	return lines
@@ -60,14 +60,16 @@ func entriesOf(lines []string) (entries []entry) {
 		text := strings.TrimLeft(line, " ")
 		indent, column := len(line)-len(text), len(last.head)
 		head := columnEnd.FindString(line)
-		// A line with a name and a description begins a row. A line that is indented like the text of the last entry continues it.
 		switch {
+		// A line with a name and a description begins a row.
 		case head != "":
+		// A line that is indented like the text of the last entry continues it.
 		case last.text != "" && indent == column && (last.isRow() || indent == 0):
 			last.text += " " + text
 			entries[len(entries)-1] = last
 			continue
-		case last.isRow() && indent < column && len(line) > column && line[column-1] == ' ': // a name that fills its column
+		// The line is a further row, whose name fills its column, so that only one space precedes the description.
+		case last.isRow() && indent < column && len(line) > column && line[column-1] == ' ':
 			head = line[:column]
 		default:
 			head = line[:indent]
@@ -111,37 +113,44 @@ func nameIndent(name string) int {
 
 // wrapCommands continues long commands after a backslash, so that a shell still takes them. It leaves a line with a comment as it is.
 func wrapCommands(commands []string, width int) (lines []string) {
-	const continuation = ` \`
-	for at, command := range commands {
+	for i, command := range commands {
 		if ansi.StringWidth(command) <= width || strings.Contains(command, "#") {
 			lines = append(lines, command)
 			continue
 		}
-		// A command that was continued already keeps its last backslash. Its further lines are indented, unless this line is itself
-		// the continuation of the one before.
-		command, continued := strings.CutSuffix(command, continuation)
-		line := command[:len(command)-len(strings.TrimLeft(command, " "))]
-		indent := line
-		if at == 0 || !strings.HasSuffix(commands[at-1], continuation) {
-			indent += strings.Repeat(" ", stackedIndent)
+		// The further lines of a command are indented, unless it is itself the continuation of the line before.
+		moreIndent := stackedIndent
+		if i > 0 && strings.HasSuffix(commands[i-1], continuation) {
+			moreIndent = 0
 		}
-		for i, word := range withValues(shellWord.FindAllString(command, -1), width-len(indent+continuation)) {
-			switch {
-			case i == 0:
-				line += word
-			case ansi.StringWidth(line+" "+word+continuation) <= width:
-				line += " " + word
-			default:
-				lines = append(lines, line+continuation)
-				line = indent + word
-			}
-		}
-		if continued {
-			line += continuation
-		}
-		lines = append(lines, line)
+		lines = append(lines, breakCommand(command, width, moreIndent)...)
 	}
 	return lines
+}
+
+// continuation ends a line of a command that the next line continues.
+const continuation = ` \`
+
+// breakCommand breaks one line of a command between its words. Further lines are indented by moreIndent more than the first.
+func breakCommand(command string, width, moreIndent int) (lines []string) {
+	command, wasContinued := strings.CutSuffix(command, continuation)
+	line := command[:len(command)-len(strings.TrimLeft(command, " "))] // the command's own indentation
+	indent := line + strings.Repeat(" ", moreIndent)
+	for i, word := range withValues(shellWord.FindAllString(command, -1), width-len(indent+continuation)) {
+		switch {
+		case i == 0:
+			line += word
+		case ansi.StringWidth(line+" "+word+continuation) <= width:
+			line += " " + word
+		default:
+			lines = append(lines, line+continuation)
+			line = indent + word
+		}
+	}
+	if wasContinued {
+		line += continuation
+	}
+	return append(lines, line)
 }
 
 // withValues joins each flag with the word after it, if both fit a width.

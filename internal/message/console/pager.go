@@ -37,7 +37,7 @@ var blockStart = regexp.MustCompile(`^ *(- |\d+\. |\| |#+ |\|-)`)
 
 // wrapMarkdown fills the paragraphs of a page to a width. Further lines of a list item or a row are indented.
 func wrapMarkdown(markdown string, width int) (lines []string) {
-	var block string
+	var block string // the paragraph, item, row or heading that is being read, joined into one line
 	flush := func() {
 		if block == "" {
 			return
@@ -54,21 +54,25 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 	var code []string
 	for line := range strings.SplitSeq(strings.TrimSuffix(markdown, "\n"), "\n") {
 		isFence := strings.HasPrefix(strings.TrimSpace(line), "```")
-		// The cases are, in order: a line within a block of code; its closing fence; an opening fence; an empty line, or an indented
-		// one outside a paragraph, which stays as it is; the start of a paragraph, item, row or heading; and a line that continues one.
 		switch {
+		// The line is within a block of code.
 		case fence != "" && !isFence:
 			code = append(code, line)
+		// It closes that block.
 		case fence != "":
-			lines = append(append(lines, wrapCode(fence, code, width)...), line)
+			lines = append(lines, wrapCode(fence, code, width)...)
+			lines = append(lines, line)
 			fence, code = "", nil
+		// It opens one.
 		case isFence:
 			flush()
 			lines = append(lines, line)
 			fence = line
+		// An empty line stays as it is, and so does an indented one outside a paragraph.
 		case line == "" || block == "" && strings.HasPrefix(line, "    "):
 			flush()
 			lines = append(lines, line)
+		// The line begins a paragraph, an item, a row or a heading.
 		case block == "" || blockStart.MatchString(line):
 			flush()
 			block = line

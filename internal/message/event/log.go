@@ -9,24 +9,27 @@ import (
 	"strings"
 )
 
-// logged is the value of an attribute that makes a log record an event.
-type logged struct {
+// codeAttr is the value of an attribute that makes a log record an event.
+type codeAttr struct {
 	Code    Code
 	Subject string
 }
 
-func (l logged) String() string { return string(l.Code) }
+func (l codeAttr) String() string { return string(l.Code) }
 
 // Attr makes a log record an event with this code, for Forward.
-func (c Code) Attr(subject string) slog.Attr { return slog.Any("event", logged{c, subject}) }
+func (c Code) Attr(subject string) slog.Attr { return slog.Any("event", codeAttr{c, subject}) }
 
 // QuietAttr is Attr for a record whose text in the log does not show the code.
-func (c Code) QuietAttr(subject string) slog.Attr { return slog.Any("event", quiet{c, subject}) }
+func (c Code) QuietAttr(subject string) slog.Attr {
+	return slog.Any("event", quietCodeAttr{c, subject})
+}
 
-type quiet logged
+// quietCodeAttr is a codeAttr that the log does not print.
+type quietCodeAttr codeAttr
 
 // LogValue returns an empty group, which handlers leave out.
-func (quiet) LogValue() slog.Value { return slog.GroupValue() }
+func (quietCodeAttr) LogValue() slog.Value { return slog.GroupValue() }
 
 // Forward returns a handler that passes all records to next. It also writes each record with a Code.Attr to w, as a tagged line.
 func Forward(next slog.Handler, w io.Writer) slog.Handler { return forwarder{next, w} }
@@ -45,14 +48,15 @@ type forwarder struct {
 	to io.Writer
 }
 
+// Handle writes a tagged line if the record has a code, and passes the record on.
 func (f forwarder) Handle(ctx context.Context, r slog.Record) error {
 	for a := range r.Attrs {
-		var l logged
+		var l codeAttr
 		switch value := a.Value.Any().(type) {
-		case logged:
+		case codeAttr:
 			l = value
-		case quiet:
-			l = logged(value)
+		case quietCodeAttr:
+			l = codeAttr(value)
 		default:
 			continue
 		}

@@ -17,7 +17,7 @@ type Growing struct {
 // LoggedGrowing begins a Growing phase that counts what. If it takes long, its progress goes to the default log, or to that log's
 // Display if it has one. The caller must call End.
 func LoggedGrowing(what string) *Growing {
-	return &Growing{show: logged(), began: time.Now(), status: Status{What: what}}
+	return &Growing{show: defaultShow(), began: time.Now(), status: Status{What: what}}
 }
 
 // Add adds done to the count of finished items, and due to the total. If both are 0, the call is only a sign of life.
@@ -28,7 +28,7 @@ func (g *Growing) Add(done, due int) {
 	g.status.Done += done
 	g.status.Total += due
 	elapsed := time.Since(g.began)
-	if !g.status.Finished() && elapsed-g.status.Elapsed >= 100*time.Millisecond {
+	if !g.status.Finished() && elapsed-g.status.Elapsed >= showInterval {
 		g.status.Elapsed = elapsed
 		g.show(g.status)
 	}

@@ -29,10 +29,11 @@ func Log(log *slog.Logger) func(Status) {
 
 // Logged is Begin for functions that have no context: a long phase is written to the default log, unless its handler is a Display.
 func Logged(what string, total int) (add func(n int)) {
-	return Begin(With(context.Background(), logged()), what, total)
+	return Begin(With(context.Background(), defaultShow()), what, total)
 }
 
-func logged() func(Status) {
+// defaultShow returns the function that shows the phases without a context.
+func defaultShow() func(Status) {
 	if d, ok := slog.Default().Handler().(Display); ok {
 		return d.Show
 	}

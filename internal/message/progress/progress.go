@@ -59,9 +59,13 @@ func (s Status) LeftText() string {
 	return fmt.Sprintf("%v left", s.Left().Round(time.Second))
 }
 
+// showInterval is the least time between two statuses of a phase.
+const showInterval = 100 * time.Millisecond
+
+// key is the context key of the function that shows phases.
 type key struct{}
 
-// With returns a context whose phases call show: with their first and their last status, and at most ten times a second in
+// With returns a context whose phases call show: with their first and their last status, and at most every showInterval in
 // between. The calls of one phase do not overlap. A nil show silences them.
 func With(ctx context.Context, show func(Status)) context.Context {
 	return context.WithValue(ctx, key{}, show)
@@ -110,7 +114,7 @@ func begin(show func(Status), s Status) (add func(n int)) {
 		return advanceBy
 	}
 	var mu sync.Mutex
-	var shown time.Time
+	var shownAt time.Time
 	began := time.Now()
 	return func(n int) {
 		advanceBy(n)
@@ -120,8 +124,10 @@ func begin(show func(Status), s Status) (add func(n int)) {
 			return
 		}
 		s.Done = min(s.Done+n, s.Total)
-		if now := time.Now(); s.Finished() || now.Sub(shown) >= 100*time.Millisecond {
-			shown, s.Elapsed = now, now.Sub(began)
+		now := time.Now()
+		if s.Finished() || now.Sub(shownAt) >= showInterval {
+			shownAt = now
+			s.Elapsed = now.Sub(began)
 			show(s)
 		}
 	}

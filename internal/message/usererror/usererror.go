@@ -25,9 +25,11 @@ func Is(err error) bool { return errors.As(err, new(mistake)) }
 func Sentence(err error) string {
 	var lines []string
 	for line := range strings.Lines(err.Error()) {
-		if line = strings.Trim(strings.Join(strings.Fields(line), " "), "; "); line != "" {
+		line = strings.Trim(strings.Join(strings.Fields(line), " "), "; ")
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}
+	// A question needs no semicolon after it.
 	return strings.ReplaceAll(strings.Join(lines, "; "), "?; ", "? ")
 }
