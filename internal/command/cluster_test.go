@@ -21,7 +21,7 @@ func TestAStatusThatNobodyGivesKeepsTheToken(t *testing.T) {
 	defer cancel()
 	cmd := new(cobra.Command)
 	cmd.SetContext(ctx)
-	_, err = (&group{url: strings.Replace(server.URL(), "//", "//secret@", 1), name: "nobody"}).with(cmd, nil)
+	_, err = (&group{url: strings.Replace(server.URL(), "//", "//secret@", 1), name: "nobody"}).statusAfter(cmd, nil)
 	require.ErrorContains(t, err, server.URL())
 	require.NotContains(t, err.Error(), "secret")
 }

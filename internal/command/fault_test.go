@@ -46,7 +46,7 @@ func TestAStepIsWrittenOnce(t *testing.T) {
 	b := logPrinter(&out).progress()
 	b.Update(&api.RunStatus{Phase: api.Running, Step: 2}, 10) // resumed, and without a loss yet
 	for range 2 {
-		b.last = time.Time{}
+		b.lastLineAt = time.Time{}
 		b.Update(&api.RunStatus{Phase: api.Running, Step: 3, Loss: 0.5}, 10)
 	}
 	require.Equal(t, "  step 3 of 10  loss 0.5000\n", out.String())

@@ -15,8 +15,8 @@ func TestHistoryStaysSmall(t *testing.T) {
 		c.Score(Score{Step: s + 1})
 		c.Change(Change{Step: s, Generation: uint64(s / 10)})
 	}
-	require.LessOrEqual(t, len(c.Points), most)
-	require.LessOrEqual(t, len(c.Scores), most)
+	require.LessOrEqual(t, len(c.Points), mostPoints)
+	require.LessOrEqual(t, len(c.Scores), mostPoints)
 	require.Len(t, c.Changes, mostChanges)
 	require.EqualValues(t, steps, c.Points[len(c.Points)-1].Step)
 	require.EqualValues(t, steps, c.Scores[len(c.Scores)-1].Step)

@@ -28,7 +28,7 @@ func TestLivePageInABrowser(t *testing.T) {
 	tell := func(steps int64) {
 		text, err := json.Marshal(ran("demo", steps))
 		require.NoError(t, err)
-		b.hear(nil, api.NewsCourse, text)
+		b.receive(nil, api.NewsCourse, text)
 	}
 	tell(5)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
