@@ -110,11 +110,13 @@ func (s *Split) contents() Contents {
 	return c
 }
 
-// perClass returns the number of images of each dense class.
+// perClass returns the number of images of each dense class. The images that Set.WithUnlabelled adds are in no class.
 func (s *Split) perClass() []int {
 	counts := make([]int, len(s.Classes))
 	for _, im := range s.Images {
-		counts[im.Class]++
+		if im.Class != noClass {
+			counts[im.Class]++
+		}
 	}
 	return counts
 }

@@ -98,6 +98,10 @@ func (opt PackOptions) contents(set *Set) (packContents, error) {
 	if from, packed := set.Packed(); packed {
 		return packContents{}, errprefix.Dataset.Errorf("pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
 	}
+	// A pack has no class for such images in its training split. It stores them with the rows of neither split.
+	if slices.ContainsFunc(set.Train.Images, func(im Image) bool { return im.Class == noClass }) {
+		return packContents{}, errprefix.Dataset.Errorf("pack: the set has unlabelled training images; pack it as it was opened, and call WithUnlabelled on the pack")
+	}
 	set, err := set.With(opt.delivery())
 	if err == nil {
 		set, err = set.whole()

@@ -63,3 +63,21 @@ func TestTheFolderUnlabelledCountsBesideTheTableOfASplit(t *testing.T) {
 	require.Equal(t, want, rolesIn(dir))
 	require.Equal(t, want, rolesIn(packOfPath(t, PackOptions{Encoded: true}, dir)))
 }
+
+func TestUnlabelledTrainingImagesAreInNoClass(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, imagesAt("train/a/1.ppm", "train/a/2.ppm", "test/b/3.ppm", "unlabelled/4.ppm"))
+	set := opened(t, Reading{}.Open, dir).WithUnlabelled()
+
+	info, err := Describe(t.Context(), set)
+	require.NoError(t, err)
+	require.Equal(t, 3, info.Train.Images)
+	require.Equal(t, []Bin{{Images: 2, Classes: 1}}, info.Train.Histogram)
+
+	report, err := Verify(t.Context(), set, "")
+	require.NoError(t, err)
+	require.Equal(t, Spread{Min: 2, Mean: 2, Max: 2}, report.Train.PerClass)
+
+	err = Pack(t.Context(), filepath.Join(t.TempDir(), "pack"), set, PackOptions{Encoded: true})
+	require.ErrorContains(t, err, "pack it as it was opened")
+}

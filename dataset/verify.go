@@ -133,7 +133,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 			if bySum[sum] == nil {
 				sums = append(sums, sum)
 			}
-			bySum[sum] = append(bySum[sum], FileRef{part.name, disk.Text(s.Classes[im.Class]), disk.Text(im.Path)})
+			bySum[sum] = append(bySum[sum], FileRef{part.name, disk.Text(imageRef{s, i}.label()), disk.Text(im.Path)})
 		}
 	}
 	r.Duplicates = duplicates(sums, bySum)
