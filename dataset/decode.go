@@ -76,24 +76,40 @@ func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data
 		err = pixels.view(s, i, func(p raster.Pixels) { img = p.RGBA() })
 		return img, nil, err
 	}
-	data, mark, err := s.readMarked(i)
+	data, err = s.readUnchanged(i)
 	if err != nil {
 		return nil, nil, err
 	}
-	// mark is the metadata of the file at this read. check fails if the file differs from the one that the run began with.
-	if err = s.files.check(i, data, mark); err != nil {
-		return nil, nil, &FileError{File: s.File(i), Err: err}
-	}
 	d := s.decoder
 	d.scratch = scratch
-	if img, err = d.decodeBox(data, s.Images[i].Box); err != nil {
-		if tree, ok := s.origin.(fileTree); ok { // Any cached copy is dropped, since the disk may have failed only this time.
-			tree.forget(s.File(i))
-		}
-		changed := s.files.checkBroken(i, data) // A file that has changed may be intact on other machines.
-		return nil, nil, &FileError{File: s.File(i), Broken: changed == nil, Err: cmp.Or(changed, err)}
+	img, err = d.decodeBox(data, s.Images[i].Box)
+	if err != nil {
+		return nil, nil, s.failDecoding(i, data, err)
 	}
 	return img, data, nil
+}
+
+// readUnchanged returns the bytes of the file of image i. During training, it fails if they are not those that the run began with.
+func (s *Split) readUnchanged(i int) ([]byte, error) {
+	data, metadata, err := s.readMarked(i)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.files.check(i, data, metadata); err != nil {
+		return nil, &FileError{File: s.File(i), Err: err}
+	}
+	return data, nil
+}
+
+// failDecoding returns the FileError for image i, whose bytes could not be decoded. It also drops any cached copy of the file, since
+// the disk may have failed only this time.
+func (s *Split) failDecoding(i int, data []byte, why error) error {
+	if tree, ok := s.origin.(fileTree); ok {
+		tree.forget(s.File(i))
+	}
+	// A file that has changed does not count as broken, because it may be intact on other machines.
+	changeErr := s.files.checkBroken(i, data)
+	return &FileError{File: s.File(i), Broken: changeErr == nil, Err: cmp.Or(changeErr, why)}
 }
 
 // decoder turns the bytes of an image file into pixels, as a Delivery says.

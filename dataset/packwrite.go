@@ -23,6 +23,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/scratch"
@@ -170,7 +171,7 @@ func newPackWriter(c packContents, rows pass) *packWriter {
 // load returns the bytes that are stored for an image, and its entry without the offset. Both are empty if the image is left out.
 func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
 	s, i := w.rows[image].split, w.rows[image].index
-	img, data, err := s.decodeFile(i, nil)
+	img, data, thumb, err := w.decode(image)
 	if errors.Is(err, fs.ErrNotExist) && element(w.present, image) {
 		return nil, packfile.Stored{}, fmt.Errorf("%s has vanished since the command began; check that this machine still has the data, and repeat it", s.File(i))
 	}
@@ -182,8 +183,8 @@ func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
 		return nil, packfile.Stored{}, err
 	}
 	im := packfile.Stored{Width: int32(img.Rect.Dx()), Height: int32(img.Rect.Dy()), Length: int32(len(data)), SHA256: sha256.Sum256(data)}
-	if t, box := &w.thumbnails[image], s.Images[i].Box; t.Key == (packfile.ThumbnailKey{}) { // An upload loads an image again.
-		*t = packfile.Thumbnail{Key: packfile.KeyOf(im.SHA256, box), Pixels: s.decoder.thumbnailWith(img, data, box)}
+	if !w.hasThumbnail(image) {
+		w.thumbnails[image] = packfile.Thumbnail{Key: packfile.KeyOf(im.SHA256, s.Images[i].Box), Pixels: thumb}
 	}
 	if !w.Encoded {
 		// A raw pack stores the pixels. A Length of 0 says that their size follows from the width and height.
@@ -191,6 +192,33 @@ func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
 	}
 	im.CRC = packfile.Checksum(data)
 	return data, im, nil
+}
+
+// hasThumbnail reports whether a row has been loaded before. An upload loads each row a second time.
+func (w *packWriter) hasThumbnail(row int) bool {
+	return w.thumbnails[row].Key != packfile.ThumbnailKey{}
+}
+
+// decode returns the decoded image of a row and the bytes of its file. It makes the thumbnail only if the row has none yet.
+func (w *packWriter) decode(row int) (img *image.RGBA, data []byte, t thumbnail.Thumbnail, err error) {
+	s, i := w.rows[row].split, w.rows[row].index
+	if w.hasThumbnail(row) {
+		img, data, err = s.decodeFile(i, nil)
+		return img, data, t, err
+	}
+	data, err = s.readUnchanged(i)
+	if err != nil {
+		return nil, nil, t, err
+	}
+	need := needPixels
+	if w.Encoded {
+		need = needSize
+	}
+	img, t, err = s.decoder.decodeWithThumbnail(data, s.Images[i].Box, need)
+	if err != nil {
+		return nil, nil, t, s.failDecoding(i, data, err)
+	}
+	return img, data, t, nil
 }
 
 // countLoaded reports that another image has been loaded.

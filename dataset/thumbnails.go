@@ -17,18 +17,28 @@ import (
 // leastReduced is the shorter side, in pixels, from which the block means of a JPEG file are fine enough for a thumbnail.
 const leastReduced = 256
 
+// unscaled is the scale that tells thumbnail.Of that an image has its full size.
+const unscaled = 1
+
 // thumbnailOf returns the upright thumbnail of a file, or of a box in it. The thumbnail is zero if the file cannot be decoded.
 func thumbnailOf(data []byte, box image.Rectangle) thumbnail.Thumbnail {
+	t, _ := thumbnailAndImage(data, box)
+	return t
+}
+
+// thumbnailAndImage is thumbnailOf that also returns the image, if it had to decode one. That image is upright, has its full size,
+// and comes from Go's decoder.
+func thumbnailAndImage(data []byte, box image.Rectangle) (thumbnail.Thumbnail, *image.RGBA) {
 	if blocks, region := reduce(data, box); blocks != nil {
-		// Each pixel of blocks stands for BlockSide x BlockSide pixels of the image. Below, 1 says that img has its full size.
-		return thumbnail.Of(blocks, codec.BlockSide, region)
+		// Each pixel of blocks stands for BlockSide x BlockSide pixels of the image.
+		return thumbnail.Of(blocks, codec.BlockSide, region), nil
 	}
 	plain := decoder{delivery: Delivery{ExifRotation: RotationOn}}
 	img, err := plain.decodeBox(data, box)
 	if err != nil {
-		return thumbnail.Thumbnail{}
+		return thumbnail.Thumbnail{}, nil
 	}
-	return thumbnail.Of(img, 1, img.Rect)
+	return thumbnail.Of(img, unscaled, img.Rect), img
 }
 
 // reduce returns the means of the blocks of a large JPEG file as an upright image, and the region of the box in the pixels that
@@ -53,19 +63,34 @@ func reduce(data []byte, box image.Rectangle) (blocks *image.RGBA, region image.
 	return codec.Upright(blocks, orientation), region
 }
 
-// thumbnailWith is thumbnailOf for a caller that has already decoded the file to img with d. It reuses img if that has the pixels
-// that thumbnailOf would decode.
-func (d *decoder) thumbnailWith(img *image.RGBA, data []byte, box image.Rectangle) thumbnail.Thumbnail {
-	// thumbnailOf decodes at full size, with Go's decoder, and rotates. img is of no use if it may differ in any of these.
-	resized := d.delivery.Store > 0 && min(img.Rect.Dx(), img.Rect.Dy()) >= d.delivery.Store
-	byTurbo := d.turbo != nil && codec.Sniff(data).Name == "JPEG"
-	if resized || byTurbo || d.delivery.ExifRotation != RotationOn && codec.Orientation(data) != 1 {
-		return thumbnailOf(data, box)
+// imageNeed says what a pack needs of a decoded image.
+type imageNeed int
+
+const (
+	needPixels imageNeed = iota // A raw pack stores the pixels.
+	needSize                    // An encoded pack decodes a file only to check it and to record its size, so any decoder will do.
+)
+
+// decodeWithThumbnail returns the results of decodeBox and thumbnailOf, and decodes the file only once where it can.
+func (d *decoder) decodeWithThumbnail(data []byte, box image.Rectangle, need imageNeed) (*image.RGBA, thumbnail.Thumbnail, error) {
+	t, img := thumbnailAndImage(data, box)
+	if img != nil && d.canReuse(img, data, need) {
+		return fit(img, d.delivery.Store), t, nil
 	}
-	if blocks, region := reduce(data, box); blocks != nil {
-		return thumbnail.Of(blocks, codec.BlockSide, region)
+	img, err := d.decodeBox(data, box)
+	return img, t, err
+}
+
+// canReuse reports whether img, which thumbnailAndImage has decoded from data, only needs resizing to be what d delivers.
+func (d *decoder) canReuse(img *image.RGBA, data []byte, need imageNeed) bool {
+	// libjpeg-turbo gives other pixels than Go's decoder.
+	if need == needPixels && d.turbo != nil && codec.Sniff(data).Name == "JPEG" {
+		return false
 	}
-	return thumbnail.Of(img, 1, img.Rect)
+	// img is rotated already. But d may not rotate at all, or only after resizing, which gives other pixels.
+	resizes := d.delivery.Store > 0 && min(img.Rect.Dx(), img.Rect.Dy()) > d.delivery.Store
+	rotatesAlike := d.delivery.ExifRotation == RotationOn && !resizes
+	return rotatesAlike || codec.Orientation(data) == 1
 }
 
 // Thumbnails returns the thumbnails of some images, which serve to find near-duplicates when a dataset is split. It takes them from
@@ -113,7 +138,7 @@ func (s *Split) thumbnail(i int) (t thumbnail.Thumbnail, err error) {
 		if err != nil {
 			return t, err
 		}
-		return thumbnail.Of(img, 1, img.Rect), nil
+		return thumbnail.Of(img, unscaled, img.Rect), nil
 	}
 	data, err := s.source().read(s, i)
 	if err != nil {

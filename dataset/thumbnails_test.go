@@ -87,6 +87,36 @@ func TestAReducedThumbnailIsUprightAndOfItsBox(t *testing.T) {
 	}
 }
 
+func TestOneDecodingServesAPackAndItsThumbnail(t *testing.T) {
+	small := jpegBytes(t, picture(90, 70))
+	files := [][]byte{small, withOrientation(small, 6), pngBytes(t, picture(40, 80)), mosaic(t)}
+	deliveries := []Delivery{{}, {Store: 33}, {ExifRotation: RotationOn}, {Store: 33, ExifRotation: RotationOn}}
+	if HasTurbo() {
+		deliveries = append(deliveries, Delivery{Decoder: DecoderTurbo}, Delivery{Decoder: DecoderTurbo, ExifRotation: RotationOn})
+	}
+	for _, delivery := range deliveries {
+		d, err := delivery.decoder(LayoutFolder)
+		require.NoError(t, err)
+		for k, data := range files {
+			for _, box := range []image.Rectangle{{}, image.Rect(1, 2, 39, 60)} {
+				want, err := d.decodeBox(data, box)
+				require.NoError(t, err)
+				img, thumb, err := d.decodeWithThumbnail(data, box, needPixels)
+				require.NoError(t, err)
+				require.Equal(t, want, img, "%v, file %d, box %v", delivery, k, box)
+				require.Equal(t, thumbnailOf(data, box), thumb)
+				img, _, err = d.decodeWithThumbnail(data, box, needSize)
+				require.NoError(t, err)
+				require.Equal(t, want.Rect, img.Rect, "%v, file %d, box %v", delivery, k, box)
+			}
+		}
+		// The two decoders give different pixels, so this shows that the check of an encoded pack has not decoded the file again.
+		_, ofThumbnail := thumbnailAndImage(small, image.Rectangle{})
+		checked, _, _ := d.decodeWithThumbnail(small, image.Rectangle{}, needSize)
+		require.Equal(t, fit(ofThumbnail, delivery.Store), checked, delivery)
+	}
+}
+
 func thumbnailsOf(t *testing.T, set *Set) []thumbnail.Thumbnail {
 	pool := set.Pool()
 	var done atomic.Int64

@@ -56,10 +56,14 @@ func DecodeBlockMeans(data []byte, leastSide int) (*image.RGBA, image.Point) {
 		}
 		segment, rest := data[4:end], data[end:]
 		// A scan that cannot be used falls through to readSegment, which refuses its marker.
-		if marker == markScan && min(f.size.X, f.size.Y) >= max(1, leastSide) && f.scan(segment, rest) {
+		if marker == markScan && f.components != nil && f.scan(segment, rest) {
 			return f.pixels(), f.size
 		}
 		if !f.readSegment(marker, segment) {
+			break
+		}
+		// A small file is given up as soon as its size is known, which saves building its Huffman tables.
+		if f.components != nil && min(f.size.X, f.size.Y) < max(1, leastSide) {
 			break
 		}
 		data = rest
