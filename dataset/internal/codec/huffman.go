@@ -28,24 +28,25 @@ func readHuffman(data []byte) (h *huffman, rest []byte) {
 		return nil, nil
 	}
 	h = &huffman{symbols: data[longestCode:]}
-	// The codes are canonical: next is the first code of the current length, and place the index of its symbol.
-	next, place := 0, 0
+	// The codes are canonical: firstCode is the first code of the current length, and firstSymbol the index of its symbol.
+	firstCode, firstSymbol := 0, 0
 	for length := 1; length <= longestCode; length++ {
 		count := int(data[length-1])
-		if next+count > 1<<length || place+count > len(h.symbols) {
+		if firstCode+count > 1<<length || firstSymbol+count > len(h.symbols) {
 			return nil, nil
 		}
-		h.offsets[length] = place - next
-		h.ends[length] = next + count
+		h.offsets[length] = firstSymbol - firstCode
+		h.ends[length] = firstCode + count
+		// A short code fills all entries that begin with its bits, whatever their remaining bits are.
 		for k := 0; k < count && length <= shortCode; k++ {
 			for tail := range 1 << (shortCode - length) {
-				h.short[(next+k)<<(shortCode-length)+tail] = code{uint8(length), h.symbols[place+k]}
+				h.short[(firstCode+k)<<(shortCode-length)+tail] = code{uint8(length), h.symbols[firstSymbol+k]}
 			}
 		}
-		next = 2 * (next + count)
-		place += count
+		firstCode = 2 * (firstCode + count)
+		firstSymbol += count
 	}
-	return h, h.symbols[place:]
+	return h, h.symbols[firstSymbol:]
 }
 
 // long decodes the code in the top bits of window, given that it is longer than shortCode.
@@ -58,7 +59,6 @@ func (h *huffman) long(window uint64) code {
 	return code{}
 }
 
-// bits reads the entropy-coded data of a scan.
 // bits reads the entropy-coded data of a scan. An MCU, or minimum coded unit, is the group of blocks that is coded together.
 type bits struct {
 	data []byte // data is padded, so that an MCU which begins within it can be read without checks.
@@ -114,11 +114,15 @@ func (b *bits) difference(h *huffman) int64 {
 
 // skipAC passes over the AC coefficients of a block.
 func (b *bits) skipAC(h *huffman) {
-	const endOfBlock, mostBits = 0, longestCode + 15
+	const (
+		endOfBlock = 0
+		windowBits = 57               // window returns at least this many valid bits.
+		mostBits   = longestCode + 15 // This is the length of the longest code with its value.
+	)
 	window, used := b.window(), uint(0)
 	for k := 1; k < BlockSide*BlockSide; k++ {
 		// The window is refilled if it may lack the bits of one more code with its value.
-		if used > 57-mostBits {
+		if used > windowBits-mostBits {
 			b.at += used
 			window = b.window()
 			used = 0
@@ -128,6 +132,7 @@ func (b *bits) skipAC(h *huffman) {
 			c = h.long(window)
 			b.invalid = b.invalid || c.length == 0
 		}
+		// The mask changes nothing, but spares the shift a check of its range.
 		length := uint(c.length+c.symbol&15) & 63
 		window <<= length
 		used += length

@@ -13,12 +13,16 @@ import (
 // pnm reads the parts of a PGM or PPM file: P2, P3 (numbers as text), P5 or P6 (binary); width, height and the value that
 // means white; then the samples. Blanks separate the parts, and comments go from # to the end of the line.
 type pnm struct {
-	rest           []byte
-	kind           byte
-	w, h, white, n int // n: samples of a pixel, 1 or 3
+	rest          []byte // bytes that have not been read yet
+	kind          byte   // digit after the P
+	width, height int
+	white         int // sample value that means white
+	channels      int // samples of a pixel, 1 or 3
 }
 
+// openPNM reads the header of a file.
 func openPNM(r io.Reader) (*pnm, error) {
+	const maxSide, maxWhite = 1 << 24, 1<<16 - 1
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
@@ -26,18 +30,19 @@ func openPNM(r io.Reader) (*pnm, error) {
 	if len(data) < 2 {
 		return nil, io.ErrUnexpectedEOF
 	}
-	p := &pnm{rest: data[2:], kind: data[1], n: 1}
+	p := &pnm{rest: data[2:], kind: data[1], channels: 1}
 	if p.kind == '3' || p.kind == '6' {
-		p.n = 3
+		p.channels = 3
 	}
-	for _, v := range []struct {
+	for _, field := range []struct {
 		dst *int
 		max int
-	}{{&p.w, 1 << 24}, {&p.h, 1 << 24}, {&p.white, 1<<16 - 1}} {
-		if *v.dst, err = p.number(v.max); err != nil {
+	}{{&p.width, maxSide}, {&p.height, maxSide}, {&p.white, maxWhite}} {
+		*field.dst, err = p.number(field.max)
+		if err != nil {
 			return nil, err
 		}
-		if *v.dst == 0 {
+		if *field.dst == 0 {
 			return nil, errors.New("its width, height or largest value is 0")
 		}
 	}
@@ -74,7 +79,7 @@ func pnmConfig(r io.Reader) (image.Config, error) {
 	if p.white == 0xffff { // Any other maximum says how many bits are in use, and is scaled to white.
 		model = color.RGBA64Model
 	}
-	return image.Config{ColorModel: model, Width: p.w, Height: p.h}, nil
+	return image.Config{ColorModel: model, Width: p.width, Height: p.height}, nil
 }
 
 func decodePNM(r io.Reader) (image.Image, error) {
@@ -82,34 +87,34 @@ func decodePNM(r io.Reader) (image.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, bytesEach := p.kind <= '3', 1
-	if !text {
+	isText, sampleBytes := p.kind <= '3', 1
+	if !isText {
 		if p.white > 255 {
-			bytesEach = 2
+			sampleBytes = 2
 		}
 		p.rest = p.rest[min(1, len(p.rest)):] // the blank behind the last number
 	}
-	if samples := p.w * p.h * p.n; len(p.rest) < samples*bytesEach { // Text also needs at least one byte for each sample.
+	if samples := p.width * p.height * p.channels; len(p.rest) < samples*sampleBytes { // Text also needs at least one byte for each sample.
 		return nil, io.ErrUnexpectedEOF
 	}
 	sample := func() (v int, err error) {
-		if text {
+		if isText {
 			v, err = p.number(p.white)
 		} else {
-			for _, b := range p.rest[:bytesEach] {
+			for _, b := range p.rest[:sampleBytes] {
 				v = v<<8 | int(b)
 			}
-			p.rest = p.rest[bytesEach:]
+			p.rest = p.rest[sampleBytes:]
 		}
 		// This scales the sample to 16 bits, and keeps the high 8.
 		return min(v, p.white) * 0xffff / p.white >> 8, err
 	}
-	img := image.NewRGBA(image.Rect(0, 0, p.w, p.h))
+	img := image.NewRGBA(image.Rect(0, 0, p.width, p.height))
 	for px := img.Pix; len(px) > 0; px = px[4:] {
 		for i := range 3 {
 			// In a grey file, green and blue repeat the only sample.
 			px[i] = px[0]
-			if i < p.n {
+			if i < p.channels {
 				v, err := sample()
 				if err != nil {
 					return nil, err

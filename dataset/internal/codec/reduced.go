@@ -153,44 +153,49 @@ func (f *frame) scan(header, coded []byte) bool {
 	// The header has the number of components, an ID and the table numbers for each, the first and the last coefficient of the scan,
 	// and the number of low bits that it leaves out.
 	n := len(f.components)
-	if len(header) != 4+2*n || int(header[0]) != n || header[1+2*n] != 0 || header[3+2*n] > 3 {
+	if len(header) != 4+2*n || int(header[0]) != n {
+		return false
+	}
+	firstCoefficient, lowBits := header[1+2*n], header[3+2*n]
+	if firstCoefficient != 0 || lowBits > 3 {
 		return false
 	}
 	across, down := f.unit()
 	columns, rows := ceilDiv(f.size.X, BlockSide*across), ceilDiv(f.size.Y, BlockSide*down)
 	for k := range f.components {
-		c, tables := &f.components[k], header[2+2*k]
+		c := &f.components[k]
+		id, tables := header[1+2*k], header[2+2*k]
 		c.dc = f.tables[0][tables>>4&3]
 		c.ac = f.tables[1][tables&3]
 		// An MCU takes at least one bit, so the last test keeps a short file from causing a large allocation.
-		if header[1+2*k] != c.id || c.dc == nil || c.ac == nil && !f.progressive || columns*rows > 8*len(coded) {
+		if id != c.id || c.dc == nil || c.ac == nil && !f.progressive || columns*rows > 8*len(coded) {
 			return false
 		}
 		c.stride = columns * c.across
 		c.means = make([]uint8, c.stride*rows*c.down)
 	}
-	return f.decodeUnits(newBits(coded), columns, rows, header[3+2*n])
+	return f.decodeUnits(newBits(coded), columns, rows, lowBits)
 }
 
 // decodeUnits fills the means of all components. lowBits is the number of bits that the coefficients lack.
 func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
-	// last has the previous DC coefficient of each component, since the file codes differences. A restart marker resets it.
-	var last [3]int64
+	// lastDC has the previous DC coefficient of each component, since the file codes differences. A restart marker resets it.
+	var lastDC [3]int64
 	for unit := range columns * rows {
 		if f.interval > 0 && unit%f.interval == 0 {
 			in.align()
-			last = [3]int64{}
+			lastDC = [3]int64{}
 		}
 		column, row := unit%columns, unit/columns
 		for k := range f.components {
 			c := &f.components[k]
 			for y := range c.down {
 				for x := range c.across {
-					last[k] += in.difference(c.dc)
+					lastDC[k] += in.difference(c.dc)
 					if !f.progressive {
 						in.skipAC(c.ac)
 					}
-					doubled := (2*last[k]+1)<<lowBits - 1 // This is twice the middle of the values that the high bits leave open.
+					doubled := (2*lastDC[k]+1)<<lowBits - 1 // This is twice the middle of the values that the high bits leave open.
 					// The mean of a block is an eighth of its DC coefficient, plus 128. The shift by 4 also undoes the doubling, with rounding.
 					mean := 128 + (doubled*int64(f.quantizers[c.quantizer])+BlockSide)>>4
 					c.means[(row*c.down+y)*c.stride+column*c.across+x] = uint8(min(max(mean, 0), 255))

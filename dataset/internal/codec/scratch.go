@@ -26,18 +26,26 @@ func (s *Scratch) image(w, h int) *image.RGBA {
 // shortened returns a copy of a baseline JPEG file whose header ends the image below the needed rows, since version 2 of the library
 // cannot crop. It returns nil if that saves nothing.
 func (s *Scratch) shortened(data []byte, w, h int) []byte {
-	const baseline, scan, context = 0xc0, 0xda, 4 // two markers, and extra rows, since upsampling reads the next row of chroma
+	const (
+		extraRows    = 4 // Upsampling reads the next row of chroma.
+		heightOffset = 5 // In the segment of a frame, the height follows the marker, the length and the precision.
+	)
 	if s.Rows == nil {
 		return nil
 	}
-	rows := s.Rows(w, h) + context
-	for at := 2; rows < h && at+7 <= len(data) && data[at] == 0xff; at += 2 + int(binary.BigEndian.Uint16(data[at+2:])) {
+	rows := s.Rows(w, h) + extraRows
+	if rows >= h {
+		return nil
+	}
+	// The segments follow the two bytes that start the file. Each begins with 0xff, its marker and its length.
+	for at := 2; at+heightOffset+2 <= len(data) && data[at] == 0xff; at += 2 + int(binary.BigEndian.Uint16(data[at+2:])) {
 		switch marker := data[at+1]; {
-		case marker == baseline:
+		case marker == markBaseline:
 			s.file = append(s.file[:0], data...)
-			binary.BigEndian.PutUint16(s.file[at+5:], uint16(rows))
+			binary.BigEndian.PutUint16(s.file[at+heightOffset:], uint16(rows))
 			return s.file
-		case marker < baseline, marker >= 0xd0 && marker <= scan, marker == 0xff: // no header follows at a known distance
+		// After these markers, no segment follows at a known distance.
+		case marker < markBaseline, marker >= markRestart && marker <= markScan, marker == 0xff:
 			return nil
 		}
 	}

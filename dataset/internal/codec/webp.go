@@ -99,7 +99,8 @@ func webpChunk(data []byte, kind string) []byte {
 	for err == nil {
 		var id riff.FourCC
 		var content io.Reader
-		if id, _, content, err = chunks.Next(); err == nil && string(id[:]) == kind {
+		id, _, content, err = chunks.Next()
+		if err == nil && string(id[:]) == kind {
 			if found, err := io.ReadAll(content); err == nil {
 				return found
 			}

@@ -17,12 +17,30 @@ const (
 	maxDepth = 8        // nesting depth of arrays
 )
 
-const headerBytes = 128
-
-// The types of elements that are not numbers. parser.numbers lists the numeric types.
+// The header ends with the version, and with the letters MI as a number, which show the order of bytes.
 const (
+	headerBytes   = 128
+	versionOffset = 124
+	orderOffset   = 126
+	version5      = 0x0100
+)
+
+// The types of elements.
+const (
+	typeInt8       = 1
+	typeUint8      = 2
+	typeInt16      = 3
+	typeUint16     = 4
+	typeInt32      = 5
+	typeUint32     = 6
+	typeSingle     = 7
+	typeDouble     = 9
+	typeInt64      = 12
+	typeUint64     = 13
 	typeMatrix     = 14
 	typeCompressed = 15
+	typeUTF8       = 16
+	typeUTF16      = 17
 )
 
 // Classes of matrices.
@@ -48,18 +66,18 @@ func Read(r io.Reader) (vars map[string]any, err error) {
 	case len(b) < headerBytes || len(b) > maxBytes:
 		return nil, errDamaged
 	}
-	p := &parser{order: binary.LittleEndian, left: maxBytes}
-	if b[126] == 'M' {
+	p := &parser{order: binary.LittleEndian, bytesLeft: maxBytes}
+	if b[orderOffset] == 'M' {
 		p.order = binary.BigEndian
 	}
-	if p.order.Uint16(b[124:]) != 0x0100 || p.order.Uint16(b[126:]) != 'M'<<8|'I' { // version and order of bytes
+	if p.order.Uint16(b[versionOffset:]) != version5 || p.order.Uint16(b[orderOffset:]) != 'M'<<8|'I' {
 		return nil, errDamaged
 	}
 	defer func() {
 		if recover() != nil { // a length that leads out of the data, or too few parts
 			vars, err = nil, errDamaged
 		}
-		if p.left < 0 {
+		if p.bytesLeft < 0 {
 			vars, err = nil, fmt.Errorf("it unpacks to more than %d bytes; this is no index", maxBytes)
 		}
 	}()
@@ -76,8 +94,8 @@ func Read(r io.Reader) (vars map[string]any, err error) {
 
 // parser reads one file. Its methods panic where the file contradicts itself.
 type parser struct {
-	order binary.ByteOrder
-	left  int // bytes that may still be unpacked
+	order     binary.ByteOrder
+	bytesLeft int // bytes that may still be unpacked
 }
 
 // element is one tagged piece of data.
@@ -92,9 +110,10 @@ func (p *parser) split(b []byte) (elements []element) {
 		typ, begin, n := p.order.Uint32(b), 8, int(p.order.Uint32(b[4:]))
 		end := begin + n
 		if small := int(typ >> 16); small != 0 { // length and type share a word, and up to 4 bytes of data follow
-			typ, begin, n, end = typ&0xffff, 4, small, 8
+			typ &= 0xffff
+			begin, n, end = 4, small, 8
 		} else if typ != typeCompressed {
-			end = begin + (n+7)&^7
+			end = begin + (n+7)&^7 // The data is padded to 8 bytes.
 		}
 		elements = append(elements, element{typ, b[:end][begin : begin+n : end]})
 		b = b[end:]
@@ -108,8 +127,9 @@ func (p *parser) unpack(b []byte) element {
 	if err != nil {
 		panic(errDamaged)
 	}
-	data, err := io.ReadAll(io.LimitReader(z, int64(p.left)+1))
-	if p.left -= len(data); err != nil || p.left < 0 {
+	data, err := io.ReadAll(io.LimitReader(z, int64(p.bytesLeft)+1))
+	p.bytesLeft -= len(data)
+	if err != nil || p.bytesLeft < 0 {
 		panic(errDamaged)
 	}
 	return p.split(data)[0]
@@ -124,14 +144,14 @@ func (p *parser) matrix(e element, depth int) (name string, value any) {
 	if len(parts) < 4 || len(parts[0].data) != 8 {
 		return "", nil // empty, or of a class with other parts
 	}
-	// rows has the dimensions, of which the first counts the rows. Only text of at most one row is read.
-	rows, content := p.numbers(parts[1]), parts[3:]
+	// The first dimension counts the rows. Only text of at most one row is read.
+	dimensions, content := p.numbers(parts[1]), parts[3:]
 	switch class := p.order.Uint32(parts[0].data) & 0xff; {
 	case class == classCell:
 		value = p.matrices(content, depth)
 	case class == classStruct && len(content) >= 2:
 		value = p.structs(content, depth)
-	case class == classChar && len(rows) > 0 && rows[0] <= 1:
+	case class == classChar && len(dimensions) > 0 && dimensions[0] <= 1:
 		value = p.text(content[0])
 	case class >= classDouble && class <= classUint64:
 		numbers := p.numbers(content[0]) // imaginary parts may follow
@@ -170,7 +190,7 @@ func (p *parser) structs(content []element, depth int) []map[string]any {
 }
 
 func (p *parser) text(e element) string {
-	if e.typ == 16 { // UTF-8
+	if e.typ == typeUTF8 {
 		return string(e.data)
 	}
 	var units []uint16
@@ -183,25 +203,25 @@ func (p *parser) text(e element) string {
 // numbers returns the numbers of an element, which may have a smaller type than their matrix; nil if it has none.
 func (p *parser) numbers(e element) []float64 {
 	switch e.typ {
-	case 1:
+	case typeInt8:
 		return decode[int8](p.order, e.data)
-	case 2:
+	case typeUint8:
 		return decode[uint8](p.order, e.data)
-	case 3:
+	case typeInt16:
 		return decode[int16](p.order, e.data)
-	case 4, 17: // 17: UTF-16
+	case typeUint16, typeUTF16:
 		return decode[uint16](p.order, e.data)
-	case 5:
+	case typeInt32:
 		return decode[int32](p.order, e.data)
-	case 6:
+	case typeUint32:
 		return decode[uint32](p.order, e.data)
-	case 7:
+	case typeSingle:
 		return decode[float32](p.order, e.data)
-	case 9:
+	case typeDouble:
 		return decode[float64](p.order, e.data)
-	case 12:
+	case typeInt64:
 		return decode[int64](p.order, e.data)
-	case 13:
+	case typeUint64:
 		return decode[uint64](p.order, e.data)
 	}
 	return nil

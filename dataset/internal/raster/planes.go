@@ -5,7 +5,8 @@ import "math"
 // Planes is an 8-bit image with one plane for each channel. Its operations give the same pixels as Pillow's.
 type Planes struct {
 	Width, Height int
-	Planes, other [3][]uint8 // red, green, blue; other is where the next operation writes
+	Planes        [3][]uint8 // red, green and blue, each row by row
+	spare         [3][]uint8 // where the next operation writes
 }
 
 // Load fills the image from three planes of floats with values of 0..255.
@@ -14,7 +15,7 @@ func (p *Planes) Load(src []float32, width, height int) {
 	area := width * height
 	for c := range p.Planes {
 		if len(p.Planes[c]) != area {
-			p.Planes[c], p.other[c] = make([]uint8, area), make([]uint8, area)
+			p.Planes[c], p.spare[c] = make([]uint8, area), make([]uint8, area)
 		}
 		for i := range p.Planes[c] {
 			p.Planes[c][i] = uint8(src[c*area+i])
@@ -22,23 +23,24 @@ func (p *Planes) Load(src []float32, width, height int) {
 	}
 }
 
-func (p *Planes) swap() { p.Planes, p.other = p.other, p.Planes }
+func (p *Planes) swap() { p.Planes, p.spare = p.spare, p.Planes }
 
 // Move applies the affine transform m = (a, b, c, d, e, f). It takes each pixel (x, y) from the nearest pixel to
 // (ax + by + c, dx + ey + f), or makes it black if that lies outside. Coordinates are fixed-point numbers with 16 fractional bits.
 func (p *Planes) Move(m [6]float64) {
 	fix := func(v float64) int { return int(math.Floor(v*65536 + 0.5)) }
-	n := p.Width
+	width := p.Width
 	// The halves take the centre of each pixel.
 	x0, y0 := fix(m[2]+m[0]*0.5+m[1]*0.5), fix(m[5]+m[3]*0.5+m[4]*0.5)
-	for i := range n * p.Height {
-		x, y := i%n, i/n
-		from, row := (x0+x*fix(m[0])+y*fix(m[1]))>>16, (y0+x*fix(m[3])+y*fix(m[4]))>>16
-		inside := from >= 0 && from < n && row >= 0 && row < p.Height
-		for c := range p.other {
-			p.other[c][i] = 0
+	for i := range width * p.Height {
+		x, y := i%width, i/width
+		srcX := (x0 + x*fix(m[0]) + y*fix(m[1])) >> 16
+		srcY := (y0 + x*fix(m[3]) + y*fix(m[4])) >> 16
+		inside := srcX >= 0 && srcX < width && srcY >= 0 && srcY < p.Height
+		for c := range p.spare {
+			p.spare[c][i] = 0
 			if inside {
-				p.other[c][i] = p.Planes[c][row*n+from]
+				p.spare[c][i] = p.Planes[c][srcY*width+srcX]
 			}
 		}
 	}
@@ -61,13 +63,13 @@ func (p *Planes) Blend(factor float64, other func(channel, i int) uint8) {
 	for c := range p.Planes {
 		for i, v := range p.Planes[c] {
 			from := int(other(c, i))
-			p.other[c][i] = uint8(min(max(float32(from)+float32(f*float32(int(v)-from)), 0), 255))
+			p.spare[c][i] = uint8(min(max(float32(from)+float32(f*float32(int(v)-from)), 0), 255))
 		}
 	}
 	p.swap()
 }
 
-// Gray is the luma of pixel i.
+// Gray is the luma of pixel i. The weights are those of ITU-R BT.601, with 16 fractional bits.
 func (p *Planes) Gray(i int) uint8 {
 	return uint8((int(p.Planes[0][i])*19595 + int(p.Planes[1][i])*38470 + int(p.Planes[2][i])*7471 + 1<<15) >> 16)
 }
@@ -84,14 +86,14 @@ func (p *Planes) Contrast(m float64) {
 
 // Sharpen blends with a smooth image: the mean of each pixel, which counts 5 times, and its 8 neighbours. The edge stays as it is.
 func (p *Planes) Sharpen(m float64) {
-	n := p.Width
+	width := p.Width
 	p.Blend(1+m, func(c, i int) uint8 {
-		plane, x, y := p.Planes[c], i%n, i/n
-		if x == 0 || y == 0 || x == n-1 || y == p.Height-1 {
+		plane, x, y := p.Planes[c], i%width, i/width
+		if x == 0 || y == 0 || x == width-1 || y == p.Height-1 {
 			return plane[i]
 		}
 		sum := 4 * int(plane[i])
-		for _, row := range []int{i - n, i, i + n} {
+		for _, row := range []int{i - width, i, i + width} {
 			sum += int(plane[row-1]) + int(plane[row]) + int(plane[row+1])
 		}
 		// The weights add up to 13, and this divides by that with rounding.

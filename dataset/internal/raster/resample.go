@@ -63,18 +63,19 @@ func (r *Resampler) Start(f *filter, src Pixels, area image.Rectangle, full imag
 // At returns row y of the window, in ascending order of y, as R, G, B, 0 for each pixel. The row is overwritten by the next call.
 func (r *Resampler) At(y int) []byte {
 	for k := range r.rows {
-		s := int(r.y.First[y]) + k
-		r.rows[k] = r.ring[s%r.y.N*len(r.line):][:len(r.line)]
-		if s < r.next {
+		srcY := int(r.y.First[y]) + k
+		r.rows[k] = r.ring[srcY%r.y.N*len(r.line):][:len(r.line)]
+		if srcY < r.next {
 			continue
 		}
-		row := r.src.Pix[s*r.src.Stride:]
+		row := r.src.Pix[srcY*r.src.Stride:]
+		// convolveX reads 4 bytes of each pixel, which the last row of an image with 3-byte pixels lacks.
 		if len(row) == 3*r.src.W {
 			r.last = append(append(r.last[:0], row...), 0)
 			row = r.last
 		}
 		convolveX(r.rows[k], row, r.src.Step, &r.x)
-		r.next = s + 1
+		r.next = srcY + 1
 	}
 	convolveY(r.line, r.rows, r.y.of(y))
 	return r.line[:4*r.width]
@@ -86,7 +87,7 @@ type Taps struct {
 	N     int
 	First []int32
 	W     []int32
-	exact []float64
+	exact []float64 // weights of one result before they are rounded
 	// interleaved is W in the layout of the vector code, built on first use: by groups of 4 results, then by tap, result and channel.
 	interleaved []int32
 }
@@ -100,7 +101,10 @@ func (t *Taps) allocate(lo, hi int, sources func(i int) (from, to int)) {
 		from, to := sources(i)
 		t.N = max(t.N, to-from)
 	}
-	t.First, t.W, t.exact, t.interleaved = Grow(t.First, hi-lo), Grow(t.W, (hi-lo)*t.N), Grow(t.exact, t.N), t.interleaved[:0]
+	t.First = Grow(t.First, hi-lo)
+	t.W = Grow(t.W, (hi-lo)*t.N)
+	t.exact = Grow(t.exact, t.N)
+	t.interleaved = t.interleaved[:0]
 }
 
 // Set computes the weights of the results [lo, hi) for resizing from size to full pixels. Every product is rounded separately
@@ -130,13 +134,13 @@ func reach(size, i int, scale, support float64) (from, to int) {
 	return from, to
 }
 
-// weigh writes the weights of source pixels from, from+1, … for a tent at centre; those from `to` on are zero. narrow is the
+// weigh writes the weights of source pixels from, from+1, … for a tent at centre; those from `to` on are zero. inverseSupport is the
 // inverse of the tent's half width. Sums of weights are rounded rather than the weights, so that they end in exactly 1.
-func (t *Taps) weigh(dst []int32, from, to int, centre, narrow float64) {
+func (t *Taps) weigh(dst []int32, from, to int, centre, inverseSupport float64) {
 	sum := 0.0
 	exact := t.exact[:len(dst)]
 	for k := range exact {
-		distance := math.Abs(float64((float64(from+k) - centre + 0.5) * narrow))
+		distance := math.Abs(float64((float64(from+k) - centre + 0.5) * inverseSupport))
 		exact[k] = 0
 		if from+k < to {
 			exact[k] = max(1-distance, 0)
@@ -148,12 +152,12 @@ func (t *Taps) weigh(dst []int32, from, to int, centre, narrow float64) {
 		dst[to-from-1] = WeightOne
 		return
 	}
-	part, before := 0.0, 0
+	partialSum, roundedBefore := 0.0, 0
 	for k, e := range exact {
-		part += e
-		upTo := int(float64(part/sum)*(1<<coarseBits) + 0.5)
-		dst[k] = int32(upTo-before) << (weightBits - coarseBits)
-		before = upTo
+		partialSum += e
+		rounded := int(float64(partialSum/sum)*(1<<coarseBits) + 0.5)
+		dst[k] = int32(rounded-roundedBefore) << (weightBits - coarseBits)
+		roundedBefore = rounded
 	}
 }
 

@@ -82,12 +82,12 @@ const pieces = 8 // straight segments of a stroke
 
 // write returns the polyline that the hand makes of a stroke.
 func (h *hand) write(s stroke) (line [pieces + 1]point) {
-	missed := func(p point) point { return point{p.x + h.Range(-h.miss, h.miss), p.y + h.Range(-h.miss, h.miss)} }
-	a, b := missed(s.from), missed(s.to)
+	jitter := func(p point) point { return point{p.x + h.Range(-h.miss, h.miss), p.y + h.Range(-h.miss, h.miss)} }
+	a, b := jitter(s.from), jitter(s.to)
 	for i := range line {
 		t := float64(i) / pieces
-		off := 4 * t * (1 - t) * s.bend * h.bend
-		x, y := a.x+t*(b.x-a.x)-off*(b.y-a.y), a.y+t*(b.y-a.y)+off*(b.x-a.x)
+		bulge := 4 * t * (1 - t) * s.bend * h.bend
+		x, y := a.x+t*(b.x-a.x)-bulge*(b.y-a.y), a.y+t*(b.y-a.y)+bulge*(b.x-a.x)
 		line[i] = point{h.at.x + h.xx*x + h.xy*y, h.at.y + h.yx*x + h.yy*y}
 	}
 	return line
@@ -121,17 +121,18 @@ func (h *hand) draw(cover []float64, side int, a, b point) {
 	if length == 0 {
 		return
 	}
-	half := h.level + (h.upright-h.level)*math.Abs(dy)/length
+	halfWidth := h.level + (h.upright-h.level)*math.Abs(dy)/length
 	scale := float64(side) / 2
 	pixel := func(v float64) int { return min(max(int(math.Floor((v+1)*scale)), 0), side-1) }
-	reach := half + 1/scale
+	reach := halfWidth + 1/scale
 	for py := pixel(min(a.y, b.y) - reach); py <= pixel(max(a.y, b.y)+reach); py++ {
 		for px := pixel(min(a.x, b.x) - reach); px <= pixel(max(a.x, b.x)+reach); px++ {
 			x, y := (float64(px)+0.5)/scale-1, (float64(py)+0.5)/scale-1
+			// t says where the nearest point of the segment lies, from 0 at a to 1 at b.
 			t := min(max(((x-a.x)*dx+(y-a.y)*dy)/(length*length), 0), 1)
-			away := math.Hypot(x-a.x-t*dx, y-a.y-t*dy)
+			distance := math.Hypot(x-a.x-t*dx, y-a.y-t*dy)
 			i := py*side + px
-			cover[i] = max(cover[i], min(max((half-away)*scale+0.5, 0), 1))
+			cover[i] = max(cover[i], min(max((halfWidth-distance)*scale+0.5, 0), 1))
 		}
 	}
 }
