@@ -23,46 +23,52 @@ func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes
 			names[i] = nameWithoutHashes(r, s)
 		}
 	}
-	// ofWords is what the splits would be without the letters of hashes, which can make one split look like many.
-	ofWords := rows.SplitsOf(slices.Collect(maps.Values(names)))
+	// splitsWithoutHashes is what the splits would be without the letters of hashes, which can make one split look like many.
+	splitsWithoutHashes := rows.SplitsOf(slices.Collect(maps.Values(names)))
 	toNote := rows.Splits{}
-	plain := map[string]string{} // for each part, the first shard whose name alone gives it that part
-	// joined has the paths of the shards that were moved to a part, by that part. files has those of the others, by split name.
-	joined, files := map[string][]string{}, map[string][]string{}
+	firstPlainShard := map[string]string{} // for each part, the first shard whose name alone gives it that part
+	// joinedShards has the paths of the shards that were moved to a part, by that part. otherShards has those of the others, by split name.
+	joinedShards, otherShards := map[string][]string{}, map[string][]string{}
 	for _, i := range slices.Sorted(maps.Keys(names)) {
 		s, name := &shards[i], names[i]
-		part := ""
-		switch {
-		// The shard has a part already, or a partition gives its split explicitly.
-		case s.Part != rows.PartOther || isPartition(*s):
-		// Only a hash made the name differ from that of a part.
-		case ofWords[name] != rows.PartOther:
-			// PartBeside returns the part of an existing split that means the same as the name.
-			part = cmp.Or(splits.PartBeside(name), ofWords[name])
-		// The name has further words, as train_batch2 has. The shard joins the part that it resembles, unless the name is a well-known
-		// one for a split of its own (IsCertain), is that of a copy, or follows the conventions of the Hugging Face Hub.
-		case !rows.IsCertain(name) && !namesCopy(name) && !namesSplitsOnTheHub(s.Path):
-			part = splits.PartBeside(name)
-		}
-		if part != "" {
+		if part := partToJoin(*s, name, splits, splitsWithoutHashes); part != "" {
 			s.Part = part
-			joined[part] = append(joined[part], s.Path)
+			joinedShards[part] = append(joinedShards[part], s.Path)
 			continue
 		}
 		toNote[name] = s.Part
-		plain[s.Part] = cmp.Or(plain[s.Part], s.Path)
+		firstPlainShard[s.Part] = cmp.Or(firstPlainShard[s.Part], s.Path)
 		if !isPartition(*s) {
-			files[name] = append(files[name], s.Path)
+			otherShards[name] = append(otherShards[name], s.Path)
 		}
 	}
-	for _, part := range slices.Sorted(maps.Keys(joined)) {
+	for _, part := range slices.Sorted(maps.Keys(joinedShards)) {
 		notes.Doubt("the further words in the names of some shards may mean another split", ", so these are read as %s, like %s: %s; move away any that are not",
-			part, cmp.Or(plain[part], "each other"), phrase.FirstOf(joined[part]))
+			part, cmp.Or(firstPlainShard[part], "each other"), phrase.FirstOf(joinedShards[part]))
 	}
-	noteDoubtful(toNote, files, slices.ContainsFunc(shards, lacksSplit), notes)
+	noteDoubtful(toNote, otherShards, slices.ContainsFunc(shards, lacksSplit), notes)
 	return toNote
 }
 
+// partToJoin returns the part that a shard should move to, or "" if it stays as it is. name is the shard's split name without the
+// letters of hashes. splits has the parts of the names as they are, and splitsWithoutHashes those of the names without hashes.
+func partToJoin(s Shard, name string, splits, splitsWithoutHashes rows.Splits) string {
+	switch {
+	// The shard has a part already, or a partition gives its split explicitly.
+	case s.Part != rows.PartOther || isPartition(s):
+		return ""
+	// Only a hash made the name differ from that of a part. PartBeside returns the part of an existing split that means the same.
+	case splitsWithoutHashes[name] != rows.PartOther:
+		return cmp.Or(splits.PartBeside(name), splitsWithoutHashes[name])
+	// The name is a well-known one for a split of its own, is that of a copy, or follows the conventions of the Hugging Face Hub.
+	case rows.IsCertain(name) || namesCopy(name) || namesSplitsOnTheHub(s.Path):
+		return ""
+	}
+	// The name has further words, as train_batch2 has. The shard joins the part that it resembles.
+	return splits.PartBeside(name)
+}
+
+// lacksSplit reports whether a shard has images, but no split and no name that suggests one.
 func lacksSplit(s Shard) bool { return s.Split == "" && !s.Imageless && !namesSplit(s.Path) }
 
 // noteDoubtful warns of the shards that get a part, or are left out, only because of one word in their name. files has the paths of

@@ -47,12 +47,10 @@ func (c *Chooser) checkLake(folder string) error {
 // CheckLakeAbove refuses a place in a bucket that is the data folder or a partition of a data lake table. The listing of the place
 // itself cannot show that, so it looks in the folder above.
 func CheckLakeAbove(ctx context.Context, at *listing.Place) error {
-	var logs []string
+	var logs []string // names of the folders beside the place that would hold a table's log
 	// Iceberg keeps its files in a folder data, beside metadata. Delta and Hudi keep their logs beside the folders of the partitions.
-	// Nothing lies above a whole bucket.
-	// at.Beside below opens a sibling of the place, so logs has the names under which a table's log would lie there.
 	switch above, name := path.Split(at.Address); {
-	case strings.HasSuffix(above, "://"):
+	case strings.HasSuffix(above, "://"): // Nothing lies above a whole bucket.
 	case name == "data":
 		logs = []string{"metadata"}
 	case strings.Contains(name, "="):
@@ -92,20 +90,20 @@ func (c *Chooser) onlyAppends(log string) bool {
 	const mostCommits, mostBytes = 100, 16 << 20
 	entries, _ := c.Tree.ReadDir(log) // An unreadable log counts as empty, which gives false.
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return path.Ext(e.Name()) != ".json" })
-	named := map[string]bool{}
+	isInLog := map[string]bool{}
 	for n := range entries {
 		commit, err := c.Tree.ReadFile(filepath.Join(log, fmt.Sprintf("%020d.json", n)), mostBytes)
 		if err != nil || n >= mostCommits || bytes.Contains(commit, []byte(`"remove"`)) {
 			return false
 		}
 		for _, name := range parquetName.FindAll(commit, -1) {
-			named[string(name)] = true
+			isInLog[string(name)] = true
 		}
 	}
 	table := filepath.Dir(log)
 	// Folders with a leading underscore, such as the log, may hold Parquet files that are no data.
 	return len(entries) > 0 && c.Tree.Walk(table, func(file string) bool {
-		return !archive.IsParquet(file) || named[filepath.Base(file)] || strings.HasPrefix(file, filepath.Join(table, "_"))
+		return !archive.IsParquet(file) || isInLog[filepath.Base(file)] || strings.HasPrefix(file, filepath.Join(table, "_"))
 	})
 }
 

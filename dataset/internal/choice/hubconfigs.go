@@ -102,8 +102,8 @@ func (c hubConfig) choose(shards []Shard) []Shard {
 		if len(names) > 0 {
 			// A file can also be listed in a split such as all, which must not take it away from train or test. So the first name that
 			// means a part wins, or else the first of all.
-			plain := slices.IndexFunc(names, func(name string) bool { return rows.PartOfFolder(name) != "" })
-			chosen = append(chosen, Shard{Path: s.Path, Split: names[max(0, plain)]})
+			firstWithPart := slices.IndexFunc(names, func(name string) bool { return rows.PartOfFolder(name) != "" })
+			chosen = append(chosen, Shard{Path: s.Path, Split: names[max(0, firstWithPart)]})
 		}
 	}
 	return chosen

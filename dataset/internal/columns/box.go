@@ -13,8 +13,8 @@ import (
 
 // BoxColumns are the names of left, top, right and bottom of a bounding box, or of left, top, width and height.
 var BoxColumns = []struct {
-	Names [4]string
-	sizes bool
+	Names    [4]string
+	hasSizes bool
 }{
 	{[4]string{"x_1", "y_1", "x_2", "y_2"}, false}, {[4]string{"x1", "y1", "x2", "y2"}, false},
 	{[4]string{"xmin", "ymin", "xmax", "ymax"}, false}, {[4]string{"x_min", "y_min", "x_max", "y_max"}, false},
@@ -26,22 +26,28 @@ var BoxColumns = []struct {
 // [x, y, width, height], as in COCO.
 func (c *Columns) findBox(keys []string) {
 	for _, b := range BoxColumns {
-		if !slices.ContainsFunc(b.Names[:], func(name string) bool { return !slices.Contains(keys, name) }) {
-			for _, name := range b.Names {
-				i := slices.Index(keys, name)
-				c.Box, c.sizes, keys[i] = append(c.Box, i), b.sizes, ""
-			}
-			return
+		isMissing := func(name string) bool { return !slices.Contains(keys, name) }
+		if slices.ContainsFunc(b.Names[:], isMissing) {
+			continue
 		}
+		for _, name := range b.Names {
+			i := slices.Index(keys, name)
+			c.Box = append(c.Box, i)
+			keys[i] = ""
+		}
+		c.hasSizes = b.hasSizes
+		return
 	}
 	if i := slices.Index(keys, "bbox"); i >= 0 {
-		c.Box, c.sizes, keys[i] = []int{i}, true, ""
+		c.Box = []int{i}
+		c.hasSizes = true
+		keys[i] = ""
 	}
 }
 
 // ParseBox reads the bounding box of a line, in pixels. The box is empty if its cells are empty.
 func (c Columns) ParseBox(fields []string) (image.Rectangle, error) {
-	var v [4]float64
+	var numbers [4]float64
 	var cells []string
 	for _, at := range c.Box {
 		cells = append(cells, strings.TrimSpace(fields[at]))
@@ -52,21 +58,25 @@ func (c Columns) ParseBox(fields []string) (image.Rectangle, error) {
 	if strings.Join(cells, "") == "" {
 		return image.Rectangle{}, nil
 	}
-	wrong := fmt.Errorf("the bounding box is %s; it must be four numbers of pixels that enclose an area, or be empty; rename the columns to ignore boxes", phrase.Clip(strings.Join(cells, " ")))
-	if len(cells) != len(v) {
-		return image.Rectangle{}, wrong
+	errInvalid := fmt.Errorf("the bounding box is %s; it must be four numbers of pixels that enclose an area, or be empty; rename the columns to ignore boxes", phrase.Clip(strings.Join(cells, " ")))
+	if len(cells) != len(numbers) {
+		return image.Rectangle{}, errInvalid
 	}
+	const maxCoordinate = 1 << 24
 	for i, cell := range cells {
-		var err error
-		if v[i], err = strconv.ParseFloat(strings.Replace(cell, ",", ".", 1), 64); err != nil || !(math.Abs(v[i]) < 1<<24) {
-			return image.Rectangle{}, wrong
+		number, err := strconv.ParseFloat(strings.Replace(cell, ",", ".", 1), 64) // A comma may be the decimal sign.
+		if err != nil || math.IsNaN(number) || math.Abs(number) >= maxCoordinate {
+			return image.Rectangle{}, errInvalid
 		}
+		numbers[i] = number
 	}
-	if c.sizes {
-		v[2], v[3] = v[0]+v[2], v[1]+v[3]
+	left, top, right, bottom := numbers[0], numbers[1], numbers[2], numbers[3]
+	if c.hasSizes {
+		right += left
+		bottom += top
 	}
-	if v[2]-v[0] <= 1 || v[3]-v[1] <= 1 { // This also refuses boxes that are given as fractions of the image's size.
-		return image.Rectangle{}, wrong
+	if right-left <= 1 || bottom-top <= 1 { // This also refuses boxes that are given as fractions of the image's size.
+		return image.Rectangle{}, errInvalid
 	}
-	return image.Rect(int(math.Floor(v[0])), int(math.Floor(v[1])), int(math.Ceil(v[2])), int(math.Ceil(v[3]))), nil
+	return image.Rect(int(math.Floor(left)), int(math.Floor(top)), int(math.Ceil(right)), int(math.Ceil(bottom))), nil
 }

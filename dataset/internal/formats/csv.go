@@ -15,25 +15,25 @@ import (
 
 // readCSV reads a table whose header names its columns, or else a list.
 func readCSV(r *Request, text io.Reader, name string) error {
-	all := bufio.NewReaderSize(text, readAhead)
-	first, err := firstLines(all)
+	buffered := bufio.NewReaderSize(text, readAhead)
+	head, err := firstLines(buffered)
 	if err != nil {
 		return errprefix.Dataset.Errorf("read %s: %w", name, err)
 	}
-	at := r.findHeader(first)
+	headerAt := r.findHeader(head)
 	// No line names a column of paths, so the file may be a list without a header.
-	if at.score == 0 {
-		if above := r.findList(first, name); above >= 0 {
-			return readList(r, all, name, above)
+	if headerAt.score == 0 {
+		if above := r.findList(head, name); above >= 0 {
+			return readList(r, buffered, name, above)
 		}
 	}
-	preamble := strings.Join(first[:at.above], "")
-	_, _ = all.Discard(len(preamble)) // These bytes are buffered.
-	lines := newTableLines(all, at)
+	preamble := strings.Join(head[:headerAt.above], "")
+	_, _ = buffered.Discard(len(preamble)) // These bytes are buffered.
+	lines := newTableLines(buffered, headerAt)
 	keys, err := lines.Read()
 	header := strings.Join(keys, ",")
-	if err != nil && at.above < len(first) { // Another encoding may be the cause.
-		header = first[at.above]
+	if err != nil && headerAt.above < len(head) { // Another encoding may be the cause.
+		header = head[headerAt.above]
 	}
 	if err := r.checkText(name, 1, preamble+header); err != nil {
 		return err
@@ -42,18 +42,18 @@ func readCSV(r *Request, text io.Reader, name string) error {
 		return errprefix.Dataset.Errorf("%s has no first line that names its columns: %w", name, err)
 	}
 	lines.ReuseRecord = true
-	if at.rowLike > 0 {
-		r.Notes.Add("the header of %s is in line %d; line %d above it has as many cells, but is not read", filepath.Base(name), at.above+1, at.rowLike)
+	if headerAt.rowLike > 0 {
+		r.Notes.Add("the header of %s is in line %d; line %d above it has as many cells, but is not read", filepath.Base(name), headerAt.above+1, headerAt.rowLike)
 	}
 	h := &Header{Keys: keys, HandWritten: true}
 	_, err = r.Begin(h)
 	for err == nil {
-		cells, failed := lines.Read()
-		if errors.Is(failed, io.EOF) {
+		cells, readErr := lines.Read()
+		if errors.Is(readErr, io.EOF) {
 			break
 		}
-		if failed != nil {
-			return errprefix.Dataset.Errorf("%s: %w", name, failed)
+		if readErr != nil {
+			return errprefix.Dataset.Errorf("%s: %w", name, readErr)
 		}
 		err = r.Yield(Record{Header: h, Number: lines.line, Cells: cells})
 	}

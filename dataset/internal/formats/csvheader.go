@@ -24,33 +24,34 @@ type headerLine struct {
 // findHeader looks for the header among the first lines of a table, below any title, comments and empty lines. It is the first of the
 // lines that name the most columns, and never stands below the line of an image. If no line names a column of paths, it is the first line.
 func (r *Request) findHeader(lines []string) headerLine {
-	found, separators := headerLine{separator: ','}, "|\t;," // Excel writes semicolons where a comma is the decimal sign
+	best, separators := headerLine{separator: ','}, "|\t;," // Excel writes semicolons where a comma is the decimal sign
 	for i, line := range lines[:min(len(lines), maxPreamble+1)] {
 		// Excel's line sep=; above the header names the separator, and no other is tried after it.
-		said, isExcelHint := strings.CutPrefix(strings.Trim(line, " \r\n\""), "sep=")
-		if isExcelHint && len(said) == 1 && found.score == 0 {
-			separators = said
-			found = headerLine{above: i + 1, separator: rune(said[0])}
+		hinted, isExcelHint := strings.CutPrefix(strings.Trim(line, " \r\n\""), "sep=")
+		if isExcelHint && len(hinted) == 1 && best.score == 0 {
+			separators = hinted
+			best = headerLine{above: i + 1, separator: rune(hinted[0])}
 			continue
 		}
 		if isImageRow(line, separators) {
 			break
 		}
 		for _, separator := range separators {
-			if score := r.headerScore(cellsOf(line, separator)); score > found.score {
-				found = headerLine{above: i, separator: separator, score: score}
+			if score := r.headerScore(cellsOf(line, separator)); score > best.score {
+				best = headerLine{above: i, separator: separator, score: score}
 			}
 		}
 	}
-	if found.score == 0 {
-		return found
+	if best.score == 0 {
+		return best
 	}
-	columns := len(cellsOf(lines[found.above], found.separator))
-	found.rowLike = 1 + slices.IndexFunc(lines[:found.above], func(line string) bool {
-		cells := cellsOf(line, found.separator)
+	columns := len(cellsOf(lines[best.above], best.separator))
+	// Lines count from 1, so IndexFunc's -1 becomes the 0 that stands for none.
+	best.rowLike = 1 + slices.IndexFunc(lines[:best.above], func(line string) bool {
+		cells := cellsOf(line, best.separator)
 		return columns > 1 && countFilled(cells) == columns && !isComment(cells[0])
 	})
-	return found
+	return best
 }
 
 // headerScore rates how much a line's cells look like a header. It grows with the number of columns that they name. It is 0 if no cell

@@ -52,15 +52,15 @@ func (c fieldCounts) add(o *object) {
 
 // sparse reports for each object whether it stays one column, given the number of rows that were counted.
 func (c fieldCounts) sparse(rows int) map[string]bool {
-	whole := map[string]bool{}
+	staysOneColumn := map[string]bool{}
 	for owner, fields := range c {
 		cells := 0
 		for _, n := range fields {
 			cells += n
 		}
-		whole[owner] = isSparse(len(fields), cells, rows)
+		staysOneColumn[owner] = isSparse(len(fields), cells, rows)
 	}
-	return whole
+	return staysOneColumn
 }
 
 // isLabel reports whether the user has named a key as the label column.

@@ -32,16 +32,17 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 	store := f.folder.Store()
 	// This keeps the cleaning of the cache from deleting the copies while this process lives.
 	scratch.HoldShards(store.Copies())
-	kept := make([]string, len(files))
-	fetched := progress.Logged("files of "+usertext.Line(f.Address)+" fetched", len(files))
-	err = parallel.Each(ctx, 4, len(files), func(i int) (err error) {
-		defer fetched(1)
-		kept[i], err = store.Keep(ctx, files[i].Name)
+	copies := make([]string, len(files))
+	countFetched := progress.Logged("files of "+usertext.Line(f.Address)+" fetched", len(files))
+	const downloads = 4 // files that are fetched at once
+	err = parallel.Each(ctx, downloads, len(files), func(i int) (err error) {
+		defer countFetched(1)
+		copies[i], err = store.Keep(ctx, files[i].Name)
 		if err != nil {
 			return err
 		}
 		// The tasks of a job identify a file by its size and its time, so the time must follow from the version, and not from the download.
-		return os.Chtimes(kept[i], time.Time{}, time.Unix(int64(crc32.Checksum([]byte(files[i].Version), crc32.MakeTable(crc32.Castagnoli))>>2), 0))
+		return os.Chtimes(copies[i], time.Time{}, timeOfVersion(files[i].Version))
 	})
 	if scratch.Full(err) {
 		err = fmt.Errorf("the cache has no room for the %s of shards in %s: %w; set XDG_CACHE_HOME to a larger disk", usertext.Bytes(TotalBytes(files)), f.Address, err)
@@ -49,13 +50,19 @@ func (f *Place) CopyToCache(ctx context.Context, files []File, others []string) 
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(store.Copies(), fmt.Sprintf("%s%.8x", scratch.ShardsPrefix, sha256.Sum256(fmt.Append(nil, kept, others))), path.Base(f.Address))
-	err = WriteFolder(dir, func(temp string) error { return linkFiles(temp, files, kept) })
+	dir := filepath.Join(store.Copies(), fmt.Sprintf("%s%.8x", scratch.ShardsPrefix, sha256.Sum256(fmt.Append(nil, copies, others))), path.Base(f.Address))
+	err = WriteFolder(dir, func(temp string) error { return linkFiles(temp, files, copies) })
 	// WriteFolder fails if dir exists already. That is no error, since this or another process has then made the same folder.
 	if _, missing := os.Stat(dir); missing != nil {
 		return "", errors.Join(err, missing)
 	}
 	return dir, nil
+}
+
+// timeOfVersion returns a time that depends only on the version of a file. It has 30 bits of seconds, so it lies in the past.
+func timeOfVersion(version string) time.Time {
+	checksum := crc32.Checksum([]byte(version), crc32.MakeTable(crc32.Castagnoli))
+	return time.Unix(int64(checksum>>2), 0)
 }
 
 // linkFiles fills a folder with links to the copies of some files.

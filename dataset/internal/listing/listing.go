@@ -7,11 +7,9 @@ package listing
 import (
 	"bufio"
 	"cmp"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
@@ -50,13 +48,25 @@ func Hidden(name string) bool {
 	return strings.HasPrefix(name, ".")
 }
 
-// Walk visits the files below dir in order, and reports whether visit returned true for all. It follows no links.
+// Walk visits the files below dir in order until visit returns false, and reports whether it has visited all. It follows no links.
 func (t FS) Walk(dir string, visit func(file string) bool) bool {
 	entries, _ := t.ReadDir(dir) // A folder that cannot be read counts as empty.
-	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+	for _, e := range entries {
+		if Hidden(e.Name()) {
+			continue
+		}
 		file := filepath.Join(dir, e.Name())
-		return !Hidden(e.Name()) && (e.IsDir() && !t.Walk(file, visit) || !e.IsDir() && !visit(file))
-	})
+		var goesOn bool
+		if e.IsDir() {
+			goesOn = t.Walk(file, visit)
+		} else {
+			goesOn = visit(file)
+		}
+		if !goesOn {
+			return false
+		}
+	}
+	return true
 }
 
 // HoldsImages reports whether there is an image at or below a path, as far as names tell.
@@ -104,6 +114,7 @@ func IsImageArchive(name string) bool {
 	return archive.Is(name) && !archive.IsParquet(name) || IsForeignArchive(name)
 }
 
+// isLink reports whether a path that leads to a folder is itself something else, that is a link.
 func isLink(file string) bool {
 	info, err := os.Lstat(file)
 	return err == nil && !info.IsDir()

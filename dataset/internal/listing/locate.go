@@ -17,7 +17,8 @@ import (
 // tries Windows separators, the other Unicode normal form of accents (macOS decomposes them), and the escapes of disk.Text.
 func (t FS) Locate(base, name string) string {
 	abs := func(p string) string {
-		if p = filepath.ToSlash(p); !path.IsAbs(p) {
+		p = filepath.ToSlash(p)
+		if !path.IsAbs(p) {
 			p = path.Join(filepath.ToSlash(base), p)
 		}
 		return path.Clean(p)
@@ -39,40 +40,59 @@ func (t FS) Locate(base, name string) string {
 // CompletePaths completes paths that are ids without an extension, or that begin in a folder of images beside the table, such as
 // train_images for train.csv. Files that are not found keep their paths, and are missing later.
 func (t FS) CompletePaths(paths []*string, base, table string) {
-	folders := []string{"", table, table + "_images", "images", "img", "train", "train_images", "test", "test_images",
-		table + ".zip", table + ".zip/" + table, "images.zip", "images.zip/images"}
-	extensions := []string{"", ".jpg", ".png", ".jpeg", ".JPG", ".PNG", ".JPEG", ".webp", ".bmp", ".tif", ".tiff"}
-	depths := []int{0, 3} // levels of folders named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
-	// find returns the completed path of a name, or "". It moves the combination that worked to the front of the three lists.
-	find := func(name string) string {
-		for d, depth := range depths {
-			if len(name) <= depth {
-				continue
-			}
-			for f, folder := range folders {
-				for e, extension := range extensions {
-					if p := path.Join(folder, strings.Join(strings.Split(name[:depth], ""), "/"), name) + extension; t.IsFile(t.Locate(base, p)) {
-						folders[0], folders[f] = folder, folders[0] // The next file is probably beside this one.
-						extensions[0], extensions[e] = extension, extensions[0]
-						depths[0], depths[d] = depth, depths[0]
-						return p
-					}
-				}
-			}
-		}
-		return ""
-	}
+	c := newCompleter(t, base, table)
 	const sample = 8 // A sample keeps a table of complete paths, or of missing files, to a few disk accesses.
 	first := paths[:min(sample, len(paths))]
 	// The paths stay as they are if any of the sample exists already, or if none of it can be completed.
 	if slices.ContainsFunc(first, func(p *string) bool { return t.IsFile(t.Locate(base, *p)) }) ||
-		!slices.ContainsFunc(first, func(p *string) bool { return find(*p) != "" }) {
+		!slices.ContainsFunc(first, func(p *string) bool { return c.complete(*p) != "" }) {
 		return
 	}
-	t.ListTogether(base, []string{folders[0]}) // One listing answers for all rows.
+	t.ListTogether(base, c.folders[:1]) // One listing answers for all rows.
 	for _, p := range paths {
-		*p = cmp.Or(find(*p), *p)
+		*p = cmp.Or(c.complete(*p), *p)
 	}
+}
+
+// completer tries combinations of a folder, levels of subfolders and an extension around the name of a file.
+type completer struct {
+	tree                FS
+	base                string // folder of the table
+	folders, extensions []string
+	depths              []int // levels of folders named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
+}
+
+// newCompleter returns the completer for a table in the folder base. table is its name without the extension.
+func newCompleter(t FS, base, table string) *completer {
+	return &completer{
+		tree: t, base: base, depths: []int{0, 3},
+		folders: []string{"", table, table + "_images", "images", "img", "train", "train_images", "test", "test_images",
+			table + ".zip", table + ".zip/" + table, "images.zip", "images.zip/images"},
+		extensions: []string{"", ".jpg", ".png", ".jpeg", ".JPG", ".PNG", ".JPEG", ".webp", ".bmp", ".tif", ".tiff"},
+	}
+}
+
+// complete returns the completed path of a name, or "". It moves the combination that worked to the front of the three lists, since
+// the next file is probably beside this one.
+func (c *completer) complete(name string) string {
+	for d, depth := range c.depths {
+		if len(name) <= depth {
+			continue
+		}
+		subfolders := strings.Join(strings.Split(name[:depth], ""), "/")
+		for f, folder := range c.folders {
+			for e, extension := range c.extensions {
+				candidate := path.Join(folder, subfolders, name) + extension
+				if c.tree.IsFile(c.tree.Locate(c.base, candidate)) {
+					c.folders[0], c.folders[f] = folder, c.folders[0]
+					c.extensions[0], c.extensions[e] = extension, c.extensions[0]
+					c.depths[0], c.depths[d] = depth, c.depths[0]
+					return candidate
+				}
+			}
+		}
+	}
+	return ""
 }
 
 // Finds reports whether a path in a table leads to a file, as it is or as CompletePaths completes it.

@@ -113,13 +113,13 @@ func (o object) ReadAt(dst []byte, offset int64) (int, error) {
 	return n, nil
 }
 
-// Told replaces the tree's path Dir in a message with the address that the user gave. A file:// URL stays absolute.
-func (f *Place) Told(text string) string {
+// WithAddress replaces the tree's path Dir in a message with the address that the user gave. A file:// URL stays absolute.
+func (f *Place) WithAddress(text string) string {
 	url := "file://" + f.Dir
 	return strings.NewReplacer(url, url, f.Dir, f.Address).Replace(text)
 }
 
-// Explain applies Told to err, the outcome of reading the tree, which may be nil. If a read from the bucket has failed, it returns that
+// Explain applies WithAddress to err, the outcome of reading the tree, which may be nil. If a read from the bucket has failed, it returns that
 // error instead, because code that only probes a file mistakes a failed read for a file of another kind.
 func (f *Place) Explain(err error) error {
 	if failure := f.failure.Load(); failure != nil {
@@ -128,7 +128,7 @@ func (f *Place) Explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	return addressed{err, f.Told(err.Error())}
+	return addressed{err, f.WithAddress(err.Error())}
 }
 
 type addressed struct {

@@ -11,8 +11,8 @@ import (
 // IsCertain reports whether a name certainly means the split that SplitsOf takes it for. That holds for the plain names of parts,
 // and for a few usual ones. The list has those that docs/reference/formats.md shows, and must not grow.
 func IsCertain(name string) bool {
-	shown := []string{"trainval", "test_images", "test_seen", "test_unseen", "train_extra", "test_blurred", "image_query", "image_test"}
-	return PartOf(name) != "" || slices.Contains(shown, strings.NewReplacer("-", "_", " ", "_").Replace(strings.ToLower(name)))
+	documented := []string{"trainval", "test_images", "test_seen", "test_unseen", "train_extra", "test_blurred", "image_query", "image_test"}
+	return PartOf(name) != "" || slices.Contains(documented, strings.NewReplacer("-", "_", " ", "_").Replace(strings.ToLower(name)))
 }
 
 // OtherWords returns the words of a name that mean no part, such as seg in seg_train.
@@ -20,18 +20,18 @@ func OtherWords(name string) []string {
 	return slices.DeleteFunc(strings.Split(WordsOf(name), "_"), func(word string) bool { return PartOf(word) != "" })
 }
 
-// Doubtful returns the names that only suggest a split, provided that a run has its splits without them. The names in given are known
-// to be splits.
-func Doubtful(names, given []string) []string {
-	sure := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !IsCertain(name) && !slices.Contains(given, name) })
+// Doubtful returns the names that only suggest a split, provided that a run has its splits without them. The names in knownSplits
+// are splits for certain.
+func Doubtful(names, knownSplits []string) []string {
+	certain := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !IsCertain(name) && !slices.Contains(knownSplits, name) })
 	// Without a certain training split, names that differ only in their part, such as seg_train and seg_test, count as certain.
-	if len(SplitsOf(sure).Names(PartTrain)) == 0 {
-		sure = append(sure, namedAlike(names)...)
+	if len(SplitsOf(certain).Names(PartTrain)) == 0 {
+		certain = append(certain, namedAlike(names)...)
 	}
-	if !SplitsOf(slices.Concat(sure, given)).Suffice() {
+	if !SplitsOf(slices.Concat(certain, knownSplits)).Suffice() {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(sure, name) })
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(certain, name) })
 }
 
 // namedAlike returns the names that differ only in their part, as seg_train and seg_test do, and that together suffice for a run.
@@ -69,7 +69,7 @@ func (s Splits) PartBeside(further string) string {
 }
 
 // CountNaming counts the rows whose value in a column names a split, and all rows. It takes the number of rows with each value.
-func CountNaming(byValue map[string]int) (naming, all int) {
+func CountNaming(byValue map[string]int) (withSplit, all int) {
 	var values []string
 	for value := range byValue {
 		values = append(values, value)
@@ -79,11 +79,11 @@ func CountNaming(byValue map[string]int) (naming, all int) {
 		first, _, _ := strings.Cut(WordsOf(value), "_")
 		// A further split counts too if its name begins with that of a part, as test_blurred does, or joins train and val.
 		if splits[value] != PartOther || PartOf(first) != "" || TrainAndVal.MatchString(value) {
-			naming += n
+			withSplit += n
 		}
 		all += n
 	}
-	return naming, all
+	return withSplit, all
 }
 
 // NearlyAll reports whether some is at least nine tenths of all.

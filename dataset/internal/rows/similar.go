@@ -60,7 +60,7 @@ func SimilarEntries(labels []string) []string {
 func NoteSimilar(entries iter.Seq[string]) string {
 	const few = 5 // most groups that the note names, and most labels of each
 	var groups [][]string
-	more := 0
+	unnamedGroups := 0
 	lastKey, lastLabel, spellings := "", "", 0
 	for entry := range entries {
 		key, label, _ := strings.Cut(entry, "\x00")
@@ -70,12 +70,13 @@ func NoteSimilar(entries iter.Seq[string]) string {
 			continue
 		}
 		spellings++
+		// The second spelling of a key begins a group, and further ones join it. Groups beyond the first few are only counted.
 		switch {
 		case spellings == 2 && len(groups) < few:
 			groups = append(groups, []string{lastLabel, label})
 		case spellings == 2:
-			more++
-		case spellings > 2 && spellings <= few && more == 0:
+			unnamedGroups++
+		case spellings > 2 && spellings <= few && unnamedGroups == 0:
 			groups[len(groups)-1] = append(groups[len(groups)-1], label)
 		}
 		lastKey, lastLabel = key, label
@@ -88,8 +89,8 @@ func NoteSimilar(entries iter.Seq[string]) string {
 		texts = append(texts, fmt.Sprintf("%q", labels))
 	}
 	note := storedtext.SimilarLabels + strings.Join(texts, ", ")
-	if more > 0 {
-		note += fmt.Sprintf(" and %d more", more)
+	if unnamedGroups > 0 {
+		note += fmt.Sprintf(" and %d more", unnamedGroups)
 	}
 	return note
 }

@@ -47,11 +47,11 @@ type Splits map[string]string
 // A part goes to its plainest names, so test_blurred is the test split only if there is no test.
 func SplitsOf(names []string) Splits {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	// claims has the names that suggest each part, and plainest the highest level of plainness among them.
-	claims, plainest := map[string][]string{}, map[string]int{}
+	// namesByPart has the names that suggest each part, and plainest the highest level of plainness among them.
+	namesByPart, plainest := map[string][]string{}, map[string]int{}
 	for _, name := range names {
 		part, plainness := meaningOf(name)
-		claims[part] = append(claims[part], name)
+		namesByPart[part] = append(namesByPart[part], name)
 		plainest[part] = max(plainest[part], plainness)
 	}
 	splits := Splits{}
@@ -59,21 +59,21 @@ func SplitsOf(names []string) Splits {
 		splits[name] = PartOther
 	}
 	// A split such as trainval repeats the rows of train or val, so it gets a part only if there is no other of these.
-	overlaps := len(claims[PartTrain])+len(claims[PartVal]) > 1
+	overlaps := len(namesByPart[PartTrain])+len(namesByPart[PartVal]) > 1
 	for _, part := range NamedParts() {
-		kept := slices.DeleteFunc(claims[part], func(name string) bool {
+		plainestNames := slices.DeleteFunc(namesByPart[part], func(name string) bool {
 			_, plainness := meaningOf(name)
 			return plainness < plainest[part] || overlaps && TrainAndVal.MatchString(name)
 		})
 		// Names such as val_query and test_query suggest one part, but are different splits, so none of them gets it.
-		if plainest[part] == inWords && !haveTheSameParts(kept) {
+		if plainest[part] == inWords && !haveTheSameParts(plainestNames) {
 			continue
 		}
 		// In VeRi-776 and Market-1501, image_test and bounding_box_test are the gallery.
 		if part == PartTest && plainest[PartQuery] > 0 && plainest[PartGallery] == 0 && (plainest[PartTest] == withNoun || plainest[PartTrain] == withNoun) {
 			part = PartGallery
 		}
-		for _, name := range kept {
+		for _, name := range plainestNames {
 			splits[name] = part
 		}
 	}
@@ -111,15 +111,15 @@ func (s Splits) NoteJoined(notes *phrase.Notes) {
 // AreSplits reports whether the distinct values of a column or a partition are splits: two of them must name different parts. With
 // usualKey, the key is a usual one for splits, and weaker evidence suffices. But mode=train beside mode=bus and mode=car never does.
 func AreSplits(values []string, usualKey bool) bool {
-	plain, meant := map[string]bool{}, map[string]bool{}
+	plainParts, suggestedParts := map[string]bool{}, map[string]bool{}
 	for _, value := range values {
 		part, plainness := meaningOf(value)
-		meant[part] = true
+		suggestedParts[part] = true
 		if plainness > inWords || TrainAndVal.MatchString(value) {
-			plain[part] = true
+			plainParts[part] = true
 		}
 	}
-	delete(meant, "")
+	delete(suggestedParts, "")
 	// The weaker evidence is a plain train beside a value that suggests another part, or beside just one other value.
-	return len(plain) > 1 || usualKey && plain[PartTrain] && (len(meant) > 1 || len(values) == 2)
+	return len(plainParts) > 1 || usualKey && plainParts[PartTrain] && (len(suggestedParts) > 1 || len(values) == 2)
 }

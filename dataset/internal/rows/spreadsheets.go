@@ -36,27 +36,28 @@ func CheckExponent(label string) error {
 // digits that it keeps.
 func NoteRounded(items []Row, table string, notes *phrase.Notes) {
 	const leastZeros = 3 // Three zeros occur by chance in one table of a thousand.
-	// long has the distinct numbers of more than keptDigits digits, and zeros counts their digits beyond those. exact says that one
-	// of these digits is not 0, which rules out rounding. padded is an example for the note.
-	padded, last := "", ""
-	long, exact := map[string]bool{}, false
+	// longNumbers has the distinct numbers of more than keptDigits digits, and zeros counts their digits beyond those. hasExactNumber
+	// says that one of these digits is not 0, which rules out rounding.
+	example, lastLabel := "", ""
+	longNumbers, hasExactNumber := map[string]bool{}, false
 	zeros := 0
 	for _, it := range items {
 		label := it.Class.Name
-		if label == last {
+		if label == lastLabel {
 			continue
 		}
-		last = label
-		if len(label) <= keptDigits || label[0] == '0' || strings.Trim(label, "0123456789") != "" || exact || long[label] {
+		lastLabel = label
+		isLongNumber := len(label) > keptDigits && label[0] != '0' && strings.Trim(label, "0123456789") == ""
+		if !isLongNumber || hasExactNumber || longNumbers[label] {
 			continue
 		}
-		exact = strings.Trim(label[keptDigits:], "0") != ""
-		long[label] = true
+		hasExactNumber = strings.Trim(label[keptDigits:], "0") != ""
+		longNumbers[label] = true
 		zeros += len(label) - keptDigits
-		padded = label
+		example = label
 	}
-	if !exact && zeros >= leastZeros {
-		notes.Doubt("a spreadsheet may have rounded labels in "+table+", such as "+phrase.Clip(padded),
+	if !hasExactNumber && zeros >= leastZeros {
+		notes.Doubt("a spreadsheet may have rounded labels in "+table+", such as "+phrase.Clip(example),
 			"; that merges classes, so edit the original table again, and import its labels as text")
 	}
 }

@@ -20,23 +20,23 @@ func (b *batch) holdOrAdd(e formats.Record) error {
 	if b.schema.Verbatim || e.Header.Stored || formats.HasImageExtension(b.pathOf(e)) {
 		return b.addLine(e)
 	}
-	e.Cells = append(b.held.Cells[:0], e.Cells...)
-	b.held = e
+	e.Cells = append(b.heldLine.Cells[:0], e.Cells...)
+	b.heldLine = e
 	return nil
 }
 
 func (b *batch) addHeld() error {
-	e := b.held
+	e := b.heldLine
 	if e.Header == nil {
 		return nil
 	}
-	b.held.Header = nil
+	b.heldLine.Header = nil
 	return b.addLine(e)
 }
 
 // finish skips the last line of a table if it names no image although an earlier line does, and otherwise adds it.
 func (b *batch) finish() error {
-	e := b.held
+	e := b.heldLine
 	if e.Header == nil || len(b.items) == 0 || slices.ContainsFunc(e.Cells, formats.HasImageExtension) || b.namesImage(b.pathOf(e)) {
 		return b.addHeld()
 	}
